@@ -10,10 +10,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 )
 
-// Caller is who wants to do something.
+// Caller is the client that asks for an action.
 type Caller struct {
-	// Name is that of the caller's certificate, secret or token.  It is empty if the caller has shown
-	// none.
+	// Name is that of the caller's certificate, secret or token.  It is empty if the caller has
+	// shown none.
 	Name    string
 	Address string // host:port, for people
 	// Local says that the caller is a program on this machine.
@@ -35,7 +35,8 @@ func (c Caller) String() string {
 	return c.Name + "@" + c.Address
 }
 
-// Who returns a text that names who asks in ctx, for [Guard.As].  It is empty for the program itself.
+// Who returns a text that names the caller of ctx, for [Guard.As].  It is empty for the program
+// itself.
 func (g *Guard) Who(ctx context.Context) string {
 	c, ok := CallerFrom(ctx)
 	if !ok {
@@ -48,7 +49,7 @@ func (g *Guard) Who(ctx context.Context) string {
 	return c.Name + "@" + host
 }
 
-// As returns a context in which the caller of whom Who has told asks, at this node or another one.
+// As returns a context with the caller that [Guard.Who] named, at this node or another one.
 func (g *Guard) As(ctx context.Context, who string) context.Context {
 	at := strings.LastIndexByte(who, '@')
 	if at < 0 {
@@ -67,8 +68,8 @@ func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
-// CallerFrom returns who asks in ctx: that of [WithCaller], or the client of the served call that ctx
-// belongs to.  It returns false if nobody does, but the program itself.
+// CallerFrom returns the caller of ctx: the one set by [WithCaller], or the client of the served
+// call that ctx belongs to.  It returns false if the program itself asks.
 func CallerFrom(ctx context.Context) (Caller, bool) {
 	if c, ok := ctx.Value(callerKey{}).(Caller); ok {
 		return c, true

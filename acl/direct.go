@@ -13,13 +13,13 @@ const (
 	calledAs  = "PCAS" // by an HTTP gateway: the name by which clients call the object
 )
 
-// Direct returns a check for [core.DaemonOptions].ValidateHandshake that refuses connections on behalf
-// of somebody else, and leaves the others to next, which may be nil.  A gateway may connect to an object that
-// clients call by its own id, since it asks for their rights to that.
+// Direct returns a check for [core.DaemonOptions].ValidateHandshake that refuses connections on
+// behalf of somebody else, and leaves the others to next, which may be nil.  A gateway may connect
+// to an object that clients call by its own id, since it asks for their rights to that.
 //
-// Nodes need it: anybody may register a service of a node under another name, and call that.  Then the
-// node, or another one, passes the call on, and it seems to come from a program on the node's own machine,
-// which may do more.
+// Nodes need it: anybody may register a service of a node under another name, and call that.  Then
+// the node, or another one, passes the call on, and it seems to come from a program on the node's
+// own machine, which may do more.
 func Direct(next func(ctx context.Context, handshake any) (any, error)) func(ctx context.Context, handshake any) (any, error) {
 	return func(ctx context.Context, handshake any) (any, error) {
 		info := core.CallInfoFrom(ctx)

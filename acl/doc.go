@@ -16,8 +16,8 @@
 // # Who
 //
 // A caller is called by the common name of its certificate, or by the name of the secret or token
-// that it has shown ([Caller]).  In "who" a star stands for any text, "anyone" for all callers, also
-// those without a name, and "local" for programs on the node's own machine.
+// that it has shown ([Caller]).  In "who" a star stands for any text, "anyone" for all callers,
+// also those without a name, and "local" for programs on the node's own machine.
 //
 // # What
 //

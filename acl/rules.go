@@ -99,8 +99,8 @@ func Parse(text string) (*Rules, error) {
 	return r, nil
 }
 
-// fits reports whether a document has at most left values.  What an alias repeats counts again, or else a short
-// text could take all memory.
+// fits reports whether a document has at most left values.  What an alias repeats counts again, or
+// else a short text could take all memory.
 func fits(n *yaml.Node, left *int) bool {
 	if *left--; *left < 0 {
 		return false
@@ -236,8 +236,8 @@ func parsePermission(text string) (permission, error) {
 	return p, nil
 }
 
-// folded returns the name of what is done something to in the form in which it is compared: topics are
-// the same in upper and lower case.
+// folded returns the name of what is done something to in the form in which it is compared: topics
+// are the same in upper and lower case.
 func folded(do Action, name string) string {
 	if do == Publish || do == Subscribe {
 		return topic.Fold(name)
@@ -292,8 +292,8 @@ func (d Decision) String() string {
 // for Admin.
 //
 // To ask about many names at once, put a star in place of what differs: prices.* asks about all
-// names that begin with "prices.".  Then the answer is yes only if one permission allows all of them,
-// and no if one of them is forbidden.
+// names that begin with "prices.".  Then the answer is yes only if one permission allows all of
+// them, and no if one of them is forbidden.
 func (r *Rules) Decide(c Caller, do Action, name string) Decision {
 	object, method := folded(do, name), ""
 	if do == Call {
@@ -332,8 +332,9 @@ func (r *rule) isAbout(c Caller) bool {
 
 func (p *permission) isAbout(do Action) bool { return p.action == do || p.action == all }
 
-// Matches reports whether a pattern, in which a star stands for any text, is that of a text.  A star
-// in the text is matched by a star alone, so that the pattern matches all that the text stands for.
+// Matches reports whether a pattern, in which a star stands for any text, is that of a text.  A
+// star in the text is matched by a star alone, so that the pattern matches all that the text stands
+// for.
 func Matches(pattern, text string) bool {
 	start, rest, star := strings.Cut(pattern, "*")
 	if !star {

@@ -107,8 +107,8 @@ func (c Client) ask(ctx context.Context, id, method string, out any, args ...any
 	}
 }
 
-// hostOf returns who can speak for an agent: its host, or any if it has ended and its host has
-// died.
+// hostOf returns a host that can speak for an agent: its host, or any if it has ended and its host
+// has died.
 func (c Client) hostOf(ctx context.Context, a Agent) (python.URI, error) {
 	e, err := c.Names.Lookup(ctx, a.At)
 	if err == nil || !a.Status.isFinal() || !errors.Is(err, naming.ErrUnknownName) {

@@ -39,8 +39,10 @@
 // # What was decided against
 //
 //   - State in the entries alone: the name server remembers the last 50,000 changes, with the
-//     entries.  So more than 1 KiB goes to a durable topic, and the entry says where (vault).
-//   - Messages between hosts: with the entries as the only way, there is no moment in which an agent
-//     is at two hosts or at none.
+//     entries.  So more than 1 KiB goes to a durable topic, and the entry says where.  Most agents
+//     change little of a large state at each host, and only that is stored again
+//     ([Host.keepState]).
+//   - Messages between hosts: with the entries as the only way, there is no moment in which an
+//     agent is at two hosts or at none.
 //   - Modules that run in the process of the host, unless asked for ([Options].Runner).
 package agents

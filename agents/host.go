@@ -55,8 +55,8 @@ type Options struct {
 	Calling failover.Options
 	// Runner returns a command that calls [RunAgents] with a socket.  Agents run in that process
 	// then.  On Linux, those that compute for long get the processors when nobody else wants them.
-	// With nil they run in this process, where an agent that computes takes as much of the processors
-	// as a goroutine of yours.
+	// With nil they run in this process, where an agent that computes takes as much of the
+	// processors as a goroutine of yours.
 	Runner func(ctx context.Context, socket string) *exec.Cmd
 	// CacheDir keeps compiled modules, when Runner is nil.
 	CacheDir string
@@ -168,7 +168,7 @@ func (h *Host) keepCode(ctx context.Context, module hash, code []byte) (blob, er
 	h.mu.Lock()
 	known := h.stored[module]
 	h.mu.Unlock()
-	if time.Since(known.used) < h.opts.Sweep/2 { // so long it is surely there, see sweep
+	if time.Since(known.used) < h.opts.Sweep/2 { // too recently used for sweep to have removed it
 		return known.at, nil
 	}
 	now := time.Now()

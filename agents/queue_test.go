@@ -48,7 +48,8 @@ func TestQueue(t *testing.T) {
 	})
 }
 
-// TestQueueRate: agents that come and go without end begin so many visits in a second, after a burst.
+// TestQueueRate: agents that come and go without end begin so many visits in a second, after a
+// burst.
 func TestQueueRate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -27,8 +27,8 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	return members, nil
 }
 
-// LeaderAddress returns the address at which clients reach the node that leads.  It returns "" if this
-// node leads, or knows no leader.
+// LeaderAddress returns the address at which clients reach the node that leads.  It returns "" if
+// this node leads, or knows no leader.
 func (n *Node) LeaderAddress() string {
 	if n.IsLeader() {
 		return ""

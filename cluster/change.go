@@ -67,8 +67,9 @@ func (t *term) tend(s raft.Server, ready map[string]int) error {
 	return t.change(func() raft.IndexFuture { return t.raft.AddVoter(s.ID, s.Address, 0, enqueueTimeout) })
 }
 
-// wantsEvents reports whether a node still has to get events of topics.  It gets no vote before that:
-// an acknowledged event is to be on the disks of a majority, and its place in the log may be gone.
+// wantsEvents reports whether a node still has to get events of topics.  It gets no vote before
+// that: an acknowledged event is to be on the disks of a majority, and its place in the log may be
+// gone.
 func (t *term) wantsEvents(ctx context.Context, s raft.Server) bool {
 	body, err := t.members.call(ctx, peer{string(s.ID), string(s.Address)}, requestWanted, nil, nil)
 	if errors.Is(err, errAnswer) {

@@ -15,17 +15,18 @@ import (
 // Raft takes snapshots, and keeps log entries before them, by the number of entries.  An entry may
 // hold one command or thousands, so this package counts bytes as well.
 const (
-	// snapshotBytes is how many bytes of entries there are after a snapshot at least before the next
-	// one is taken.  A node that starts applies them within a fraction of a second.  With a large
-	// state there are more: as many as the state has.  So snapshots cost no more than the log.
+	// snapshotBytes is how many bytes of entries there are after a snapshot at least before the
+	// next one is taken.  A node that starts applies them within a fraction of a second.  With a
+	// large state there are more: as many as the state has.  So snapshots cost no more than the
+	// log.
 	snapshotBytes = 8 << 20
 	// Bytes of events do not count for snapshotBytes, since to apply them is to copy them.  Else a
 	// node with many events would write its whole state all the time.  They count for largeLog: the
 	// log's file does not get much larger than that.
 	largeLog = 64 << 20
 	// trailingBytes is how many bytes of entries stay in the log before a snapshot, for followers
-	// that are behind.  While there are many events, up to trailingEvents stay beside that: a follower
-	// that is started again needs more then.
+	// that are behind.  While there are many events, up to trailingEvents stay beside that: a
+	// follower that is started again needs more then.
 	trailingBytes  = 8 << 20
 	trailingEvents = 24 << 20
 )

@@ -8,7 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 )
 
-// disk is what a node has on disk: its identity, raft's log and snapshots, and the events of topics.
+// disk is what a node has on disk: its identity, raft's log and snapshots, and the events of
+// topics.
 type disk struct {
 	dir       *directory
 	store     *logStore

@@ -48,8 +48,8 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 	}
 }
 
-// Held is the state of the cluster at one moment, with the events that its topics had then.  They stay
-// on this node's disk until they were written, or for some minutes if nobody takes them.
+// Held is the state of the cluster at one moment, with the events that its topics had then.  They
+// stay on this node's disk until they were written, or for some minutes if nobody takes them.
 type Held struct {
 	View *fsm.View
 	held *segments.Held
@@ -73,8 +73,8 @@ func Hold(ctx context.Context, n *Node) (*Held, error) {
 // Release lets go of the events.
 func (h *Held) Release() { h.held.Release() }
 
-// WriteEvents writes all events as [Restore] reads them, and releases them.  What this node lacks comes
-// from the others.
+// WriteEvents writes all events as [Restore] reads them, and releases them.  What this node lacks
+// comes from the others.
 func (h *Held) WriteEvents(w io.Writer) (lost []LostEvents, err error) {
 	return h.held.Write(h.node.ctx, w, h.View)
 }

@@ -68,8 +68,8 @@ func (m *machine) keep(events *segments.Files) {
 	m.state.Store(func(writes []fsm.Write) { m.stored = events.Write(writes) })
 }
 
-// written returns how many bytes of events were written since the node was opened, and eventBytes how
-// many since the latest snapshot.
+// written returns how many bytes of events were written since the node was opened, and eventBytes
+// how many since the latest snapshot.
 func (m *machine) written() int64 {
 	if m.events == nil {
 		return 0

@@ -23,8 +23,8 @@ func (n *Node) newRepairer() *segments.Repairer {
 			return ids
 		},
 		Ask: func(ctx context.Context, node string, request []byte) ([]byte, error) {
-			// A connection that is made now would say for as long as it lasts that this node is in no
-			// cluster.
+			// A connection that is made now would say for as long as it lasts that this node is in
+			// no cluster.
 			if n.disk.dir.identity().Cluster == "" {
 				return nil, errNotRun
 			}

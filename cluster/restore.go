@@ -35,8 +35,9 @@ type Identity struct{ Node, Cluster string }
 // state v.  The directory may exist, but not with the data of a node.
 //
 // The new cluster has an id of its own, so that no node of the old one can ever take part in it.
-// See [fsm.View.ForNewCluster] for what else differs from v.  The events of its topics come from what
-// [Held.WriteEvents] has written.  If v has none ([fsm.View.WithoutEvents]), events may be nil.
+// See [fsm.View.ForNewCluster] for what else differs from v.  The events of its topics come from
+// what [Held.WriteEvents] has written.  If v has none ([fsm.View.WithoutEvents]), events may be
+// nil.
 func Restore(dir string, v *fsm.View, events io.Reader) (Identity, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Identity{}, fmt.Errorf("cluster: make data directory: %w", err)
@@ -64,9 +65,9 @@ var ErrNotEmpty = errors.New("cluster: the directory has the data of a node")
 // configuration.  Raft wants one.
 const unreachable = "127.0.0.1:1"
 
-// found writes the data of the first node of a new cluster, with the events that loadEvents writes.  The
-// snapshot comes first and the identity last: no node starts on a snapshot without an identity, which is
-// what a crash leaves.
+// found writes the data of the first node of a new cluster, with the events that loadEvents writes.
+// The snapshot comes first and the identity last: no node starts on a snapshot without an identity,
+// which is what a crash leaves.
 func (d *directory) found(v *fsm.View, loadEvents func() error) (Identity, error) {
 	for _, name := range []string{identityFile, logFile, snapshotDir, topicsDir} {
 		if _, err := os.Lstat(d.file(name)); !errors.Is(err, fs.ErrNotExist) {

@@ -72,7 +72,8 @@ func TestRestoredClusterGrows(t *testing.T) {
 	}
 }
 
-// TestRestoredEvents has a cluster go on while a backup of it is made, and purge what the backup has.
+// TestRestoredEvents has a cluster go on while a backup of it is made, and purge what the backup
+// has.
 func TestRestoredEvents(t *testing.T) {
 	t.Parallel()
 	old := newCluster(t, 3)

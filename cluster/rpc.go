@@ -26,8 +26,8 @@ const (
 	frameHeader     = 4 + 8 + 1
 	maxFrame        = maxEventsBytes + 4<<10
 	maxRequestsConn = 512 // requests of one connection that are handled at a time
-	// largeRequest is how many bytes of a request count as one more, so that large ones do not fill the
-	// memory.
+	// largeRequest is how many bytes of a request count as one more, so that large ones do not fill
+	// the memory.
 	largeRequest = 64 << 10
 	maxWaitMs    = 1 << 31
 )
@@ -272,9 +272,10 @@ func (l *link) call(ctx context.Context, kind requestKind, body []byte,
 		l.forget(number)
 		return nil, fmt.Errorf("%w: given up", errLost)
 	case <-ctx.Done():
-		// If no answer has come since the request was sent, the connection may be dead.  Or the caller
-		// is impatient, and the other node merely busy: to close the connection would fail the requests
-		// of all others.  So the answer stays due, which has watch look whether the connection lives.
+		// If no answer has come since the request was sent, the connection may be dead.  Or the
+		// caller is impatient, and the other node merely busy: to close the connection would fail
+		// the requests of all others.  So the answer stays due, which has watch look whether the
+		// connection lives.
 		if !l.watched && l.forget(number) == heard && ctx.Err() == context.DeadlineExceeded {
 			l.conn.Close()
 		}

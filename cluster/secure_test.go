@@ -121,8 +121,8 @@ func TestOnlyNodesAreNodes(t *testing.T) {
 	}
 }
 
-// TestSilentStrangers fills the port between nodes with connections that say nothing.  A node still finds
-// room, until all of them are those of nodes.
+// TestSilentStrangers fills the port between nodes with connections that say nothing.  A node still
+// finds room, until all of them are those of nodes.
 func TestSilentStrangers(t *testing.T) {
 	t.Parallel()
 	s := &stream{opts: &Options{cut: func() bool { return false }}, conns: map[net.Conn]bool{}}

@@ -25,8 +25,9 @@ type snapshotStore struct {
 	*raft.FileSnapshotStore
 	path string
 	logs raft.LogStore // set before raft runs
-	// events are on disk before a snapshot takes the place of their log entries.  If that fails, fail
-	// stops the node: the pages that could not be written may be gone.  Both are set before raft runs.
+	// events are on disk before a snapshot takes the place of their log entries.  If that fails,
+	// fail stops the node: the pages that could not be written may be gone.  Both are set before
+	// raft runs.
 	events *segments.Files
 	fail   func(error)
 	done   func(took time.Duration, bytes int64, err error) // may be nil

@@ -31,7 +31,8 @@ type Stopped struct {
 	// Diverged says that the log contradicts the snapshot.  The next start deletes the log, and the
 	// leader sends it anew.  View is that of the snapshot.
 	Diverged bool
-	// BadSegments are files of events that are missing or damaged.  The node gets them from the others.
+	// BadSegments are files of events that are missing or damaged.  The node gets them from the
+	// others.
 	BadSegments int
 }
 
@@ -63,8 +64,8 @@ func ReadStopped(dir string) (_ *Stopped, err error) {
 	return d.read(nil)
 }
 
-// acquireExisting is acquire for a directory in which nothing may change.  Without a lock file, as in
-// a copy, there is nothing to lock.
+// acquireExisting is acquire for a directory in which nothing may change.  Without a lock file, as
+// in a copy, there is nothing to lock.
 func (d *directory) acquireExisting() error {
 	f, err := os.Open(d.file(lockFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -154,7 +155,7 @@ func openLogToRead(path string, journaled bool) (*logStore, error) {
 // readLog checks the log, and applies its entries to m if apply is set.
 func (s *Stopped) readLog(log *logStore, m *machine, apply bool) error {
 	end := snapshotEnd{s.Snapshot, s.Term}
-	// The file cannot be written, so that a repair fails; that one is needed is all that matters.
+	// The file cannot be written, so a repair fails.  Only whether it is needed matters here.
 	if s.Diverged, _ = log.repair(end); s.Diverged {
 		return nil
 	}

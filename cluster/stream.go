@@ -120,9 +120,9 @@ func (s *stream) track(conn net.Conn) (*trackedConn, bool) {
 	return c, true
 }
 
-// dropStrangerLocked makes room for a connection: it closes one, taken at random, whose other end has not
-// yet said which node it is.  A node says so within milliseconds.  So somebody who opens connections
-// and says nothing loses those, and seldom one of a node.
+// dropStrangerLocked makes room for a connection: it closes one, taken at random, whose other end
+// has not yet said which node it is.  A node says so within milliseconds.  So somebody who opens
+// connections and says nothing loses those, and seldom one of a node.
 func (s *stream) dropStrangerLocked() bool {
 	for conn := range s.conns {
 		if c, ok := conn.(*trackedConn); ok && c.node == "" {

@@ -42,9 +42,9 @@ func (n *Node) LeaseView(ctx context.Context) (*fsm.View, error) {
 	return n.read(ctx, n.reads.catchUpByLease)
 }
 
-// ViewAt returns a state with at least the given revision.  A client that passes the revision of its
-// last write, or the highest that it has seen, reads its own writes and never goes back in time,
-// whichever node it asks.  Mostly the read costs no message.
+// ViewAt returns a state with at least the given revision.  A client that passes the revision of
+// its last write, or the highest that it has seen, reads its own writes and never goes back in
+// time, whichever node it asks.  Mostly the read costs no message.
 //
 // If the cluster has no such revision yet, ViewAt returns the latest state.
 func (n *Node) ViewAt(ctx context.Context, revision uint64) (*fsm.View, error) {

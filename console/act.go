@@ -277,8 +277,8 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) {
 	p.askFor(w, r, r.URL.Query(), func(*planPage) {})
 }
 
-// mayKnow refuses a request about a name that the person may not look up: the answer would tell whether it
-// is there.
+// mayKnow refuses a request about a name that the person may not look up: the answer would tell
+// whether it is there.
 func (p *Page) mayKnow(w http.ResponseWriter, r *http.Request, q url.Values) bool {
 	name := q.Get("name")
 	if name == "" {

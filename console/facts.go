@@ -8,8 +8,8 @@ import (
 // fields may be added, and keep their meaning.
 type Facts struct {
 	Started time.Time `json:"started"`
-	// Disk and Free are the bytes of the file system with the data, and Data what the node itself has
-	// there.  They are 0 if that cannot be told.
+	// Disk and Free are the bytes of the file system with the data, and Data what the node itself
+	// has there.  They are 0 if that cannot be told.
 	Disk int64 `json:"disk"`
 	Free int64 `json:"free"`
 	Data int64 `json:"data"`

@@ -94,8 +94,8 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 		if p.opts.Replicas != nil {
 			ctx, cancel := context.WithTimeout(r.Context(), replicasWait)
 			defer cancel()
-			// Without an answer, as when no node leads, the page has the rest.  Objects in Go are not
-			// conducted by the nodes, and their members are those of the group.
+			// Without an answer, as when no node leads, the page has the rest.  Objects in Go are
+			// not conducted by the nodes, and their members are those of the group.
 			x.Replicas, _ = p.opts.Replicas(ctx, name)
 		}
 	}

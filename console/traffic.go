@@ -20,8 +20,8 @@ type Traffic struct {
 type Calls struct {
 	Count  uint64
 	Failed uint64 // those without an answer; an exception is an answer
-	// Took has, for each of [Bounds], the calls that took no longer, and longer than the bound before.
-	// The last one has those that took longer than all.
+	// Took has, for each of [Bounds], the calls that took no longer, and longer than the bound
+	// before. The last one has those that took longer than all.
 	Took [len(Bounds) + 1]uint64
 }
 

@@ -140,8 +140,8 @@ func groupItem(g *fsm.Group) item {
 }
 
 // search returns the first items after one, at most limit, that a text fits, and how many there are
-// in all.  The text is looked for in names, tags and addresses, whatever its case.  Names that are not
-// allowed are left out; nil allows all.
+// in all.  The text is looked for in names, tags and addresses, whatever its case.  Names that are
+// not allowed are left out; nil allows all.
 func search(v *fsm.View, text, after string, limit int, allowed func(name string) bool) (items []item, count int, more bool) {
 	text = strings.ToLower(text)
 	var groups []item

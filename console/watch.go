@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// A page shows what happened within two seconds.  That is lookPause, patience and the time until
-	// the script asks again, together.
+	// A page shows what happened within two seconds.  That is lookPause, patience and the time
+	// until the script asks again, together.
 	lookPause = 300 * time.Millisecond // between two looks while somebody reads a page
 	idlePause = time.Second            // otherwise
 	readFor   = 5 * time.Second        // since the last request
 	patience  = 700 * time.Millisecond // with a node that does not answer
 
-	// settle is how long the others may take to find out that a node is gone.  Until then their word
-	// that it lives does not count.
+	// settle is how long the others may take to find out that a node is gone.  Until then their
+	// word that it lives does not count.
 	settle = time.Second
 )
 
@@ -103,7 +103,7 @@ func (p *Page) lookAround(ctx context.Context) {
 		before := p.watch.picture.Load()
 		now := p.look(ctx, before)
 		if ctx.Err() != nil {
-			return // who could not be asked is not lost
+			return // an interrupted question is no sign of a loss
 		}
 		p.watch.picture.Store(now)
 		p.watch.marks.compare(before, now)
@@ -200,8 +200,8 @@ type report struct {
 	Facts Facts               `json:"facts"`
 }
 
-// The messages that ask for a report.  With the second one somebody reads a page, so that the node that
-// is asked looks more often, too.
+// The messages that ask for a report.  With the second one somebody reads a page, so that the node
+// that is asked looks more often, too.
 const (
 	question       = "console report"
 	urgentQuestion = question + " now"

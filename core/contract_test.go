@@ -8,7 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// TestDeclaredDeadline has calls end when the server's contract says so, or earlier if the caller does.
+// TestDeclaredDeadline has calls end when the server's contract says so, or earlier if the caller
+// does.
 func TestDeclaredDeadline(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})

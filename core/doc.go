@@ -19,8 +19,8 @@
 // along with a call, such as annotations ([WithAnnotations]). A URI with a name needs a [Resolver]:
 // this package knows no name server.
 //
-// Package expose says what callers see of objects. Values, exceptions and serializers are in package
-// python, and Python's syntax for containers is in package container.
+// Package expose says what callers see of objects. Values, exceptions and serializers are in
+// package python, and Python's syntax for containers is in package container.
 //
 // DESIGN.md follows a call through the files, and lists each annotation of this project with its
 // bytes, for those who write a client in another language.

@@ -12,8 +12,8 @@ import (
 )
 
 // makeStreams prepares the daemon for item streams: when a method returns an iterator, its caller
-// gets the id of a stream and asks for the items one by one, by calls of get_next_stream_item of the
-// daemon's own object (Pyro5 docs, "Item streaming").
+// gets the id of a stream and asks for the items one by one, by calls of get_next_stream_item of
+// the daemon's own object (Pyro5 docs, "Item streaming").
 func makeStreams(d *Daemon) {
 	d.streams = itemstream.Streams{
 		Max:      d.opts.MaxStreams,

@@ -21,8 +21,9 @@ func nameClients(ctx context.Context, handshake any) (any, error) {
 	return nil, nil
 }
 
-// TestMemoryPerClient has a client send requests through many connections that together are larger than
-// what it may have.  Those beyond that are read when others have ended, and other clients do not notice.
+// TestMemoryPerClient has a client send requests through many connections that together are larger
+// than what it may have.  Those beyond that are read when others have ended, and other clients do
+// not notice.
 func TestMemoryPerClient(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string]ProxyOptions{
@@ -110,8 +111,8 @@ func TestCallsPerClient(t *testing.T) {
 	})
 }
 
-// TestLimitsAfterAborts has clients of one host go in the midst of all kinds of messages and calls.  All
-// that they had of its memory and calls is there for the next one.
+// TestLimitsAfterAborts has clients of one host go in the midst of all kinds of messages and calls.
+// All that they had of its memory and calls is there for the next one.
 func TestLimitsAfterAborts(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20

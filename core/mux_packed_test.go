@@ -330,8 +330,8 @@ func TestPackedOnewayIDs(t *testing.T) {
 	}
 }
 
-// The memory of a packed message is its connection's until the last of its calls has been made, however
-// large the calls before that are.
+// The memory of a packed message is its connection's until the last of its calls has been made,
+// however large the calls before that are.
 func TestPackedMemory(t *testing.T) {
 	t.Parallel()
 	servant := packedServant()

@@ -93,8 +93,8 @@ func BenchmarkServePacked(b *testing.B) {
 
 const replayed = 43 // requests at a time
 
-// replayConn is the connection of a client that sends the same requests again and again, b.N of them
-// or a few more.
+// replayConn is the connection of a client that sends the same requests again and again, b.N of
+// them or a few more.
 type replayConn struct {
 	net.Conn
 	b     *testing.B

@@ -41,8 +41,8 @@ func (a *arrivals) leave(topic string) {
 	}
 }
 
-// next returns a channel that is closed at the next event of a topic that is expected. Take it before
-// you look for events.
+// next returns a channel that is closed at the next event of a topic that is expected. Take it
+// before you look for events.
 func (a *arrivals) next(topic string) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()

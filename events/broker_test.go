@@ -23,7 +23,8 @@ type testCluster struct {
 	t      *testing.T
 	state  *fsm.State
 	events memory
-	// appended is called when events are in a topic, before the publisher hears of it; nil for nothing.
+	// appended is called when events are in a topic, before the publisher hears of it; nil for
+	// nothing.
 	appended func(by *testNode)
 	brokers  BrokerOptions
 

@@ -71,8 +71,8 @@ func newCallbacks(r *router, p *peers, proxy core.ProxyOptions) *callbacks {
 	return &callbacks{router: r, peers: p, proxy: proxy, changed: make(chan struct{}, 1), all: map[string]*callback{}}
 }
 
-// follow keeps the callbacks, and the links to other nodes, as the replicated state has them. It calls
-// begin when it knows them, before the node has other subscribers.
+// follow keeps the callbacks, and the links to other nodes, as the replicated state has them. It
+// calls begin when it knows them, before the node has other subscribers.
 func (c *callbacks) follow(begin func()) {
 	// A node that was restarted reads its log first: what it finds in it is no news.
 	for {

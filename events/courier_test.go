@@ -48,8 +48,8 @@ func (c *callee) calls() []string {
 	return slices.Clone(c.got)
 }
 
-// TestCallback: a callback that returns has acknowledged. One that raises gets the event again, later
-// each time, and others meanwhile.
+// TestCallback: a callback that returns has acknowledged. One that raises gets the event again,
+// later each time, and others meanwhile.
 func TestCallback(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T, c *Client, s *Standalone, net *fakeNet) {

@@ -26,9 +26,9 @@ const (
 	maxTries       = 1_000_000
 )
 
-// cursors are the durable subscriptions that this node serves while it leads. Who has which event is
-// known to the leader alone. What is acknowledged is in the replicated state, so the next leader hands
-// out nothing that was.
+// cursors are the durable subscriptions that this node serves while it leads. Which subscriber has
+// which event is known to the leader alone. What is acknowledged is in the replicated state, so the
+// next leader hands out nothing that was.
 type cursors struct {
 	*durable
 
@@ -101,8 +101,8 @@ func (cs *cursors) member(key string) *member {
 // errElsewhere means that another node leads.
 var errElsewhere = errors.New("events: this node does not lead")
 
-// follow forgets who has which event when this node does not lead any more, and has couriers call the
-// callbacks while it does.
+// follow forgets who has which event when this node does not lead any more, and has couriers call
+// the callbacks while it does.
 func (cs *cursors) follow(proxy core.ProxyOptions) {
 	callbacks := &couriers{cursors: cs, proxy: proxy}
 	defer callbacks.end()
@@ -169,7 +169,8 @@ func (cs *cursors) of(id cursorID) (*cursor, error) {
 	return c, nil
 }
 
-// resume lets a subscriber keep events that it had from another leader, as far as nobody else has them.
+// resume lets a subscriber keep events that it had from another leader, as far as nobody else has
+// them.
 func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm.Range, error) {
 	view, err := c.cluster.LeaseView(ctx)
 	if err != nil {
@@ -289,8 +290,8 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events, dead []f
 	return events, dead
 }
 
-// bury moves an event that nobody could handle to the topic that the subscription has for them. If that
-// fails, it is tried again when the event's time is over.
+// bury moves an event that nobody could handle to the topic that the subscription has for them. If
+// that fails, it is tried again when the event's time is over.
 func (c *cursor) bury(ctx context.Context, e *fsm.Event) {
 	c.mu.Lock()
 	x := c.handouts.cursor
@@ -314,8 +315,8 @@ func (c *cursor) extend(m *member, ranges []fsm.Range) {
 	c.handouts.extend(ranges, m, time.Now().Add(m.ackWait))
 }
 
-// retry lets a subscriber that failed with an event, or another one, have it again after a pause, which
-// grows with each try.
+// retry lets a subscriber that failed with an event, or another one, have it again after a pause,
+// which grows with each try.
 func (c *cursor) retry(m *member, number uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -410,8 +411,8 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 	return err
 }
 
-// permitDead returns nil if the caller may have the events go to a topic that nobody could handle. That
-// of the subscription itself needs no right.
+// permitDead returns nil if the caller may have the events go to a topic that nobody could handle.
+// That of the subscription itself needs no right.
 func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exists bool) error {
 	if dead == foldTopic(deadTopic(id)) {
 		return nil

@@ -7,10 +7,10 @@
 // in between. An event is delivered at most once, in the order in which its publisher published,
 // and only to programs that subscribe at that time. A subscriber is told of events that it lost.
 //
-// A topic can be made durable ([Client.CreateTopic]). Its events go through the log of the cluster, so
-// that a majority of the nodes has each on disk before its publisher hears so. [Client.Read] returns
-// them at any time, and [Client.SubscribeDurable] gets each until it is acknowledged. What follows is
-// about other topics, and about those who subscribe to durable ones without a name.
+// A topic can be made durable ([Client.CreateTopic]). Its events go through the log of the cluster,
+// so that a majority of the nodes has each on disk before its publisher hears so. [Client.Read]
+// returns them at any time, and [Client.SubscribeDurable] gets each until it is acknowledged. What
+// follows is about other topics, and about those who subscribe to durable ones without a name.
 //
 // There are two kinds of subscribers. A callback is any Pyro object with a method event, as stock
 // Python programs have. Its subscription is part of the replicated state: one node delivers, and

@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// feed gives the events of durable topics to the subscribers of this node who do not keep a place in
-// them. It takes them from the log that every node has.
+// feed gives the events of durable topics to the subscribers of this node who do not keep a place
+// in them. It takes them from the log that every node has.
 type feed struct {
 	*router
 	begun atomic.Bool

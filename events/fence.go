@@ -26,8 +26,8 @@ type fence struct {
 	up    atomic.Bool               // nothing may be written without the lease
 }
 
-// call calls a callback, whose proxy has connections of fenced. The lease has to last until the call is
-// written.
+// call calls a callback, whose proxy has connections of fenced. The lease has to last until the
+// call is written.
 func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, args ...any) error {
 	f.up.Store(true)
 	defer f.up.Store(false)

@@ -15,9 +15,9 @@ const (
 	minRead     = 4 << 10
 )
 
-// handouts says which events of a durable subscription somebody has, so that no other subscriber gets
-// them meanwhile. The replicated state says which are acknowledged, and the latest view counts. The
-// zero value is ready. It is not safe for concurrent use.
+// handouts says which events of a durable subscription somebody has, so that no other subscriber
+// gets them meanwhile. The replicated state says which are acknowledged, and the latest view
+// counts. The zero value is ready. It is not safe for concurrent use.
 type handouts struct {
 	revision    uint64 // of the view
 	first, last uint64 // events of the topic
@@ -34,8 +34,8 @@ type handout struct {
 	tries  int       // with the present one
 }
 
-// learn takes over a view of the state; false if the subscription is gone. An older view than before
-// changes nothing.
+// learn takes over a view of the state; false if the subscription is gone. An older view than
+// before changes nothing.
 func (h *handouts) learn(v *fsm.View, topic, name string) bool {
 	if v.Revision() < h.revision {
 		return h.cursor.Name != ""
@@ -64,8 +64,8 @@ func (h *handouts) find(number uint64) (place int, ok bool) {
 	return slices.BinarySearchFunc(h.out, number, func(x handout, n uint64) int { return cmp.Compare(x.number, n) })
 }
 
-// available returns the oldest event that can be handed out. If there is none it returns when one of
-// those that others have can be, or the zero time.
+// available returns the oldest event that can be handed out. If there is none it returns when one
+// of those that others have can be, or the zero time.
 func (h *handouts) available(now time.Time) (number uint64, later time.Time) {
 	acked, place := h.cursor.Acked, 0
 	for n := h.next(); n <= h.last; n++ {
@@ -133,8 +133,9 @@ func (h *handouts) extend(ranges []fsm.Range, of *member, until time.Time) {
 	}
 }
 
-// release lets others have the events of a subscriber that is gone, from a time on. It was at work with
-// the first of them, which may be why it is gone. So that one counts as tried, and the others do not.
+// release lets others have the events of a subscriber that is gone, from a time on. It was at work
+// with the first of them, which may be why it is gone. So the first event counts as tried, and the
+// others do not.
 func (h *handouts) release(of *member, at time.Time) {
 	first := true
 	for i := range h.out {

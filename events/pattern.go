@@ -12,7 +12,8 @@ func ParsePattern(s string) (Pattern, error) { return topic.Parse(s) }
 // their beginning, see [topic.ParseExpression].
 func ParseExpression(s string) (Pattern, error) { return topic.ParseExpression(s) }
 
-// CheckTopic returns an error that says why nobody may publish to a topic, or nil, see [topic.Check].
+// CheckTopic returns an error that says why nobody may publish to a topic, or nil, see
+// [topic.Check].
 func CheckTopic(name string) error { return topic.Check(name) }
 
 // These have names of their own because most of their callers have a variable topic.

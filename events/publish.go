@@ -94,9 +94,9 @@ func (p *publisher) init() {
 // never sent twice: what a node surely did not get goes to another one, until ctx ends or for half
 // a minute. When ctx ends, the event is taken back, unless a node may have it by then.
 //
-// If the topic is durable, Publish waits until a majority of the nodes has the event on disk. When a
-// node does not answer, the others are asked for 5 s whether the topic has the event, and it is added
-// if not. The error wraps [ErrDiskFull] or [ErrUnknownTopic] if the topic did not take it.
+// If the topic is durable, Publish waits until a majority of the nodes has the event on disk. When
+// a node does not answer, the others are asked for 5 s whether the topic has the event, and it is
+// added if not. The error wraps [ErrDiskFull] or [ErrUnknownTopic] if the topic did not take it.
 //
 // The error is a [python.PermissionError] if the program may not publish to the topic.
 func (c *Client) Publish(ctx context.Context, topic string, message any) error {
@@ -361,8 +361,8 @@ func (p *publisher) refuse(b *outgoingBatch, err error) {
 	b.sent, b.refused = false, err
 }
 
-// publish sends a batch to one node after the other until one may have it. Then it makes sure that the
-// durable topics have their events. The error is that of the events for others.
+// publish sends a batch to one node after the other until one may have it. Then it makes sure that
+// the durable topics have their events. The error is that of the events for others.
 func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 	p := &c.publisher
 	first := p.sequence + 1

@@ -15,8 +15,8 @@ type routed struct {
 	count    int
 	messages []byte // encoded as in a batch
 	batch    []byte // that has these events and nothing else; nil for a part of a run
-	// revision is that of the log entry that every node has the events from; zero if they came from a
-	// publisher.
+	// revision is that of the log entry that every node has the events from; zero if they came from
+	// a publisher.
 	revision uint64
 }
 

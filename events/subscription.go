@@ -80,8 +80,8 @@ type handed struct {
 }
 
 // Subscribe returns a subscription once a node has it: events published from then on, through any
-// node of the cluster, are heard. ctx bounds only that. The error is a [python.PermissionError] if the
-// program may not subscribe to all that it asks for.
+// node of the cluster, are heard. ctx bounds only that. The error is a [python.PermissionError] if
+// the program may not subscribe to all that it asks for.
 func (c *Client) Subscribe(ctx context.Context, opts SubscribeOptions) (*Subscription, error) {
 	options, err := opts.check()
 	if err != nil {

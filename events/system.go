@@ -27,7 +27,7 @@ func newClusterChanges(r *router) *clusterChanges {
 	return &clusterChanges{r, make(chan []fsm.Change, 1024)}
 }
 
-// add takes what an entry of the log changed. It does not wait. If so many changes wait that there
+// add takes what an entry of the log changed. It does not wait. If the queue is full and there
 // is no room, subscribers are told that they missed some.
 func (c *clusterChanges) add(changes []fsm.Change) {
 	select {

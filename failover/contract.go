@@ -6,8 +6,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// agreed returns what the caller and the server declare of a method together: the more permissive of
-// the two about repeating and hedging, and the shorter deadline.
+// agreed returns what the caller and the server declare of a method together: the more permissive
+// of the two about repeating and hedging, and the shorter deadline.
 func agreed(caller, server expose.Contract) expose.Contract {
 	c := mayRepeat(caller.Repeat(), server.Repeat())
 	if caller|server == c {
@@ -38,9 +38,9 @@ func isRepeatable(c expose.Contract) bool {
 	return c.Repeat() == expose.Idempotent || c.Repeat() == expose.ReadOnly || c.Repeat() == expose.Numbered
 }
 
-// batchContract is that of calls that run one after the other.  Twice A and B is A, B, A, B: even if
-// both are idempotent, B may depend on what A does to what B has changed.  With one of them among
-// calls that change nothing there is no such thing.  A batch has no deadline of its own.
+// batchContract is that of calls that run one after the other.  Twice A and B is A, B, A, B: even
+// if both are idempotent, B may depend on what A does to what B has changed.  With one of them
+// among calls that change nothing there is no such thing.  A batch has no deadline of its own.
 func batchContract(methods []string, contract func(method string) expose.Contract) expose.Contract {
 	all := expose.ReadOnly
 	for _, method := range methods {

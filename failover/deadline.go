@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// deadlines bound calls that nobody else bounds.  A timer for each of them would cost as much as the
-// call itself, so calls that begin at about the same time share one.
+// deadlines bound calls that nobody else bounds.  A timer for each of them would cost as much as
+// the call itself, so calls that begin at about the same time share one.
 type deadlines struct {
 	latest [64]atomic.Pointer[deadline] // by the number of bits of the nanoseconds until then
 }

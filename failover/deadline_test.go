@@ -19,8 +19,8 @@ type detached struct {
 
 func (d detached) Value(key any) any { return d.values.Value(key) }
 
-// TestDeadlines: calls share their ends, no call ends early or much too late, and all see what their
-// callers gave them.
+// TestDeadlines: calls share their ends, no call ends early or much too late, and all see what
+// their callers gave them.
 func TestDeadlines(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -27,20 +27,21 @@ type Options struct {
 	// ConnectTimeout bounds connecting to one replica, in place of Proxy.ConnectTimeout; zero or
 	// less means 500 ms.  It doubles likewise, for members that take long to find out who is there.
 	ConnectTimeout time.Duration
-	// SilenceTimeout is how long a member may answer neither calls nor PING while calls wait for it,
-	// in place of Proxy.SilenceTimeout; zero or less means a second.  New calls avoid the member after
-	// 200 ms, or half of that time if it is less.  When all of it has passed the calls under way end:
-	// those that may run twice are sent to another member, and the callers of the others learn that
-	// nobody knows whether they ran ([core.ErrSilent]).  A server that is paused for less, by its
-	// garbage collector or a busy machine, loses no call.  Between machines of one network 300 ms will
-	// do.  Stock Python servers answer no PING during a call, which waits for its context there.
+	// SilenceTimeout is how long a member may answer neither calls nor PING while calls wait for
+	// it, in place of Proxy.SilenceTimeout; zero or less means a second.  New calls avoid the
+	// member after 200 ms, or half of that time if it is less.  When all of it has passed the calls
+	// under way end: those that may run twice are sent to another member, and the callers of the
+	// others learn that nobody knows whether they ran ([core.ErrSilent]).  A server that is paused
+	// for less, by its garbage collector or a busy machine, loses no call.  Between machines of one
+	// network 300 ms will do.  Stock Python servers answer no PING during a call, which waits for
+	// its context there.
 	SilenceTimeout time.Duration
 	// CallTimeout bounds a whole call whose context has no deadline; zero means 10 s, negative no
 	// bound.  A call may take a thirtieth more, since it shares a timer with others.
 	CallTimeout time.Duration
-	// ReachTimeout ends a call earlier that no member has received so far ([ErrUnreachable]).  It is
-	// for callers who give methods much time, but want to hear soon that no server runs.  Zero means
-	// that a call looks for a member until its time is over.
+	// ReachTimeout ends a call earlier that no member has received so far ([ErrUnreachable]).  It
+	// is for callers who give methods much time, but want to hear soon that no server runs.  Zero
+	// means that a call looks for a member until its time is over.
 	ReachTimeout time.Duration
 	// Refresh is how old the member list may get while calls are made; zero or less means 2 s.  It
 	// is also read again after a failure.  A [Follower] tells changes at once.
@@ -63,8 +64,8 @@ type Options struct {
 	// of a key.  Zero means no bound.
 	KeyLoad float64
 	// NoHedging sends each call to one member at a time.  Otherwise, without a policy of Pick, a
-	// second member is asked as well when the first takes longer than 19 of 20 calls of the method, if
-	// the method only reads or its contract allows it ([expose.Contract.Hedged]).
+	// second member is asked as well when the first takes longer than 19 of 20 calls of the method,
+	// if the method only reads or its contract allows it ([expose.Contract.Hedged]).
 	NoHedging bool
 	// Proxy are the options for the connection to each member.
 	Proxy core.ProxyOptions

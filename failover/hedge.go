@@ -14,27 +14,27 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// Now and then a member takes long for a call that it mostly answers at once: it collects garbage, its
-// disk is busy, or it has just been stopped.  If the method may run twice at the same time, a second
-// member is asked when the first has not answered after the time that nearly all calls of the method
-// take.  The first answer wins, and the other attempt is cancelled (Dean and Barroso, The Tail at
-// Scale).  That costs one call of twenty more, and the retry budget bounds it.
+// Now and then a member takes long for a call that it mostly answers at once: it collects garbage,
+// its disk is busy, or it has just been stopped.  If the method may run twice at the same time, a
+// second member is asked when the first has not answered after the time that nearly all calls of
+// the method take.  The first answer wins, and the other attempt is cancelled (Dean and Barroso,
+// The Tail at Scale).  That costs one call of twenty more, and the retry budget bounds it.
 
 const (
-	// hedgeLeast is the least time after which a second member is asked.  Within it the processor may
-	// simply have had other work.
+	// hedgeLeast is the least time after which a second member is asked.  Within it the processor
+	// may simply have had other work.
 	hedgeLeast = 2 * time.Millisecond
 	// maxPaces bounds how many methods are measured, should a program take their names from others.
 	maxPaces = 256
 )
 
-// pace is the time in nanoseconds within which 19 of 20 calls of a method are answered; 0 before the
-// first.
+// pace is the time in nanoseconds within which 19 of 20 calls of a method are answered; 0 before
+// the first.
 type pace struct{ atomic.Int64 }
 
-// observe takes a call into account.  A slow one raises the time by as much as 19 fast ones lower it
-// (Ma, Muthukrishnan and Sandler, Frugal streaming for estimating quantiles).  Callers that observe
-// at once may lose one, which does no harm.
+// observe takes a call into account.  A slow one raises the time by as much as 19 fast ones lower
+// it (Ma, Muthukrishnan and Sandler, Frugal streaming for estimating quantiles).  Callers that
+// observe at once may lose one, which does no harm.
 func (c *pace) observe(took int64) {
 	const share = 20
 	old := c.Load()
@@ -68,8 +68,8 @@ func (p *Proxy) pace(method string) *pace {
 	return next[method]
 }
 
-// mayHedge reports whether a second member may be asked while the first works on the call.  A policy
-// or a key has chosen that very member for a reason.
+// mayHedge reports whether a second member may be asked while the first works on the call.  A
+// policy or a key has chosen that very member for a reason.
 func (c *call) mayHedge(contract expose.Contract) bool {
 	p := c.p
 	if !contract.MayHedge() || c.req.key != anyMember || p.opts.Pick != nil || p.opts.NoHedging {
@@ -103,8 +103,8 @@ type hedge struct {
 	err     error
 }
 
-// hedged sends the request to r, and to another member as well if r takes long.  If that one answers
-// first, it is c.other, and the result is its.
+// hedged sends the request to r, and to another member as well if r takes long.  If that one
+// answers first, it is c.other, and the result is its.
 func (c *call) hedged(ctx context.Context, r *replica, limit time.Time) error {
 	p, usual := c.p, c.p.pace(c.req.name)
 	ctx, cancel := context.WithDeadline(ctx, limit)
@@ -205,8 +205,8 @@ func (h *hedge) copyRequest() bool {
 
 func isAnswered(err error) bool { return err == nil || classify(err).answered }
 
-// decide ends a call whose first attempt has returned err after the second had begun.  It waits for that
-// one, and returns the answer of the first if there is one.
+// decide ends a call whose first attempt has returned err after the second had begun.  It waits for
+// that one, and returns the answer of the first if there is one.
 func (c *call) decide(h *hedge, err error) error {
 	answered := isAnswered(err)
 	if answered {

@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// TestHedgedResults stops one of two servers for good.  Calls of every kind get the answers of the other,
-// long before an attempt ends.
+// TestHedgedResults stops one of two servers for good.  Calls of every kind get the answers of the
+// other, long before an attempt ends.
 func TestHedgedResults(t *testing.T) {
 	t.Parallel()
 	var stopped atomic.Int32 // the server that does not answer

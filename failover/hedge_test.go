@@ -142,8 +142,8 @@ func TestHedgesAreFew(t *testing.T) {
 	})
 }
 
-// TestHedgeTail has one member of five take 50 times as long for one call of ten, and compares how long
-// the slowest calls take with and without a second member.
+// TestHedgeTail has one member of five take 50 times as long for one call of ten, and compares how
+// long the slowest calls take with and without a second member.
 func TestHedgeTail(t *testing.T) {
 	t.Parallel()
 	tail := make(map[bool]time.Duration)

@@ -244,7 +244,8 @@ func TestCallsByKeyDoNotAllocate(t *testing.T) {
 	}
 }
 
-// TestKeyLoad has a key in great demand, whose member shares it with others only if there is a bound.
+// TestKeyLoad has a key in great demand, whose member shares it with others only if there is a
+// bound.
 func TestKeyLoad(t *testing.T) {
 	t.Parallel()
 	for _, load := range []float64{0, 1.25} {

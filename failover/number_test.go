@@ -41,7 +41,8 @@ func TestNumbers(t *testing.T) {
 	end()
 }
 
-// till is an object whose method notes the numbers of its calls.  Every other call seems to be lost.
+// till is an object whose method notes the numbers of its calls.  Every other call seems to be
+// lost.
 type till struct {
 	mu  sync.Mutex
 	got []Number
@@ -83,8 +84,9 @@ func (l *till) serve(t *testing.T, opts core.DaemonOptions) python.URI {
 	return uri
 }
 
-// A call of a numbered method goes to another member when its outcome is unknown, with the number that
-// it had.  Other calls get no number.  A router does the same for clients that know no numbers.
+// A call of a numbered method goes to another member when its outcome is unknown, with the number
+// that it had.  Other calls get no number.  A router does the same for clients that know no
+// numbers.
 func TestNumberedCallKeepsItsNumber(t *testing.T) {
 	t.Parallel()
 	for _, routed := range []bool{false, true} {
@@ -116,7 +118,8 @@ func TestNumberedCallKeepsItsNumber(t *testing.T) {
 	}
 }
 
-// A program that makes a call again after a restart chooses the number, so that the servers know the call.
+// A program that makes a call again after a restart chooses the number, so that the servers know
+// the call.
 func TestChosenNumber(t *testing.T) {
 	t.Parallel()
 	var l till

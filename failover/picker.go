@@ -16,8 +16,8 @@ import (
 // It chooses among the members that are equally good for the call: healthy ones of the preferred
 // zone, if there are any, without those that the call has tried. There is at least one. They are in
 // the order in which the [Resolver] lists them. An index out of range stands for the first member.
-// Many goroutines call a Picker at once, on the way of every attempt, so it has to be quick. It must
-// not keep the slice.
+// Many goroutines call a Picker at once, on the way of every attempt, so it has to be quick. It
+// must not keep the slice.
 //
 // Calls by key ([Proxy.ByKey]) do not ask it.
 type Picker func(members []Member) int
@@ -109,7 +109,8 @@ func PickerNames() []string {
 	return names
 }
 
-// NewPicker returns the policy with that name, for [Options].Pick.  An empty name means the default.
+// NewPicker returns the policy with that name, for [Options].Pick.  An empty name means the
+// default.
 func NewPicker(name string) (Picker, error) {
 	for _, p := range policies {
 		if p.name == cmp.Or(name, policies[0].name) {

@@ -73,7 +73,8 @@ func TestPicker(t *testing.T) {
 	})
 }
 
-// TestPolicies has each policy choose for calls that cost nothing, with members of weights 1, 2 and 3.
+// TestPolicies has each policy choose for calls that cost nothing, with members of weights 1, 2 and
+// 3.
 func TestPolicies(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

@@ -11,9 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Receipt tells how a call to a group went: which members were tried, what happened to each, and how
-// long it took.  [WithReceipt] asks for one.  As a [slog.LogValuer] it is an attribute for logs, and
-// its String is for people.
+// Receipt tells how a call to a group went: which members were tried, what happened to each, and
+// how long it took.  [WithReceipt] asks for one.  As a [slog.LogValuer] it is an attribute for
+// logs, and its String is for people.
 type Receipt struct {
 	Group   string
 	Method  string
@@ -41,8 +41,8 @@ const maxTries = 32
 
 type receiptKey struct{}
 
-// WithReceipt returns a context whose calls of a [Proxy] store in r how they went, when they end.  It
-// is for one call at a time: the next one replaces what the last one stored.
+// WithReceipt returns a context whose calls of a [Proxy] store in r how they went, when they end.
+// It is for one call at a time: the next one replaces what the last one stored.
 //
 // There is no such thing as the last call of a proxy, since many goroutines share it.
 func WithReceipt(ctx context.Context, r *Receipt) context.Context {

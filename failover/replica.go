@@ -89,9 +89,9 @@ func (r *replica) contract(method string) expose.Contract {
 	return expose.Plain
 }
 
-// expect is the latency to expect, in nanoseconds, from a replica with so many calls under way; 0
-// if nothing is known.  While a call is finding that out, the others prefer every replica that is
-// known to answer.
+// expect is the latency to expect, in nanoseconds, from a replica with this number of calls under
+// way; 0 if nothing is known.  While a call is finding that out, the others prefer every replica
+// that is known to answer.
 func (r *replica) expect(now, calls int64) float64 {
 	latency := r.estimate(now)
 	if latency == 0 && calls > 0 {

@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// TestRouterShares has a client that makes many calls at once, as those in Go do, by another id than the
-// members know.
+// TestRouterShares has a client that makes many calls at once, as those in Go do, by another id
+// than the members know.
 func TestRouterShares(t *testing.T) {
 	t.Parallel()
 	l := &ledger{runs: make(map[int]int)}

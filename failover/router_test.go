@@ -56,8 +56,8 @@ func stock(t *testing.T, uri python.URI) *core.Proxy {
 	return p
 }
 
-// TestRouterStays has clients that stay with their member until it dies between two calls, which they
-// do not notice.
+// TestRouterStays has clients that stay with their member until it dies between two calls, which
+// they do not notice.
 func TestRouterStays(t *testing.T) {
 	t.Parallel()
 	l := &ledger{runs: make(map[int]int)}

@@ -52,7 +52,7 @@ func (s *silence) wait(start, now int64) {
 	s.counted = max(now, s.counted)
 }
 
-// suspectLocked leaves the replica out until a PING is answered.  Who calls it has to see to the
+// suspectLocked leaves the replica out until a PING is answered.  The caller has to see to the
 // PING.
 func (r *replica) suspectLocked() {
 	if r.ejected.Load() == 0 {
@@ -68,8 +68,8 @@ func (p *Proxy) suspect(r *replica) {
 	p.probe(r)
 }
 
-// guard ends a call whose connection carries no other, and no PING therefore, when r falls silent: it
-// asks over the proxy's own connection, unless r was heard otherwise.
+// guard ends a call whose connection carries no other, and no PING therefore, when r falls silent:
+// it asks over the proxy's own connection, unless r was heard otherwise.
 func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	pause := p.opts.SilenceTimeout / 2

@@ -73,8 +73,8 @@ func (l *listener) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// kill leaves nothing that answers when it returns, as the death of a process does.  The connections come
-// first: the daemon closes them, too, when it has lost its listener, but later.
+// kill leaves nothing that answers when it returns, as the death of a process does.  The
+// connections come first: the daemon closes them, too, when it has lost its listener, but later.
 func (l *listener) kill() {
 	l.cut()
 	l.Close()

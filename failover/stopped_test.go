@@ -22,8 +22,8 @@ import (
 // memberVariable has TestServeMember be the member of that name.
 const memberVariable = "FAILOVER_TEST_MEMBER"
 
-// TestServeMember is no test: it prints its address, and then a line for each call that waits, until
-// stdin ends.
+// TestServeMember is no test: it prints its address, and then a line for each call that waits,
+// until stdin ends.
 func TestServeMember(t *testing.T) {
 	name := os.Getenv(memberVariable)
 	if name == "" {

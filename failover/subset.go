@@ -5,15 +5,16 @@ import (
 	"slices"
 )
 
-// defaultSubset bounds the connections of a client, and so those of each server.  A smaller one would
-// leave a client with few members when some of them fail, and spread the load less evenly.
+// defaultSubset bounds the connections of a client, and so those of each server.  A smaller one
+// would leave a client with few members when some of them fail, and spread the load less evenly.
 const defaultSubset = 32
 
 // chooseNear brings those members to the front that a client calls first.
 //
-// Of members that are equally good for the client, it takes those with the smallest draws for it, as
-// keys find their members.  So clients need not know of each other, the members have equal shares of
-// the clients but for chance, and one that comes or goes changes one member of a few clients.
+// Of members that are equally good for the client, it takes those with the smallest draws for it,
+// as keys find their members.  So clients need not know of each other, the members have equal
+// shares of the clients but for chance, and one that comes or goes changes one member of a few
+// clients.
 func (v *view) chooseNear(n int, client keyHash) {
 	v.near = len(v.candidates)
 	if n < 0 || n >= v.near {

@@ -28,8 +28,8 @@ func manyMembers(n int) []candidate {
 	return members
 }
 
-// TestSubsetsAreEven has 1,000 clients of 400 members.  Chance alone decides who has whom, so the number
-// of clients of a member scatters by the square root of its mean.
+// TestSubsetsAreEven has 1,000 clients of 400 members.  Chance alone decides who has whom, so the
+// number of clients of a member scatters by the square root of its mean.
 func TestSubsetsAreEven(t *testing.T) {
 	t.Parallel()
 	const clients, n = 1000, 400
@@ -71,7 +71,8 @@ func TestSubsetsStay(t *testing.T) {
 	}
 }
 
-// TestSubsetOfProxy has a proxy call few of many members, and others only when none of those is well.
+// TestSubsetOfProxy has a proxy call few of many members, and others only when none of those is
+// well.
 func TestSubsetOfProxy(t *testing.T) {
 	t.Parallel()
 	for _, name := range PickerNames() {

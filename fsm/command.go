@@ -70,8 +70,8 @@ const (
 
 	// KindGrantLease uses Lease, without Granted.  It makes the lease, or changes its TTL.
 	KindGrantLease Kind = 22
-	// KindEndLeases uses Names, which are ids of leases.  All that a lease keeps goes with it: names
-	// are removed, members leave their groups, locks are given back.  Counts the leases.
+	// KindEndLeases uses Names, which are ids of leases.  All that a lease keeps goes with it:
+	// names are removed, members leave their groups, locks are given back.  Counts the leases.
 	KindEndLeases Kind = 23
 	// KindLock uses Name, which is the lock, Lease.ID, and URI, which is [Claim].Value.  The lease
 	// claims the lock: it gets it at once, or when the claims before it have ended.  A repetition
@@ -80,13 +80,13 @@ const (
 	KindLock Kind = 24
 	// KindUnlock uses Name and Lease.ID.  It ends the claim of a lease.  Counts 1 if there was one.
 	KindUnlock Kind = 25
-	// KindTransact uses Conditions, Steps and Lease.ID.  If all conditions hold, it runs the steps in
-	// their order, with one revision for all.  If one of them is refused, none has run.  Count is
-	// then the number of the condition or step, from 0.  Counts the steps otherwise.
+	// KindTransact uses Conditions, Steps and Lease.ID.  If all conditions hold, it runs the steps
+	// in their order, with one revision for all.  If one of them is refused, none has run.  Count
+	// is then the number of the condition or step, from 0.  Counts the steps otherwise.
 	//
 	// Steps may be of the kinds KindRegister, KindRemove, KindSetTags, KindJoin, KindJoinPrimary,
-	// KindLeave, KindLock and KindUnlock.  What they register or join is kept by the lease, if there
-	// is one, and goes when the lease ends.
+	// KindLeave, KindLock and KindUnlock.  What they register or join is kept by the lease, if
+	// there is one, and goes when the lease ends.
 	KindTransact Kind = 26
 
 	// The kinds below are of format 2.  Names are those of topics, which are apart from all others.
@@ -95,28 +95,31 @@ const (
 	KindPutTopic Kind = 27
 	// KindRemoveTopics uses Names.  Counts the topics that were there.
 	KindRemoveTopics Kind = 28
-	// KindAppend uses Name, Events and Expect.  It adds events to a topic.  Counts those that were not
-	// there yet.  Result.Number is that of the last one.
+	// KindAppend uses Name, Events and Expect.  It adds events to a topic.  Counts those that were
+	// not there yet.  Result.Number is that of the last one.
 	KindAppend Kind = 29
-	// KindPurge uses Name and Number.  It drops the events of a topic before that number.  Counts them.
+	// KindPurge uses Name and Number.  It drops the events of a topic before that number.  Counts
+	// them.
 	KindPurge Kind = 30
-	// KindExpire drops the events of all topics that are older than [Limits].Age.  Counts the topics
-	// that had some.
+	// KindExpire drops the events of all topics that are older than [Limits].Age.  Counts the
+	// topics that had some.
 	KindExpire Kind = 31
-	// KindPutCursor uses Name, and of Cursor all but Created and Acked.  It makes the cursor, or changes
-	// its settings.  Next counts only for a new one.  0 means the next event that comes.
+	// KindPutCursor uses Name, and of Cursor all but Created and Acked.  It makes the cursor, or
+	// changes its settings.  Next counts only for a new one.  0 means the next event that comes.
 	KindPutCursor Kind = 32
-	// KindAck uses Name, and of Cursor the Name and Acked, which are the events that were acknowledged.
+	// KindAck uses Name, and of Cursor the Name and Acked, which are the events that were
+	// acknowledged.
 	KindAck Kind = 33
 	// KindRemoveCursor uses Name and Cursor.Name.  Counts 1 if there was one.
 	KindRemoveCursor Kind = 34
-	// KindDiskFull and KindDiskFree use Node.ID.  While the disk of a node is full, topics take no events.
+	// KindDiskFull and KindDiskFree use Node.ID.  While the disk of a node is full, topics take no
+	// events.
 	KindDiskFull Kind = 35
 	KindDiskFree Kind = 36
 
-	// KindPutDocument uses Name, Settings, which is the text, and Expect, which is [Document].Modified: 0
-	// does not ask for that.  It makes the document or replaces its text.  Without a text there is no
-	// document any more.
+	// KindPutDocument uses Name, Settings, which is the text, and Expect, which is
+	// [Document].Modified: 0 does not ask for that.  It makes the document or replaces its text.
+	// Without a text there is no document any more.
 	KindPutDocument Kind = 37
 
 	lastKind = KindPutDocument
@@ -214,16 +217,16 @@ type Command struct {
 
 	Format uint8
 	Lease  Lease
-	// Conditions and Steps belong to KindTransact.  Steps need no Time, Session, Actor and Reason of
-	// their own.
+	// Conditions and Steps belong to KindTransact.  Steps need no Time, Session, Actor and Reason
+	// of their own.
 	Conditions []Condition
 	Steps      []Command
 
 	Limits   Limits
 	Settings string
 	Events   []NewEvent
-	// Expect makes KindAppend do nothing unless the next event of the topic has this number.  0 does not
-	// ask for that.  Events that are there already are no reason to refuse the command.
+	// Expect makes KindAppend do nothing unless the next event of the topic has this number.  0
+	// does not ask for that.  Events that are there already are no reason to refuse the command.
 	Expect uint64
 	Number uint64
 	Cursor *Cursor // nil unless the kind uses it
@@ -296,7 +299,7 @@ type Condition struct {
 	// Name is an entry, a group, or a lock if Lock is set.
 	Name string
 	Lock bool
-	// Revision is [Entry].Modified, [Group].Version, or the [Claim].Fence of the holder of the lock.
-	// 0 means that there is no such name, or that nobody has the lock.
+	// Revision is [Entry].Modified, [Group].Version, or the [Claim].Fence of the holder of the
+	// lock. 0 means that there is no such name, or that nobody has the lock.
 	Revision uint64
 }

@@ -12,3 +12,12 @@
 // other.  [State.View] gives readers an immutable view in constant time.  [State.Observe] tells
 // what each log entry changed, [View.Since] what has changed since a revision.
 package fsm
+
+// The files, from the top down:
+//
+//	state.go             State, the entry point
+//	apply*.go, txn.go    what each command does to the next view
+//	snapshot*.go         the format of a snapshot, its writer and its reader
+//	codec.go, coder.go   the format of a log entry, and the fields that both formats are made of
+//	history.go, view.go  what readers can ask
+//	name.go, topic.go... the values that a view holds

@@ -58,8 +58,8 @@ func AppendEvent(b []byte, e *Event) []byte {
 	return b
 }
 
-// EventSize returns how many bytes the first event of b has, which may be more than b.  It is 0 if b is
-// too short to tell.
+// EventSize returns how many bytes the first event of b has, which may be more than b.  It is 0 if
+// b is too short to tell.
 func EventSize(b []byte) int {
 	if len(b) < eventFrame {
 		return 0

@@ -17,11 +17,11 @@ const leastRise = 100_000
 // those of the old one.
 //
 // The sessions stay: a client that repeats a command whose result v has gets that result.  The
-// leases stay as well, and end if nobody renews them.  The locks are free, since the old cluster may
-// have given them to others, and a holder that was told so would never give them back.
+// leases stay as well, and end if nobody renews them.  The locks are free, since the old cluster
+// may have given them to others, and a holder that was told so would never give them back.
 //
-// The nodes and their incarnations are gone.  The history begins anew, since nobody can go on from a
-// revision of the old cluster ([View.Since]).
+// The nodes and their incarnations are gone.  The history begins anew, since nobody can go on from
+// a revision of the old cluster ([View.Since]).
 func (v *View) ForNewCluster(id string, now int64) *View {
 	t := &txn{View: *v, reason: "a new cluster began with a backup"}
 	t.clusterID = id
@@ -38,8 +38,8 @@ func (v *View) ForNewCluster(id string, now int64) *View {
 	return &t.View
 }
 
-// WithoutEvents returns the state with all topics empty, for a backup that has no files with their events.
-// The cursors stay, and numbers go on where they were.
+// WithoutEvents returns the state with all topics empty, for a backup that has no files with their
+// events. The cursors stay, and numbers go on where they were.
 func (v *View) WithoutEvents() *View {
 	next := *v
 	for _, topic := range v.topics.all() {

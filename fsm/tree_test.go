@@ -69,8 +69,8 @@ func checkTree(t *testing.T, what string, tr tree[string, int], want map[string]
 	checkNodes(t, what, tr.root, depth(tr.root)-1)
 }
 
-// checkNodes checks the shape of a tree: leaves are equally deep, no node is empty or too large, and
-// keys are where branch looks for them.
+// checkNodes checks the shape of a tree: leaves are equally deep, no node is empty or too large,
+// and keys are where branch looks for them.
 func checkNodes(t *testing.T, what string, n *treeNode[string, int], level int) {
 	t.Helper()
 	if n == nil {

@@ -1,8 +1,8 @@
 // Package gateway lets programs that do not speak Pyro call objects: by HTTP, with JSON.
 //
 // It has the addresses, parameters, headers and results of Pyro5's own gateway (the module
-// Pyro5.utils.httpgateway), so that a program that uses that one changes the host name and nothing
-// else:
+// Pyro5.utils.httpgateway), so that a program that uses Pyro5's gateway changes the host name and
+// nothing else:
 //
 //	GET  /pyro/                       a page with the objects that can be called
 //	GET  /pyro/NAME/METHOD?arg=text   a call, whose answer is the result in JSON

@@ -229,8 +229,8 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	return sendStream(life, w, c, result.Stream, g.opts.MaxResultBytes)
 }
 
-// authorize refuses what the client may not do.  Without a description of the object nobody knows what
-// is an attribute.  Then the client needs one of the two rights.
+// authorize refuses what the client may not do.  Without a description of the object nobody knows
+// what is an attribute.  Then the client needs one of the two rights.
 func (g *Gateway) authorize(ctx context.Context, c *request, d *description) error {
 	if g.opts.Authorize == nil {
 		return nil

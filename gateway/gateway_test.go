@@ -92,7 +92,8 @@ func TestNoAnswer(t *testing.T) {
 	}
 }
 
-// TestTrace: a call belongs to the trace of the HTTP request (https://www.w3.org/TR/trace-context/).
+// TestTrace: a call belongs to the trace of the HTTP request
+// (https://www.w3.org/TR/trace-context/).
 func TestTrace(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Options{})
@@ -166,7 +167,8 @@ func TestClientGoes(t *testing.T) {
 	}
 }
 
-// TestReconnect: browsers connect again after the end of a stream, which must not call the method again.
+// TestReconnect: browsers connect again after the end of a stream, which must not call the method
+// again.
 func TestReconnect(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Options{})

@@ -22,9 +22,9 @@ const (
 	daemonObject = "Pyro.Daemon"
 )
 
-// calledAs is the annotation of each connection to an object, with the name by which clients call it.  Nodes
-// refuse connections to their own services under other names: the rights of clients were checked for these,
-// and to a node the gateway is a program of its machine.
+// calledAs is the annotation of each connection to an object, with the name by which clients call
+// it.  Nodes refuse connections to their own services under other names: the rights of clients were
+// checked for these, and to a node the gateway is a program of its machine.
 const calledAs = "PCAS"
 
 // objects are those that were called lately.  Requests share the connections to each.

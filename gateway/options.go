@@ -11,7 +11,8 @@ import (
 // DefaultExpose is the expression for names that Pyro5's gateway has, too.
 const DefaultExpose = `http\.`
 
-// AboutObject stands for a method in questions about an object: what it offers, and how that is called.
+// AboutObject stands for a method in questions about an object: what it offers, and how that is
+// called.
 const AboutObject = "$meta"
 
 // readAttribute is how Pyro calls reading an attribute.
@@ -23,11 +24,12 @@ type Options struct {
 	// to match the beginning of the name.  Empty means [DefaultExpose]; ".*" exposes all names.
 	Expose string
 	// Authorize decides about a request for an exposed object.  Its error refuses the request with
-	// status 403 and the error's text.  ctx belongs to the request's.  The method is "__getattr__" for
-	// an attribute, and [AboutObject] for questions about the object.  Nil allows everything.
+	// status 403 and the error's text.  ctx belongs to the request's.  The method is "__getattr__"
+	// for an attribute, and [AboutObject] for questions about the object.  Nil allows everything.
 	Authorize func(ctx context.Context, object, method string) error
 	// CheckKey reports whether a request has the right key, which is in the header
-	// X-Pyro-Gateway-Key or the parameter $key.  Nil asks for no key.  The page at /pyro/ needs none.
+	// X-Pyro-Gateway-Key or the parameter $key.  Nil asks for no key.  The page at /pyro/ needs
+	// none.
 	CheckKey func(key string) bool
 	// Origins lists the web sites whose pages may call objects, such as "https://bank.example.org".
 	// "*" stands for all sites.  Pages that the gateway's own address serves always may, and so may

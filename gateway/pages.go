@@ -12,11 +12,11 @@ import (
 
 // pages knows which web pages may call objects.
 //
-// A browser lets a page of any site send requests to any address that the browser can reach, such as
-// localhost.  It says which site the page is of, and a GET runs a method here, so the gateway has to
-// look.  Browsers send the header Origin with every POST, and with a GET whose answer the page wants
-// to read.  Of all other requests they say in Sec-Fetch-Site where they come from, but only to
-// localhost and by TLS.
+// A browser lets a page of any site send requests to any address that the browser can reach, such
+// as localhost.  It says which site the page is of, and a GET runs a method here, so the gateway
+// has to look.  Browsers send the header Origin with every POST, and with a GET whose answer the
+// page wants to read.  Of all other requests they say in Sec-Fetch-Site where they come from, but
+// only to localhost and by TLS.
 type pages struct {
 	any     bool
 	origins []string // such as "https://bank.example.org", in lower case
@@ -82,8 +82,9 @@ func (p *pages) checkCaller(r *http.Request) error {
 	return &refusal{http.StatusForbidden, fmt.Sprintf("403 Forbidden - a page of %s may not call objects here: the gateway needs the option that allows it (--gateway-cors)", origin)}
 }
 
-// CheckHost returns an error for a request that the gateway would refuse since it reaches a loopback address
-// under a name that is neither among Hosts nor in Origins.  It is for other pages of the same port.
+// CheckHost returns an error for a request that the gateway would refuse since it reaches a
+// loopback address under a name that is neither among Hosts nor in Origins.  It is for other pages
+// of the same port.
 func (o Options) CheckHost(r *http.Request) error {
 	p, err := newPages(o.Origins, o.Hosts)
 	if err != nil {
@@ -92,8 +93,8 @@ func (o Options) CheckHost(r *http.Request) error {
 	return p.checkHost(r)
 }
 
-// checkHost refuses requests that reach a loopback address under a name that is not known to be this
-// machine's.
+// checkHost refuses requests that reach a loopback address under a name that is not known to be
+// this machine's.
 func (p *pages) checkHost(r *http.Request) error {
 	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if !ok || p.any {

@@ -32,8 +32,8 @@ type request struct {
 	kwargs python.Kwargs       // likewise
 }
 
-// readQuery reads the parameters in the address.  Those that begin with "$" are for the gateway, the
-// others are arguments.
+// readQuery reads the parameters in the address.  Those that begin with "$" are for the gateway,
+// the others are arguments.
 func (c *request) readQuery(query string) error {
 	values, err := url.ParseQuery(query)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// signature is how a method is called, as servers of this project tell it: "(name: str, /, n: int = 1,
-// *rest: float) -> str" (see expose.Details).  Types are Python's.
+// signature is how a method is called, as servers of this project tell it: "(name: str, /, n: int =
+// 1, *rest: float) -> str" (see expose.Details).  Types are Python's.
 type signature struct {
 	params []param
 	rest   *param // takes further positional arguments
@@ -117,8 +117,9 @@ func splitTop(text string, sep byte) (parts []string) {
 }
 
 // bind turns arguments that came as text into those of a call, after the positional ones that there
-// are.  What the server tells of the method gives them their types, and the places of those that have
-// no name there.  Without a signature they are keyword arguments with text, as in Pyro5's gateway.
+// are.  What the server tells of the method gives them their types, and the places of those that
+// have no name there.  Without a signature they are keyword arguments with text, as in Pyro5's
+// gateway.
 func (s *signature) bind(args []any, texts map[string][]string) (_ []any, named map[string]any) {
 	named = make(map[string]any, len(texts))
 	if s == nil {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// beatEvery is how often a silent stream of events sends a comment, since proxies give up silent
-	// connections, mostly after a minute.
+	// beatEvery is how often a silent stream of events sends a comment, since proxies give up
+	// silent connections, mostly after a minute.
 	beatEvery = 15 * time.Second
 	// closeTimeout bounds telling an object that nobody wants further items.
 	closeTimeout = 2 * time.Second
@@ -71,9 +71,9 @@ func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.
 	}
 }
 
-// lingering returns a context that ends a while after ctx.  An item that is under way when ctx ends can
-// arrive, and then the object can be told that nobody wants further ones.  Otherwise the connection
-// would be cut, after which servers keep a stream for half a minute.
+// lingering returns a context that ends a while after ctx.  An item that is under way when ctx ends
+// can arrive, and then the object can be told that nobody wants further ones.  Otherwise the
+// connection would be cut, after which servers keep a stream for half a minute.
 func lingering(ctx context.Context) (context.Context, context.CancelFunc) {
 	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(closeTimeout, cancel) })
@@ -83,8 +83,8 @@ func lingering(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// next returns the next item, or io.EOF.  Each may take as long as a call, but events may take as long
-// as they like.
+// next returns the next item, or io.EOF.  Each may take as long as a call, but events may take as
+// long as they like.
 func (c *request) next(ctx context.Context, s *core.Stream) ([]byte, error) {
 	if c.format != asEvents {
 		var cancel context.CancelFunc
@@ -215,8 +215,8 @@ func (o *itemWriter) end() {
 	}
 }
 
-// fail tells of an error after items.  A client that reads an array or lines sees that the answer is
-// cut off, as the status cannot change any more.
+// fail tells of an error after items.  A client that reads an array or lines sees that the answer
+// is cut off, as the status cannot change any more.
 func (o *itemWriter) fail(err error) {
 	_, e := failure(err)
 	text := oneLine(exceptionJSON(e))

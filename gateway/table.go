@@ -53,8 +53,8 @@ func table(value any) [][]string {
 	return [][]string{{cell(value)}}
 }
 
-// columnsOf returns the keys of all dicts in a list, in the order in which they come first; false if
-// there is anything else in the list, or nothing.
+// columnsOf returns the keys of all dicts in a list, in the order in which they come first; false
+// if there is anything else in the list, or nothing.
 func columnsOf(list []any) (columns []string, ok bool) {
 	seen := make(map[string]bool)
 	for _, item := range list {

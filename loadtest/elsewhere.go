@@ -232,7 +232,7 @@ type Step struct {
 	Fault   string `json:"fault"`
 	At      string `json:"at"` // since the start of recording
 	Target  string `json:"target"`
-	OneOf   int    `json:"one_of"`  // the target is chosen by chance from so many; 1: it is certain
+	OneOf   int    `json:"one_of"`  // number of candidates that the target is drawn from; 1: it is certain
 	Command string `json:"command"` // empty: connections of the generator are broken
 }
 

@@ -265,8 +265,8 @@ func fate(err error) ledger.Fate {
 	return ledger.Unknown
 }
 
-// outcomeOf is core.OutcomeOf, but for a method that lost somebody it depends on: how far it had come
-// is not known.
+// outcomeOf is core.OutcomeOf, but for a method that lost somebody it depends on: how far it had
+// come is not known.
 func outcomeOf(err error) core.CallOutcome {
 	outcome := core.OutcomeOf(err)
 	if e, ok := errors.AsType[*python.Exception](err); ok && outcome == core.CallException &&

@@ -54,9 +54,9 @@ type Admin interface {
 
 // AdminServant returns the object to register under [AdminID]: nodes() is a list of dicts, leader()
 // one of them or None; health() is what this node alone sees, a dict of its id and such a list;
-// clients() is a list of dicts of the node's clients; backup(events=False) is a generator of the bytes
-// of a backup; sign_in() is a link; transfer(to=None) and remove(id) return None.  An unknown node is a
-// NamingError.
+// clients() is a list of dicts of the node's clients; backup(events=False) is a generator of the
+// bytes of a backup; sign_in() is a link; transfer(to=None) and remove(id) return None.  An unknown
+// node is a NamingError.
 func AdminServant(a Admin) *expose.Servant {
 	s := adminServant{a}
 	return &expose.Servant{Class: "Cluster", Methods: []expose.Method{
@@ -188,8 +188,8 @@ func (o *Operator) RemoveNode(ctx context.Context, node string) error {
 	return o.client.ask(ctx, o.client.admin, "remove", nil, o.nodeID(ctx, node))
 }
 
-// SignIn returns a link to the web page of the node that answers.  A browser that opens it within two
-// minutes may do there what this program may do.
+// SignIn returns a link to the web page of the node that answers.  A browser that opens it within
+// two minutes may do there what this program may do.
 func (o *Operator) SignIn(ctx context.Context) (url string, err error) {
 	err = o.client.ask(ctx, o.client.admin, "sign_in", &url)
 	return url, err

@@ -12,7 +12,7 @@ import (
 const (
 	// backupChunk is how many bytes of a backup are sent at once.
 	backupChunk = 256 << 10
-	// backupPause is after what time fewer are sent: the client waits only so long for each part.
+	// backupPause is the time after which a shorter part is sent, before the client times out.
 	backupPause = time.Second
 )
 
@@ -65,8 +65,8 @@ func (c *chunks) flush() error {
 
 // Backup writes a backup of the cluster's state to w, as it comes from a node, with the events of
 // durable topics if events is set.  Each part may take as long as one operation of the client.  An
-// error may leave a part of the backup in w: begin anew, and another node may answer.  The serializer
-// json cannot carry a backup.
+// error may leave a part of the backup in w: begin anew, and another node may answer.  The
+// serializer json cannot carry a backup.
 func Backup(ctx context.Context, c *Client, w io.Writer, events bool) error {
 	var stream *core.Stream
 	err := within(ctx, c.opts.Timeout, func(ctx context.Context) error { return c.ask(ctx, c.admin, "backup", &stream, events) })
@@ -89,7 +89,7 @@ func Backup(ctx context.Context, c *Client, w io.Writer, events bool) error {
 	}
 }
 
-// within gives f so much time.
+// within runs f with a timeout of d.
 func within(ctx context.Context, d time.Duration, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()

@@ -23,8 +23,8 @@ import (
 
 const (
 	defaultTimeout = 10 * time.Second
-	// leaderPatience is how long a change waits for the leader before another node gets it, too.  When
-	// the leader hangs, the others have replaced it after about that time.
+	// leaderPatience is how long a change waits for the leader before another node gets it, too.
+	// When the leader hangs, the others have replaced it after about that time.
 	leaderPatience = 300 * time.Millisecond
 )
 
@@ -54,12 +54,12 @@ func (o ClientOptions) withDefaults() ClientOptions {
 
 // Client is a client of the name server.  It is safe for concurrent use.
 //
-// It goes to another node when one fails or cannot answer, until the operation's time is over.  Any node
-// takes changes, but the client sends them to the leader if that is among its nodes: the others would
-// have to send them on.
-// Writes are numbered, so one that is sent again because its answer was lost happens once, and
-// Register with Safe that wins says so.  (Only with this project's name server; with stock Pyro5's
-// a repeated write may find its own traces, or undo what somebody else wrote meanwhile.)
+// It goes to another node when one fails or cannot answer, until the operation's time is over.  Any
+// node takes changes, but the client sends them to the leader if that is among its nodes: the
+// others would have to send them on.  Writes are numbered, so one that is sent again because its
+// answer was lost happens once, and Register with Safe that wins says so.  (Only with this
+// project's name server; with stock Pyro5's a repeated write may find its own traces, or undo what
+// somebody else wrote meanwhile.)
 //
 // An error that is a python.NamingError is the name server's answer; see [ErrUnknownName] and
 // [ErrAlreadyRegistered].  When no node answered it is a *failover.CallError.
@@ -104,7 +104,8 @@ var adminContracts = map[string]expose.Contract{
 
 var repeatedContracts = map[string]expose.Contract{"transfer": expose.Idempotent}
 
-// NewClient returns a client that asks the nodes at these addresses: host, host:port, [ipv6]:port or ./u:path; a missing port is
+// NewClient returns a client that asks the nodes at these addresses: host, host:port, [ipv6]:port
+// or ./u:path; a missing port is
 // 9090.  It does no I/O.
 func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	uris, err := nodeURIs(nodes)
@@ -255,7 +256,8 @@ func (c *Client) write(ctx context.Context, method string, out any, args ...any)
 type RegisterOptions struct {
 	Safe bool     // an existing name is an error, else it is overwritten with its tags
 	Tags []string // "group:NAME" makes the entry a member of that group, "group:NAME:primary" as with [JoinOptions].Primary
-	// Lease keeps the name: it is removed when the lease ends.  With nil it stays until it is removed.
+	// Lease keeps the name: it is removed when the lease ends.  With nil it stays until it is
+	// removed.
 	Lease *Lease
 }
 
@@ -264,8 +266,8 @@ type Entry struct {
 	Name string
 	URI  python.URI // of a group: one member that is alive
 	Tags []string   // sorted
-	// Revision is that of the last change, for [Transaction.If].  [Client.Lookup] tells it, lists do
-	// not.
+	// Revision is that of the last change, for [Transaction.If].  [Client.Lookup] tells it, lists
+	// do not.
 	Revision uint64
 }
 
@@ -299,11 +301,11 @@ type JoinOptions struct {
 	// Contract is what each method promises ([ContractOf]).  The error is [ErrDisagreement] if the
 	// group has one of the methods with another promise.  Nil compares nothing.
 	Contract map[string]expose.Contract
-	// NewContract makes Contract that of the group, whatever the group promised before.  It is for the
-	// servers of a new version, while they replace the old ones.
+	// NewContract makes Contract that of the group, whatever the group promised before.  It is for
+	// the servers of a new version, while they replace the old ones.
 	NewContract bool
-	// Lease keeps the member, which leaves when the lease ends.  With nil it stays until it leaves, or
-	// until the name server has found it dead for long.
+	// Lease keeps the member, which leaves when the lease ends.  With nil it stays until it leaves,
+	// or until the name server has found it dead for long.
 	Lease *Lease
 }
 
@@ -378,8 +380,8 @@ func findEntry(ctx context.Context, c *Client, name string) (Entry, error) {
 	return e, err
 }
 
-// entryOf reads what the name server says of a name: a URI, tags, and the revision, which a stock one
-// does not have.
+// entryOf reads what the name server says of a name: a URI, tags, and the revision, which a stock
+// one does not have.
 func entryOf(name string, answer any) (Entry, error) {
 	var pair []any
 	if err := python.Convert(&pair, answer); err != nil || len(pair) < 2 {
@@ -411,8 +413,8 @@ func entryOf(name string, answer any) (Entry, error) {
 	return e, nil
 }
 
-// List returns the names that q selects, in the order of the names; a stock name server has an order
-// of its own.  An entry whose URI cannot be read is left out and logged.
+// List returns the names that q selects, in the order of the names; a stock name server has an
+// order of its own.  An entry whose URI cannot be read is left out and logged.
 func (c *Client) List(ctx context.Context, q Query) (iter.Seq2[string, Entry], error) {
 	if q.fields() > 1 {
 		return nil, python.ValueError.New("you can only filter on one thing at a time")
@@ -429,8 +431,8 @@ func (c *Client) List(ctx context.Context, q Query) (iter.Seq2[string, Entry], e
 	return c.entries(ctx, call)
 }
 
-// ListAt returns the names that began with prefix at a revision.  The error is [ErrForgotten] if the
-// name server does not remember it.
+// ListAt returns the names that began with prefix at a revision.  The error is [ErrForgotten] if
+// the name server does not remember it.
 func (c *Client) ListAt(ctx context.Context, revision uint64, prefix string) (iter.Seq2[string, Entry], error) {
 	call := core.NewInvocation("list_at")
 	defer call.Free()
@@ -482,8 +484,8 @@ func (c *Client) entries(ctx context.Context, call *core.Invocation) (iter.Seq2[
 	}, nil
 }
 
-// invokeBySerpent makes a call whose result the name server cannot send in msgpack: a stock one has a
-// frozenset for names without tags, which only serpent takes.
+// invokeBySerpent makes a call whose result the name server cannot send in msgpack: a stock one has
+// a frozenset for names without tags, which only serpent takes.
 func (c *Client) invokeBySerpent(ctx context.Context, call *core.Invocation) error {
 	uris, err := nodeURIs(c.Addresses())
 	if err != nil {

@@ -14,12 +14,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// The members of a group have to agree on what their methods promise: a call whose outcome is unknown
-// at one of them is repeated at another.  So a server can say what it promises when it joins, and is
-// refused if the group promises something else.
+// The members of a group have to agree on what their methods promise: a call whose outcome is
+// unknown at one of them is repeated at another.  So a server can say what it promises when it
+// joins, and is refused if the group promises something else.
 //
-// The group's contract is a tag of the group.  So nodes need no new format for it, backups and exports
-// carry it, everybody can read it, and it ends with the group.
+// The group's contract is a tag of the group.  So nodes need no new format for it, backups and
+// exports carry it, everybody can read it, and it ends with the group.
 
 // contractTag begins that tag.  The rest has "method=contract" for each method, between semicolons.
 const contractTag = "contract:"
@@ -53,8 +53,8 @@ func contractOfObject(obj any, opts expose.Options) (map[string]expose.Contract,
 	return contract, nil
 }
 
-// differences returns a line for each method that both have and that promises something else in one of
-// them, in the order of names.
+// differences returns a line for each method that both have and that promises something else in one
+// of them, in the order of names.
 func differences(a, b map[string]string) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(a)) {
 		if other, ok := b[name]; ok && other != a[name] {
@@ -88,10 +88,10 @@ func withContract(tags []string, contract map[string]string) []string {
 	return append(tags, contractTag+strings.Join(methods, ";"))
 }
 
-// agree returns the command that joins a group and makes contract a part of the group's.  If that changes
-// the group's, the command has the condition that the group is still as v has it.  Methods that the
-// group did not have are added; others have to promise the same, unless renew says that the group is to
-// change, or no other member is alive.
+// agree returns the command that joins a group and makes contract a part of the group's.  If that
+// changes the group's, the command has the condition that the group is still as v has it.  Methods
+// that the group did not have are added; others have to promise the same, unless renew says that
+// the group is to change, or no other member is alive.
 func agree(v *fsm.View, join fsm.Command, contract map[string]string, renew bool) (fsm.Command, error) {
 	g, _ := v.Group(join.Name)
 	known, all := groupContract(g.Tags), make(map[string]string)

@@ -9,6 +9,6 @@
 //
 // [Client] asks any of several nodes, goes to the next when one fails, and gives every write a
 // number so that one that is repeated happens once.  [Locate] finds a name server as Pyro5's
-// locate_ns does.  Its [Coordinator] has leases, which keep names for as long as a program lives, and
-// locks; its [Operator] is for those who run the cluster.
+// locate_ns does.  Its [Coordinator] has leases, which keep names for as long as a program lives,
+// and locks; its [Operator] is for those who run the cluster.
 package naming

@@ -34,10 +34,11 @@ var (
 	// ErrLeaseEnded is returned for a lease that has ended, or never was.  It is the cause of a
 	// context that a [Lease] has ended.
 	ErrLeaseEnded = errors.New("naming: the lease has ended")
-	// ErrConflict is returned by [Coordinator.Transact] when a condition of the transaction does not hold.
+	// ErrConflict is returned by [Coordinator.Transact] when a condition of the transaction does
+	// not hold.
 	ErrConflict = errors.New("naming: a condition of the transaction does not hold")
-	// ErrDisagreement is returned by [Client.Join] when methods promise something else than those of the
-	// group, see [JoinOptions].Contract.
+	// ErrDisagreement is returned by [Client.Join] when methods promise something else than those
+	// of the group, see [JoinOptions].Contract.
 	ErrDisagreement = errors.New("naming: the contract differs from that of the group")
 	// ErrLocked is returned by [Coordinator.Lock] when somebody else has the lock for longer than
 	// [LockOptions].Wait.

@@ -221,8 +221,8 @@ type guardedAdmin struct {
 	journal *journal
 }
 
-// Backup is for those who may know all that is in a backup: the names, the leases that keep locks, and
-// the events.
+// Backup is for those who may know all that is in a backup: the names, the leases that keep locks,
+// and the events.
 func (a guardedAdmin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
 	actions := []string{lookupAction, lockAction}
 	if events {

@@ -19,7 +19,8 @@ const (
 	broadcastTries   = 3
 	broadcastTimeout = 700 * time.Millisecond
 	answerTimeout    = 500 * time.Millisecond
-	// peersTimeout is longer: a client that does not hear of the other nodes is lost without this one.
+	// peersTimeout is longer: a client that does not hear of the other nodes is lost without this
+	// one.
 	peersTimeout = 3 * time.Second
 )
 

@@ -231,7 +231,7 @@ func (r *proberRun) refresh(ctx context.Context) error {
 func (s *server) add(group string, m *fsm.Member, uri python.URI) {
 	s.members = append(s.members, probed{group, m.ID, m.Joined, uri, m.Health})
 	s.down = s.down && m.Health == fsm.Suspect
-	if m.Joined > s.joined { // who joins lives
+	if m.Joined > s.joined { // a server that has just joined is alive
 		s.joined, s.silent = m.Joined, 0
 	}
 	if since := time.Unix(0, m.Since); since.After(s.since) {
@@ -299,7 +299,7 @@ func (r *proberRun) dueServers(now time.Time) []*server {
 	return due
 }
 
-// pause returns the time until the next probe of a server that has been down for so long.
+// pause returns the time until the next probe of a server, given how long it has been down.
 func (r *proberRun) pause(down time.Duration) time.Duration {
 	longest := min(max(down/4, r.Interval), maxPause)
 	return longest - rand.N(longest/4+1)
@@ -359,7 +359,7 @@ func (r *proberRun) examine(ctx context.Context, s *server) []fsm.Verdict {
 		return verdictsOn(members, fsm.Suspect, err.Error())
 	}
 	isNews := sign == missing && asked.health == fsm.Alive
-	if len(members) > 1 && (isListDue || isNews) && (err == nil || sign == missing) { // who refused this connection refuses the next
+	if len(members) > 1 && (isListDue || isNews) && (err == nil || sign == missing) { // a server that refused this connection refuses the next
 		if verdicts, ok := r.examineAll(ctx, s, members); ok {
 			return verdicts
 		}

@@ -65,8 +65,8 @@ func (o ownGroups) List(ctx context.Context, q Query) (iter.Seq2[string, Entry],
 	}, nil
 }
 
-// callableGroup returns a group without the members that nobody can call, because their address is no
-// PYRO URI.
+// callableGroup returns a group without the members that nobody can call, because their address is
+// no PYRO URI.
 func callableGroup(g *fsm.Group) failover.Group {
 	primary, one := g.Primary()
 	callable := failover.Group{Name: g.Name, Version: g.Version}

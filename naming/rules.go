@@ -42,15 +42,16 @@ func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 	return r, nil
 }
 
-// SetRules replaces the rules of the cluster.  An empty text brings back the default.  If revision is
-// not 0, and not that of the present rules, the error is [ErrConflict].  Rules that would take the right
-// to change them from the caller are refused.
+// SetRules replaces the rules of the cluster.  An empty text brings back the default.  If revision
+// is not 0, and not that of the present rules, the error is [ErrConflict].  Rules that would take
+// the right to change them from the caller are refused.
 func (o *Operator) SetRules(ctx context.Context, text string, revision uint64) error {
 	return o.client.session.Change(ctx, func(ctx context.Context) error { return o.client.read(ctx, "set_rules", nil, text, revision) })
 }
 
-// Explain returns what the rules say about an action of this program, and who the cluster takes it for.
-// name is that of a name, topic or lock, NAME.METHOD for the action "call", and empty for "admin".
+// Explain returns what the rules say about an action of this program, and who the cluster takes it
+// for. name is that of a name, topic or lock, NAME.METHOD for the action "call", and empty for
+// "admin".
 func (o *Operator) Explain(ctx context.Context, action, name string) (allowed bool, reason string, err error) {
 	var parts []any
 	if err := o.client.read(ctx, "explain", &parts, action, name); err != nil {
@@ -77,7 +78,8 @@ func (s rulesServant) methods() []expose.Method {
 	}
 }
 
-// rules returns the text, the revision, the time in seconds since 1970 and who made the last change.
+// rules returns the text, the revision, the time in seconds since 1970 and who made the last
+// change.
 func (s rulesServant) rules(ctx context.Context, _ []any) (any, error) {
 	v, err := s.read(ctx)
 	if err != nil {

@@ -22,11 +22,13 @@ type ServeOptions struct {
 	Object  expose.Options // of each object
 	// Group makes each object a member of the object group that has its name, beside those that
 	// other programs serve, until Serve returns.  Nil registers each object as the only one of its
-	// name.  The methods have to promise what they promise at the other members ([ErrDisagreement]).
+	// name.  The methods have to promise what they promise at the other members
+	// ([ErrDisagreement]).
 	Group *JoinOptions
-	// TTL is that of the lease which keeps the members, see [Coordinator.Keep]: how long after the death of
-	// this program they leave.  Zero means [DefaultTTL].  Negative means no lease; the members stay
-	// then until the name server has found them dead for long.  It is not used if Group has a lease.
+	// TTL is that of the lease which keeps the members, see [Coordinator.Keep]: how long after the
+	// death of this program they leave.  Zero means [DefaultTTL].  Negative means no lease; the
+	// members stay then until the name server has found them dead for long.  It is not used if
+	// Group has a lease.
 	TTL time.Duration
 	// Nodes are those of the name server; none means what [Locate] finds.
 	Nodes  []string
@@ -122,8 +124,8 @@ type newMember struct {
 // joinWithLease makes the objects members that a lease keeps, until the function that it returns is
 // called.  That is to be called also after an error.
 //
-// While the cluster has nodes of a version that knows no leases, the objects are members without one.
-// Every pause it looks whether those nodes were upgraded.
+// While the cluster has nodes of a version that knows no leases, the objects are members without
+// one. Every pause it looks whether those nodes were upgraded.
 func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember, ttl, pause time.Duration) (func(context.Context) error, error) {
 	keep := func(ctx context.Context) (end func(context.Context) error, err error) {
 		return ns.Keep(ctx, ttl, func(ctx context.Context, l *Lease) error {
@@ -150,8 +152,8 @@ func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember
 				leave = end
 				return
 			case !errors.Is(err, ErrOldNodes):
-				// The lease that failed may have taken members with it.  If this fails, too, the next
-				// round makes up for it.
+				// The lease that failed may have taken members with it.  If this fails, too, the
+				// next round makes up for it.
 				_ = joinAll(waiting, ns, members, nil)
 			}
 		}

@@ -46,7 +46,7 @@ func (c *call) setNumber(n failover.Number) {
 	c.session, c.sequence, c.floor = n.Session, n.Sequence, n.Floor
 }
 
-// Client is who made a call.
+// Client identifies the sender of a call.
 type Client struct {
 	Principal string // see [core.CallInfo]
 	Address   string // host:port
@@ -113,8 +113,8 @@ func Rand(ctx context.Context) *rand.Rand {
 	return c.rand
 }
 
-// Caller returns who made the call that ctx belongs to.  It is the same on all replicas.  Of a
-// client that a node passes on it is the node.
+// Caller returns the client that made the call that ctx belongs to.  It is the same on all
+// replicas.  Of a client that a node passes on it is the node.
 func Caller(ctx context.Context) Client {
 	if c, ok := ctx.Value(orderedKey{}).(*orderedCall); ok {
 		return c.from

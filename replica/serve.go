@@ -22,14 +22,14 @@ import (
 // Options set up [Serve]; the zero value is useful.
 type Options struct {
 	// ServeOptions say where the object is served and what its methods promise.  Declare those
-	// [expose.ReadOnly] in Object.Contracts that change nothing: they run on one replica, and many at
-	// the same time.  All others run on all replicas, one after the other, and exactly once for Go
-	// clients.
+	// [expose.ReadOnly] in Object.Contracts that change nothing: they run on one replica, and many
+	// at the same time.  All others run on all replicas, one after the other, and exactly once for
+	// Go clients.
 	naming.ServeOptions
 	// Servant is how callers see the object, as generated code has it (docs/gen.md):
 	// BankServant(bank). Nil means by the exported methods.
 	Servant *expose.Servant
-	// MaxAge lets methods that only read miss what was changed in the last so much time.  They
+	// MaxAge lets methods that only read miss changes that are younger than MaxAge.  They
 	// answer sooner then, and often without asking the nodes.  Zero means that they see each change
 	// that was answered before they were called.
 	MaxAge time.Duration
@@ -64,8 +64,9 @@ const (
 //
 // The replica takes calls when it has run what the others have.  It is a member of the object group
 // name. The error is ErrDisagrees if the replica has left because its state differs from that of
-// most others, and [events.ErrOtherCluster] if the nodes were restored from a backup, which may lack
-// calls that the replica has run.  Start the program again then: it begins with the state of the others.
+// most others, and [events.ErrOtherCluster] if the nodes were restored from a backup, which may
+// lack calls that the replica has run.  Start the program again then: it begins with the state of
+// the others.
 func Serve(ctx context.Context, name string, object Object, opts Options) (err error) {
 	defer func() {
 		if err != nil {

@@ -24,7 +24,8 @@ func TestNodeThatHasJustJoined(t *testing.T) {
 	}
 }
 
-// Objects whose names differ have topics that differ, though these do not tell upper case from lower.
+// Objects whose names differ have topics that differ, though these do not tell upper case from
+// lower.
 func TestTopicOf(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{"bank": "replica.bank", "Bank": "replica.^Bank", "^bank": "replica.^^bank", "ΣBank.x": "replica.^Σ^Bank.x"} {

@@ -81,7 +81,7 @@ func (v *votes) of(m memberID) (b ballot, ok bool) {
 	return v.cast[i].ballot, true
 }
 
-// saver returns who saves the snapshot that a majority has.
+// saver returns the member that saves the snapshot that a majority has.
 func (v *votes) saver() memberID {
 	i := slices.IndexFunc(v.cast, func(c vote) bool { return c.ballot == *v.agreed })
 	return v.cast[i].member

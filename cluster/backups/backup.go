@@ -28,8 +28,8 @@ var ErrUnusable = errors.New("this backup cannot be used")
 type Backup struct {
 	View  *fsm.View
 	Saved time.Time // by the clock of the node that made the backup
-	// Events are those of the topics, a [*cluster.Held].  Nil leaves them out.  In a backup that was
-	// read it is nil.
+	// Events are those of the topics, a [*cluster.Held].  Nil leaves them out.  In a backup that
+	// was read it is nil.
 	Events Events
 	Info
 }
@@ -59,7 +59,8 @@ type Info struct {
 //	8 bytes   backupEnd, without which the file was cut off
 //	32 bytes  SHA-256 of all bytes before
 //
-// A backup without events begins with bareMagic, and has nothing between the snapshot and backupEnd.
+// A backup without events begins with bareMagic, and has nothing between the snapshot and
+// backupEnd.
 const (
 	backupMagic = "pyrobak\x02"
 	bareMagic   = "pyrobak\x01"
@@ -77,8 +78,8 @@ func (b *Backup) Release() {
 	}
 }
 
-// WriteTo writes the file of the backup, in memory that does not depend on its size, and releases the
-// events.  It implements io.WriterTo.
+// WriteTo writes the file of the backup, in memory that does not depend on its size, and releases
+// the events.  It implements io.WriterTo.
 func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	defer b.Release()
 	c := &summer{w: w, sum: sha256.New()}
@@ -248,14 +249,14 @@ func check(f *os.File) (c contents, err error) {
 	return c, nil
 }
 
-// Read reads a backup after it has checked the whole file.  The topics of a backup without events are
-// empty.  The error is [ErrUnusable] or one of reading.
+// Read reads a backup after it has checked the whole file.  The topics of a backup without events
+// are empty.  The error is [ErrUnusable] or one of reading.
 func Read(path string) (*Backup, error) {
 	return open(path, func(*Backup, io.Reader) error { return nil })
 }
 
-// Restore makes dir the data directory of the first node of a new cluster, see [cluster.Restore].  It
-// changes nothing unless the whole file is sound.
+// Restore makes dir the data directory of the first node of a new cluster, see [cluster.Restore].
+// It changes nothing unless the whole file is sound.
 func Restore(path, dir string) (b *Backup, id cluster.Identity, err error) {
 	b, err = open(path, func(b *Backup, events io.Reader) error {
 		id, err = cluster.Restore(dir, b.View, events)

@@ -143,8 +143,8 @@ func (u untilDone) Write(b []byte) (int, error) {
 	return u.w.Write(b)
 }
 
-// makeRoom removes old backups, but never the newest one, until the disk has room for the next.  The
-// cluster takes no events when the disk of a node is full, and backups may be on the same one.
+// makeRoom removes old backups, but never the newest one, until the disk has room for the next.
+// The cluster takes no events when the disk of a node is full, and backups may be on the same one.
 func (s *Saver) makeRoom(b *Backup) error {
 	if b.Events == nil {
 		return nil

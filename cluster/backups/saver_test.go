@@ -32,8 +32,8 @@ func names(t *testing.T, dir string) (found []string) {
 	return found
 }
 
-// TestSaver runs two nodes with one directory for five and a half hours.  For the first minutes there
-// is no leader.
+// TestSaver runs two nodes with one directory for five and a half hours.  For the first minutes
+// there is no leader.
 func TestSaver(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "backups")
@@ -78,8 +78,8 @@ func TestSaver(t *testing.T) {
 	})
 }
 
-// TestSaverMakesRoom has a disk that has room for three backups, apart from what events need, and then
-// for none.
+// TestSaverMakesRoom has a disk that has room for three backups, apart from what events need, and
+// then for none.
 func TestSaverMakesRoom(t *testing.T) {
 	t.Parallel()
 	v, event := smallView(t)

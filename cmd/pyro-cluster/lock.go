@@ -165,8 +165,8 @@ type exitStatus int
 
 func (s exitStatus) Error() string { return fmt.Sprintf("exit code %d", int(s)) }
 
-// unlockTimeout is how long a command that has ended waits for the cluster to take the lock back: as
-// long as an election may take.  Without an answer the lock ends by itself.
+// unlockTimeout is how long a command that has ended waits for the cluster to take the lock back:
+// as long as an election may take.  Without an answer the lock ends by itself.
 const unlockTimeout = 3 * time.Second
 
 // runLocked runs a command and gives the lock back.  It returns true if the lock was lost, and the

@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// TestServicesUnderOtherNames registers the services of a node under other names.  Whoever calls them there
-// would have the rights of the node, which passes the calls on.
+// TestServicesUnderOtherNames registers the services of a node under other names.  Whoever calls
+// them there would have the rights of the node, which passes the calls on.
 func TestServicesUnderOtherNames(t *testing.T) {
 	t.Parallel()
 	web := fmt.Sprint(freePorts(t, 0))

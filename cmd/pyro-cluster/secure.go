@@ -145,8 +145,8 @@ func firstLine(flag, file string) (string, error) {
 	return secret, nil
 }
 
-// server puts what a node asks of its clients into opts, and returns the check of their secret, if there
-// is one.
+// server puts what a node asks of its clients into opts, and returns the check of their secret, if
+// there is one.
 func (s *security) server(clientCA string, log *slog.Logger, opts *core.DaemonOptions) (secret auth.Check, err error) {
 	if err := s.check(); err != nil {
 		return nil, err

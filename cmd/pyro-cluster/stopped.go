@@ -81,8 +81,8 @@ what to do.`,
 type recovery struct {
 	Directories []stoppedRow `json:"directories"`
 	Chosen      string       `json:"chosen"` // that with the latest entry
-	// Missing are the voters whose directories were not given.  Their machines may have changes that
-	// the chosen one lacks, unless Complete is set.
+	// Missing are the voters whose directories were not given.  Their machines may have changes
+	// that the chosen one lacks, unless Complete is set.
 	Missing  []string `json:"missing"`
 	Complete bool     `json:"complete"`
 	DryRun   bool     `json:"dry_run"`

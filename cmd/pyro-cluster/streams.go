@@ -21,7 +21,7 @@ func asService(cmd *cobra.Command) (flush func()) {
 	nobody := make(chan os.Signal, 1)
 	signal.Notify(nobody, syscall.SIGPIPE) // writes fail then, with EPIPE
 	if !hasTerminal() {
-		signal.Notify(nobody, syscall.SIGHUP) // by habit of who changed a file: files are read again without it
+		signal.Notify(nobody, syscall.SIGHUP) // operators send it by habit; changed files are read again without it
 	}
 	out := outlet.Start(cmd.OutOrStdout())
 	cmd.SetOut(out)

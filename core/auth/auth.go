@@ -84,7 +84,7 @@ func Any(checks ...Check) Check {
 			if err == nil {
 				return nil
 			}
-			core.SetPrincipal(ctx, principal) // who failed elsewhere is nobody
+			core.SetPrincipal(ctx, principal) // undo any principal that the failed attempt set
 			if d, ok := errors.AsType[*Denied](err); ok {
 				reasons = append(reasons, d.Reason)
 			} else if told == nil {
@@ -153,9 +153,9 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	return p.Masked(), nil
 }
 
-// Secret passes clients that know one of the secrets: several while one replaces another.  What a secret
-// has before its first colon is the client's name, and becomes its principal: "billing:9fK2…" is that of
-// billing.
+// Secret passes clients that know one of the secrets: several while one replaces another.  What a
+// secret has before its first colon is the client's name, and becomes its principal:
+// "billing:9fK2…" is that of billing.
 func Secret(secrets ...string) (Check, error) {
 	if len(secrets) == 0 || slices.Contains(secrets, "") {
 		return nil, errors.New("auth: the secret is empty")
@@ -193,11 +193,11 @@ func SecretName(secret string) string {
 	return name
 }
 
-// SecretFile is Secret for the lines of a file.  A client may also sign a token with what its line has
-// behind the name, if that has 16 bytes or more ([Signer]), and so need not send the secret.
+// SecretFile is Secret for the lines of a file.  A client may also sign a token with what its line
+// has behind the name, if that has 16 bytes or more ([Signer]), and so need not send the secret.
 //
-// It reads the file again for each client, so that a change holds at once.  A file that cannot be read,
-// or has no secret, changes nothing.
+// It reads the file again for each client, so that a change holds at once.  A file that cannot be
+// read, or has no secret, changes nothing.
 func SecretFile(file string) (Check, error) {
 	first, err := readSecrets(file)
 	if err != nil {
@@ -275,8 +275,8 @@ func Certificate(names ...string) Check {
 	}
 }
 
-// NameOf returns who a certificate was made for: its common name, or else the first of its alternative
-// names.  It is empty for nil.
+// NameOf returns the subject of a certificate: its common name, or else the first of its
+// alternative names.  It is empty for nil.
 func NameOf(cert *x509.Certificate) string {
 	if cert == nil {
 		return ""
@@ -288,8 +288,8 @@ func NameOf(cert *x509.Certificate) string {
 	return cmp.Or(names...)
 }
 
-// Named passes everybody.  It makes the name of a client's certificate its principal ([NameOf]), unless an
-// earlier check knew who the client is.
+// Named passes everybody.  It makes the name of a client's certificate its principal ([NameOf]),
+// unless an earlier check knew who the client is.
 func Named(ctx context.Context, _ any) error {
 	if principalOf(ctx) == "" {
 		core.SetPrincipal(ctx, NameOf(core.CallInfoFrom(ctx).PeerCertificate()))

@@ -68,8 +68,8 @@ func Open(opts Options) (*Files, error) {
 	return f, nil
 }
 
-// Config returns the configuration of the next handshake, for core.ProxyOptions.TLSSource.  It is not
-// to be changed.
+// Config returns the configuration of the next handshake, for core.ProxyOptions.TLSSource.  It is
+// not to be changed.
 func (f *Files) Config() *tls.Config {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 )
 
 // Decoder reads the arguments of a method ([Method].Direct), or the result of a call, in order and
-// without boxing them.  Errors stick: after the first one all values are zero.  What a type takes is
-// what [python.Convert] says.
+// without boxing them.  Errors stick: after the first one all values are zero.  What a type takes
+// is what [python.Convert] says.
 type Decoder struct {
 	msgpack.Unread // what there is to read, for package core
 
@@ -100,11 +100,12 @@ func (d *Decoder) String() string {
 	return v
 }
 
-// ShareTexts makes the strings that are read from now on share memory, in blocks of a few kilobytes.
-// That is faster for many short ones.  A string that is kept keeps its block.
+// ShareTexts makes the strings that are read from now on share memory, in blocks of a few
+// kilobytes.  That is faster for many short ones.  A string that is kept keeps its block.
 func (d *Decoder) ShareTexts() { d.shares = true }
 
-// text returns a copy of the text of size bytes that ends n bytes after the start of what is unread.
+// text returns a copy of the text of size bytes that ends n bytes after the start of what is
+// unread.
 func (d *Decoder) text(n, size int) string {
 	if !d.shares {
 		return string(d.B[n-size : n])

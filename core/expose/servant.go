@@ -43,8 +43,8 @@ type Method struct {
 	Func     func(ctx context.Context, args []any) (any, error)
 	// Together, if not nil, runs calls of this method that follow each other in a batch, in place
 	// of one Func after the other.  It gets the arguments of each as Func would.  It returns the
-	// results of the calls before the first one that failed, and the error of that one: the calls
-	// after it must not run.
+	// results of the calls before the first one that failed, and the error of the failed call: the
+	// calls after it must not run.
 	Together func(ctx context.Context, calls [][]any) (results []any, err error)
 	// Streams says that the result is an iterator (iter.Seq, iter.Seq2): the context then lasts
 	// until the item stream has ended, and the caller's deadline is that of the call alone, not of

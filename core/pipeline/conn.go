@@ -22,8 +22,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// annotationForwarded is in the CONNECT of who passes calls on.  A node that gets it passes nothing
-// on, so that no call goes in circles.
+// annotationForwarded is in the CONNECT of a node that passes calls on.  A node that gets it passes
+// nothing on, so that no call goes in circles.
 const annotationForwarded = "PCFW"
 
 // defaultSilence is how long a server may take nothing of what is sent to it.

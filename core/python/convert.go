@@ -21,18 +21,23 @@ import (
 // Convert stores a value that came from the wire in out, a non-nil pointer.  What fits by its type
 // is stored as it is, anything in *any.  Otherwise it converts
 //
-//   - int to float kinds, and a float without a fraction to int kinds; int and float to complex kinds
+//   - int to float kinds, and a float without a fraction to int kinds; int and float to complex
+//     kinds
 //   - lists, tuples and sets to slices, and to arrays of the same length
-//   - dicts to maps, and to structs by the names of their fields on the wire; items without a field are ignored, and so are
-//     the class of a [ClassDict] and the order of a [Dict]; but if items there are, one at least has to have a field
+//   - dicts to maps, and to structs by the names of their fields on the wire; items without a field
+//     are ignored, and so are the class of a [ClassDict] and the order of a [Dict]; but if items
+//     there are, one at least has to have a field
 //   - dicts to [Dict] and [Ordered], in their order if they were read for such a type
 //   - bytes, and serpent's base64 dict, to slices and arrays of bytes
-//   - ISO text, dates and epoch seconds to time.Time, which is in the local zone if nothing else is said; ISO text to [Date]
+//   - ISO text, dates and epoch seconds to time.Time, which is in the local zone if nothing else is
+//     said; ISO text to [Date]
 //   - seconds to time.Duration
 //   - int, float and text to big.Rat and big.Float: so Python's Decimal, which travels as text
 //   - text to types with encoding.TextUnmarshaler: so Python's UUID
-//   - Python's addresses and networks (module ipaddress), and its fractions, to what their text is converted to
-//   - a [ProxyState] and text to [URI], and all three to *core.Proxy, a new one without options that the caller closes
+//   - Python's addresses and networks (module ipaddress), and its fractions, to what their text is
+//     converted to
+//   - a [ProxyState] and text to [URI], and all three to *core.Proxy, a new one without options
+//     that the caller closes
 //   - what an [Unmarshaler] takes to that
 //   - an exception to the type of errors that is registered for its class
 //   - Python's OrderedDict to what a dict becomes

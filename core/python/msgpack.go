@@ -171,7 +171,8 @@ func (msgpackParts) date(w *writer, d Date) {
 	w.buf = binary.LittleEndian.AppendUint64(msgpack.AppendExtHeader(w.buf, msgpackDate, 8), uint64(dateOrdinal(d)))
 }
 
-// key writes the key of a dict: no array, because that is read as a list, which is no key in Python.
+// key writes the key of a dict: no array, because that is read as a list, which is no key in
+// Python.
 func (msgpackParts) key(w *writer, k any) {
 	switch k.(type) {
 	case Tuple, FrozenSet:

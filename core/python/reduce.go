@@ -389,7 +389,7 @@ func TypeName(v any) string {
 // Python's datetime has the years 1 to 9999: these are their bounds in seconds since 1970.
 const firstSecond, endSecond = -62135596800, 253402300800
 
-// epochTime returns the time that is so many seconds after 1970, in the local zone and rounded to
+// epochTime converts seconds since 1970 to a time, in the local zone and rounded to
 // microseconds, as Python does.
 func epochTime(seconds float64) (time.Time, error) {
 	if seconds >= firstSecond && seconds < endSecond {

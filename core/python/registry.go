@@ -25,7 +25,7 @@ type typeRegistry struct {
 }
 
 var (
-	registryMu sync.Mutex // for who replaces registry
+	registryMu sync.Mutex // held while registry is replaced
 	registry   atomic.Pointer[typeRegistry]
 )
 

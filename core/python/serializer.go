@@ -17,8 +17,8 @@ type BytesAppender interface {
 	AppendBytes(dst []byte) []byte
 }
 
-// MsgpackMarshaler is a large value that writes itself in MessagePack.  Other serializers ask for the
-// value that [Marshaler] returns, which has to mean the same.
+// MsgpackMarshaler is a large value that writes itself in MessagePack.  Other serializers ask for
+// the value that [Marshaler] returns, which has to mean the same.
 type MsgpackMarshaler interface {
 	Marshaler
 	// WriteMsgpack writes one value.

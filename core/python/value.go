@@ -19,7 +19,7 @@ import "time"
 //	frozenset         FrozenSet                   FrozenSet
 //	dict              map[string]any if all keys  maps in the order of their keys, structs (exported
 //	                  are str, else Dict;         fields under snake_case names or their `pyro` tag), Dict in its order
-//	                  a Dict for who asks for it
+//	                  a Dict on request
 //	...               Ellipsis                    Ellipsis
 //	date              Date (msgpack only)         Date
 //	datetime          time.Time (msgpack only)    time.Time

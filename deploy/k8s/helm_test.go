@@ -46,7 +46,8 @@ func install(t *testing.T, chart, release string, flags ...string) *manifests {
 	return m
 }
 
-// same reports whether two installs have the same objects.  Helm may order the Services in another way.
+// same reports whether two installs have the same objects.  Helm may order the Services in another
+// way.
 func (m *manifests) same(other *manifests) bool {
 	for _, s := range m.services {
 		found := false
@@ -91,7 +92,8 @@ func TestChart(t *testing.T) {
 	}
 }
 
-// TestChartValues sets all that the chart has, and checks the result by the rules for the manifests.
+// TestChartValues sets all that the chart has, and checks the result by the rules for the
+// manifests.
 func TestChartValues(t *testing.T) {
 	t.Parallel()
 	chart := chartOf(t)

@@ -7,11 +7,11 @@ import (
 	"sync"
 )
 
-// Index is a set of pairs of a [Pattern] and a value, which is a subscriber. It finds the values whose
-// patterns match a topic. The zero value is empty.
+// Index is a set of pairs of a [Pattern] and a value, which is a subscriber. It finds the values
+// whose patterns match a topic. The zero value is empty.
 //
-// Any number of goroutines may call Match and the other methods that only read at the same time. While
-// one calls Add, Remove or RemoveValue, no other may use the index.
+// Any number of goroutines may call Match and the other methods that only read at the same time.
+// While one calls Add, Remove or RemoveValue, no other may use the index.
 type Index[T comparable] struct {
 	sets        map[string]*valueSet[T] // by Pattern.String
 	topics      map[string]*valueSet[T] // exact topics
@@ -107,9 +107,9 @@ func (x *Index[T]) RemoveValue(v T) {
 	}
 }
 
-// Match calls yield once with each value that has a pattern that matches a topic in the form of [Fold].
-// The order depends on nothing but the calls of Add and Remove before. yield must not change the
-// index.
+// Match calls yield once with each value that has a pattern that matches a topic in the form of
+// [Fold]. The order depends on nothing but the calls of Add and Remove before. yield must not
+// change the index.
 func (x *Index[T]) Match(topic string, yield func(T)) {
 	var exact []T
 	if set := x.topics[topic]; set != nil {

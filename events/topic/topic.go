@@ -1,9 +1,9 @@
-// Package topic has the names that events are published to, the patterns by which programs subscribe
-// to them, and an index that finds the subscribers of a topic.
+// Package topic has the names that events are published to, the patterns by which programs
+// subscribe to them, and an index that finds the subscribers of a topic.
 //
 // A topic is any text without control characters, such as "prices.bonds.eur". The case of letters
-// makes no difference ([Fold]). A [Pattern] stands for one topic, or for all that have some tokens in
-// common, as in "prices.*.eur", or that match a regular expression.
+// makes no difference ([Fold]). A [Pattern] stands for one topic, or for all that have some tokens
+// in common, as in "prices.*.eur", or that match a regular expression.
 //
 //	var subscribers topic.Index[string]
 //	p, err := topic.Parse("prices.>")
@@ -240,8 +240,9 @@ func (p Pattern) Kind() Kind { return Kind(p.text[:min(len(p.text), len(Exact))]
 // Text returns the pattern without its kind: a topic or wildcards in lower case, or an expression.
 func (p Pattern) Text() string { return p.text[len(p.Kind()):] }
 
-// Glob returns a text in which a star stands for any text, dots included: "prices.*" for "prices.>". It
-// stands for all topics that the pattern matches, and perhaps for others. That of an expression is "*".
+// Glob returns a text in which a star stands for any text, dots included: "prices.*" for
+// "prices.>". It stands for all topics that the pattern matches, and perhaps for others. That of an
+// expression is "*".
 func (p Pattern) Glob() string {
 	text := p.Text()
 	switch {

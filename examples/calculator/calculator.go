@@ -1,4 +1,5 @@
-// Package calculator is an interface that is called over the network, in Go and in Python: calculator_pyro.go and calculator.pyi are made from it.
+// Package calculator is an interface that is called over the network, in Go and in Python:
+// calculator_pyro.go and calculator.pyi are made from it.
 package calculator
 
 import (
@@ -19,9 +20,10 @@ type Entry struct {
 type Calculator interface {
 	// Add returns the sum of all terms.
 	Add(ctx context.Context, terms ...float64) (float64, error)
-	// Divide returns how often the divisor is in the dividend, and what remains.  It is a ZeroDivisionError if the divisor is 0.
+	// Divide returns how often the divisor is in the dividend, and what remains.  It is a
+	// ZeroDivisionError if the divisor is 0.
 	Divide(ctx context.Context, dividend, divisor int) (quotient, remainder int, err error)
-	// History returns the last calculations, the latest first, at most so many.
+	// History returns the last calculations, the latest first, up to limit.
 	//
 	//pyro:readonly
 	History(ctx context.Context, limit int) ([]Entry, error)

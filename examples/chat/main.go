@@ -1,4 +1,5 @@
-// Command chat joins a channel: lines of standard input go to all others in it, and theirs are printed.  chat.py is the same in Python.
+// Command chat joins a channel: lines of standard input go to all others in it, and theirs are
+// printed.  chat.py is the same in Python.
 package main
 
 import (

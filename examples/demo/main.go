@@ -1,8 +1,10 @@
-// Command demo tells what pyro-cluster is for: three name server nodes, three replicas of one object (two in Go, one a stock Python
-// Pyro5 server), a Go client and a stock Python client that call all the time, and a program that registers names all the time. While
-// they do, a replica and then the leader of the name servers are killed with SIGKILL and started again.
+// Command demo tells what pyro-cluster is for: three name server nodes, three replicas of one
+// object (two in Go, one a stock Python Pyro5 server), a Go client and a stock Python client that
+// call all the time, and a program that registers names all the time. While they do, a replica and
+// then the leader of the name servers are killed with SIGKILL and started again.
 //
-// It ends by itself, with status 0 only if no call of the Go client failed and no acknowledged registration is missing.
+// It ends by itself, with status 0 only if no call of the Go client failed and no acknowledged
+// registration is missing.
 package main
 
 import (

@@ -20,7 +20,8 @@ func (j jokeGen) Joke(name string) string {
 	return fmt.Sprintf("Sorry %s, %s only knows jokes about gophers.", name, j.member)
 }
 
-// serveReplica is a Go object server: it joins the group, serves until ctx ends, leaves, and drains.
+// serveReplica is a Go object server: it joins the group, serves until ctx ends, leaves, and
+// drains.
 func serveReplica(ctx context.Context, args []string, stdout io.Writer) error {
 	if len(args) != 2 {
 		return errors.New("usage: demo replica MEMBER NODE,NODE,…")

@@ -103,7 +103,8 @@ func (s *story) status() string {
 	return line
 }
 
-// killReplica kills the replica that the stock client is connected to: that client has no other at hand.
+// killReplica kills the replica that the stock client is connected to: that client has no other at
+// hand.
 func (s *story) killReplica(ctx context.Context) error {
 	_, name := s.readPython()
 	i := slices.IndexFunc(s.replicas, func(p *stage.Program) bool { return p.Name == name })

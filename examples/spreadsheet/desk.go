@@ -6,8 +6,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Desk knows what protection against the default of a company costs: its spread, in basis points of the
-// insured amount for each year.
+// Desk knows what protection against the default of a company costs: its spread, in basis points of
+// the insured amount for each year.
 type Desk struct{}
 
 var spreads = map[string]float64{"Alpha": 62.5, "Beta": 118, "Gamma & Sons": 240}
@@ -47,8 +47,8 @@ func (d Desk) Positions() ([]Position, error) {
 	return positions, nil
 }
 
-// Exposed says how callers see the desk: by the names of parameters.  Its methods change nothing, so that
-// a call can go to another server when one dies.
+// Exposed says how callers see the desk: by the names of parameters.  Its methods change nothing,
+// so that a call can go to another server when one dies.
 var Exposed = expose.Options{
 	Params:    map[string][]string{"spread": {"company"}, "premium": {"company", "amount", "years"}},
 	Contracts: map[string]expose.Contract{"spread": expose.ReadOnly, "premium": expose.ReadOnly, "positions": expose.ReadOnly},

@@ -18,9 +18,9 @@ const (
 	flareEvery = 7            // pictures
 )
 
-// Expose returns the pixels of picture n: a noisy disk with bright regions that wander over it, one of
-// which flares up now and then. The same n gives the same picture, so that anybody can check what has
-// become of it.
+// Expose returns the pixels of picture n: a noisy disk with bright regions that wander over it, one
+// of which flares up now and then. The same n gives the same picture, so that anybody can check
+// what has become of it.
 func Expose(n uint64) []byte {
 	light := make([]int, Size*Size)
 	for i := range light {

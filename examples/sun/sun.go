@@ -1,5 +1,5 @@
-// Package sun is what the programs of this example share: the pictures, and the topics by which they
-// travel.
+// Package sun is what the programs of this example share: the pictures, and the topics by which
+// they travel.
 package sun
 
 import (
@@ -33,8 +33,8 @@ type Image struct {
 	PNG   []byte
 }
 
-// Connect returns a client for the event servers, at which it creates the topics. It finds the nodes
-// as Pyro does: by PYRO_NS_HOST and PYRO_BROADCAST_ADDRS.
+// Connect returns a client for the event servers, at which it creates the topics. It finds the
+// nodes as Pyro does: by PYRO_NS_HOST and PYRO_BROADCAST_ADDRS.
 func Connect(ctx context.Context) (*events.Client, error) {
 	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
 	if err != nil {

@@ -1,6 +1,6 @@
-// Package authority makes the certificates of a cluster.  An [Authority] signs them in memory, and a
-// [Dir] keeps an authority and what it has signed in a directory: the command "pyro-cluster tls" is
-// a thin layer above that.  Tests make their certificates with it, too.
+// Package authority makes the certificates of a cluster.  An [Authority] signs them in memory, and
+// a [Dir] keeps an authority and what it has signed in a directory: the command "pyro-cluster tls"
+// is a thin layer above that.  Tests make their certificates with it, too.
 //
 // All keys are ECDSA keys on the curve P-256, which Go, OpenSSL and Python accept everywhere.
 package authority
@@ -21,8 +21,8 @@ import (
 	"time"
 )
 
-// slack is how long before it was made a certificate begins to be valid, for machines whose clock is
-// late.
+// slack is how long before it was made a certificate begins to be valid, for machines whose clock
+// is late.
 const slack = time.Hour
 
 // Authority signs certificates.
@@ -94,7 +94,8 @@ func IsHost(s string) bool {
 	return net.ParseIP(s) != nil || len(s) <= 253 && hostName.MatchString(s)
 }
 
-// maxName is how many bytes a common name may have (RFC 5280, ub-common-name); OpenSSL insists on it.
+// maxName is how many bytes a common name may have (RFC 5280, ub-common-name); OpenSSL insists on
+// it.
 const maxName = 64
 
 func (r Request) template() (*x509.Certificate, error) {

@@ -191,8 +191,8 @@ func TestRenew(t *testing.T) {
 	})
 }
 
-// handshake has a server and a client of Python's ssl module check each other as strictly as OpenSSL
-// can, without a socket.
+// handshake has a server and a client of Python's ssl module check each other as strictly as
+// OpenSSL can, without a socket.
 const handshake = `
 import ssl, sys
 ca, bank, joe = sys.argv[1:]

@@ -29,9 +29,9 @@ var ErrExists = errors.New("exists already")
 // ErrUnknown is returned for a name without a certificate.
 var ErrUnknown = errors.New("no such certificate")
 
-// Dir is a directory with an authority (ca.pem, ca.key) and the certificates that it has signed, each
-// with its key (NAME.pem, NAME.key).  The keys of issued certificates may be moved away: to renew a
-// certificate takes only the certificate itself.
+// Dir is a directory with an authority (ca.pem, ca.key) and the certificates that it has signed,
+// each with its key (NAME.pem, NAME.key).  The keys of issued certificates may be moved away: to
+// renew a certificate takes only the certificate itself.
 //
 // No file is ever half-written, and none is replaced unless the caller says so.
 type Dir struct {
@@ -46,8 +46,8 @@ type Entry struct {
 	Certificate *x509.Certificate
 }
 
-// Create makes a directory with a new authority, which is valid until the given time.  If there is an
-// authority already, it returns [ErrExists].
+// Create makes a directory with a new authority, which is valid until the given time.  If there is
+// an authority already, it returns [ErrExists].
 func Create(path, commonName string, until time.Time) (*Dir, error) {
 	d := &Dir{path: path}
 	if err := os.MkdirAll(path, 0o700); err != nil {
@@ -255,8 +255,8 @@ func (d *Dir) add(name string, c *x509.Certificate, key crypto.Signer, place fun
 	return nil
 }
 
-// write makes a file that is complete whenever somebody sees it.  place gives it its name: os.Rename
-// replaces a file of that name, os.Link fails if there is one.
+// write makes a file that is complete whenever somebody sees it.  place gives it its name:
+// os.Rename replaces a file of that name, os.Link fails if there is one.
 func write(file string, text []byte, mode fs.FileMode, place func(from, to string) error) error {
 	f, err := os.CreateTemp(filepath.Dir(file), ".new-*") // nobody else can read it
 	if err != nil {

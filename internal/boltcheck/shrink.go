@@ -12,9 +12,9 @@ import (
 // ShrinkAbove is how many bytes of a file may always be free.
 const ShrinkAbove = 16 << 20
 
-// Shrink replaces a file by a smaller one with the same data, if more than ShrinkAbove and more than
-// half of it is free: bbolt gives nothing back.  The new file takes the place of the old one when it
-// is on disk, so a crash leaves one of the two.  The caller syncs the directory.
+// Shrink replaces a file by a smaller one with the same data, if more than ShrinkAbove and more
+// than half of it is free: bbolt gives nothing back.  The new file takes the place of the old one
+// when it is on disk, so a crash leaves one of the two.  The caller syncs the directory.
 func Shrink(path string, free int64) (err error) {
 	copied := path + ".new"
 	if err := os.Remove(copied); err != nil && !errors.Is(err, fs.ErrNotExist) {

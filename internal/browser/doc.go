@@ -1,5 +1,5 @@
-// Package browser tests the page of a node (package console) in Chromium, with real nodes, and what other
-// pages may do with its HTTP gateway.  The tests need Chromium, hence a build tag:
+// Package browser tests the page of a node (package console) in Chromium, with real nodes, and what
+// other pages may do with its HTTP gateway.  The tests need Chromium, hence a build tag:
 //
 //	make test-page
 //

@@ -77,8 +77,8 @@ func serveBank(t *testing.T, page string) (*bank, string) {
 	return b, server.URL
 }
 
-// TestGatewayEvents: a page gets the items of a stream, and the browser, which connects again after the
-// end, does not make the method run again.
+// TestGatewayEvents: a page gets the items of a stream, and the browser, which connects again after
+// the end, does not make the method run again.
 func TestGatewayEvents(t *testing.T) {
 	t.Parallel()
 	b, address := serveBank(t, `<!doctype html><link rel="icon" href="data:,"><pre></pre><script>

@@ -19,7 +19,12 @@
 //
 // does the same for a replicated object, whose replicas are struck as well.
 //
+//	go test -v -timeout 0 -run TestSoak ./internal/chaos -chaos.soak -chaos.duration 1h
+//
+// has 10,000 durable topics with a subscription each, while topics and names come and go.  What the
+// nodes need must not grow.
+//
 // With -chaos.machines, as "make chaos" has it, each node has a machine and a disk of its own (see
-// packages machines and powercut).  Then there are two more lists of kinds: partitions of the network
-// (partitions), and cuts of the power (powerCuts), which TestPowerCut repeats.
+// packages machines and powercut).  Then there are two more lists of kinds: partitions of the
+// network (partitions), and cuts of the power (powerCuts), which TestPowerCut repeats.
 package chaos

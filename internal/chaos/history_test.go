@@ -40,8 +40,8 @@ type request struct {
 	seen   seen // exchange: what the last lookup found
 }
 
-// seen is what a lookup has found: a port, and the revision at which it was registered; 0 if there was
-// no such name.
+// seen is what a lookup has found: a port, and the revision at which it was registered; 0 if there
+// was no such name.
 type seen struct {
 	port     int
 	revision uint64
@@ -139,7 +139,8 @@ func (h *history) run(ctx context.Context, t *testing.T, client int, addresses [
 	}
 }
 
-// uriOf returns what is registered for a port, which goes into the object id, since ports are small.
+// uriOf returns what is registered for a port, which goes into the object id, since ports are
+// small.
 func uriOf(port int) python.URI {
 	return python.URI{Protocol: "PYRO", Object: fmt.Sprint(port), Host: "localhost", Port: 1}
 }

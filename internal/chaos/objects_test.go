@@ -144,7 +144,8 @@ func (o *objects) judge(t *testing.T) {
 	if ran > made || ran < made-failed {
 		t.Errorf("objects: %d calls, of which %d failed, ran %d times", made, failed, ran)
 	}
-	// Half a second more than promised is for a busy machine.  One that has the profile wan may be busier.
+	// Half a second more than promised is for a busy machine.  One that has the profile wan may be
+	// busier.
 	if most := int64(o.forgotten) * objectCalls * 3 / 2; promiseForgotten && *randomProfile == "lan" && failed+late-excused > most {
 		t.Errorf("objects: %d calls failed or were late, want at most %d", failed+late-excused, most)
 	}

@@ -20,7 +20,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// powerCuts are the kinds in which machines lose their power, and with it what they have not synced.
+// powerCuts are the kinds in which machines lose their power, and with it what they have not
+// synced.
 var powerCuts = []kind{
 	{"the power of a node is cut", func(t *testing.T, w *world) {
 		node := w.node()
@@ -131,8 +132,8 @@ type archive struct {
 	saved     int
 }
 
-// startArchive saves backups, one over the other, until stop or the end of the test.  Meanwhile it writes so much
-// that nodes take snapshots.
+// startArchive saves backups, one over the other, until stop or the end of the test.  Meanwhile it
+// writes so much that nodes take snapshots.
 func startArchive(t *testing.T, nodes []string, program string) *archive {
 	t.Helper()
 	a := &archive{dir: filepath.Join(t.TempDir(), "archive"), revisions: map[string]uint64{}}

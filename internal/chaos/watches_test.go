@@ -58,8 +58,8 @@ func startWatches(t *testing.T, ns *naming.Client, nodes []string) *watches {
 	return w
 }
 
-// run watches until the last change.  Where a watch fails since no node answered in time, another one
-// begins after the last change that came.
+// run watches until the last change.  Where a watch fails since no node answered in time, another
+// one begins after the last change that came.
 func (w *watches) run(ctx context.Context, t *testing.T, i int, nodes []string) error {
 	ns := connect(t, nodes)
 	defer ns.Close()

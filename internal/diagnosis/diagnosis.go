@@ -169,7 +169,8 @@ func (s *Status) note(format string, args ...any) {
 
 func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{what, do}) }
 
-// Drained begins the reason of a node that is not ready because somebody has taken it out of the load.
+// Drained begins the reason of a node that is not ready because somebody has taken it out of the
+// load.
 const Drained = "drained by "
 
 // addNode says what is wrong with a node.

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// listens waits until the program accepts connections, as a client does for its callbacks on a thread
-// that prints nothing.
+// listens waits until the program accepts connections, as a client does for its callbacks on a
+// thread that prints nothing.
 func (a *actor) listens() *actor {
 	for a.s.err == nil {
 		listens, err := isListening(a.cmd.Process.Pid)

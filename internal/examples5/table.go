@@ -356,8 +356,8 @@ func unlessRoot() string {
 	return "needs root, whose rights it gives up"
 }
 
-// playMessages has a publisher, a subscriber, and another that it returns. Without a storage they use the
-// message bus of the nodes.
+// playMessages has a publisher, a subscriber, and another that it returns. Without a storage they
+// use the message bus of the nodes.
 func playMessages(s *stage, storage string) *actor {
 	if storage != "" {
 		s.server("-m", "messagebus.server", "-s", storage).prints("Server running")

@@ -19,7 +19,8 @@ type marks struct {
 	within   time.Duration // 0: no deadline
 }
 
-// contract returns the contract in Go, without its package; empty if no mark says anything about it.
+// contract returns the contract in Go, without its package; empty if no mark says anything about
+// it.
 func (m *marks) contract() string {
 	c := m.repeat
 	if m.hedged {

@@ -150,8 +150,8 @@ func compare(t *testing.T, stock, ours answer) {
 	}
 }
 
-// decoded returns a body of JSON without what may differ: the order of names in $meta, which is random
-// in Python, and the traceback of the name server's own exceptions.
+// decoded returns a body of JSON without what may differ: the order of names in $meta, which is
+// random in Python, and the traceback of the name server's own exceptions.
 func decoded(body []byte) any {
 	var value map[string]any
 	if err := json.Unmarshal(body, &value); err != nil {
@@ -287,8 +287,8 @@ func TestGatewayKey(t *testing.T) {
 	}
 }
 
-// BenchmarkGateway calls a method of a Python object through Pyro5's gateway and through ours, in turns,
-// so that both have the same machine at the same time.  docs/gateway.md has the figures.
+// BenchmarkGateway calls a method of a Python object through Pyro5's gateway and through ours, in
+// turns, so that both have the same machine at the same time.  docs/gateway.md has the figures.
 func BenchmarkGateway(b *testing.B) {
 	n := startNode(b)
 	start(b, nil, "web.py", n.host, n.port).expect(b, "uri")

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestLocks runs the examples of locks, in Go and with stock Pyro5, at the same time: no addition of
-// one is lost to another.
+// TestLocks runs the examples of locks, in Go and with stock Pyro5, at the same time: no addition
+// of one is lost to another.
 func TestLocks(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)

@@ -12,7 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
-// TestRightsOfPublishers has two stock programs at an event server, of which each may do something else.
+// TestRightsOfPublishers has two stock programs at an event server, of which each may do something
+// else.
 func TestRightsOfPublishers(t *testing.T) {
 	t.Parallel()
 	secret, err := auth.Secret("ann:1", "joe:2")

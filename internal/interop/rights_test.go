@@ -19,8 +19,8 @@ type rightsBank struct{}
 func (rightsBank) Deposit(n int) int { return 2 * n }
 func (rightsBank) Close() string     { return "closed" }
 
-// TestPythonRights has a stock client with a certificate do what rules allow it, and try what they do
-// not.
+// TestPythonRights has a stock client with a certificate do what rules allow it, and try what they
+// do not.
 func TestPythonRights(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")
@@ -71,7 +71,8 @@ a batch by msgpack -> [2, 4]
 	}
 }
 
-// BenchmarkRights has two stock clients call in turns: one without TLS and rules, and one with both.
+// BenchmarkRights has two stock clients call in turns: one without TLS and rules, and one with
+// both.
 func BenchmarkRights(b *testing.B) {
 	ca := testcert.New(b, "ca")
 	cert, key := ca.Issue(b, "server", "localhost", "127.0.0.1")

@@ -123,8 +123,8 @@ print([i for i in range(100) if p.next(i) != i], p._pyroConnection.sock.getpeern
 	}
 }
 
-// TestRoutedKills has a stock client that never repeats a call, while the process that answers is killed
-// again and again.  Its calls go through a node.
+// TestRoutedKills has a stock client that never repeats a call, while the process that answers is
+// killed again and again.  Its calls go through a node.
 func TestRoutedKills(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)

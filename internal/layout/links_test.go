@@ -126,7 +126,8 @@ func links(page string) (targets []string) {
 	return targets
 }
 
-// follow returns an error if a page's link points to nothing in the repository.  Links to other sites pass.
+// follow returns an error if a page's link points to nothing in the repository.  Links to other
+// sites pass.
 func follow(t *testing.T, page, link string) error {
 	u, err := url.Parse(link)
 	if err != nil || u.Scheme != "" || u.Host != "" {
@@ -151,7 +152,8 @@ func follow(t *testing.T, page, link string) error {
 	return nil
 }
 
-// anchors returns the anchors of a page: those that GitHub makes of its headings, and explicit ones.
+// anchors returns the anchors of a page: those that GitHub makes of its headings, and explicit
+// ones.
 func anchors(page string) map[string]bool {
 	page = fenced.ReplaceAllString(page, "")
 	found := map[string]bool{}

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestThreats checks the list of tests in docs/security.md: each threat of the table above the list has a
-// line there, and each test that is named exists.
+// TestThreats checks the list of tests in docs/security.md: each threat of the table above the list
+// has a line there, and each test that is named exists.
 func TestThreats(t *testing.T) {
 	t.Parallel()
 	_, page, _ := strings.Cut(readPage(t, "docs/security.md"), "\n| threat | protection |\n|---|---|\n")

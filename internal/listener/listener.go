@@ -60,8 +60,8 @@ func (l *Closing) Close() error {
 // IsClosed reports whether Close was called.
 func (l *Closing) IsClosed() bool { return l.closed.Load() }
 
-// IsTemporary reports whether a listener that has failed to accept a connection with err may work again
-// later.
+// IsTemporary reports whether a listener that has failed to accept a connection with err may work
+// again later.
 func IsTemporary(err error) bool {
 	for _, temporary := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
 		if errors.Is(err, temporary) {

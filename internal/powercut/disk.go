@@ -13,8 +13,8 @@ import (
 // disk is a file system in memory that knows what of it a power cut may leave.
 //
 // POSIX promises nothing about what was not synced, and neither does disk: of a file each sector is
-// as it was at some moment since the last fsync, and so is the file's length.  A name that was made,
-// changed or removed is only certain after an fsync of its directory.
+// as it was at some moment since the last fsync, and so is the file's length.  A name that was
+// made, changed or removed is only certain after an fsync of its directory.
 type disk struct {
 	root *inode
 
@@ -67,8 +67,8 @@ func (d *disk) create(mode uint32) *inode {
 	return i
 }
 
-// use runs f, unless the power is off.  Then it returns when that has ended the processes, as nobody
-// gets an answer from a machine without power.
+// use runs f, unless the power is off.  Then it returns when that has ended the processes, as
+// nobody gets an answer from a machine without power.
 func (d *disk) use(f func() syscall.Errno) syscall.Errno {
 	d.mu.Lock()
 	if off := d.off; off != nil {
@@ -155,8 +155,8 @@ func resize(b []byte, size int64) []byte {
 	return b[:size]
 }
 
-// cut switches the power off, and returns what is left when it is on again.  Kill ends all processes
-// that use the disk.
+// cut switches the power off, and returns what is left when it is on again.  Kill ends all
+// processes that use the disk.
 func (d *disk) cut(random *rand.Rand, kill func()) (left *disk, lost string) {
 	d.mu.Lock()
 	d.off = make(chan struct{})

@@ -2,12 +2,13 @@
 //
 //	powercut DIR
 //
-// It prints "mounted" when the disk can be used.  For a line "cut SEED PID…" of its standard input it
-// kills these processes, which must be all that use the disk, and drops what they have not synced, or
-// a random part of that.  Then it prints "mounted" again, and what remains is in DIR.  It ends with
-// its standard input.
+// It prints "mounted" when the disk can be used.  For a line "cut SEED PID…" of its standard input
+// it kills these processes, which must be all that use the disk, and drops what they have not
+// synced, or a random part of that.  Then it prints "mounted" again, and what remains is in DIR.
+// It ends with its standard input.
 //
-// It needs Linux, /dev/fuse, and a namespace in which it is root: `unshare --map-root-user --mount`.
+// It needs Linux, /dev/fuse, and a namespace in which it is root: `unshare --map-root-user
+// --mount`.
 package main
 
 import (

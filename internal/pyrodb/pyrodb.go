@@ -1,8 +1,9 @@
-// Package pyrodb reads the database of a stock name server: the SQLite file of "pyro5-ns -s sql:FILE",
-// or of Pyro4's.
+// Package pyrodb reads the database of a stock name server: the SQLite file of "pyro5-ns -s
+// sql:FILE", or of Pyro4's.
 //
-// It reads the two tables that these have, and no SQL.  A library for SQLite would make the program a
-// fifth larger, for a file that is read once.  The format is that of https://sqlite.org/fileformat2.html.
+// It reads the two tables that these have, and no SQL.  A library for SQLite would make the program
+// a fifth larger, for a file that is read once.  The format is that of
+// https://sqlite.org/fileformat2.html.
 package pyrodb
 
 import (
@@ -43,8 +44,8 @@ func Is(path string) bool {
 	return err == nil && string(b) == magic
 }
 
-// Read returns the names in a database, in their order.  The name server must have stopped in order:
-// what it did not finish is in a journal beside the file, which Read refuses.
+// Read returns the names in a database, in their order.  The name server must have stopped in
+// order: what it did not finish is in a journal beside the file, which Read refuses.
 func Read(path string) ([]Name, error) {
 	for _, journal := range []string{path + "-journal", path + "-wal"} {
 		info, err := os.Stat(journal)
@@ -102,7 +103,8 @@ func parse(b []byte) ([]Name, error) {
 		}
 	}
 	var names []Name
-	// Columns: id, which is the number of the row, name, URI.  Before there were tags, there was no id.
+	// Columns: id, which is the number of the row, name, URI.  Before there were tags, there was no
+	// id.
 	err = d.table(root, func(id int64, row []value) error {
 		if hasIDs && len(row) > 0 {
 			row = row[1:]
@@ -201,8 +203,8 @@ func (d *database) table(root uint32, f func(id int64, row []value) error) error
 	return nil
 }
 
-// row reads the row in a cell: its size, its number, and the record, which goes on in other pages if
-// it is long.
+// row reads the row in a cell: its size, its number, and the record, which goes on in other pages
+// if it is long.
 func (d *database) row(cell []byte, f func(id int64, row []value) error) error {
 	r := &reader{b: cell}
 	size, id := r.varint(), r.varint()
@@ -312,8 +314,8 @@ func (r *reader) integer(n uint64) int64 {
 	return v
 }
 
-// varint reads a number of one to nine bytes: seven bits of each, the highest first, and all eight of
-// the ninth.
+// varint reads a number of one to nine bytes: seven bits of each, the highest first, and all eight
+// of the ninth.
 func (r *reader) varint() uint64 {
 	var v uint64
 	for i := range 9 {

@@ -10,7 +10,8 @@ const (
 	Resume = syscall.SIGCONT
 )
 
-// OwnGroup puts a child into a process group of its own, to which the terminal's Ctrl-C does not go.
+// OwnGroup puts a child into a process group of its own, to which the terminal's Ctrl-C does not
+// go.
 func OwnGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // LeaveGroup takes back what OwnGroup and NoOrphan say about the group.

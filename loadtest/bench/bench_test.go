@@ -133,9 +133,9 @@ func TestFailedCell(t *testing.T) {
 	}
 }
 
-// TestSameBytes counts the bytes of calls through each end.  Those of rawtcp are those of an ordinary
-// message of pyro-cluster.  Small calls travel in packed messages, whose heads differ by some bytes; a
-// oneway call shares its message with others, and so takes fewer.
+// TestSameBytes counts the bytes of calls through each end.  Those of rawtcp are those of an
+// ordinary message of pyro-cluster.  Small calls travel in packed messages, whose heads differ by
+// some bytes; a oneway call shares its message with others, and so takes fewer.
 func TestSameBytes(t *testing.T) {
 	t.Parallel()
 	ours, raw := newCounted(t, peer.Pyro()), newCounted(t, rawTCP())

@@ -46,7 +46,7 @@ func newState(f Fate, seen int) state { return state(f) + fates*state(seen) }
 func (s state) fate() Fate            { return Fate(s % fates) }
 func (s state) seen() int             { return int(s / fates) }
 
-// NewJournal returns an empty journal for that many callers, whose numbers are those below.
+// NewJournal returns an empty journal for the callers numbered 0 to callers-1.
 func NewJournal(run uint64, callers int) *Journal {
 	return &Journal{run: run, callers: make([]calls, callers)}
 }

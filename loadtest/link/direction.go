@@ -157,7 +157,7 @@ func (d *direction) send(ctx context.Context, b []byte, then func()) bool {
 	return true
 }
 
-// caller is who dialled, as far as it is known.
+// caller is the dialling side, as far as it is known.
 type caller struct{ first []byte }
 
 // maxFirst is how many bytes Options.From gets at most, unless more came at once.

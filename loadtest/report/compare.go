@@ -53,16 +53,21 @@ const (
 // It is a question of what two single runs can tell, so a difference has to be larger than what
 // each run does on its own:
 //
-//   - rate, p50 and p99 are medians of the intervals in a phase, without those that a phase cut to less than half, and for quantiles
-//     without those in which no call was good.  The spread of a run is the distance between the quartiles of these values.  B differs if
-//     the medians are further apart than the larger spread and than 2 % of A's.  It is deaf to small shifts in noisy runs, and in
-//     return two runs of the same thing are told apart hardly ever.  With fewer than 5 such intervals on a side it is not judged.
-//   - errors is the share of failed calls.  B differs if the shares are more than 3 standard deviations apart (of the difference of two
-//     shares, were they the same, every call failing by itself), by more than a factor of 1.5, and if the side with more has at least 3
-//     failed calls.  The factor is there because calls do not fail by themselves: a fault fails all that are under way.
-//   - gap is one value, an extreme one: it differs by more than a factor of 2 and by more than 100 ms, or not at all.
-//   - twice, lost and phantom are over the whole run and have no tolerance: one more is worse.  They are not judged if a side has no
-//     ledger, or one that could not be read to its end.
+//   - rate, p50 and p99 are medians of the intervals in a phase, without those that a phase cut to
+//     less than half, and for quantiles without those in which no call was good.  The spread of a
+//     run is the distance between the quartiles of these values.  B differs if the medians are
+//     further apart than the larger spread and than 2 % of A's.  It is deaf to small shifts in
+//     noisy runs, and in return two runs of the same thing are told apart hardly ever.  With fewer
+//     than 5 such intervals on a side it is not judged.
+//   - errors is the share of failed calls.  B differs if the shares are more than 3 standard
+//     deviations apart (of the difference of two shares, were they the same, every call failing by
+//     itself), by more than a factor of 1.5, and if the side with more has at least 3 failed calls.
+//     The factor is there because calls do not fail by themselves: a fault fails all that are under
+//     way.
+//   - gap is one value, an extreme one: it differs by more than a factor of 2 and by more than 100
+//     ms, or not at all.
+//   - twice, lost and phantom are over the whole run and have no tolerance: one more is worse.
+//     They are not judged if a side has no ledger, or one that could not be read to its end.
 //
 // A phase in which no call ended on one side is worse there.
 func Compare(a, b *Report) ([]Difference, error) {

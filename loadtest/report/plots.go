@@ -161,8 +161,8 @@ func (l Latency) value(us float64) *float64 {
 // maxNines is as far as the curves go: 99.99999 %.
 const maxNines = 7
 
-// ninesGrid are the points at which curves of at most that many values are drawn: 20 for each nine,
-// and the median.
+// ninesGrid are the points at which curves of up to the given number of values are drawn: 20 for
+// each nine, and the median.
 func ninesGrid(values int64) []float64 {
 	grid := []float64{}
 	if values == 0 {

@@ -16,8 +16,8 @@ type pacer struct {
 	end   time.Duration // of the load
 	last  time.Duration // when no call is begun any more
 	whole schedule
-	// gate holds one token.  Who has taken it owns what follows.  It is a channel since waiting for
-	// a mutex holds up virtual time.
+	// gate holds one token.  The goroutine that takes it owns the fields below.  It is a channel
+	// since waiting for a mutex holds up virtual time.
 	gate   chan struct{}
 	waiter waiter
 	rest   schedule // the first segment is the one of the next call

@@ -91,7 +91,7 @@ func NewRecorder(opts RecorderOptions) *Recorder {
 	return r
 }
 
-// open makes room for that many callers to record, once.
+// open makes room for the given number of callers to record, once.
 func (r *Recorder) open(callers int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

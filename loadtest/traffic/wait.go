@@ -8,7 +8,7 @@ import (
 // waiter waits until a call is due.  It is used by one goroutine at a time.
 type waiter interface {
 	// sleep returns when d is over, or when the context of the waiter ends.  It may return early;
-	// who calls it looks at the clock.
+	// the caller checks the clock.
 	sleep(d time.Duration)
 	close()
 }

@@ -29,11 +29,11 @@ type lag struct {
 	created      uint64
 	pending      uint64        // events that were not acknowledged
 	oldest       uint64        // number of the first of them
-	age          time.Duration // of that one; 0 if there is none
+	age          time.Duration // of the oldest event; 0 if there is none
 }
 
-// lags finds out how old pending events are.  The state has the times of segments only, so some events
-// have to be read.
+// lags finds out how old pending events are.  The state has the times of segments only, so some
+// events have to be read.
 type lags struct {
 	// known are the times of the events that were the oldest ones at the last scrape.  For a
 	// subscription that is stuck it is the same event each time.
@@ -42,8 +42,8 @@ type lags struct {
 
 type eventPlace struct{ topic, number uint64 } // topic is [fsm.Topic].Created
 
-// all returns how far all subscriptions are behind.  If there are too many events to read in a second,
-// the ages of the others are too low, by as much as their segment covers.
+// all returns how far all subscriptions are behind.  If there are too many events to read in a
+// second, the ages of the others are too low, by as much as their segment covers.
 func (l *lags) all(source Source, v *fsm.View) (all []lag) {
 	for t := range v.Topics("") {
 		for c := range t.Cursors() {
@@ -76,8 +76,8 @@ func (l *lags) all(source Source, v *fsm.View) (all []lag) {
 	return all
 }
 
-// publishedAt returns when an event was published, in nanoseconds since 1970.  If that cannot be read it
-// returns a later time, and false.
+// publishedAt returns when an event was published, in nanoseconds since 1970.  If that cannot be
+// read it returns a later time, and false.
 func publishedAt(ctx context.Context, source Source, t *fsm.Topic, number uint64) (at int64, sure bool) {
 	for s := range t.Segments(number) {
 		switch {

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// maxSeries is how many topics have series of their own, as well as subscriptions and replicated
-	// objects.
+	// maxSeries is how many topics have series of their own, as well as subscriptions and
+	// replicated objects.
 	maxSeries = 20
 	other     = "other" // what all further ones have in common
 )
@@ -23,9 +23,9 @@ type rank struct {
 
 // largest returns what gets series of its own, and the others.
 //
-// Prometheus keeps a series of each that was ever chosen, so the choice should seldom change.  Sizes
-// count by their order of magnitude, and the oldest come first among equals.  That also makes the
-// choice the same on all nodes.
+// Prometheus keeps a series of each that was ever chosen, so the choice should seldom change.
+// Sizes count by their order of magnitude, and the oldest come first among equals.  That also makes
+// the choice the same on all nodes.
 func largest[T any](all []T, of func(*T) rank) (own, others []*T) {
 	type ranked struct {
 		rank

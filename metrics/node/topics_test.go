@@ -47,8 +47,8 @@ func count(got map[string]float64, name string) (series int, sum float64) {
 	return series, sum
 }
 
-// TestManyTopics: however many topics there are, the largest have series of their own, and the rest has
-// one.
+// TestManyTopics: however many topics there are, the largest have series of their own, and the rest
+// has one.
 func TestManyTopics(t *testing.T) {
 	t.Parallel()
 	s := events.NewStandalone(nil)

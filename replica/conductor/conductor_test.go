@@ -182,7 +182,8 @@ func TestChangeMembers(t *testing.T) {
 	})
 }
 
-// TestSharedMember refuses to make a member of one object that of a second one, until the first has ended.
+// TestSharedMember refuses to make a member of one object that of a second one, until the first has
+// ended.
 func TestSharedMember(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.start("new")
@@ -224,8 +225,8 @@ func TestRights(t *testing.T) {
 	})
 }
 
-// TestFailedBegin defines an object whose member never takes the state.  Nothing is left of the object, unless
-// somebody else has defined it well before that was clear.
+// TestFailedBegin defines an object whose member never takes the state.  Nothing is left of the
+// object, unless somebody else has defined it well before that was clear.
 func TestFailedBegin(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.start("new")

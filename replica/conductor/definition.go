@@ -55,8 +55,8 @@ func (d *Definition) check() error {
 	return nil
 }
 
-// checkFree returns an error if another object has one of the members.  Each of the two would undo what
-// the calls of the other have changed there.
+// checkFree returns an error if another object has one of the members.  Each of the two would undo
+// what the calls of the other have changed there.
 func (d *Definition) checkFree(name string, view *fsm.View) error {
 	for t := range view.Topics(topicOf("")) {
 		if t.Name == topicOf(name) {

@@ -16,8 +16,8 @@ import (
 )
 
 // A checkpoint is made when members have worked for saveAfter since the last one, and saveShare
-// times as long as that one took, or when the calls since then have saveBytes.  So a new leader or
-// a member that returns is in step soon, and objects with a large state do not save it all the
+// times as long as the last one took, or when the calls since then have saveBytes.  So a new leader
+// or a member that returns is in step soon, and objects with a large state do not save it all the
 // time.
 const (
 	saveAfter   = 250 * time.Millisecond

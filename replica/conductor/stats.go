@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// Stats is what a [Service] counted since it began, of all objects together, and how those are that it
-// conducts.
+// Stats is what a [Service] counted since it began, of all objects together, and how those are that
+// it conducts.
 type Stats struct {
 	Changes, Reads uint64   // calls of this node's clients; those of one batch are one
 	Different      uint64   // answers of members that differed from the first one

@@ -63,7 +63,7 @@ type Outcome struct {
 	Site  string        // where the module goes
 	Wake  time.Duration // when it wants to be started again; 0 means when somebody calls it
 	State []byte
-	// Answer is JSON for who has called the agent; Refusal is an error in place of it.
+	// Answer is JSON for the agent's caller; Refusal is an error in place of it.
 	Answer  []byte
 	Refusal string
 }

@@ -6,8 +6,8 @@ import (
 )
 
 // meter does something when a module has computed for some time, and ends it in the end.  Its timer
-// runs while the module does.  On a busy machine that is longer than the module has computed, so the
-// meter looks at the clock of the thread then, where there is one.
+// runs while the module does.  On a busy machine that is longer than the module has computed, so
+// the meter looks at the clock of the thread then, where there is one.
 type meter struct {
 	computed func() time.Duration // nil without such a clock
 

@@ -24,8 +24,8 @@ const maxModules = 64
 type Sandbox struct {
 	runtime wazero.Runtime
 	cache   wazero.CompilationCache
-	// yields says that a module which computes for long leaves the processors to others.  It is for a
-	// process that does nothing else: the garbage collector waits for such a module, too.
+	// yields says that a module which computes for long leaves the processors to others.  It is for
+	// a process that does nothing else: the garbage collector waits for such a module, too.
 	yields bool
 
 	mu      sync.Mutex

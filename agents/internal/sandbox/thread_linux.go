@@ -21,8 +21,9 @@ func threadTime() func() time.Duration {
 	return func() time.Duration { return read() - start }
 }
 
-// idleThread returns a function that any thread may call.  From then on the thread of this goroutine
-// gets a processor when nobody else wants it (SCHED_IDLE, sched(7)).  The thread cannot go back.
+// idleThread returns a function that any thread may call.  From then on the thread of this
+// goroutine gets a processor when nobody else wants it (SCHED_IDLE, sched(7)).  The thread cannot
+// go back.
 func idleThread() func() error {
 	thread := unix.Gettid()
 	return func() error {

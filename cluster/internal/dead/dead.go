@@ -9,9 +9,9 @@ import (
 
 // Voters finds those that have been dead for long, once a live node has taken their place.
 //
-// One may leave only when the number of voters is even: without one of them, the others need one node
-// less for a majority, and can lose as many as before.  So three nodes of which one is dead stay
-// three.  When a new node gets its vote they are four, and the dead one leaves.
+// One may leave only when the number of voters is even: without one of them, the others need one
+// node less for a majority, and can lose as many as before.  So three nodes of which one is dead
+// stay three.  When a new node gets its vote they are four, and the dead one leaves.
 type Voters struct {
 	after time.Duration // zero or less keeps dead voters
 	now   func() time.Time

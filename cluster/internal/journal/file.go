@@ -50,8 +50,8 @@ type file struct {
 	*os.File
 	generation uint64
 	moved      bool // all of its entries are in the log store
-	// last is the index of the last entry that the log store had when this file's had moved.  It is 0
-	// if later entries may have been deleted since.
+	// last is the index of the last entry that the log store had when this file's had moved.  It is
+	// 0 if later entries may have been deleted since.
 	last   uint64
 	end    int64 // of the last record
 	length int64
@@ -90,7 +90,7 @@ func openFile(path string, flag int) (_ *file, entries []*raft.Log, err error) {
 }
 
 // parse returns the entries of all records.  The write that a crash has interrupted may have left a
-// part of a record.  Nothing was written after that one, so a sound record behind it means damage.
+// part of a record.  Nothing was written after that part, so a sound record behind it means damage.
 func (f *file) parse(b []byte) (entries []*raft.Log, err error) {
 	f.end = headerBytes
 	for {

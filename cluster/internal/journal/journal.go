@@ -23,14 +23,14 @@ const (
 	// moveBytes is how many bytes of entries a file gets before they move.  Both files together are
 	// in memory.
 	moveBytes = 4 << 20
-	// largeWrite is the size of writes that go to the log store at once.  Most of their time goes into
-	// the data itself, which would be written twice.  An event of 1 MiB is smaller: its publisher waits
-	// less for the journal.
+	// largeWrite is the size of writes that go to the log store at once.  Most of their time goes
+	// into the data itself, which would be written twice.  An event of 1 MiB is smaller: its
+	// publisher waits less for the journal.
 	largeWrite = 2 << 20
 )
 
-// Log is raft's log, of which the latest entries are in a journal.  Raft's few other values go to the
-// log store directly.
+// Log is raft's log, of which the latest entries are in a journal.  Raft's few other values go to
+// the log store directly.
 type Log struct {
 	raft.StableStore
 	store Store
@@ -45,8 +45,8 @@ type Log struct {
 	failed     error // of the last move; read it after moving.Wait
 
 	mu sync.RWMutex // guards what follows
-	// entries are the latest ones, without a gap.  The first of them, as many as moved says, are in the
-	// log store already.  They stay in memory for followers that are a little behind.
+	// entries are the latest ones, without a gap.  The first of them, as many as moved says, are in
+	// the log store already.  They stay in memory for followers that are a little behind.
 	entries []*raft.Log
 	moved   int
 }
@@ -61,8 +61,8 @@ type Store interface {
 // Paths returns the files of the journal that belongs to the log store with that path.
 func Paths(path string) []string { return []string{path + ".journal0", path + ".journal1"} }
 
-// Create makes an empty journal for the log store with that path.  The caller makes the names of its
-// files durable.
+// Create makes an empty journal for the log store with that path.  The caller makes the names of
+// its files durable.
 func Create(path string) error {
 	for _, name := range Paths(path) {
 		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -120,7 +120,8 @@ func (l *Log) open(path string, flag int) error {
 	}
 	l.active, l.entries = 1-older, append(entries[older], entries[1-older]...)
 	if l.generation = l.files[l.active].generation; l.generation == 0 {
-		// Begin anywhere, so that no client can guess what a record looks like, and put one into a name.
+		// Begin anywhere, so that no client can guess what a record looks like, and put one into a
+		// name.
 		l.generation = rand.Uint64() >> 1
 	}
 	return nil
@@ -194,7 +195,8 @@ func (l *Log) empty() error {
 	return l.move(l.waiting(), l.files[l.active])
 }
 
-// move brings the first entries that wait for it to the log store.  They are all that the files have.
+// move brings the first entries that wait for it to the log store.  They are all that the files
+// have.
 func (l *Log) move(entries []*raft.Log, files ...*file) error {
 	if len(entries) > 0 {
 		if err := l.store.StoreLogs(entries); err != nil {
@@ -218,8 +220,8 @@ func (l *Log) move(entries []*raft.Log, files ...*file) error {
 	return nil
 }
 
-// DeleteRange implements [raft.LogStore].  What is deleted must not come back from the journal after a
-// crash.
+// DeleteRange implements [raft.LogStore].  What is deleted must not come back from the journal
+// after a crash.
 func (l *Log) DeleteRange(low, high uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()

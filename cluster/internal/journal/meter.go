@@ -18,7 +18,7 @@ type Meter struct {
 	last  mark
 }
 
-// mark says how many bytes were written up to an entry, that one included.
+// mark says how many bytes were written up to and including an entry.
 type mark struct {
 	index uint64
 	total int64
@@ -60,7 +60,7 @@ func (m *Meter) Forget(low, high uint64) {
 	m.marks = slices.DeleteFunc(m.marks, func(mark mark) bool { return mark.index >= low && mark.index <= high })
 }
 
-// Trailing returns how many of the last entries have about that many bytes together, but at most most.
+// Trailing returns how many of the last entries add up to about the given bytes, capped at most.
 func (m *Meter) Trailing(bytes int64, most uint64) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -16,8 +16,8 @@ import (
 const (
 	// holdIdle is how long files stay for a backup that does not go on.
 	holdIdle = 5 * time.Minute
-	// repairWithin is how long a backup waits for a segment that this node lacks.  Its client has less
-	// patience than twice that.
+	// repairWithin is how long a backup waits for a segment that this node lacks.  Its client has
+	// less patience than twice that.
 	repairWithin = 5 * time.Second
 	loadBytes    = 1 << 20 // that Load reads at a time
 )
@@ -29,9 +29,9 @@ type Lost struct {
 	Last  uint64 `json:"last"`
 }
 
-// Held keeps the events of one moment for a backup.  What is removed from the state meanwhile stays on
-// disk: a backup that lacks the calls of a replicated object, and has its old snapshot, would be of no
-// use.
+// Held keeps the events of one moment for a backup.  What is removed from the state meanwhile stays
+// on disk: a backup that lacks the calls of a replicated object, and has its old snapshot, would be
+// of no use.
 type Held struct {
 	repairer *Repairer
 	release  func()
@@ -63,13 +63,13 @@ func (h *Held) Release() {
 	h.release()
 }
 
-// Write writes all events of a state, and releases them.  For each segment, in the order of the state,
-// there is a byte, and the segment if that is 1.  It is 0 if no node has the segment.  w gets both in one
-// call.
+// Write writes all events of a state, and releases them.  For each segment, in the order of the
+// state, there is a byte, and the segment if that is 1.  It is 0 if no node has the segment.  w
+// gets both in one call.
 //
-// A segment that is damaged on all nodes is written as it is here, and is among the lost ones: most of
-// its events may be good.  If a node that may have a segment does not answer, that is an error: a later
-// backup can be complete, and this one may be about to replace one that is.
+// A segment that is damaged on all nodes is written as it is here, and is among the lost ones: most
+// of its events may be good.  If a node that may have a segment does not answer, that is an error:
+// a later backup can be complete, and this one may be about to replace one that is.
 func (h *Held) Write(ctx context.Context, w io.Writer, v *fsm.View) (lost []Lost, err error) {
 	defer h.Release()
 	var b []byte
@@ -102,8 +102,8 @@ func (h *Held) Write(ctx context.Context, w io.Writer, v *fsm.View) (lost []Lost
 	return lost, nil
 }
 
-// readAll reads a segment into b.  If it is not what the state says, it comes from another node first.
-// After an error full tells whether b has bytes, some of which are wrong.
+// readAll reads a segment into b.  If it is not what the state says, it comes from another node
+// first.  After an error full tells whether b has bytes, some of which are wrong.
 func (r *Repairer) readAll(ctx context.Context, topic string, id ID, s *fsm.Segment, b []byte) (full bool, err error) {
 	if full, err = r.Files.readAll(id, s, b); err == nil {
 		return true, nil
@@ -131,7 +131,8 @@ func (f *Files) readAll(id ID, s *fsm.Segment, b []byte) (full bool, err error) 
 	return true, nil
 }
 
-// Load makes the files of a state from what [Held.Write] has written, and returns when they are on disk.
+// Load makes the files of a state from what [Held.Write] has written, and returns when they are on
+// disk.
 func (f *Files) Load(r io.Reader, v *fsm.View) error {
 	b := make([]byte, loadBytes)
 	for t := range v.Topics("") {

@@ -106,7 +106,8 @@ func TestHoldRepairs(t *testing.T) {
 	n.want("t", int(segments[3].First), 100, 3000)
 }
 
-// TestHoldWithoutAnswer has the only node with a segment not answer.  The next backup can be complete.
+// TestHoldWithoutAnswer has the only node with a segment not answer.  The next backup can be
+// complete.
 func TestHoldWithoutAnswer(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

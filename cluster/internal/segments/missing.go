@@ -23,8 +23,8 @@ type Span struct{ From, To uint64 }
 // gap is a part that a segment lacks.
 type gap struct {
 	Span
-	// Damaged says that the bytes are there, and some of them are wrong.  Other nodes get them if they
-	// ask: most events in them may be good.
+	// Damaged says that the bytes are there, and some of them are wrong.  Other nodes get them if
+	// they ask: most events in them may be good.
 	Damaged bool
 }
 
@@ -166,8 +166,8 @@ func (f *Files) sizes(topic uint64) (map[uint64]uint64, error) {
 	return sizes, nil
 }
 
-// Clean has deleted what does not belong to a state: what was removed just before a crash, or before a
-// snapshot that this node got.  It keeps what is newer than the state.
+// Clean has deleted what does not belong to a state: what was removed just before a crash, or
+// before a snapshot that this node got.  It keeps what is newer than the state.
 func (f *Files) Clean(v *fsm.View) error {
 	topics := map[uint64]fsm.Topic{}
 	for t := range v.Topics("") {

@@ -17,8 +17,8 @@ import (
 const (
 	// partBytes is how much of a segment a node asks for at a time.
 	partBytes = 128 << 10
-	// maxRepairs is how many segments a node repairs at a time.  Few do not fill the network, through
-	// which elections must get.
+	// maxRepairs is how many segments a node repairs at a time.  Few do not fill the network,
+	// through which elections must get.
 	maxRepairs = 4
 	// saveAfter is how many repairs a crash may take back.
 	saveAfter = 64
@@ -34,8 +34,8 @@ type Repairer struct {
 	Files   *Files
 	View    func() *fsm.View
 	CatchUp func(context.Context) error // has this node apply what is committed
-	// Others returns the ids of the other members.  Ask gives one of them a request, which it passes
-	// to [Repairer.Answer].
+	// Others returns the ids of the other members.  Ask gives one of them a request, which it
+	// passes to [Repairer.Answer].
 	Others func() []string
 	Ask    func(ctx context.Context, node string, request []byte) ([]byte, error)
 	Log    *slog.Logger
@@ -300,8 +300,8 @@ func isGone(v *fsm.View, topic string, id ID) bool {
 	return !ok && id.Segment <= t.Last
 }
 
-// Missing returns how many segments this node lacks: those that another one may have, and those that
-// no node has.
+// Missing returns how many segments this node lacks: those that another one may have, and those
+// that no node has.
 func (r *Repairer) Missing() (wanted, lost int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

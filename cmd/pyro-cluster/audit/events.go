@@ -24,8 +24,8 @@ var events = map[fsm.ChangeKind]string{
 	fsm.ChangeNodeRemoved: "node removed", fsm.ChangeDocument: "rules set",
 }
 
-// Changed writes what an entry of the replicated log has changed.  Entries that the node applies again
-// after a restart are left out.
+// Changed writes what an entry of the replicated log has changed.  Entries that the node applies
+// again after a restart are left out.
 func (l *Log) Changed(changes []fsm.Change) {
 	known := l.Revision()
 	for i := range changes {

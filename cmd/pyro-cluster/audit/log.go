@@ -1,8 +1,9 @@
-// Package audit writes a log of who changed what and who was refused, in which a missing line shows.
+// Package audit writes a log of who changed what and who was refused, in which a missing line
+// shows.
 //
-// The log has a JSON object in each line.  Its last field, "chain", is the SHA-256 of the chain of the
-// line before, as text, and of the line itself without that field: everything up to `,"chain"`.  The first
-// line of all follows an empty chain.
+// The log has a JSON object in each line.  Its last field, "chain", is the SHA-256 of the chain of
+// the line before, as text, and of the line itself without that field: everything up to `,"chain"`.
+// The first line of all follows an empty chain.
 package audit
 
 import (
@@ -24,8 +25,8 @@ import (
 type Record struct {
 	Number uint64    `json:"number"` // of the line, from 1
 	Time   time.Time `json:"time"`
-	// Event is "started", "refused", "allowed" for what administrators do, "lost", or what happened to
-	// a name, a member, a node or the rules.
+	// Event is "started", "refused", "allowed" for what administrators do, "lost", or what happened
+	// to a name, a member, a node or the rules.
 	Event  string `json:"event"`
 	Who    string `json:"who,omitempty"`    // name and address of the caller
 	Action string `json:"action,omitempty"` // what the caller wanted to do, as rules call it
@@ -49,8 +50,8 @@ const (
 
 // Log appends records to a file.  It is safe for concurrent use, and nobody waits for the disk.
 //
-// A program such as logrotate may move the file away.  The log goes on in a new one then, whose first
-// line follows the last one of the old file.
+// A program such as logrotate may move the file away.  The log goes on in a new one then, whose
+// first line follows the last one of the old file.
 type Log struct {
 	path string
 	log  *slog.Logger
@@ -71,8 +72,8 @@ type Log struct {
 	failing bool // the latest records could not be written
 }
 
-// Open opens a log, or begins one.  A last line that was not written to its end is removed, and the next
-// one says so.  The caller closes the log.
+// Open opens a log, or begins one.  A last line that was not written to its end is removed, and the
+// next one says so.  The caller closes the log.
 func Open(path string, log *slog.Logger) (*Log, error) {
 	l := &Log{path: path, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	if err := l.open(); err != nil {
@@ -133,16 +134,16 @@ func (l *Log) last() (r Record, torn int64, err error) {
 	return r, torn, nil
 }
 
-// Revision returns that of the latest change that the log has.  Changes up to it may come again after a
-// restart, and are to be left out.
+// Revision returns that of the latest change that the log has.  Changes up to it may come again
+// after a restart, and are to be left out.
 func (l *Log) Revision() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.revision
 }
 
-// Add has a record written soon.  Time is now unless it is set.  Of refusals, which strangers can cause,
-// some are only counted when there are many.
+// Add has a record written soon.  Time is now unless it is set.  Of refusals, which strangers can
+// cause, some are only counted when there are many.
 func (l *Log) Add(r Record) {
 	if r.Time.IsZero() {
 		r.Time = time.Now()

@@ -175,7 +175,8 @@ func TestDamagedEnd(t *testing.T) {
 	}
 }
 
-// A caller that may do nothing has the log write a name of its choice.  The node starts again all the same.
+// A caller that may do nothing has the log write a name of its choice.  The node starts again all
+// the same.
 func TestLongName(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "audit")

@@ -20,9 +20,9 @@ type Summary struct {
 	Chain string `json:"chain"` // of the last line
 }
 
-// Verify reads the files of a log, the oldest first.  Its error names the first line that does not follow
-// the one before: a line is missing there, or was changed.  Lines that are missing at the end do not show:
-// compare [Summary].Last and Chain with what an earlier Verify has told.
+// Verify reads the files of a log, the oldest first.  Its error names the first line that does not
+// follow the one before: a line is missing there, or was changed.  Lines that are missing at the
+// end do not show: compare [Summary].Last and Chain with what an earlier Verify has told.
 func Verify(files ...string) (Summary, error) {
 	var s Summary
 	chain := ""

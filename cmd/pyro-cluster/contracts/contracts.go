@@ -16,7 +16,8 @@ import (
 type Program struct {
 	// Ask asks an object, or a member of a group, what it offers.
 	Ask func(cmd *cobra.Command, object string) (core.Metadata, error)
-	// Print writes value as JSON, or calls table for the form that people read, with tabs between cells.
+	// Print writes value as JSON, or calls table for the form that people read, with tabs between
+	// cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// Exactly checks the number of arguments.
 	Exactly func(names ...string) cobra.PositionalArgs

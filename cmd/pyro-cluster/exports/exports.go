@@ -1,5 +1,5 @@
-// Package exports has the commands "ns export" and "ns import", which print and register all names as
-// lines of JSON.
+// Package exports has the commands "ns export" and "ns import", which print and register all names
+// as lines of JSON.
 package exports
 
 import (
@@ -290,7 +290,8 @@ func sameTags(a, b []string) bool {
 	return slices.Equal(own(a), own(b))
 }
 
-// importWorkers is how many groups are made at once: the name server writes them to its log together.
+// importWorkers is how many groups are made at once: the name server writes them to its log
+// together.
 const importWorkers = 64
 
 func (i *importer) join(ctx context.Context, c *naming.Client, groups []exportRow) error {

@@ -1,5 +1,5 @@
-// Package gateway has the settings of the HTTP gateway, and the command "gateway" that serves it beside
-// any name server.
+// Package gateway has the settings of the HTTP gateway, and the command "gateway" that serves it
+// beside any name server.
 package gateway
 
 import (

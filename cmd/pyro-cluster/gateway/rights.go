@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// nameServer has the rights that callers of the name server's methods need, for all names.  The others
-// need the right to administer the cluster.
+// nameServer has the rights that callers of the name server's methods need, for all names.  The
+// others need the right to administer the cluster.
 var nameServer = map[string]acl.Action{
 	"ping": acl.Lookup, "count": acl.Lookup, "lookup": acl.Lookup, "list": acl.Lookup, "yplookup": acl.Lookup,
 	"register": acl.Register, "set_metadata": acl.Register, "remove": acl.Remove,
@@ -18,9 +18,9 @@ var nameServer = map[string]acl.Action{
 
 // Authorize applies the rights of a cluster to the callers of a node's gateway.
 //
-// The gateway calls objects as the node.  Servers of objects are called only after the caller's rights were
-// checked here.  But the nodes' own objects check rights themselves, and would find those of a node: so a
-// caller needs here what lets it use the method for any name.
+// The gateway calls objects as the node.  Servers of objects are called only after the caller's
+// rights were checked here.  But the nodes' own objects check rights themselves, and would find
+// those of a node: so a caller needs here what lets it use the method for any name.
 func Authorize(guard *acl.Guard) func(ctx context.Context, object, method string) error {
 	return func(ctx context.Context, object, method string) error {
 		action, known := nameServer[method]

@@ -1,4 +1,5 @@
-// Package manual writes manual pages for all commands of the program, from the same texts as --help.
+// Package manual writes manual pages for all commands of the program, from the same texts as
+// --help.
 package manual
 
 import (

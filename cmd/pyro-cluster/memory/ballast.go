@@ -1,5 +1,5 @@
-// Package memory keeps a program from collecting garbage too often while it works much, and from holding
-// memory that it does not need when it has become calm.
+// Package memory keeps a program from collecting garbage too often while it works much, and from
+// holding memory that it does not need when it has become calm.
 package memory
 
 import (

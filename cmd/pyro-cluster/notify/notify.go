@@ -1,6 +1,6 @@
 // Package notify tells systemd how a service of Type=notify is.  It speaks the protocol of
-// sd_notify(3): a datagram with lines of NAME=VALUE to the socket that systemd names in the variable
-// NOTIFY_SOCKET.
+// sd_notify(3): a datagram with lines of NAME=VALUE to the socket that systemd names in the
+// variable NOTIFY_SOCKET.
 package notify
 
 import (

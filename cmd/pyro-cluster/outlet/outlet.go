@@ -20,8 +20,8 @@ const (
 //
 // As long as the reader keeps up, Write returns when the text has been written, so that a crash
 // loses nothing.  Once the reader has made one Write wait for 20 ms, texts queue up without a wait
-// until he has caught up.  What does not fit into the queue, or cannot be written, is counted, and
-// the count is written as soon as that works again.
+// until the reader has caught up.  What does not fit into the queue, or cannot be written, is
+// counted, and the count is written as soon as that works again.
 type Outlet struct {
 	w     io.Writer
 	wake  chan struct{} // of size 1: there is something to write, or the end
@@ -32,7 +32,7 @@ type Outlet struct {
 	queue  []message              // in the order of writing
 	queued int                    // bytes in queue, and in what is being written
 	missed int                    // texts lost since the last one in queue
-	behind bool                   // the reader is, so that nobody waits for him
+	behind bool                   // the reader lags, so Write does not wait for it
 	closed bool
 }
 

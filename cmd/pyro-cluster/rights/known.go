@@ -10,14 +10,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// patience is how long callers wait for a node that does not know the rules yet, from the first one on.  It
-// is longer than an election takes.
+// patience is how long callers wait for a node that does not know the rules yet, from the first one
+// on.  It is longer than an election takes.
 const patience = 5 * time.Second
 
-// Known says whether a node knows the rules of its cluster.  When it starts it has old ones, or none, until it
-// has applied what the other nodes have.
+// Known says whether a node knows the rules of its cluster.  When it starts it has old ones, or
+// none, until it has applied what the other nodes have.
 type Known struct {
-	// CatchUp returns nil once the node has applied all that was committed before some moment after its start.
+	// CatchUp returns nil once the node has applied all that was committed before some moment after
+	// its start.
 	CatchUp func(ctx context.Context) error
 
 	known atomic.Bool
@@ -42,8 +43,9 @@ func (k *Known) Check(ctx context.Context) error {
 	return nil
 }
 
-// CheckAdmin returns what lets those who may administer the cluster see how a node is.  Programs on its machine
-// may, too, while it does not know the rules: a cluster without a majority is repaired like that.
+// CheckAdmin returns what lets those who may administer the cluster see how a node is.  Programs on
+// its machine may, too, while it does not know the rules: a cluster without a majority is repaired
+// like that.
 func (k *Known) CheckAdmin(guard *acl.Guard) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		err := guard.Check(ctx, acl.Admin, "")

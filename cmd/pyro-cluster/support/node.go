@@ -112,7 +112,7 @@ func runtimeState() ([]byte, error) {
 	}, "", "  ")
 }
 
-// tailBytes is how much of its log a node remembers at least, once it has written so much.
+// tailBytes is the least that a node keeps when it trims the log that it remembers.
 const tailBytes = 1 << 20
 
 // Tail keeps the latest lines that are written to it.  It is safe for concurrent use.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// TestWhoMayRead: a node tells nothing to those who may not administer the cluster, and no secrets to
-// those who may.
+// TestWhoMayRead: a node tells nothing to those who may not administer the cluster, and no secrets
+// to those who may.
 func TestWhoMayRead(t *testing.T) {
 	t.Parallel()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)

@@ -169,7 +169,7 @@ func since(now, before float64) float64 {
 	return now - before
 }
 
-// less returns what came since before, which may be nil, in each of so many seconds.
+// less returns the increase since before, divided by seconds.  before may be nil.
 func (c *counts) less(before *counts, seconds float64) *counts {
 	if before == nil || c.calls < before.calls {
 		before = &counts{}

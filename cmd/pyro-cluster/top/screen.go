@@ -22,7 +22,8 @@ var (
 	methodColumns = []column{{"OBJECT", true}, {"METHOD", true}, {"CALLS/S", false}, {"FAILED/S", false}, {"MEAN MS", false}, {"P99 MS", false}, {"RUNNING", false}, {"IN/S", false}, {"OUT/S", false}}
 )
 
-// lines returns a picture as text.  Rows that do not fit are left out; a zero size has room for all.
+// lines returns a picture as text.  Rows that do not fit are left out; a zero size has room for
+// all.
 func (p *picture) lines(room size, o options) []string {
 	var calls, failed float64
 	servers := make([][]string, len(p.Servers))

@@ -15,12 +15,13 @@ import (
 
 // Program is what the commands need of the program that has them.
 type Program struct {
-	// Connect runs f with a client of the nodes that the flags name, and returns its error as the program
-	// reports it.
+	// Connect runs f with a client of the nodes that the flags name, and returns its error as the
+	// program reports it.
 	Connect func(ctx context.Context, f func(ctx context.Context, c *events.Client) error) error
 	// Context ends with the command, or after --timeout.
 	Context func(cmd *cobra.Command) (context.Context, context.CancelFunc, error)
-	// Print writes value as JSON, or calls table for the form that people read, with tabs between cells.
+	// Print writes value as JSON, or calls table for the form that people read, with tabs between
+	// cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// Row writes a line of such a table.
 	Row func(w io.Writer, cells ...any)

@@ -1,5 +1,5 @@
-// Package web is the door of a node's HTTP port: it takes plain connections and TLS on one port, finds
-// out who makes a request, and lets people sign in.
+// Package web is the door of a node's HTTP port: it takes plain connections and TLS on one port,
+// finds out who makes a request, and lets people sign in.
 package web
 
 import (
@@ -20,17 +20,17 @@ import (
 
 // Options set up a [Door].
 type Options struct {
-	// TLS is that of the port for Pyro's clients; nil takes plain connections alone.  A client may show a
-	// certificate and need not, since probes and browsers have none.
+	// TLS is that of the port for Pyro's clients; nil takes plain connections alone.  A client may
+	// show a certificate and need not, since probes and browsers have none.
 	TLS *tls.Config
-	// Secret checks the secret of a client, as the port for Pyro's clients does.  Nil means that there is
-	// none.
+	// Secret checks the secret of a client, as the port for Pyro's clients does.  Nil means that
+	// there is none.
 	Secret auth.Check
-	// Closed says that Pyro's clients have to show a certificate or a secret.  Then those who have shown
-	// none here are strangers ([acl.Caller]).
+	// Closed says that Pyro's clients have to show a certificate or a secret.  Then those who have
+	// shown none here are strangers ([acl.Caller]).
 	Closed bool
 	Port   int          // tells the cookies of several nodes on one host apart
-	Logger *slog.Logger // gets who has signed in, and who could not
+	Logger *slog.Logger // gets successful and failed sign-ins
 }
 
 // Door says who makes requests.  It is safe for concurrent use.
@@ -44,8 +44,8 @@ func New(opts Options) *Door {
 	return &Door{opts: opts, sessions: newSessions()}
 }
 
-// Guard puts the [acl.Caller] of each request into its context.  Whoever shows wrong credentials gets
-// status 401.
+// Guard puts the [acl.Caller] of each request into its context.  Whoever shows wrong credentials
+// gets status 401.
 func (d *Door) Guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := d.caller(r)
@@ -66,7 +66,7 @@ var (
 	errDenied = errors.New("access denied")
 )
 
-// caller finds out who makes a request: by the Authorization header, the cookie of who has signed in, or
+// caller finds out who makes a request: by the Authorization header, a session cookie, or
 // a certificate.
 func (d *Door) caller(r *http.Request) (acl.Caller, error) {
 	if secret, given := credentials(r); given {
@@ -85,9 +85,9 @@ func (d *Door) caller(r *http.Request) (acl.Caller, error) {
 	return c, nil
 }
 
-// mayBeForged reports whether a request of a browser may call an object for a page of somebody else.  A GET does
-// that, too, and pages of other hosts in the same domain send the cookie along.  Browsers say where a request
-// comes from if they reach the node by TLS or as localhost.
+// mayBeForged reports whether a request of a browser may call an object for a page of somebody
+// else.  A GET does that, too, and pages of other hosts in the same domain send the cookie along.
+// Browsers say where a request comes from if they reach the node by TLS or as localhost.
 func mayBeForged(r *http.Request) bool {
 	if !strings.HasPrefix(r.URL.Path, "/pyro/") {
 		return false // no GET changes anything there
@@ -96,8 +96,8 @@ func mayBeForged(r *http.Request) bool {
 	return site != "same-origin" && site != "none"
 }
 
-// credentials returns the secret in a request: a bearer token, or name and password as the name in front
-// of a secret.
+// credentials returns the secret in a request: a bearer token, or name and password as the name in
+// front of a secret.
 func credentials(r *http.Request) (secret string, given bool) {
 	if user, password, ok := r.BasicAuth(); ok {
 		if user == "" {
@@ -108,7 +108,7 @@ func credentials(r *http.Request) (secret string, given bool) {
 	return strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 }
 
-// bySecret returns who knows a secret.
+// bySecret returns the caller that a secret identifies.
 func (d *Door) bySecret(r *http.Request, secret string) (acl.Caller, error) {
 	c := acl.Caller{Address: r.RemoteAddr}
 	switch {
@@ -126,7 +126,7 @@ func isLoopback(address string) bool {
 	return err == nil && a.Addr().Unmap().IsLoopback()
 }
 
-// Who returns the name of who has signed in, or "".
+// Who returns the name of the signed-in user, or "".
 func (d *Door) Who(r *http.Request) string {
 	c, _ := acl.CallerFrom(r.Context())
 	if c.Local {
@@ -160,7 +160,8 @@ func (d *Door) SignOut(w http.ResponseWriter, r *http.Request) {
 	d.setCookie(w, r, "", -time.Second)
 }
 
-// Ticket returns a text with which a browser can sign in once, within two minutes, as the caller of ctx.
+// Ticket returns a text with which a browser can sign in once, within two minutes, as the caller of
+// ctx.
 func (d *Door) Ticket(ctx context.Context) (string, error) {
 	c, ok := acl.CallerFrom(ctx)
 	if !ok {

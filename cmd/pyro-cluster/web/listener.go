@@ -15,8 +15,8 @@ const (
 	tlsHandshake  = 0x16 // the first byte of a connection by TLS
 )
 
-// Listen returns a listener that takes plain connections and those by TLS from l.  Those by TLS are a
-// *tls.Conn, which is what an http.Server looks for.
+// Listen returns a listener that takes plain connections and those by TLS from l.  Those by TLS are
+// a *tls.Conn, which is what an http.Server looks for.
 func (d *Door) Listen(l net.Listener) net.Listener {
 	if d.opts.TLS == nil {
 		return l
@@ -26,7 +26,8 @@ func (d *Door) Listen(l net.Listener) net.Listener {
 	return both
 }
 
-// optionalCertificates returns a configuration that asks clients for a certificate and goes without.
+// optionalCertificates returns a configuration that asks clients for a certificate and goes
+// without.
 func optionalCertificates(c *tls.Config) *tls.Config {
 	next := c.Clone()
 	if next.ClientAuth == tls.RequireAndVerifyClientCert {
@@ -76,8 +77,9 @@ func (b *bothListener) run() {
 	}
 }
 
-// add remembers a connection that has not sent anything.  If there are too many it closes one of them,
-// taken at random: a client sends something at once, so those who only hold connections lose theirs.
+// add remembers a connection that has not sent anything.  If there are too many it closes one of
+// them, taken at random: a client sends something at once, so those who only hold connections lose
+// theirs.
 func (b *bothListener) add(conn net.Conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

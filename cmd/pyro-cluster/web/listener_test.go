@@ -26,7 +26,8 @@ func (p pipes) Close() error {
 
 func (p pipes) Addr() net.Addr { return nil }
 
-// TestSilentConnections has more connections that send nothing than the door keeps.  They hold nobody up.
+// TestSilentConnections has more connections that send nothing than the door keeps.  They hold
+// nobody up.
 func TestSilentConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dialed := make(pipes)

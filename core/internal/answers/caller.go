@@ -14,8 +14,8 @@ type Caller struct {
 	left    []uint16 // places with answers that somebody may still ask for; they are used again when there are no others
 }
 
-// NewCaller reads what the server says about the answers that it keeps: a token and the address of a
-// keeper, or nothing.
+// NewCaller reads what the server says about the answers that it keeps: a token and the address of
+// a keeper, or nothing.
 func NewCaller(data []byte) (c Caller) {
 	if len(data) >= TokenBytes {
 		c.session, c.Kept = ParseToken(data[:TokenBytes])

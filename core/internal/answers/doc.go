@@ -14,11 +14,11 @@
 // and costs no system call. Other processes of the machine that have the same directory read it.
 //
 // The owner writes the time into its table every 50 ms, so that the others see whether it hangs.
-// A stopped process may go on at any moment. Whoever answers for it first sets the fence in its table.
-// The owner marks a call as running, and then looks at the fence; if it is set, the call does not
-// run. The reader sets the fence, and then looks for the call. So one of the two sees the other
-// (Dekker's algorithm), and a call that the reader does not find will never run. The owner goes on
-// with a new table.
+// A stopped process may go on at any moment. Whoever answers for it first sets the fence in its
+// table. The owner marks a call as running, and then looks at the fence; if it is set, the call
+// does not run. The reader sets the fence, and then looks for the call. So one of the two sees the
+// other (Dekker's algorithm), and a call that the reader does not find will never run. The owner
+// goes on with a new table.
 //
 // Its owner holds a lock on the file (flock), which ends with the process. A call that is marked as
 // running in the table of a dead process was interrupted in the midst of its method: nobody can

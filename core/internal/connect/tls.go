@@ -12,9 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// AcceptTLS does the handshake of TLS as a server, if there is one, under the deadline that is set.  A
-// client of Pyro that speaks without TLS is told so.  The connection goes over raw.  If TLS is optional,
-// the client decides.
+// AcceptTLS does the handshake of TLS as a server, if there is one, under the deadline that is set.
+// A client of Pyro that speaks without TLS is told so.  The connection goes over raw.  If TLS is
+// optional, the client decides.
 func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Config, optional bool) (*tls.ConnectionState, error) {
 	if config != nil && optional {
 		if err := chooseTLS(c, raw, config); err != nil {
@@ -42,8 +42,8 @@ func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Conf
 // with HeaderTag.
 const recordHandshake = 0x16
 
-// chooseTLS makes a connection speak TLS if the client does.  One without TLS stays as it is, so that
-// its calls cost what they cost without the choice.
+// chooseTLS makes a connection speak TLS if the client does.  One without TLS stays as it is, so
+// that its calls cost what they cost without the choice.
 func chooseTLS(c *wire.Conn, raw net.Conn, config *tls.Config) error {
 	first, err := c.In.Peek(1)
 	if err != nil || first[0] != recordHandshake {

@@ -14,8 +14,8 @@ func Is(t reflect.Type) bool {
 	return t != nil && t.Kind() == reflect.Func && (t.CanSeq() || t.CanSeq2())
 }
 
-// Of makes one iterator of all kinds of them.  The second value that one yields is an error, or
-// makes a tuple with the first.
+// Of makes one iterator of all kinds of them.  The second value that an iterator yields is an
+// error, or makes a tuple with the first.
 func Of(v any) iter.Seq2[any, error] {
 	switch v := v.(type) {
 	case iter.Seq2[any, error]:

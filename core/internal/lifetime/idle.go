@@ -1,5 +1,5 @@
-// Package lifetime ends what a daemon has for its clients when nobody uses it any more: objects that
-// factories have made, and objects that nobody calls.
+// Package lifetime ends what a daemon has for its clients when nobody uses it any more: objects
+// that factories have made, and objects that nobody calls.
 package lifetime
 
 import (
@@ -21,8 +21,8 @@ type Idle struct {
 	stopped bool
 }
 
-// Watch begins to watch: it calls ended once when no call has run for so long, unless Stop is called
-// before.
+// Watch begins to watch: it calls ended once when timeout has passed without a call, unless Stop is
+// called before.
 func (w *Idle) Watch(timeout time.Duration, ended func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -43,8 +43,8 @@ type Keeper[K comparable, T any] struct {
 	instances map[K]*Instance[T]
 }
 
-// Get returns the instance of a factory, which it makes if there is none.  Release has to follow.  If
-// the keeper ends while the instance is made, Get returns both it and [ErrEnded].
+// Get returns the instance of a factory, which it makes if there is none.  Release has to follow.
+// If the keeper ends while the instance is made, Get returns both it and [ErrEnded].
 func (k *Keeper[K, T]) Get(factory K, produce func() (*Instance[T], error)) (*Instance[T], error) {
 	k.making.Lock()
 	defer k.making.Unlock()

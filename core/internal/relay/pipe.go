@@ -13,8 +13,8 @@ import (
 )
 
 // Pipe joins two connections that carry many calls at once: what the client sends goes on to the
-// server, and what that answers goes back, PING and notices included.  Messages pass as they are, many
-// with one system call.  Their numbers stay, so nobody has to know whose a reply is.
+// server, and what that answers goes back, PING and notices included.  Messages pass as they are,
+// many with one system call.  Their numbers stay, so nobody has to know whose a reply is.
 //
 // When one of the connections ends, so does the other, and the client concludes what it would from
 // a server that dies.

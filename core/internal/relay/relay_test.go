@@ -147,8 +147,8 @@ func TestAnnotations(t *testing.T) {
 	}
 }
 
-// TestRewrite has requests that another parser than this one, or a quick look, would read differently.
-// What the server gets has to be what was read here.
+// TestRewrite has requests that another parser than this one, or a quick look, would read
+// differently. What the server gets has to be what was read here.
 func TestRewrite(t *testing.T) {
 	t.Parallel()
 	const header = "# serpent utf-8 python3.2\n"

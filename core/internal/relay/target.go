@@ -74,8 +74,8 @@ func appendID(dst []byte, serializer, id string) ([]byte, bool) {
 	return msgpack.AppendText(dst, id), true
 }
 
-// serpentTarget reads "# serpent utf-8 python3.2\n('object','method',".  To Python a carriage return ends
-// the first line, too.
+// serpentTarget reads "# serpent utf-8 python3.2\n('object','method',".  To Python a carriage
+// return ends the first line, too.
 func serpentTarget(b []byte) (t target, ok bool) {
 	start := bytes.IndexByte(b, '\n') + 2
 	if start < 2 || start > len(b) || b[0] != '#' || b[start-1] != '(' || bytes.IndexByte(b[:start], '\r') >= 0 {

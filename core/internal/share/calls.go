@@ -12,8 +12,8 @@ type waiter struct {
 	ready chan struct{}
 }
 
-// Begin waits until the client may begin one more call beside its connections.  False means that done was
-// closed before.
+// Begin waits until the client may begin one more call beside its connections.  False means that
+// done was closed before.
 func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
 	t := c.t
 	t.mu.Lock()
@@ -48,7 +48,8 @@ func (t *Table) mayBeginLocked(at *client) bool {
 	return t.calls < t.opts.Calls || t.calls < t.opts.Calls+t.opts.Calls/spare && at.beside*len(t.clients) < t.calls
 }
 
-// End is called when the call has ended.  Of the clients that wait, the one with the fewest calls is next.
+// End is called when the call has ended.  Of the clients that wait, the one with the fewest calls
+// is next.
 func (c Call) End() {
 	t := c.t
 	t.mu.Lock()

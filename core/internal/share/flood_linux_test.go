@@ -20,8 +20,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// callerJob makes this program a client: "FROM CONNECTIONS CALLS URI".  It makes so many calls through
-// each connection, one after the other.
+// callerJob makes this program a client: "FROM CONNECTIONS CALLS URI".  It makes so many calls
+// through each connection, one after the other.
 const callerJob = "PCLUSTER_TEST_CALLER"
 
 func TestMain(m *testing.M) {
@@ -71,8 +71,8 @@ func call(job []string) error {
 	return nil
 }
 
-// TestFlood has a program call without pause through 300 connections, and another one through a single
-// connection.  The server has more to do than it can.
+// TestFlood has a program call without pause through 300 connections, and another one through a
+// single connection.  The server has more to do than it can.
 func TestFlood(t *testing.T) {
 	const conns, calls = 300, 300
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// room is what a client may have of something, through all its connections together.  Those who wait
-// for it get it in the order in which they came.
+// room is what a client may have of something, through all its connections together.  Those who
+// wait for it get it in the order in which they came.
 type room struct {
 	limit int
 	left  *semaphore.Weighted
@@ -17,8 +17,8 @@ func newRoom(limit int) *room { return &room{limit, semaphore.NewWeighted(int64(
 
 func (r *room) give(n int) { r.left.Release(int64(n)) }
 
-// take waits until there is room for n, and returns how much was taken: no more than there is in all,
-// and nothing if ctx ended.
+// take waits until there is room for n, and returns how much was taken: no more than there is in
+// all, and nothing if ctx ended.
 func (c *Conn) take(ctx context.Context, r *room, n int) int {
 	n = min(n, r.limit)
 	if r.left.TryAcquire(int64(n)) {
@@ -36,15 +36,15 @@ func (c *Conn) take(ctx context.Context, r *room, n int) int {
 	return n
 }
 
-// TakeMemory waits until the client may have n bytes more for its requests.  It returns how many have to
-// be given back.
+// TakeMemory waits until the client may have n bytes more for its requests.  It returns how many
+// have to be given back.
 func (c *Conn) TakeMemory(ctx context.Context, n int) int { return c.take(ctx, c.common.memory, n) }
 
 // GiveMemory may be called after Leave, as EndBeside.
 func (c *Conn) GiveMemory(n int) { c.common.memory.give(n) }
 
-// BeginBeside waits until the client may have one more call run beside a shared connection.  It returns
-// what EndBeside has to be told.
+// BeginBeside waits until the client may have one more call run beside a shared connection.  It
+// returns what EndBeside has to be told.
 func (c *Conn) BeginBeside(ctx context.Context) int { return c.take(ctx, c.common.calls, 1) }
 
 // EndBeside is called when such a call has ended.

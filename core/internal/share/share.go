@@ -1,5 +1,5 @@
-// Package share divides a daemon between its clients, so that one of them cannot take what the others
-// need.
+// Package share divides a daemon between its clients, so that one of them cannot take what the
+// others need.
 //
 // A [Table] knows each client by its name, if the handshake has found one, or else by its host.
 // All connections of a client count together.
@@ -7,19 +7,21 @@
 // Connections are admitted up to a limit.  Beyond it there is some room for clients that have fewer
 // connections than the average.  The same holds for calls that run beside their connection.
 //
-// The memory for requests and the calls that run beside shared connections have a limit for each client.
+// The memory for requests and the calls that run beside shared connections have a limit for each
+// client.
 //
-// Calls are served in turns: a turn is what a connection does with the bytes of one read.  In a daemon
-// that has more to do than it can, a client with a thousand connections would get a thousand turns for
-// one of a client with a single connection.  So as soon as a client has more than [quantum]
-// connections and is not alone, turns are dealt out in rounds.  In each round every client gets the
-// same number, and those who want more wait for the next one.  Clients that are idle cost the others
-// nothing: when a client has been the only one with turns for some rounds, it waits no more.
+// Calls are served in turns: a turn is what a connection does with the bytes of one read.  In a
+// daemon that has more to do than it can, a client with a thousand connections would get a thousand
+// turns for one of a client with a single connection.  So as soon as a client has more than
+// [quantum] connections and is not alone, turns are dealt out in rounds.  In each round every
+// client gets the same number, and those who want more wait for the next one.  Clients that are
+// idle cost the others nothing: when a client has been the only one with turns for some rounds, it
+// waits no more.
 //
-// A round must not end before the requests of the others have been seen.  The Go runtime looks for what
-// has arrived from the network when a processor has nothing else to do, or every 10 ms.  With turns
-// alone it would always have something else to do: requests that were read and wait.  So whoever ends a
-// round first waits until the runtime has looked, see [barrier].
+// A round must not end before the requests of the others have been seen.  The Go runtime looks for
+// what has arrived from the network when a processor has nothing else to do, or every 10 ms.  With
+// turns alone it would always have something else to do: requests that were read and wait.  So
+// whoever ends a round first waits until the runtime has looked, see [barrier].
 package share
 
 import (
@@ -34,7 +36,7 @@ import (
 const (
 	quantum   = 16                    // turns of a client in a round
 	idle      = 64                    // rounds in which only one client had turns, after which it has all others
-	spare     = 8                     // one connection in so many is kept for small clients
+	spare     = 8                     // 1/spare of the connections are kept for small clients
 	longWait  = 50 * time.Millisecond // from which on a client is told that the daemon lives
 	maxCredit = time.Second           // how long a client may save up calls that it does not make
 )
@@ -69,7 +71,7 @@ type Table struct {
 	queue    []*client // that wait for the next round
 	leading  bool      // a connection that waits is about to end the round
 
-	barrier *barrier // of who ends the round; nil until one is needed
+	barrier *barrier // of the goroutine that ends the round; nil until one is needed
 }
 
 // client is what all connections of a client have in common.
@@ -93,10 +95,11 @@ type common struct {
 	served atomic.Uint64
 }
 
-// Conn is a connection.  A nil one is none that was admitted: it has no limits, and begins no calls.
+// Conn is a connection.  A nil one is none that was admitted: it has no limits, and begins no
+// calls.
 type Conn struct {
-	// Waits is called when a wait takes long that is not for a turn, and what it returns is called when
-	// that ends.  It may be nil.
+	// Waits is called when a wait takes long that is not for a turn, and what it returns is called
+	// when that ends.  It may be nil.
 	Waits func() (stop func())
 
 	common *common // set before the first call
@@ -117,8 +120,8 @@ func (t *Table) Close() {
 	}
 }
 
-// hostOf returns the host of an address.  The owner of an IPv6 address mostly has all addresses with
-// the same first 64 bits.
+// hostOf returns the host of an address.  The owner of an IPv6 address mostly has all addresses
+// with the same first 64 bits.
 func hostOf(peer net.Addr) string {
 	tcp, ok := peer.(*net.TCPAddr)
 	if !ok {
@@ -153,8 +156,8 @@ func (t *Table) Add(peer net.Addr) *Conn {
 	return c
 }
 
-// Rename is called when the handshake has found the client's name, which may be empty.  False means that
-// it has too many connections.
+// Rename is called when the handshake has found the client's name, which may be empty.  False means
+// that it has too many connections.
 func (c *Conn) Rename(name string) bool {
 	if c == nil || name == "" {
 		return true
@@ -174,7 +177,8 @@ func (c *Conn) Rename(name string) bool {
 // named begins the names of clients that the handshake has named.  No host is called like that.
 const named = "name "
 
-// Leave is called when the connection has ended, which has served so many calls since the last turn.
+// Leave is called when the connection has ended.  calls counts the calls served since its last
+// turn.
 func (c *Conn) Leave(calls int) {
 	if c == nil {
 		return
@@ -236,8 +240,8 @@ func (t *Table) forgetLocked(at *client) {
 	delete(t.clients, at.name)
 }
 
-// Turn returns when the connection may go on with what it has read.  It has served so many calls since
-// the last time.
+// Turn returns when the connection may go on with what it has read.  calls counts the calls served
+// since the last time.
 func (c *Conn) Turn(calls int) {
 	if c == nil {
 		return
@@ -318,8 +322,9 @@ func (c *Conn) takeTurn() {
 	}
 }
 
-// endRound ends a round and gives those who wait their turns in the next one.  The connection that calls
-// it waits, too.  If somebody still waits afterwards, one of those gets the duty to end that round.
+// endRound ends a round and gives those who wait their turns in the next one.  The connection that
+// calls it waits, too.  If somebody still waits afterwards, one of those gets the duty to end that
+// round.
 func (t *Table) endRound() {
 	if t.barrier == nil {
 		t.barrier = newBarrier()

@@ -119,8 +119,8 @@ func TestRate(t *testing.T) {
 	})
 }
 
-// TestRounds has a client with 200 connections and one with 20 take turns without pause.  Each gets the
-// same number of turns, rather than each connection.
+// TestRounds has a client with 200 connections and one with 20 take turns without pause.  Each gets
+// the same number of turns, rather than each connection.
 func TestRounds(t *testing.T) {
 	t.Parallel()
 	table := New(Options{Conns: 1000})
@@ -155,8 +155,8 @@ func TestRounds(t *testing.T) {
 	}
 }
 
-// TestCalls has a client take all places for calls beside its connection.  Another one still finds some,
-// and is the next when all are taken.
+// TestCalls has a client take all places for calls beside its connection.  Another one still finds
+// some, and is the next when all are taken.
 func TestCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 )
 
-// NewLogHandler returns a handler that adds to each record of h the id of the call that it was logged
-// in, if call returns one.
+// NewLogHandler returns a handler that adds to each record of h the id of the call that it was
+// logged in, if call returns one.
 func NewLogHandler(h slog.Handler, call func(ctx context.Context) (id [16]byte, ok bool)) slog.Handler {
 	return &logHandler{h, call}
 }

@@ -58,8 +58,8 @@ func (t Context) Valid() bool {
 	return true
 }
 
-// Sendable returns t as it may travel: none if it is not valid, and without a State that is too long
-// or has other than ASCII characters.
+// Sendable returns t as it may travel: none if it is not valid, and without a State that is too
+// long or has other than ASCII characters.
 func (t Context) Sendable() Context {
 	if !t.Valid() {
 		return Context{}
@@ -75,7 +75,8 @@ func In(annotations map[string][]byte) Context {
 	return Context{Parent: string(annotations[AnnotationParent]), State: string(annotations[AnnotationState])}.Sendable()
 }
 
-// Replace returns a copy of annotations with the trace context t, or without one if t cannot travel.
+// Replace returns a copy of annotations with the trace context t, or without one if t cannot
+// travel.
 func Replace(annotations map[string][]byte, t Context) map[string][]byte {
 	changed := maps.Clone(annotations)
 	delete(changed, AnnotationParent)

@@ -1,5 +1,5 @@
-// Package traceback makes exceptions, with tracebacks as Python has them, of what Go's methods return
-// and panic with.
+// Package traceback makes exceptions, with tracebacks as Python has them, of what Go's methods
+// return and panic with.  And it reads from the tracebacks of stock servers whether a method ran.
 package traceback
 
 import (

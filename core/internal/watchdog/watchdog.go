@@ -1,5 +1,5 @@
-// Package watchdog finds calls that keep the goroutine that leads a connection from reading the next
-// request (Leader/Followers, see core/DESIGN.md), and the methods that take so long.
+// Package watchdog finds calls that keep the goroutine that leads a connection from reading the
+// next request (Leader/Followers, see core/DESIGN.md), and the methods that such calls run.
 package watchdog
 
 import (
@@ -20,8 +20,8 @@ const (
 	calmCalls = 64
 )
 
-// TimedCalls says how often a call beside the leading goroutine is measured: one of so many, since
-// looking at the clock takes a part of a short call.
+// TimedCalls says how often a call beside the leading goroutine is measured: one in TimedCalls,
+// since looking at the clock takes a part of a short call.
 const TimedCalls = 4
 
 // IsShort reports whether the method counts as short.
@@ -41,8 +41,9 @@ func (p *Pace) Took(d time.Duration) {
 
 // Leader is what a connection and the watchdog tell each other.
 type Leader struct {
-	// Running is the number of the call that the leading goroutine runs; 0 if it runs none. Both that
-	// goroutine and the one that takes over try to set it back to 0: the one that succeeds leads.
+	// Running is the number of the call that the leading goroutine runs; 0 if it runs none. Both
+	// that goroutine and the one that takes over try to set it back to 0: the one that succeeds
+	// leads.
 	Running atomic.Uint64
 	// Crowded is set when several requests were answered together since the watchdog looked.
 	Crowded atomic.Bool

@@ -104,8 +104,8 @@ func (c *Combiner) writeLocked(b, large []byte, cut int) {
 	}
 }
 
-// Repeat sends a message from time to time until stop is called.  Group has the goroutine that does.
-// Errors are left to others who send.
+// Repeat sends a message from time to time until stop is called.  Group has the goroutine that
+// does.  Errors are left to others who send.
 func (c *Combiner) Repeat(message []byte, every time.Duration, group *sync.WaitGroup) (stop func()) {
 	ended := make(chan struct{})
 	group.Go(func() {

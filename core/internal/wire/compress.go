@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
 )
 
-// Pyro5's choices (Pyro5 protocol.py, SendingMessage): payloads above so many bytes, and a level
-// that is fast.
+// Pyro5's choices (Pyro5 protocol.py, SendingMessage): the size above which payloads are
+// compressed, and a level that is fast.
 const (
 	compressBytes = 100
 	compressLevel = 4

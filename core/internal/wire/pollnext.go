@@ -16,7 +16,7 @@ type PollNext struct {
 // without polling.
 const maxInRow, maxInRowBeside = 8, 1
 
-// After reports whether to poll after so many replies that were written together: the client makes one
+// After reports whether to poll after a write that had this number of replies: the client makes one
 // call at a time, or nobody else calls.  Beside says that calls run beside the leading goroutine.
 func (n *PollNext) After(replies int, beside bool) bool {
 	if replies == 1 {

@@ -12,7 +12,8 @@ import (
 const minUserTimeout = 10 * time.Second
 
 // BoundSilence has the system end a connection whose other side does not acknowledge what is sent,
-// or takes nothing, for so long, in place of about a quarter of an hour.  Ten seconds are the least.
+// or takes nothing, for the given time, in place of about a quarter of an hour.  Ten seconds are
+// the least.
 func BoundSilence(nc net.Conn, limit time.Duration) {
 	t, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -25,8 +26,8 @@ func BoundSilence(nc net.Conn, limit time.Duration) {
 	}
 }
 
-// Sending tells how far the system of the other side has taken what was sent: the bytes that it ever
-// acknowledged, and about how many are still to come.  Zeros mean that nobody knows.
+// Sending tells how far the system of the other side has taken what was sent: the bytes that it
+// ever acknowledged, and about how many are still to come.  Zeros mean that nobody knows.
 func Sending(nc net.Conn) (acknowledged uint64, left int) {
 	t, ok := nc.(*net.TCPConn)
 	if !ok {

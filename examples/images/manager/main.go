@@ -32,7 +32,8 @@ func main() {
 	defer names.Close()
 	err = naming.Serve(ctx, map[string]any{"images": &Manager{names}}, naming.ServeOptions{
 		Group: &naming.JoinOptions{}, // beside the other managers
-		// An order may be sent again, to any manager: that is all it takes to survive the death of one.
+		// An order may be sent again, to any manager: that is all it takes to survive the death of
+		// one.
 		Object: expose.Options{Contracts: map[string]expose.Contract{"order": expose.Idempotent}},
 		Ready:  func(map[string]python.URI) { fmt.Println("serving") },
 	})
@@ -46,8 +47,8 @@ type Manager struct{ names *naming.Client }
 
 var validName = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 
-// Order installs an image as a new server, and returns the machine that has it. When there is such a
-// server already, or half of it, Order finishes the work.
+// Order installs an image as a new server, and returns the machine that has it. When there is such
+// a server already, or half of it, Order finishes the work.
 func (m *Manager) Order(ctx context.Context, server, image string, gb int) (machine string, err error) {
 	if !validName.MatchString(server) || gb < 1 {
 		return "", python.ValueError.New("no server can have the name %q and %d GB", server, gb)

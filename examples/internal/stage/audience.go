@@ -184,8 +184,8 @@ func (s *Stage) EndUsers() error {
 	return a.trouble()
 }
 
-// Said returns the lines of all users that began with prefix, without it. The lines of a user are in
-// their order.
+// Said returns the lines of all users that began with prefix, without it. The lines of a user are
+// in their order.
 func (s *Stage) Said(prefix string) (lines []Line) {
 	s.audience.mu.Lock()
 	defer s.audience.mu.Unlock()

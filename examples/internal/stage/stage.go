@@ -272,15 +272,15 @@ func (s *Stage) Leader(ctx context.Context) (string, error) {
 	return "", errors.New("no node leads")
 }
 
-// Scene is something that happens, so long after the start of the play.
+// Scene is something that happens at a set time after the start of the play.
 type Scene struct {
 	At   time.Duration
 	What string
 	Do   func(context.Context) error // within half a minute; nil does nothing
 }
 
-// Play waits until each user's program has printed something, and goes through the scenes. If status
-// is not nil, Play prints what it returns each second.
+// Play waits until each user's program has printed something, and goes through the scenes. If
+// status is not nil, Play prints what it returns each second.
 func (s *Stage) Play(ctx context.Context, status func() string, scenes ...Scene) error {
 	if err := s.audience.settle(ctx); err != nil {
 		return err

@@ -77,9 +77,9 @@ type Records struct {
 	all     map[string]Record
 }
 
-// Save replaces the lines of a record that still has the given version, and returns the record as it
-// is then. If somebody else was faster, the record is the other one's. The caller adds its line to
-// that, and saves again (optimistic locking).
+// Save replaces the lines of a record that still has the given version, and returns the record as
+// it is then. If somebody else was faster, the record is the other one's. The caller adds its line
+// to that, and saves again (optimistic locking).
 func (r *Records) Save(ctx context.Context, name string, version int, lines []string) (Record, error) {
 	for {
 		if r.all[name].Version == version {

@@ -1,5 +1,5 @@
-// Command banks is the server of Pyro5's example "banks" in Go: two banks, found by the prefix of their names.  The example's client.py does
-// business with them as with those in Python.
+// Command banks is the server of Pyro5's example "banks" in Go: two banks, found by the prefix of
+// their names.  The example's client.py does business with them as with those in Python.
 package main
 
 import (
@@ -16,10 +16,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// keyError is the exception for a key that a dict does not have; Python clients catch it as KeyError.
+// keyError is the exception for a key that a dict does not have; Python clients catch it as
+// KeyError.
 const keyError python.ExceptionClass = "builtins.KeyError"
 
-// Bank keeps accounts.  The daemon runs one of its methods at a time (see serve), so it needs no lock.
+// Bank keeps accounts.  The daemon runs one of its methods at a time (see serve), so it needs no
+// lock.
 type Bank struct {
 	title    string
 	credit   bool // accounts may be overdrawn

@@ -1,5 +1,5 @@
-// Command batchedcalls is the server of Pyro5's example "batchedcalls" in Go.  A batch is many calls in one message; nothing in the object
-// is different for it.
+// Command batchedcalls is the server of Pyro5's example "batchedcalls" in Go.  A batch is many
+// calls in one message; nothing in the object is different for it.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command blob-dispatch is the dispatcher of Pyro5's example "blob-dispatch" in Go: it passes on what it gets without reading it, so it need not
-// know the classes of those who send and receive.
+// Command blob-dispatch is the dispatcher of Pyro5's example "blob-dispatch" in Go: it passes on
+// what it gets without reading it, so it need not know the classes of those who send and receive.
 package main
 
 import (

@@ -1,5 +1,6 @@
-// Command callback is the servers of Pyro5's example "callback" in Go: workers that call back when they are done, and a client's callbacks
-// that fail.  What the client passes is an object of its own daemon; here it is a proxy of that.  The worker that it gets back is an object of this
+// Command callback is the servers of Pyro5's example "callback" in Go: workers that call back when
+// they are done, and a client's callbacks that fail.  What the client passes is an object of its
+// own daemon; here it is a proxy of that.  The worker that it gets back is an object of this
 // daemon, and a proxy there.
 package main
 

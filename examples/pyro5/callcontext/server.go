@@ -1,5 +1,5 @@
-// Command callcontext is the server of Pyro5's example "callcontext" in Go: what a method can know of the call that it serves, and annotations
-// in both directions.
+// Command callcontext is the server of Pyro5's example "callcontext" in Go: what a method can know
+// of the call that it serves, and annotations in both directions.
 package main
 
 import (

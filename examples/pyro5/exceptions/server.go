@@ -1,4 +1,5 @@
-// Command exceptions is the server of Pyro5's example "exceptions" in Go: errors that become exceptions in Python.
+// Command exceptions is the server of Pyro5's example "exceptions" in Go: errors that become
+// exceptions in Python.
 package main
 
 import (

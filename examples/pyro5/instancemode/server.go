@@ -1,5 +1,5 @@
-// Command instancemode is the server of Pyro5's example "instancemode" in Go: objects that are made when they are needed, for all calls, for each
-// connection, or for each call.
+// Command instancemode is the server of Pyro5's example "instancemode" in Go: objects that are made
+// when they are needed, for all calls, for each connection, or for each call.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Command streaming is the server of Pyro5's example "streaming" in Go: methods that return iterators, whose items come one by one.
+// Command streaming is the server of Pyro5's example "streaming" in Go: methods that return
+// iterators, whose items come one by one.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command server serves the desk of a bank that trades credit derivatives.  Spreadsheets call it by HTTP,
-// since its name begins with "http.".
+// Command server serves the desk of a bank that trades credit derivatives.  Spreadsheets call it by
+// HTTP, since its name begins with "http.".
 package main
 
 import (

@@ -21,8 +21,8 @@ var companies = []struct {
 	years  int
 }{{"Alpha", 10_000_000, 5}, {"Beta", 4_000_000, 1}, {"Gamma & Sons", 2_500_000, 3}}
 
-// newWorkbook returns the workbook.  In a file, functions that Excel did not have in 2007 need the prefix
-// _xlfn: without it Excel shows #NAME? until somebody edits the cell.
+// newWorkbook returns the workbook.  In a file, functions that Excel did not have in 2007 need the
+// prefix _xlfn: without it Excel shows #NAME? until somebody edits the cell.
 func newWorkbook() (*excelize.File, error) {
 	f := excelize.NewFile()
 	if err := f.SetSheetName("Sheet1", sheet); err != nil {
@@ -45,8 +45,8 @@ func newWorkbook() (*excelize.File, error) {
 	for i := range companies {
 		row := first + i
 		for column, formula := range map[string]string{
-			// Some languages of Excel write numbers with a comma.  So NUMBERVALUE says that the server writes
-			// a point, and SUBSTITUTE sends it one.
+			// Some languages of Excel write numbers with a comma.  So NUMBERVALUE says that the
+			// server writes a point, and SUBSTITUTE sends it one.
 			"D": `_xlfn.NUMBERVALUE(_xlfn.WEBSERVICE(F%[1]d),".")`,
 			"E": `_xlfn.NUMBERVALUE(_xlfn.WEBSERVICE(G%[1]d),".")`,
 			"F": `$B$1&"/spread?$format=text&company="&_xlfn.ENCODEURL(A%[1]d)`,

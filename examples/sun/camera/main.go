@@ -40,7 +40,8 @@ func run(ctx context.Context) error {
 	defer tick.Stop()
 	for next := topic.Last + 1; ; next++ {
 		picture := sun.RawPicture{Taken: time.Now(), Pixels: sun.Expose(next)}
-		// Appends it once, even if a node dies meanwhile.  A second camera would get a ConflictError.
+		// Appends it once, even if a node dies meanwhile.  A second camera would get a
+		// ConflictError.
 		if _, err := client.AppendAt(ctx, sun.Raw, next, events.NewEvent{Message: picture}); err != nil {
 			return err
 		}

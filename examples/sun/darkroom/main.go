@@ -1,5 +1,6 @@
-// Command darkroom develops the pictures of the camera.  It may be killed at any time, and several may
-// run: each picture is developed into the next event of the topic of images, once, and in order.
+// Command darkroom develops the pictures of the camera.  It may be killed at any time, and several
+// may run: each picture is developed into the next event of the topic of images, once, and in
+// order.
 package main
 
 import (

@@ -67,8 +67,8 @@ func (g *gallery) image(number uint64) (image sun.Image, ok bool) {
 	return g.images[number-g.first], true
 }
 
-// after returns the image after the one with a number, or the oldest if that is gone.  It waits until
-// there is one.
+// after returns the image after the one with a number, or the oldest if that is gone.  It waits
+// until there is one.
 func (g *gallery) after(ctx context.Context, number uint64) (uint64, sun.Image, error) {
 	for {
 		g.mu.Lock()

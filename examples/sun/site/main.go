@@ -1,5 +1,5 @@
-// Command site is a web page that shows the sun.  Start several: each has all images, since it reads
-// them from the topic.
+// Command site is a web page that shows the sun.  Start several: each has all images, since it
+// reads them from the topic.
 package main
 
 import (

@@ -39,9 +39,9 @@ func (l *logbook) follow(ctx context.Context, camera *spawn.Process) {
 	})
 }
 
-// check waits for the end of all cameras, and returns how many pictures there must be.  When a camera
-// starts, it goes on after the last picture of the topic.  So a number that comes again is that of a
-// picture which the topic has lost.
+// check waits for the end of all cameras, and returns how many pictures there must be.  When a
+// camera starts, it goes on after the last picture of the topic.  So a number that comes again is
+// that of a picture which the topic has lost.
 func (l *logbook) check() (last uint64, lost error) {
 	l.reading.Wait()
 	for _, number := range l.numbers {
@@ -85,7 +85,7 @@ func readArchive(dir string) (images []sight) {
 	return images
 }
 
-// await waits until everybody has seen so many images, but not for ever.
+// await waits until everybody has seen want images, but not for ever.
 func await(ctx context.Context, want int, seen ...func() []sight) {
 	ctx, cancel := context.WithTimeout(ctx, late)
 	defer cancel()

@@ -1,5 +1,5 @@
-// Command market sends prices to all who listen.  Start it on two machines: one works, and the other
-// takes over when it dies.
+// Command market sends prices to all who listen.  Start it on two machines: one works, and the
+// other takes over when it dies.
 package main
 
 import (

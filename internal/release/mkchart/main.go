@@ -82,8 +82,8 @@ func chart(k8s fs.FS, appVersion string, v version.Version) (map[string]string, 
 	return files, nil
 }
 
-// template makes a template of a manifest.  The name of the release takes the place of "broker", and
-// objects get the label that kustomization.yaml adds.
+// template makes a template of a manifest.  The name of the release takes the place of "broker",
+// and objects get the label that kustomization.yaml adds.
 func template(manifest string, edits map[string]string) (string, error) {
 	text, err := replace(manifest, edits)
 	if err != nil {

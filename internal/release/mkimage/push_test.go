@@ -19,8 +19,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/release/program"
 )
 
-// TestPush pushes to a registry in memory, and pulls as machines with both processors do.  The program
-// is that of this test, because all that matters is that it is one in Go.
+// TestPush pushes to a registry in memory, and pulls as machines with both processors do.  The
+// program is that of this test, because all that matters is that it is one in Go.
 func TestPush(t *testing.T) {
 	t.Parallel()
 	registryServer := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0)), registry.WithReferrersSupport(true)))

@@ -24,8 +24,8 @@ type machine struct {
 	init   string // process number of its systemd, as seen from here
 }
 
-// boot starts a machine that ends with the test.  It needs root.  The machine has a network of its own,
-// or that of another one.
+// boot starts a machine that ends with the test.  It needs root.  The machine has a network of its
+// own, or that of another one.
 func boot(t *testing.T, network *machine) *machine {
 	t.Helper()
 	m := &machine{t: t, shared: t.TempDir()}
@@ -101,7 +101,8 @@ func newGroup(t *testing.T) *os.File {
 	return nil
 }
 
-// removeGroups removes a control group with all below it, as soon as their last processes have gone.
+// removeGroups removes a control group with all below it, as soon as their last processes have
+// gone.
 func removeGroups(t *testing.T, dir string) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

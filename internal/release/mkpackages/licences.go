@@ -71,8 +71,8 @@ func sources(ctx context.Context, modules []debug.Module) (map[string]string, er
 	}
 }
 
-// licenceTexts returns the files with licences and notices at the top of a module.  A module without
-// any is an error: nobody may pass it on.
+// licenceTexts returns the files with licences and notices at the top of a module.  A module
+// without any is an error: nobody may pass it on.
 func licenceTexts(dir string) ([]byte, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

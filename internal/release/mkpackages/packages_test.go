@@ -1,6 +1,7 @@
 //go:build !race
 
-// The race detector makes the compression of packages take minutes.  "make test-deb" runs this test.
+// The race detector makes the compression of packages take minutes.  "make test-deb" runs this
+// test.
 
 package main
 
@@ -77,7 +78,8 @@ func TestPackages(t *testing.T) {
 	}
 }
 
-// debFiles returns the files of a package for Debian by their paths, and those for dpkg by their names.
+// debFiles returns the files of a package for Debian by their paths, and those for dpkg by their
+// names.
 func debFiles(t *testing.T, deb []byte) map[string]string {
 	t.Helper()
 	files := map[string]string{}

@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/release/sbom"
 )
 
-// TestNew makes the bill of this test's own program.  The go command lists no modules in tests but the
-// standard library.
+// TestNew makes the bill of this test's own program.  The go command lists no modules in tests but
+// the standard library.
 func TestNew(t *testing.T) {
 	t.Parallel()
 	path, err := os.Executable()

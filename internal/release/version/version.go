@@ -1,5 +1,5 @@
-// Package version turns what "git describe --tags --always --dirty" prints into versions for packages
-// and charts, which have rules of their own.
+// Package version turns what "git describe --tags --always --dirty" prints into versions for
+// packages and charts, which have rules of their own.
 package version
 
 import (
@@ -40,8 +40,8 @@ func Parse(text string) (Version, error) {
 }
 
 // Package returns a version that dpkg and rpm sort as people do: a release candidate before the
-// release, and later commits after it.  A commit without a tag before it sorts by its time, and before
-// all releases.
+// release, and later commits after it.  A commit without a tag before it sorts by its time, and
+// before all releases.
 //
 //	v1.2.3-rc.1       1.2.3~rc.1
 //	v1.2.3            1.2.3

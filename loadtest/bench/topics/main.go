@@ -7,7 +7,7 @@
 //
 // The works:
 //
-//	P1, P64, P256  so many publishers with a connection each publish 128 bytes and wait for the
+//	P1, P64, P256  1, 64 or 256 publishers with a connection each publish 128 bytes and wait for the
 //	               acknowledgement: events per second
 //	L              one publisher makes 1,000 events per second for one durable subscriber, which
 //	               acknowledges each: time from the publisher to the subscriber, median and 99th percentile
@@ -38,8 +38,8 @@ import (
 type system interface {
 	// start starts three nodes with their data in dir, and makes the topic.  stop ends them.
 	start(ctx context.Context, dir string) (stop func(), err error)
-	// publisher returns a function that publishes and waits for the acknowledgement, over a connection
-	// of its own.
+	// publisher returns a function that publishes and waits for the acknowledgement, over a
+	// connection of its own.
 	publisher(ctx context.Context) (publish func(context.Context, []byte) error, stop func(), err error)
 	// subscriber calls event for each event from now on, until ctx ends.  It acknowledges each if
 	// durable is true.
