@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -30,7 +32,9 @@ func (a *announcer) stayKnown(ctx context.Context) {
 	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		changed := a.watch.changes.channel()
 		configured, member := a.members.server(a.self.ID)
-		known := a.watch.current().ID != ""
+		// Raft (v1.7.3) may still name a leader when this node has stood for election against it in
+		// vain.
+		known := a.watch.current().ID != "" && a.members.raft.State() != raft.Candidate
 		switch {
 		case member && known && string(configured.Address) == a.self.RaftAddress,
 			!member && a.dir.identity().Cluster == "":

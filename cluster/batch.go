@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -20,15 +21,21 @@ const (
 	maxEntryBytes   = 512 << 10       // a log entry, but for one larger command alone in its entry
 	maxQueued       = 4096            // commands that wait for the next entry
 	maxInFlight     = 2               // entries; more only make each one smaller
+	crowd           = 8               // commands in an entry that make the next one wait for more, see gather
 	enqueueTimeout  = time.Second
 )
 
 // proposal is a command on its way into the log.
 type proposal struct {
-	command fsm.Command
+	command *fsm.Command
 	size    int
-	state   atomic.Int32 // queued, then taken or given up
-	done    chan outcome // gets one outcome if the proposal is taken
+	state   atomic.Int32  // queued, then taken or given up
+	done    chan outcome  // gets one outcome if the proposal is taken
+	ended   chan struct{} // of the batcher
+}
+
+func (b *batcher) newProposal(c *fsm.Command, size int) *proposal {
+	return &proposal{command: c, size: size, done: make(chan outcome, 1), ended: b.ended}
 }
 
 const (
@@ -57,9 +64,12 @@ type batcher struct {
 	queue  chan *proposal
 	pauses chan chan struct{} // run stands still until a channel that it got here is closed
 	ended  chan struct{}      // closed when run has ended; commands in the queue then never run
+	timers sync.Pool          // of *time.Timer, for begin
 
-	flying atomic.Int32 // entries in flight
-	stall  stopwatch    // runs while an entry is waited for, until one is committed
+	flying atomic.Int32    // entries in flight
+	wanted atomic.Int64    // commands that run waits for; 0 if it does not
+	enough chan struct{}   // gets a token when the queue has wanted commands, or when an entry has landed
+	stall  stopwatch.Watch // runs while an entry is waited for, until one is committed
 
 	last int64         // time of the latest command
 	room chan struct{} // has a token for each entry in flight
@@ -71,16 +81,16 @@ func newBatcher(r *raft.Raft, view func() *fsm.View,
 	return &batcher{
 		raft: r, view: view, prepare: prepare, now: time.Now,
 		queue: make(chan *proposal, maxQueued), pauses: make(chan chan struct{}),
-		ended: make(chan struct{}), room: make(chan struct{}, maxInFlight),
+		enough: make(chan struct{}, 1), ended: make(chan struct{}), room: make(chan struct{}, maxInFlight),
 	}
 }
 
 // apply runs a command.  The error wraps errNotRun or ErrUnknownOutcome, or is final.
-func (b *batcher) apply(ctx context.Context, c fsm.Command, size int) (fsm.Result, error) {
+func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Result, error) {
 	if c.Kind.Format() > b.view().Format() {
 		return fsm.Result{Code: fsm.FormatNeeded}, nil // a node of an earlier version would stop
 	}
-	p := &proposal{command: c, size: size, done: make(chan outcome, 1)}
+	p := b.newProposal(c, size)
 	select {
 	case b.queue <- p:
 	case <-b.ended:
@@ -88,10 +98,56 @@ func (b *batcher) apply(ctx context.Context, c fsm.Command, size int) (fsm.Resul
 	case <-ctx.Done():
 		return fsm.Result{}, fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))
 	}
+	b.arrived()
+	return p.wait(ctx)
+}
+
+// soon is how long nearly all commands take at most.
+const soon = 50 * time.Millisecond
+
+// begin puts a command into the queue, and waits for its result until soon.  It does not look at
+// the caller's context: the end of a context costs timers and locks as soon as somebody waits for
+// it, and hardly any command needs that.
+//
+// If there is no result yet, or an error, the caller goes on with [proposal.wait].  If the queue is
+// full, begin returns no proposal, and has done nothing.
+func (b *batcher) begin(c *fsm.Command, size int) (_ fsm.Result, done bool, p *proposal) {
+	if c.Kind.Format() > b.view().Format() {
+		return fsm.Result{Code: fsm.FormatNeeded}, true, nil
+	}
+	p = b.newProposal(c, size)
+	select {
+	case b.queue <- p:
+	default:
+		return fsm.Result{}, false, nil
+	}
+	b.arrived()
+	timer, ok := b.timers.Get().(*time.Timer)
+	if ok {
+		timer.Reset(soon)
+	} else {
+		timer = time.NewTimer(soon)
+	}
+	defer b.timers.Put(timer)
+	defer timer.Stop()
+	select {
+	case o := <-p.done:
+		if o.err == nil {
+			return o.result, true, nil
+		}
+		p.done <- o
+	case <-b.ended:
+	case <-timer.C:
+	}
+	return fsm.Result{}, false, p
+}
+
+// wait returns the outcome of a command in the queue.
+func (p *proposal) wait(ctx context.Context) (fsm.Result, error) {
 	select {
 	case o := <-p.done:
 		return o.result, o.err
-	case <-b.ended:
+	case <-p.ended:
 		if p.state.CompareAndSwap(queued, givenUp) {
 			return fsm.Result{}, errNotRun
 		}
@@ -115,18 +171,20 @@ func (b *batcher) run(ctx context.Context) {
 	defer close(inOrder)
 	flights.Go(func() {
 		for f := range inOrder {
-			b.stall.begin()
+			b.stall.Begin()
 			landed := f.land()
 			if landed || f.err != nil {
-				b.stall.end()
+				b.stall.End()
 			}
 			if landed && b.observe != nil {
 				b.observe(time.Since(f.start), len(f.batch))
 			}
 			b.flying.Add(-1)
 			<-b.room
+			b.signal()
 		}
 	})
+	previous := 0 // commands in the latest entry
 	for {
 		first := b.next(ctx)
 		if first == nil {
@@ -136,8 +194,42 @@ func (b *batcher) run(ctx context.Context) {
 			<-b.room
 			continue
 		}
+		b.gather(previous)
 		b.flying.Add(1)
-		inOrder <- b.propose(b.pack(first))
+		batch := b.pack(first)
+		previous = len(batch)
+		inOrder <- b.propose(batch)
+	}
+}
+
+// gather lets the next entry wait until as many commands are in the queue as the previous entry
+// had, or none is in flight.
+//
+// When the processors are busy, the commands of most callers are still on their way while there is
+// room for an entry, and an entry costs the three nodes as much as several commands.  Few callers
+// never wait here, and neither do many whose commands come faster than an entry lands.
+func (b *batcher) gather(previous int) {
+	if previous < crowd {
+		return
+	}
+	b.wanted.Store(int64(previous - 1)) // the first was taken from the queue
+	for b.flying.Load() > 0 && len(b.queue) < previous-1 {
+		<-b.enough
+	}
+	b.wanted.Store(0)
+}
+
+// arrived is called when a command was put into the queue.
+func (b *batcher) arrived() {
+	if w := b.wanted.Load(); w > 0 && int64(len(b.queue)) >= w {
+		b.signal()
+	}
+}
+
+func (b *batcher) signal() {
+	select {
+	case b.enough <- struct{}{}:
+	default:
 	}
 }
 
@@ -214,15 +306,15 @@ func (b *batcher) prepared(p *proposal) bool {
 		p.done <- outcome{err: errors.New("cluster: a command needs preparation, and this node has none")}
 		return false
 	}
-	c, err := b.prepare(b.view(), p.command)
+	c, err := b.prepare(b.view(), *p.command)
 	if err == nil {
-		_, err = fsm.EncodeEntry([]fsm.Command{c})
+		_, err = fsm.EntrySize([]fsm.Command{c})
 	}
 	if err != nil {
 		p.done <- outcome{err: err}
 		return false
 	}
-	p.command = c
+	p.command = &c
 	return true
 }
 
@@ -258,7 +350,7 @@ func (b *batcher) propose(batch []*proposal) flight {
 	b.last = max(b.last, b.now().UnixNano())
 	commands := make([]fsm.Command, len(batch))
 	for i, p := range batch {
-		commands[i] = p.command
+		commands[i] = *p.command
 		commands[i].Time = b.last
 	}
 	entry, err := fsm.EncodeEntry(commands)

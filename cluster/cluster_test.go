@@ -201,21 +201,34 @@ func TestThreeNodesServe(t *testing.T) {
 	})
 }
 
+// Raft itself would wait for an hour before it elects somebody: restarted nodes do not wait for
+// that.
+//
 // spec: H1
 func TestRestartOfAll(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 3)
 	register(t, nodes[0], "kept")
-	id := nodes[0].LocalView().ClusterID()
+	id, term := nodes[0].LocalView().ClusterID(), nodes[0].raft.CurrentTerm()
 	for _, n := range nodes {
 		n.Close()
 	}
 	for i, n := range nodes {
+		n.opts.raftConfig = func(c *raft.Config) { c.HeartbeatTimeout, c.ElectionTimeout = time.Hour, time.Hour }
 		nodes[i] = reopen(t, n)
 		if nodes[i].ID() != n.ID() {
 			t.Errorf("node id after restart: got %s, want %s", nodes[i].ID(), n.ID())
 		}
 	}
+	eventually(t, "an election", func() error {
+		for _, n := range nodes {
+			if n.raft.CurrentTerm() > term {
+				return nil
+			}
+		}
+		return fmt.Errorf("still term %d", term)
+	})
+	setElection(t, quick.election, nodes...) // the busy machine may need another one
 	waitServing(t, nodes...)
 	for _, n := range nodes {
 		mustSee(t, n, "kept")

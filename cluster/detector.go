@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"log/slog"
+	"math"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,9 @@ import (
 //
 // The follower then asks the other voters.  If a majority misses the leader, the one of them with
 // the most complete log stands for election.  So a broken link between two nodes deposes nobody.
+//
+// When all nodes were started anew, they have no leader to miss.  Then the best node of a majority
+// stands for election as soon as these have found each other.
 //
 // Nothing here is needed for safety or for progress: raft decides who is elected, and its own
 // time-outs go on.
@@ -47,6 +51,7 @@ func (d *detector) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.watchSilence(ctx) })
+	wg.Go(func() { d.findFirst(ctx) })
 	for ctx.Err() == nil {
 		changed := d.watch.changes.channel()
 		leader := d.watch.current()
@@ -59,6 +64,13 @@ func (d *detector) run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		stop()
+	}
+}
+
+// findFirst returns when this node has heard of a leader since it was opened, and has one elected.
+func (d *detector) findFirst(ctx context.Context) {
+	for wait := 10 * time.Millisecond; d.watch.seen.Load() == 0 && pause(ctx, wait); wait = min(2*wait, d.timing.election) {
+		d.replace(ctx, peer{}, "nobody has led since it was started")
 	}
 }
 
@@ -138,7 +150,7 @@ func (d *detector) silent() time.Duration {
 }
 
 // replace makes this node stand for election if a majority misses the leader, and none of it is a
-// better candidate.
+// better candidate.  The zero peer stands for the first leader of nodes that are new.
 func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	if !d.replacing.TryLock() {
 		return
@@ -179,7 +191,11 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	if agree <= voters/2 || !stillFollows() {
 		return
 	}
-	d.log.Warn("cluster: the leader is gone, so this node stands for election", "leader", leader.ID, "why", why)
+	if leader.ID == "" {
+		d.log.Debug("cluster: this node stands for election", "why", why)
+	} else {
+		d.log.Warn("cluster: the leader is gone, so this node stands for election", "leader", leader.ID, "why", why)
+	}
 	if err := d.transport.standForElection(ctx, raft.ServerID(leader.ID)); err != nil && ctx.Err() == nil {
 		d.log.Warn("cluster: stand for election", "err", err)
 	}
@@ -198,29 +214,44 @@ func (d *detector) ask(ctx context.Context, p peer, question []byte) (claim, err
 	return c, err
 }
 
-// handleMissing answers another voter that misses the leader of a term.  It looks at once whether
-// the leader is gone.  Half of the silence is enough here, since the other node has waited for all
-// of it, and the two did not hear of the leader at the same time.
+// handleMissing answers another voter that misses the leader of a term.
 func (d *detector) handleMissing(ctx context.Context, body []byte) ([]byte, error) {
 	f := fields{b: body}
 	id, term := f.string(), f.uint()
 	if err := f.end(); err != nil {
 		return nil, err
 	}
-	leader, known := d.members.server(id)
-	_, follows := d.raft.LeaderWithID()
-	if !known || follows != "" && follows != leader.ID || d.raft.CurrentTerm() > term {
-		return nil, errContent
-	}
-	if d.silent() < d.timing.silence()/2 && !d.refuses(ctx, peer{id, string(leader.Address)}) {
+	leader, missed := d.misses(ctx, id, term)
+	switch {
+	case !missed && id == "":
+		// This node has had a leader, or stands for election.  No other one is to stand against
+		// that.
+		return (&claim{term: math.MaxUint64}).append(nil), nil
+	case !missed:
 		return nil, errContent
 	}
 	select {
-	case d.missed <- peer{id, string(leader.Address)}: // this node may be the one to stand for election
+	case d.missed <- leader: // this node may be the one to stand for election
 	default:
 	}
 	c := d.claim()
 	return c.append(nil), nil
+}
+
+// misses looks at once whether the leader of a term is gone.  Half of the silence is enough here,
+// since the other node has waited for all of it, and the two did not hear of the leader at the same
+// time.  An empty id asks whether this node has had no leader since it was opened.
+func (d *detector) misses(ctx context.Context, id string, term uint64) (leader peer, missed bool) {
+	if id == "" {
+		return leader, d.watch.seen.Load() == 0 && d.raft.State() == raft.Follower
+	}
+	server, known := d.members.server(id)
+	leader = peer{id, string(server.Address)}
+	_, follows := d.raft.LeaderWithID()
+	if !known || follows != "" && follows != server.ID || d.raft.CurrentTerm() > term {
+		return leader, false
+	}
+	return leader, d.silent() >= d.timing.silence()/2 || d.refuses(ctx, leader)
 }
 
 // claim is what makes a node a candidate: how complete its log is.

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -68,6 +70,22 @@ func TestLeaderMissedByOne(t *testing.T) {
 	register(t, leader, "after")
 	if got := leader.raft.CurrentTerm(); got != term || !leader.IsLeader() {
 		t.Errorf("after two followers missed the leader, one after the other: got term %d, want %d", got, term)
+	}
+}
+
+// Nodes that were started later do not stand for election against a leader that they have not heard
+// of yet.
+func TestFirstLeaderStays(t *testing.T) {
+	t.Parallel()
+	for _, n := range newQuietCluster(t, 3) {
+		answer, err := n.detector.handleMissing(t.Context(), binary.AppendUvarint(appendString(nil, ""), 1))
+		var c claim
+		if err == nil {
+			err = c.parse(answer)
+		}
+		if best := (claim{term: math.MaxInt64, index: math.MaxInt64}); err != nil || !c.beats(best) {
+			t.Errorf("node %s, which knows a leader: got %+v, %v, want that it beats every candidate", n.ID(), c, err)
+		}
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // defaultTimeout bounds operations whose context has no deadline.
@@ -94,6 +96,35 @@ func (f *forwarder) onLeader(ctx context.Context, kind requestKind, body []byte,
 		return nil, errNotRun
 	}
 	return f.members.call(ctx, leader, kind, body, changed)
+}
+
+// apply runs a command on whichever node leads.  If this one does, p may be the command in the
+// queue of its batcher, or nil.
+func (f *forwarder) apply(ctx context.Context, c *fsm.Command, p *proposal) (result fsm.Result, err error) {
+	entry, err := fsm.EncodeEntry([]fsm.Command{*c})
+	if err != nil {
+		return fsm.Result{}, err
+	}
+	ctx, cancel := f.bounded(ctx)
+	defer cancel()
+	err = f.retry(ctx, func(ctx context.Context) error {
+		if begun := p; begun != nil {
+			p = nil
+			result, err = begun.wait(ctx)
+			return err
+		}
+		local := func(ctx context.Context, t *term) (_ []byte, err error) {
+			result, err = t.batcher.apply(ctx, c, len(entry))
+			return nil, err
+		}
+		body, err := f.onLeader(ctx, requestApply, entry, local)
+		if err != nil || body == nil {
+			return err
+		}
+		result, err = parseResult(body)
+		return err
+	})
+	return result, err
 }
 
 // request runs a request without an answer on the leader, until it works or ctx ends.

@@ -149,7 +149,7 @@ func (l *leadership) handleApply(ctx context.Context, entry []byte) ([]byte, err
 	if len(commands) != 1 {
 		return nil, fmt.Errorf("cluster: %d commands in a request, want one", len(commands))
 	}
-	r, err := t.batcher.apply(ctx, commands[0], len(entry))
+	r, err := t.batcher.apply(ctx, &commands[0], len(entry))
 	if err != nil {
 		return nil, err
 	}
@@ -167,7 +167,7 @@ func (l *leadership) handleReadIndex(ctx context.Context, body []byte) ([]byte, 
 	if len(body) > 0 {
 		reads = t.leaseReads
 	}
-	index, err := reads.do(ctx)
+	index, err := reads.Do(ctx)
 	return binary.AppendUvarint(nil, index), err
 }
 

@@ -9,7 +9,7 @@ import (
 // to count after this renewal.
 func (t *term) renew(ctx context.Context, ids []string) (gone []string, err error) {
 	gone = t.leases.Renew(ids)
-	if _, err := t.reads.do(ctx); err != nil {
+	if _, err := t.reads.Do(ctx); err != nil {
 		return nil, err
 	}
 	return gone, nil

@@ -18,12 +18,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/journal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/boltcheck"
 )
 
-// logStore keeps raft's log and its few other values in raft-boltdb, behind a journal.  A damaged or
-// full disk stops the node, and not the process.
+// logStore keeps raft's log and its few other values in raft-boltdb, behind a journal.  A damaged
+// or full disk stops the node, and not the process.
 type logStore struct {
 	path string
 	bolt raftStore
@@ -36,7 +37,7 @@ type logStore struct {
 	// configuration is the last one in the log after the snapshot, or empty.  verify sets it.
 	configuration raft.Configuration
 
-	writing stopwatch // runs while entries are written
+	writing stopwatch.Watch // runs while entries are written
 	meter   journal.Meter
 }
 
@@ -112,8 +113,8 @@ func (s *logStore) open(d *directory, opts *Options) error {
 	})
 }
 
-// checkLogFile returns how many bytes of the log's file are free, or [ErrDamaged] if it is missing or
-// not sound.
+// checkLogFile returns how many bytes of the log's file are free, or [ErrDamaged] if it is missing
+// or not sound.
 func checkLogFile(path string) (free int64, err error) {
 	switch free, err = boltcheck.Check(path, seal.Known); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -186,9 +187,9 @@ func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{
 
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	start := time.Now()
-	s.writing.begin()
+	s.writing.Begin()
 	err := s.guard("write", func() error { return s.bolt.StoreLogs(logs) })
-	s.writing.end()
+	s.writing.End()
 	if err == nil {
 		for _, l := range logs {
 			s.meter.Add(l.Index, len(l.Data))
@@ -243,8 +244,8 @@ func (s *logStore) Close() error {
 	return s.guard("close", s.bolt.Close)
 }
 
-// verify reads raft's values and the whole log, and keeps the last configuration in it.  The log must
-// begin where the snapshot ends, or before, and have no gap after that.
+// verify reads raft's values and the whole log, and keeps the last configuration in it.  The log
+// must begin where the snapshot ends, or before, and have no gap after that.
 func (s *logStore) verify(snapshotIndex uint64) error {
 	for _, key := range seal.Values {
 		if _, err := s.Get([]byte(key)); errors.Is(err, seal.ErrBroken) {

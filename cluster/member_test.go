@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -133,6 +136,39 @@ func TestRemovedNodeIsToldOnOldConnection(t *testing.T) {
 	from := &preamble{cluster: leader.LocalView().ClusterID(), id: "n-other"}
 	if _, err := leader.responder.handle(ctx, from, requestAnnounce, (&peer{"n-other", "h:1"}).append(nil)); !errors.Is(err, ErrRemoved) {
 		t.Errorf("request of a removed node on its old connection: got %v, want %v", err, ErrRemoved)
+	}
+}
+
+// Raft keeps the name of a leader against which a node stands for election.  If the node is cut off
+// then, and removed, nobody sends it anything that would end that.
+func TestRemovedCandidateIsTold(t *testing.T) {
+	t.Parallel()
+	wires := make([]wire, 3)
+	nodes := newCluster(t, 3, func(i int, o *Options) { o.cut = wires[i].down.Load })
+	leader := leaderOf(t, nodes...)
+	gone := others(nodes, leader)[0]
+	w := &wires[slices.Index(nodes, gone)]
+	setElection(t, time.Hour, gone) // a candidate for long
+	w.cut(gone)
+	if err := gone.transport.standForElection(t.Context(), raft.ServerID(leader.ID())); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "a candidate that names a leader", func() error {
+		answer := make(chan raft.RPCResponse, 1)
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID()), Addr: []byte(leader.Address())}
+		gone.transport.rpcs <- raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: gone.raft.CurrentTerm()}, RespChan: answer}
+		<-answer
+		if _, id := gone.raft.LeaderWithID(); id == "" || gone.raft.State() != raft.Candidate {
+			return fmt.Errorf("got %v with leader %q", gone.raft.State(), id)
+		}
+		return nil
+	})
+	if err := leader.RemoveMember(t.Context(), gone.ID()); err != nil {
+		t.Fatal(err)
+	}
+	w.down.Store(false)
+	if err := ended(t, gone); !errors.Is(err, ErrRemoved) {
+		t.Errorf("removed node ended with %v, want %v", err, ErrRemoved)
 	}
 }
 

@@ -12,9 +12,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/sessions"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -29,6 +31,7 @@ type Node struct {
 	opened time.Time
 
 	disk      *disk
+	data      space.Directory
 	machine   *machine
 	stream    *stream
 	links     *links // for requests of the cluster itself
@@ -48,7 +51,7 @@ type Node struct {
 	detector   *detector
 	forward    *forwarder
 	reads      *reader
-	sessions   sessions
+	sessions   sessions.Sessions
 	messenger  *messenger
 	checkup    *checkup
 	repairer   *segments.Repairer
@@ -71,7 +74,7 @@ func Open(ctx context.Context, opts Options) (*Node, error) {
 	if err := opts.check(); err != nil {
 		return nil, err
 	}
-	n := &Node{opts: opts, done: make(chan struct{}), opened: time.Now()}
+	n := &Node{opts: opts, data: space.Directory{Path: opts.DataDir}, done: make(chan struct{}), opened: time.Now()}
 	n.ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	n.opts.stopping = func() bool { return n.leaving.Load() || n.ctx.Err() != nil }
 	if err := n.open(ctx); err != nil {
@@ -93,7 +96,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	}
 	dir := n.disk.dir
 	n.self = peer{dir.identity().ID, n.stream.advertise}
-	n.sessions.node = n.self.ID
+	n.sessions.Node = n.self.ID
 	n.machine = newMachine(n.fail, n.applied)
 	n.machine.keep(n.disk.events)
 	n.links = newLinks(n.stream, n.opts.timing.request)
@@ -158,17 +161,19 @@ func (n *Node) startRaft() (err error) {
 		patient:    n.leadership.leads,
 		wait:       func() bool { return pause(n.ctx, 50*time.Millisecond) },
 		ctx:        n.ctx,
-		pledge:     newPledge(n.opts.timing.pledge()),
+		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,
 		snapshot:   n.disk.snapshots.end,
 		holds:      n.arbiter.roster.hold,
 		rpcs:       make(chan raft.RPC),
+		ballots:    ballot.New(n.disk.store),
+		news:       make(chan raft.RPC),
 	}
 	n.stream.wg.Go(func() { n.transport.pump(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
 	n.disk.snapshots.logs, n.disk.snapshots.events, n.disk.snapshots.fail = n.disk.store, n.disk.events, n.fail
 	led := make(chan bool, 16) // raft waits for room in it
 	n.raft, err = raft.NewRaft(n.opts.newRaftConfig(n.self.ID, led),
-		n.machine, n.disk.store, &ballot.Store{StableStore: n.disk.store}, n.disk.snapshots, n.transport)
+		n.machine, n.disk.store, n.transport.ballots, n.disk.snapshots, n.transport)
 	if err == nil {
 		err = n.machine.failed
 	}
@@ -223,7 +228,7 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 	e := n.explainer()
 	return map[requestKind]requestHandler{
 		requestTerm: func(_ context.Context, _ *preamble, body []byte) ([]byte, error) {
-			return n.transport.pledge.handleTerm(n.raft, body)
+			return handleTerm(n.transport.pledge, n.raft, body)
 		},
 		requestStatus: func(context.Context, *preamble, []byte) ([]byte, error) { return n.status(), nil },
 		requestAnnounce: func(_ context.Context, from *preamble, body []byte) ([]byte, error) {
@@ -363,8 +368,8 @@ func (n *Node) releaseAll() {
 	// leader, cut off, gives up leading.
 	n.wg.Wait()
 	if n.reads != nil {
-		n.reads.asks.wait()
-		n.reads.leaseAsks.wait()
+		n.reads.asks.Wait()
+		n.reads.leaseAsks.Wait()
 	}
 	if n.stream != nil {
 		n.stream.Close()
@@ -456,8 +461,8 @@ func (n *Node) Shutdown(ctx context.Context) error {
 
 // Apply implements naming.Store.  It runs a command at most once, wherever the leader is and even
 // if the leader changes meanwhile, and returns the result when it cannot be lost any more.  It
-// tries until ctx ends, or for 10 s if ctx has no deadline.  A command without a session gets one
-// of this node.
+// tries until ctx ends, or for 10 s if ctx has no deadline.  It may look at ctx only after 50 ms: a
+// command whose ctx has ended by then may run.  A command without a session gets one of this node.
 //
 // The error is [ErrNoLeader] or [ErrStopped] if the command surely did not run, and
 // [ErrUnknownOutcome] if it may have run, each with ctx's cause.  Any other error comes from
@@ -465,10 +470,11 @@ func (n *Node) Shutdown(ctx context.Context) error {
 func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if c.Session == "" {
 		var end func()
-		c.Session, c.Sequence, c.Floor, end = n.sessions.begin()
+		c.Session, c.Sequence, c.Floor, end = n.sessions.Begin()
 		defer end()
 	}
-	entry, err := fsm.EncodeEntry([]fsm.Command{c})
+	command := []fsm.Command{c} // is large, and from here on not copied
+	size, err := fsm.EntrySize(command)
 	if err != nil {
 		return fsm.Result{}, err
 	}
@@ -479,25 +485,18 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 		}
 		most = maxEventsBytes
 	}
-	if len(entry) > most {
-		return fsm.Result{}, fmt.Errorf("cluster: command of %d bytes: want at most %d", len(entry), most)
+	if size > most {
+		return fsm.Result{}, fmt.Errorf("cluster: command of %d bytes: want at most %d", size, most)
 	}
-	ctx, cancel := n.forward.bounded(ctx)
-	defer cancel()
-	var result fsm.Result
-	err = n.forward.retry(ctx, func(ctx context.Context) error {
-		local := func(ctx context.Context, t *term) (_ []byte, err error) {
-			result, err = t.batcher.apply(ctx, c, len(entry))
-			return nil, err
-		}
-		body, err := n.forward.onLeader(ctx, requestApply, entry, local)
-		if err != nil || body == nil {
-			return err
-		}
-		result, err = parseResult(body)
-		return err
-	})
-	return result, err
+	leading, err := n.leadership.term()
+	if err != nil {
+		return n.forward.apply(ctx, &command[0], nil)
+	}
+	result, done, p := leading.batcher.begin(&command[0], size)
+	if done {
+		return result, nil
+	}
+	return n.forward.apply(ctx, &command[0], p)
 }
 
 // Ready returns nil if a leader is known, and this node has a vote and has applied what the leader

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/hashicorp/raft"
 
@@ -24,8 +25,8 @@ import (
 type Profile string
 
 // The profiles.  The time-out is that of raft's elections.  A leader is replaced when it has been
-// silent for half of it, but at least 200 ms, and at once when its process has ended.  A leader that
-// does not reach a majority stops leading after the time-out or less.
+// silent for half of it, but at least 200 ms, and at once when its process has ended.  A leader
+// that does not reach a majority stops leading after the time-out or less.
 const (
 	ProfileLAN     Profile = "lan"     // 250 ms: machines of one network
 	ProfileDefault Profile = "default" // 500 ms; what the empty Profile means
@@ -73,8 +74,8 @@ type Options struct {
 	TLSOptional bool
 	Insecure    bool
 
-	// ReplaceDead is how long a voter must have been dead before the leader removes it, which it does
-	// only when a live node has taken its place.  Zero or less keeps dead nodes.
+	// ReplaceDead is how long a voter must have been dead before the leader removes it, which it
+	// does only when a live node has taken its place.  Zero or less keeps dead nodes.
 	ReplaceDead time.Duration
 
 	// Prepare is called by the leader for commands that need the current state before they enter
@@ -137,9 +138,9 @@ type timing struct {
 // silence returns how long a leader may be silent before the others replace it.  It is shorter than
 // raft's own time-out: a node that has begun an election by itself cannot be told to hurry.
 //
-// A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a packet:
-// raft sends something every 20 to 40 ms without waiting for answers, which makes TCP repeat at once
-// what was lost.
+// A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
+// packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
+// repeat at once what was lost.
 func (t *timing) silence() time.Duration {
 	return min(max(t.election/2, 200*time.Millisecond), t.election*4/5)
 }
@@ -229,7 +230,7 @@ func CheckName(name string) error {
 	if mintedID.MatchString(name) {
 		return fmt.Errorf("cluster: name %q looks like the id of a node", name)
 	}
-	if name != "" && !nodeName.MatchString(name) {
+	if name != "" && (!nodeName.MatchString(name) || utf8.RuneCountInString(name) > 63) {
 		return fmt.Errorf("cluster: name %q: want at most 63 letters, digits, dots, dashes and underscores",
 			name)
 	}
@@ -238,7 +239,7 @@ func CheckName(name string) error {
 
 var (
 	mintedID = regexp.MustCompile(`^n-[0-9a-f]{8}$`)
-	nodeName = regexp.MustCompile(`^[\pL\pN._-]{1,63}$`)
+	nodeName = regexp.MustCompile(`^[\pL\pN._-]+$`) // with a count in it, it would take megabytes
 )
 
 func (o *Options) checkJoin() error {

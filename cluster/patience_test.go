@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 )
 
 // deadUntil is a stream layer whose other side is down for a number of attempts, and then a raft
@@ -50,7 +52,7 @@ func TestVoteAfterRestart(t *testing.T) {
 	candidate := &namedTransport{
 		NetworkTransport: raft.NewNetworkTransport(layer, maxPool, time.Second, io.Discard),
 		current:          func(_ raft.ServerID, a raft.ServerAddress) raft.ServerAddress { return a },
-		ctx:              t.Context(), pledge: newPledge(0),
+		ctx:              t.Context(), pledge: pledge.New(0),
 	}
 	defer candidate.Close()
 	defer candidate.CloseStreams()
@@ -130,12 +132,12 @@ func TestReplicationIsPatient(t *testing.T) {
 	}
 }
 
-// A node that was told to stand for election has a vote for itself.  If it encouraged another one to
-// stand as well, that one would have its own vote, and nobody a majority.
+// A node that was told to stand for election has a vote for itself.  If it encouraged another one
+// to stand as well, that one would have its own vote, and nobody a majority.
 func TestCandidateEncouragesNobody(t *testing.T) {
 	t.Parallel()
 	transport := &namedTransport{
-		pledge: newPledge(0), rpcs: make(chan raft.RPC), election: time.Hour,
+		pledge: pledge.New(0), rpcs: make(chan raft.RPC), election: time.Hour,
 		snapshot: func() snapshotEnd { return snapshotEnd{} }, holds: func(string, uint64) {},
 		overlooked: func(raft.ServerID, uint64) bool { return false },
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
 )
 
 // reader makes linearizable reads possible on this node (Raft thesis, section 6.4): it learns from
@@ -14,7 +16,7 @@ type reader struct {
 	machine *machine
 	// asks are the questions to the leader while this node follows, and leaseAsks those that the
 	// leader may answer by its lease.  A leader uses [term.reads] and [term.leaseReads].
-	asks, leaseAsks *rounds
+	asks, leaseAsks *rounds.Group
 	// complete is the latest time, in nanoseconds after epoch, as of which this node's state is
 	// known to be complete: it has all that was committed before.  0 means never.
 	complete atomic.Int64
@@ -22,10 +24,10 @@ type reader struct {
 
 func newReader(ctx context.Context, f *forwarder, m *machine) *reader {
 	r := &reader{forward: f, machine: m}
-	r.asks = &rounds{ctx: ctx, run: func(ctx context.Context) (uint64, error) {
+	r.asks = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: func(ctx context.Context) (uint64, error) {
 		return r.askIndex(ctx, nil)
 	}}
-	r.leaseAsks = &rounds{ctx: ctx, run: func(ctx context.Context) (uint64, error) {
+	r.leaseAsks = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: func(ctx context.Context) (uint64, error) {
 		return r.askIndex(ctx, []byte{1})
 	}}
 	return r
@@ -48,9 +50,9 @@ func (r *reader) catchUpByLease(ctx context.Context) error {
 }
 
 // reach returns when this node has applied the read index that reads finds.
-func (r *reader) reach(ctx context.Context, reads *rounds) error {
+func (r *reader) reach(ctx context.Context, reads *rounds.Group) error {
 	began := int64(time.Since(epoch))
-	index, err := reads.do(ctx)
+	index, err := reads.Do(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,14 +76,14 @@ func (r *reader) isWithin(age time.Duration) bool {
 	return complete > 0 && time.Since(epoch)-time.Duration(complete) <= age
 }
 
-// askIndex asks the leader for its read index.  With a body that is not empty the leader may use its
-// lease.
+// askIndex asks the leader for its read index.  With a body that is not empty the leader may use
+// its lease.
 func (r *reader) askIndex(ctx context.Context, body []byte) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.forward.timing.request)
 	defer cancel()
 	var index uint64
 	local := func(ctx context.Context, t *term) (_ []byte, err error) {
-		index, err = t.reads.do(ctx)
+		index, err = t.reads.Do(ctx)
 		return nil, err
 	}
 	answer, err := r.forward.onLeader(ctx, requestReadIndex, body, local)

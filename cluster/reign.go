@@ -32,7 +32,7 @@ func (n *Node) Lead(ctx context.Context) (term context.Context, until func(conte
 // leadsUntil returns the end of the lease, and renews it if it has ended.
 func (t *term) leadsUntil(ctx context.Context) (time.Time, error) {
 	if _, leased := t.confirm.leased(); !leased {
-		if _, err := t.leaseReads.do(ctx); err != nil {
+		if _, err := t.leaseReads.Do(ctx); err != nil {
 			return time.Time{}, err
 		}
 	}

@@ -32,7 +32,7 @@ type Stats struct {
 	SnapshotIndex uint64    // 0 if there is no snapshot
 	SnapshotTime  time.Time // when the newest snapshot was begun; zero if there is none
 	LogBytes      int64     // size of the log's file; 0 if that cannot be told
-	DataBytes     int64     // size of all files in the data directory
+	DataBytes     int64     // size of all files in the data directory, a moment ago
 	// DiskBytes and DiskFreeBytes are the size of the data directory's file system and its free
 	// part. They are 0 if that cannot be told.
 	DiskBytes, DiskFreeBytes int64
@@ -62,7 +62,7 @@ func (n *Node) Stats() Stats {
 		s.LastContact = time.Since(since)
 	}
 	if t, err := n.leadership.term(); err == nil {
-		s.WritesWaiting = t.batcher.stall.elapsed()
+		s.WritesWaiting = t.batcher.stall.Elapsed()
 	}
 	for _, server := range n.members.servers() {
 		if server.Suffrage == raft.Voter {
@@ -77,7 +77,7 @@ func (n *Node) Stats() Stats {
 	if info, err := os.Stat(n.disk.store.path); err == nil {
 		s.LogBytes = info.Size()
 	}
-	s.DataBytes = space.Data(n.opts.DataDir)
+	s.DataBytes = n.data.Size()
 	if size, free, err := space.Disk(n.opts.DataDir); err == nil {
 		s.DiskBytes, s.DiskFreeBytes = size, free
 	}

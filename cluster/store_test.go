@@ -21,6 +21,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -179,8 +181,8 @@ func TestDirectoryWithoutJournal(t *testing.T) {
 	}
 }
 
-// Whatever happens to single pages of the log, the process lives, and either finds the damage or has
-// what was there.
+// Whatever happens to single pages of the log, the process lives, and either finds the damage or
+// has what was there.
 func TestDamagedPages(t *testing.T) {
 	t.Parallel()
 	o := dataOf(t)
@@ -619,7 +621,7 @@ func TestPreviousEntryIsInSnapshot(t *testing.T) {
 		first             uint64 // the first that is left of three new entries, or 0
 		commit            uint64 // what raft may commit; the leader has committed 70
 	}{
-		{56, 2, 0, 57, 59}, {56, 3, 56, 57, 70}, {57, 2, 57, 58, 70}, {0, 0, 0, 1, 70},
+		{56, 2, 0, 57, 59}, {56, 3, 56, 57, 59}, {57, 2, 57, 58, 60}, {0, 0, 0, 1, 56},
 		{55, 2, 0, 57, 58}, {54, 1, 0, 57, 57}, {53, 1, 0, 0, 56}, {9, 1, 0, 0, 56},
 	} {
 		r := &raft.AppendEntriesRequest{PrevLogEntry: test.index, PrevLogTerm: test.term, LeaderCommitIndex: 70}
@@ -666,34 +668,85 @@ func TestSnapshotsOfTwoLeaders(t *testing.T) {
 				f.mustAccept(f.append(2, 3, 2, 2)) // all in the snapshot
 				f.mustAccept(f.append(4, 3, 2, 2, 3))
 				synctest.Wait()
-				if got := f.machine.index(); got != 7 {
-					t.Errorf("applied: got %d entries, want 7", got)
-				}
-				for index, term := range []int{2, 2, 2, 2, 2, 2, 3} {
-					if _, ok := f.machine.state.View().Entry(fmt.Sprintf("%d at %d", term, index+1)); !ok {
-						t.Errorf("entry %d of term %d is missing", index+1, term)
-					}
-				}
-				if got := f.machine.state.View().Count(); got != 7 {
-					t.Errorf("state: got %d names, want 7", got)
-				}
+				f.expect(2, 2, 2, 2, 2, 2, 3)
 			})
 		})
 	}
 }
 
+// A leader says what is committed before it has sent all of that.  The follower does not take its
+// own wrong tail for it.
+func TestLostTailIsNotApplied(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		f.mustAccept(f.append(0, 2, 2, 2, 2, 2, 2)) // "2 at 4" and "2 at 5" are never committed
+		f.mustAccept(f.append(3, 3))
+		synctest.Wait()
+		if got := f.machine.index(); got != 3 {
+			t.Errorf("applied: got %d entries, want the 3 that the leader has compared", got)
+		}
+		f.mustAccept(f.append(3, 3, 3, 3, 3, 3))
+		synctest.Wait()
+		f.expect(2, 2, 2, 3, 3, 3, 3)
+	})
+}
+
+// A leader's first heartbeat comes while a later term is written to the disk.  The node stays in
+// the later one, since it votes there.
+func TestTermNeverFalls(t *testing.T) {
+	t.Parallel()
+	disk := slowDisk{writing: make(chan bool), done: make(chan bool)}
+	f := newFollower(t, func(o *Options) {
+		o.disk = func(s raftStore) raftStore { disk.raftStore = s; return disk }
+	})
+	vote := f.call("vote", &raft.RequestVoteRequest{RPCHeader: leaderHeader, Term: 3}, nil)
+	<-disk.writing
+	heartbeat := make(chan raft.RPCResponse, 1)
+	go f.transport.heartbeat(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 2}, RespChan: heartbeat})
+	close(disk.done)
+	if r := (<-vote.answer).Response.(*raft.RequestVoteResponse); !r.Granted {
+		t.Errorf("vote: got %+v, want that it is granted", r)
+	}
+	if r := (<-heartbeat).Response.(*raft.AppendEntriesResponse); r.Success || r.Term != 3 {
+		t.Errorf("heartbeat of the earlier term: got %+v, want a refusal in term 3", r)
+	}
+	if got := f.raft.CurrentTerm(); got != 3 {
+		t.Errorf("term: got %d, want 3", got)
+	}
+}
+
+// slowDisk says when term 3 is to be written, and waits until it may be.
+type slowDisk struct {
+	raftStore
+	writing, done chan bool
+}
+
+func (d slowDisk) SetUint64(key []byte, value uint64) error {
+	if value == 3 {
+		d.writing <- true
+		<-d.done
+	}
+	return d.raftStore.SetUint64(key, value)
+}
+
 // follower is raft with a node's disk, state machine and transport.  It never stands for election,
 // and hears only what the test sends it.
 type follower struct {
-	t        *testing.T
-	machine  *machine
-	requests chan raft.RPC
+	t         *testing.T
+	machine   *machine
+	requests  chan raft.RPC
+	transport *namedTransport
+	raft      *raft.Raft
 }
 
-func newFollower(t *testing.T) *follower {
+func newFollower(t *testing.T, change ...func(*Options)) *follower {
 	t.Helper()
 	o := testOptions(t, "127.0.0.1:0", 1, nil)
 	o.timing = &timing{election: 24 * time.Hour, lease: time.Hour, request: time.Hour}
+	for _, f := range change {
+		f(&o)
+	}
 	if err := o.check(); err != nil {
 		t.Fatal(err)
 	}
@@ -702,18 +755,24 @@ func newFollower(t *testing.T) *follower {
 		t.Fatal(err)
 	}
 	t.Cleanup(d.close)
-	f := &follower{t, newMachine(func(err error) { t.Error(err) }, func(*fsm.View) {}), make(chan raft.RPC)}
 	transport := &namedTransport{
 		NetworkTransport: raft.NewNetworkTransport(deafStream{make(chan struct{})}, 1, time.Hour, io.Discard),
 		snapshot:         d.snapshots.end, holds: func(string, uint64) {}, rpcs: make(chan raft.RPC),
+		overlooked: func(raft.ServerID, uint64) bool { return false }, pledge: pledge.New(0),
+		ctx: t.Context(), ballots: ballot.New(d.store), news: make(chan raft.RPC),
+	}
+	f := &follower{
+		t: t, machine: newMachine(func(err error) { t.Error(err) }, func(*fsm.View) {}),
+		requests: make(chan raft.RPC), transport: transport,
 	}
 	t.Cleanup(func() { transport.NetworkTransport.Close() })
 	f.machine.keep(d.events)
 	d.snapshots.logs, d.snapshots.events, d.snapshots.fail = d.store, d.events, f.machine.fail
-	r, err := raft.NewRaft(o.newRaftConfig("follower", make(chan bool, 16)), f.machine, d.store, d.store, d.snapshots, transport)
+	r, err := raft.NewRaft(o.newRaftConfig("follower", make(chan bool, 16)), f.machine, d.store, transport.ballots, d.snapshots, transport)
 	if err != nil {
 		t.Fatal(err)
 	}
+	f.raft = r
 	t.Cleanup(func() { r.Shutdown().Error() })
 	go transport.pump(t.Context(), f.requests)
 	return f
@@ -778,6 +837,23 @@ func (f *follower) install(n int, leader uint64, body io.Reader) *call {
 		RPCHeader: leaderHeader, SnapshotVersion: 1, Term: leader, LastLogIndex: uint64(n), LastLogTerm: 2,
 		Configuration: raft.EncodeConfiguration(raft.Configuration{}), Size: size,
 	}, io.LimitReader(body, size))
+}
+
+// expect compares the state with entries of these terms.
+func (f *follower) expect(terms ...int) {
+	f.t.Helper()
+	if got := f.machine.index(); got != uint64(len(terms)) {
+		f.t.Errorf("applied: got %d entries, want %d", got, len(terms))
+	}
+	view := f.machine.state.View()
+	for i, term := range terms {
+		if _, ok := view.Entry(fmt.Sprintf("%d at %d", term, i+1)); !ok {
+			f.t.Errorf("entry %d of term %d is missing", i+1, term)
+		}
+	}
+	if got := view.Count(); got != len(terms) {
+		f.t.Errorf("state: got %d names, want %d", got, len(terms))
+	}
 }
 
 func (f *follower) mustAccept(c *call) {

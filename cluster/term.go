@@ -9,6 +9,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/lessor"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -20,7 +22,7 @@ type termConfig struct {
 	members *members
 	watch   *leaderWatch
 	view    func() *fsm.View // the state that this node has applied
-	writing *stopwatch       // runs while raft writes to this node's log
+	writing *stopwatch.Watch // runs while raft writes to this node's log
 }
 
 // term is the time during which this node leads.  It begins when the node has applied an entry of
@@ -32,8 +34,8 @@ type term struct {
 	ctx        context.Context
 	batcher    *batcher
 	confirm    *confirmer
-	reads      *rounds // read indices
-	leaseReads *rounds // the same, by this leader's lease
+	reads      *rounds.Group // read indices
+	leaseReads *rounds.Group // the same, by this leader's lease
 	leases     *lessor.Lessor
 	wg         sync.WaitGroup
 
@@ -53,8 +55,8 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 		timing: c.opts.timing, leads: t.leads,
 		signal: make(chan struct{}, 1), voters: map[raft.ServerID]*voter{},
 	}
-	t.reads = &rounds{ctx: ctx, run: t.confirm.round}
-	t.leaseReads = &rounds{ctx: ctx, run: t.confirm.lease}
+	t.reads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.round}
+	t.leaseReads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.lease}
 	t.leases = lessor.New(c.view, t.apply)
 	return t
 }
@@ -69,8 +71,8 @@ func (t *term) start() {
 
 // wait returns when all goroutines of the term have ended; its context must have.
 func (t *term) wait() {
-	t.reads.wait() // these come first, since a round may begin to ask another voter
-	t.leaseReads.wait()
+	t.reads.Wait() // these come first, since a round may begin to ask another voter
+	t.leaseReads.Wait()
 	t.confirm.polls.Wait()
 	t.wg.Wait()
 }
@@ -81,7 +83,7 @@ func (t *term) leads() bool {
 
 // apply runs a command of the leader itself.
 func (t *term) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	return t.batcher.apply(ctx, c, 1<<10)
+	return t.batcher.apply(ctx, &c, 1<<10)
 }
 
 // change makes one change of the configuration.  Every f must be such that doing it twice is doing

@@ -120,7 +120,7 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 	defer resume()
 	if err := t.elect(waiting, to); err != nil {
 		if t.ctx.Err() != nil {
-			return errNotRun // another node leads, and the caller can ask that one
+			return errNotRun // another node leads, and the caller can ask the new leader
 		}
 		return fmt.Errorf("cluster: node %s did not take over (%v): node %s goes on leading",
 			id, err, t.id)
@@ -186,9 +186,9 @@ func (t *term) watchDisk() {
 		ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.request)
 		// A read index is confirmed first: while raft hangs it does not notice that another node
 		// leads.
-		if _, err := t.reads.do(ctx); err == nil {
+		if _, err := t.reads.Do(ctx); err == nil {
 			t.opts.Logger.Warn("cluster: a write to the log hangs, so another node is to lead",
-				"for", t.writing.elapsed())
+				"for", t.writing.Elapsed())
 			t.transfer(ctx, "") // if it fails the next round of the loop tries again
 		}
 		cancel()
@@ -196,12 +196,12 @@ func (t *term) watchDisk() {
 }
 
 // diskHangs reports whether a write to this node's log takes longer than a request may take.
-func (t *term) diskHangs() bool { return t.writing.elapsed() >= t.opts.timing.request }
+func (t *term) diskHangs() bool { return t.writing.Elapsed() >= t.opts.timing.request }
 
 // takesWrites returns nil if this leader commits writes.  An idle leader is believed.  When writes
 // have waited for long, or failed, takesWrites makes one more to find out.
 func (t *term) takesWrites(ctx context.Context) error {
-	waiting := t.batcher.stall.elapsed()
+	waiting := t.batcher.stall.Elapsed()
 	if waiting < t.opts.timing.request {
 		return nil
 	}

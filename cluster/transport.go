@@ -11,24 +11,26 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 )
 
-// namedTransport is raft's transport, with four additions.
+// namedTransport is raft's transport, with five additions.
 //
 // It puts the id of the node that is meant beside the address, and the preamble carries that id.
-// Else a node that answers at an address that was another's would count as that one, and some node
+// Else a node that answers at another's former address would count as the other node, and some node
 // even twice.  It uses the addresses that nodes told since the configuration was written.  It
-// keeps this node's pledge to its leader.  And it makes up for checks that raft lacks (fit and
-// skip).
+// keeps this node's pledge to its leader.  It lets no heartbeat change the term beside raft's own
+// goroutine.  And it makes up for checks that raft lacks (fit and skip).
 type namedTransport struct {
 	*raft.NetworkTransport
 	// current returns the address at which a node is now.
 	current func(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress
 	// configured returns a node's address in the configuration, or "".
 	configured func(id raft.ServerID) string
-	// overlooked reports whether a candidate, whose log ends with the entry last, has got its vote in an
-	// entry that this node does not have yet.
+	// overlooked reports whether a candidate, whose log ends with the entry last, has got its vote
+	// in an entry that this node does not have yet.
 	overlooked func(candidate raft.ServerID, last uint64) bool
 	// patient reports whether this node leads, and the other one is in its configuration.  wait
 	// waits a little, and returns false when this node stops.
@@ -36,37 +38,62 @@ type namedTransport struct {
 	wait    func() bool
 
 	ctx    context.Context // ends when this node stops
-	pledge *pledge
+	pledge *pledge.Pledge
 
-	// election is how long an election may take that this node was told to begin.  Until standsUntil,
-	// in nanoseconds after epoch, such an election is under way.
+	// election is how long an election may take that this node was told to begin.  Until
+	// standsUntil, in nanoseconds after epoch, such an election is under way.
 	election    time.Duration
 	standsUntil atomic.Int64
 
 	snapshot func() snapshotEnd // the end of this node's newest snapshot
 	rpcs     chan raft.RPC
+	ballots  *ballot.Store
+	handle   func(raft.RPC)                // raft's way to handle heartbeats
+	news     chan raft.RPC                 // heartbeats of a new term
 	holds    func(id string, index uint64) // hears up to which committed entry a node has the log on disk
 }
 
 // Consumer implements raft.Transport.
 func (t *namedTransport) Consumer() <-chan raft.RPC { return t.rpcs }
 
+// SetHeartbeatHandler implements raft.Transport.  Heartbeats are handled while raft's own goroutine
+// waits for the disk.  Raft also lets them change the term then.  So it can go back to an earlier
+// term after it has voted in a later one, or write entries of a term in which another node leads,
+// and nodes end with different logs (hashicorp/raft issue 695).  Here a heartbeat of another term
+// waits its turn.
+func (t *namedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.handle = handle
+	t.NetworkTransport.SetHeartbeatHandler(t.heartbeat)
+}
+
+func (t *namedTransport) heartbeat(rpc raft.RPC) {
+	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
+	if ok && t.ballots.During(r.Term, func() { t.handle(rpc) }) {
+		return
+	}
+	select {
+	case t.news <- rpc:
+	case <-t.ctx.Done():
+		rpc.Respond(nil, context.Cause(t.ctx))
+	}
+}
+
 // pump hands raft what comes from other nodes, until ctx ends.
 //
 // Raft takes one request after the other.  pump waits for each answer before it looks at the next
 // request, so that fit knows the snapshot that raft has when it takes that request.
 //
-// A request for a vote waits until this node's pledge is over.  If the leader has got another pledge
-// by then, it lives, and the vote is refused.
+// A request for a vote waits until this node's pledge is over.  If the leader has got another
+// pledge by then, it lives, and the vote is refused.
 //
-// While this node stands for election, it does not encourage others to do the same.  Raft would grant
-// a pre-vote even for the term in which it has voted for itself.  Then both nodes have a vote each,
-// and the next election begins only after a time-out.
+// While this node stands for election, it does not encourage others to do the same.  Raft would
+// grant a pre-vote even for the term in which it has voted for itself.  Then both nodes have a vote
+// each, and the next election begins only after a time-out.
 //
-// Raft refuses to vote for a node that has no vote in the configuration that this node knows.  If the
-// leader is lost in the moment in which it has added a voter, the new one may be the only node that can
-// be elected.  So pump lets raft judge such a candidate by its log alone, as in the paper: servers do
-// not consult their configuration when they vote (Raft thesis, section 4.1).
+// Raft refuses to vote for a node that has no vote in the configuration that this node knows.  If
+// the leader is lost in the moment in which it has added a voter, the new one may be the only node
+// that can be elected.  So pump lets raft judge such a candidate by its log alone, as in the paper:
+// servers do not consult their configuration when they vote (Raft thesis, section 4.1).
 func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 	answers := make(chan raft.RPCResponse, 1)
 	held := make(chan raft.RPC) // requests for votes that have waited
@@ -77,6 +104,7 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 		hasWaited := false
 		select {
 		case rpc = <-requests:
+		case rpc = <-t.news:
 		case rpc = <-held:
 			hasWaited = true
 		case <-ctx.Done():
@@ -91,13 +119,13 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 			vote.ID = nil // raft does not look then
 		}
 		preVote, isPreVote := rpc.Command.(*raft.RequestPreVoteRequest)
-		if isVote && !t.pledge.beginVote() {
+		if isVote && !t.pledge.BeginVote() {
 			if hasWaited {
 				rpc.Respond(&raft.RequestVoteResponse{}, nil) // not granted
 				continue
 			}
 			holding.Go(func() {
-				pause(ctx, t.pledge.left())
+				pause(ctx, t.pledge.Left())
 				select {
 				case held <- rpc:
 				case <-ctx.Done():
@@ -115,7 +143,7 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 		select {
 		case a := <-answers:
 			if isVote {
-				t.pledge.endVote()
+				t.pledge.EndVote()
 			}
 			if r, ok := a.Response.(*raft.RequestPreVoteResponse); ok && isPreVote {
 				r.Granted = r.Granted || r.Term <= preVote.Term && t.overlooked(raft.ServerID(preVote.ID), preVote.LastLogIndex)
@@ -144,7 +172,13 @@ func (t *namedTransport) skip(rpc *raft.RPC) bool {
 	return true
 }
 
-// fit removes from a leader's request what this node's newest snapshot has already.
+// fit keeps raft from taking its own log for that of the leader, and removes from a leader's
+// request what this node's newest snapshot has already.
+//
+// A leader may have committed more than it sends with a request.  Raft would commit all of its log
+// up to there, also entries that the request does not reach.  They may be of a deposed leader, and
+// never have been committed.  Raft would apply them, and skip those that come to their places.  So
+// it hears of no more than what it has compared with the leader's log (Raft paper, figure 2).
 //
 // Raft looks for the entry before the new ones in the log only.  There it may be missing or another
 // one, if the snapshot came from a leader and the log goes on behind it.  That happens when the end
@@ -157,17 +191,17 @@ func (t *namedTransport) skip(rpc *raft.RPC) bool {
 // that are left with its log, and deletes what contradicts them.
 func (t *namedTransport) fit(rpc *raft.RPC) {
 	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if !ok || r.PrevLogEntry == 0 {
+	if !ok {
 		return
 	}
-	t.holds(string(r.ID), r.LeaderCommitIndex) // a leader writes entries to its disk before it sends them
-	end := t.snapshot()
-	if r.PrevLogEntry > end.index || r.PrevLogEntry == end.index && r.PrevLogTerm != end.term {
-		return
+	if r.PrevLogEntry > 0 {
+		t.holds(string(r.ID), r.LeaderCommitIndex) // a leader writes entries to its disk before it sends them
 	}
-	n := uint64(len(r.Entries))
-	// Raft would commit all of its log up to LeaderCommitIndex, also what it has not compared.
+	n, end := uint64(len(r.Entries)), t.snapshot()
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, max(r.PrevLogEntry+n, end.index))
+	if r.PrevLogEntry == 0 || r.PrevLogEntry > end.index || r.PrevLogEntry == end.index && r.PrevLogTerm != end.term {
+		return
+	}
 	r.Entries = r.Entries[min(end.index-r.PrevLogEntry, n):]
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // raft does not look then
 }
@@ -201,7 +235,7 @@ func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesR
 
 // AppendEntries tries again while a node is down, for as long as this one leads it.  Raft's
 // replication would itself wait after each failure, up to ten seconds when there were many.  A node
-// that comes back would learn nothing for so long.
+// that comes back would learn nothing during that wait.
 //
 // An answer does not count if the configuration has changed the node's address meanwhile.  The
 // request goes again, to the new address.  Raft would record the answer while it writes that
@@ -227,7 +261,7 @@ func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 func (t *namedTransport) RequestVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	// Raft is in the new term, so that this node gives its old leader no further pledge.
-	if !pause(t.ctx, t.pledge.left()) {
+	if !pause(t.ctx, t.pledge.Left()) {
 		return context.Cause(t.ctx)
 	}
 	return pastPool(func() error { return t.NetworkTransport.RequestVote(id, t.named(id, a), req, resp) })

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -104,31 +103,4 @@ func TestLease(t *testing.T) {
 	if _, ok := term.confirm.leased(); ok {
 		t.Error("the old leader has a lease after the transfer")
 	}
-}
-
-func TestPledge(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		p := newPledge(time.Second)
-		vote := func(want bool, when string) {
-			t.Helper()
-			if got := p.beginVote(); got != want {
-				t.Errorf("vote %s: got %t, want %t", when, got, want)
-			} else if got {
-				if p.give(time.Millisecond) {
-					t.Errorf("vote %s: a pledge was given while raft decides", when)
-				}
-				p.endVote()
-			}
-		}
-		vote(false, "just after the start")
-		time.Sleep(time.Second + 1)
-		vote(true, "later")
-		if !p.give(time.Second) || !p.give(time.Millisecond) || p.give(2*time.Second) {
-			t.Error("want pledges for a second and less, and none for longer")
-		}
-		vote(false, "after a pledge")
-		time.Sleep(p.left())
-		vote(true, "when the pledge is over")
-	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -64,20 +63,5 @@ func notify(c chan struct{}) {
 	}
 }
 
-// stopwatch tells for how long something has been under way.  The zero value stands still.
-type stopwatch struct{ since atomic.Int64 } // nanoseconds after epoch; 0 while it stands still
-
 // epoch makes times of the monotonic clock fit into an integer.
 var epoch = time.Now()
-
-// begin starts the stopwatch unless it runs already.
-func (s *stopwatch) begin() { s.since.CompareAndSwap(0, int64(time.Since(epoch))) }
-func (s *stopwatch) end()   { s.since.Store(0) }
-
-func (s *stopwatch) elapsed() time.Duration {
-	since := s.since.Load()
-	if since == 0 {
-		return 0
-	}
-	return time.Since(epoch) - time.Duration(since)
-}

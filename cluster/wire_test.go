@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"io"
@@ -201,7 +202,8 @@ func TestPortRefusesStrangers(t *testing.T) {
 func TestPortRefusesBadFrames(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1)[0]
-	for _, frame := range []string{"\xff\xff\xff\xff01234567890123", "\x00\x00\x00\x01012345678", "\x00\x00\x00\x0912345678\x01"} {
+	tooLong := string(binary.BigEndian.AppendUint32(nil, maxFrame+1))
+	for _, frame := range []string{tooLong + "01234567890123", "\x00\x00\x00\x01012345678", "\x00\x00\x00\x0912345678\x01"} {
 		c := dialRaw(t, n)
 		p := preamble{kind: kindRequest, group: registryGroup}
 		if err := writeHello(c, p.append(nil)); err != nil {

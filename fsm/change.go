@@ -3,9 +3,9 @@ package fsm
 // ChangeKind says what a [Change] is about.
 type ChangeKind uint8
 
-// The kinds of changes, and the fields of Change that each uses beside the first ones.  Entry, Member
-// and Claim tell what is there now, OldEntry, OldMember and OldClaim what was there before.  They are
-// nil if there is or was nothing.
+// The kinds of changes, and the fields of Change that each uses beside the first ones.  Entry,
+// Member and Claim tell what is there now, OldEntry, OldMember and OldClaim what was there before.
+// They are nil if there is or was nothing.
 const (
 	// ChangeNameSet has the Entry that was registered, and the one that it replaced.
 	ChangeNameSet ChangeKind = iota + 1
@@ -34,11 +34,11 @@ const (
 	ChangeNodeStarted
 	// ChangeRestored says that a snapshot replaced the state.  What changed is not known.
 	ChangeRestored
-	// ChangeLock has the lock as Name, and as Claim the one that holds it now.  Claims that wait make
-	// no change.
+	// ChangeLock has the lock as Name, and as Claim the one that holds it now.  Claims that wait
+	// make no change.
 	ChangeLock
-	// ChangeTopic has the topic as Name.  It has new events, fewer old ones, another cursor, or is new or
-	// gone.  Several changes of one topic in a row make one of these.
+	// ChangeTopic has the topic as Name.  It has new events, fewer old ones, another cursor, or is
+	// new or gone.  Several changes of one topic in a row make one of these.
 	ChangeTopic
 	// ChangeDocument has the document as Name.  It has another text, or is new or gone.
 	ChangeDocument
@@ -65,27 +65,20 @@ type Change struct {
 	Node              *Node
 }
 
-// Observe has f called with the changes of each log entry that has any, in the order of the log.
-// The view with the changes can be read by then.  When a snapshot was restored, f gets
-// [ChangeRestored] alone.
+// history has the latest changes of names, groups and locks.
 //
-// Call Observe once, before the first Apply or Restore.  The goroutine that applies calls f, so f
-// must be quick.  It may keep the slice.  Without Observe no changes are collected.
-func (s *State) Observe(f func(changes []Change)) { s.observer = f }
+// The slice is shared by all views.  Only the goroutine that applies appends to it, behind the end
+// that the views see.
+type history struct {
+	changes []Change
+	floor   uint64 // revision; changes up to this one may be missing
+}
 
-// note adds a change of the command that is under way.
-func (t *txn) note(c Change) {
-	c.Revision, c.Time, c.Actor, c.Reason = t.revision, t.time, t.actor, t.reason
-	if c.Kind == ChangeTopic && t.changes != nil {
-		if n := len(*t.changes); n > 0 && (*t.changes)[n-1].Kind == ChangeTopic && (*t.changes)[n-1].Name == c.Name {
-			(*t.changes)[n-1] = c
-			return
-		}
+func (h *history) add(c Change) {
+	if len(h.changes) == cap(h.changes) && len(h.changes) >= historyLength/4 {
+		// The start of the slice is dropped while its end grows.  With more room it moves less
+		// often.
+		h.changes = append(make([]Change, 0, len(h.changes)+historyLength), h.changes...)
 	}
-	if t.changes != nil {
-		*t.changes = append(*t.changes, c)
-	}
-	if t.format > 0 && (c.Kind <= ChangeMemberHealth || c.Kind == ChangeLock) {
-		t.history.add(c)
-	}
+	h.changes = append(h.changes, c)
 }

@@ -1,15 +1,10 @@
 package fsm
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
-	"math"
-
-	"github.com/vmihailenco/msgpack/v5"
 )
 
 // A log entry:
@@ -33,15 +28,12 @@ const crcBytes = 4
 // EncodeEntry packs a KindRemoveMatching, so that a follower can send it to the leader in this
 // form.  [State.Apply] refuses it.
 func EncodeEntry(commands []Command) ([]byte, error) {
-	if len(commands) == 0 {
-		return nil, errors.New("fsm: encode log entry: no command")
-	}
-	for i := range commands {
-		if err := checkCommand(&commands[i]); err != nil {
-			return nil, fmt.Errorf("fsm: encode log entry: command %d: %w", i, err)
-		}
+	size, err := EntrySize(commands)
+	if err != nil {
+		return nil, err
 	}
 	e := newEncoder()
+	e.buf.Grow(size) // so that large events are copied once
 	e.buf.WriteByte(entryVersion)
 	e.array(len(commands))
 	for i := range commands {
@@ -51,11 +43,24 @@ func EncodeEntry(commands []Command) ([]byte, error) {
 		return nil, fmt.Errorf("fsm: encode log entry: %w", e.err)
 	}
 	entry := e.buf.Bytes()
-	entry = binary.BigEndian.AppendUint32(entry, crc32.Checksum(entry, castagnoli))
-	if cap(entry)-len(entry) > 4<<10 {
-		entry = bytes.Clone(entry) // it stays in memory for a while
+	return binary.BigEndian.AppendUint32(entry, crc32.Checksum(entry, castagnoli)), nil
+}
+
+// EntrySize returns the length of what [EncodeEntry] returns for commands, or its error.  It copies
+// nothing.
+func EntrySize(commands []Command) (int, error) {
+	if len(commands) == 0 {
+		return 0, errors.New("fsm: encode log entry: no command")
 	}
-	return entry, nil
+	s := &sizer{size: 1 + crcBytes}
+	s.fields(len(commands))
+	for i := range commands {
+		s.fail(checkCommand(&commands[i]))
+		if codeCommand(s, &commands[i]); s.err != nil {
+			return 0, fmt.Errorf("fsm: encode log entry: command %d: %w", i, s.err)
+		}
+	}
+	return s.size, nil
 }
 
 // CheckEntry compares the checksum of an entry, of any version, without decoding it.  The error
@@ -73,8 +78,8 @@ func CheckEntry(entry []byte) error {
 }
 
 // DecodeEntry is the inverse of EncodeEntry.  The error wraps [ErrCorrupt] or [ErrUnknownCommand].
-// The commands take no more than a small multiple of the entry's size, and share no memory with it, but
-// for the data of events.
+// The commands take no more than a small multiple of the entry's size, and share no memory with it,
+// but for the data of events.
 func DecodeEntry(entry []byte) ([]Command, error) {
 	if err := CheckEntry(entry); err != nil {
 		return nil, err
@@ -86,8 +91,9 @@ func DecodeEntry(entry []byte) ([]Command, error) {
 	}
 	d := newDecoder(body[1:])
 	n := d.array(1)
-	// A Command is much larger than the byte that claims one, so n of them at once would let few bytes
-	// take much memory.  Nearly all commands have leastBytes, and then the slice need not grow.
+	// A Command is much larger than the byte that claims one, so n of them at once would let few
+	// bytes take much memory.  Nearly all commands have leastBytes, and then the slice need not
+	// grow.
 	const leastBytes = 32
 	commands := make([]Command, 0, min(n, len(body)/leastBytes+1))
 	for range n {
@@ -117,24 +123,6 @@ func checkCommand(c *Command) error {
 		}
 	}
 	return nil
-}
-
-// coder reads or writes fields, so that one list of fields serves both directions.  After the first
-// error it does nothing.
-type coder interface {
-	str(*string)
-	strs(*[]string)
-	bytes(*[]byte)
-	uint(*uint64)
-	byte(*uint8)
-	int(*int64)
-	bool(*bool)
-	// fields begins an array of exactly n elements.
-	fields(n int)
-	// list begins an array of elements of at least minBytes each, and returns its length.  The
-	// argument length is the one to write; a decoder ignores it.
-	list(length, minBytes int) int
-	fail(error)
 }
 
 // headerFields is the number of fields that every command has, whatever its kind.
@@ -340,194 +328,59 @@ func codeHealth(c coder, h *Health) {
 	}
 }
 
-// codeInt writes *n only when it changes.  Encoding a snapshot must not write at all, since others
-// read the same values.
-func codeInt(c coder, n *int) {
-	v := int64(*n)
-	if c.int(&v); int(v) != *n {
-		*n = int(v)
+func codeAssignment(c coder, a *Assignment) {
+	c.fields(3)
+	c.str(&a.Subscriber)
+	c.uint(&a.Assigned)
+	c.str(&a.Owner)
+}
+
+func codeLimits(c coder, l *Limits) {
+	c.int((*int64)(&l.Age))
+	c.uint(&l.Bytes)
+	c.uint(&l.Events)
+}
+
+func codeNewEvent(c coder, e *NewEvent) {
+	c.fields(3)
+	c.str(&e.ID)
+	c.str(&e.Key)
+	c.bytes(&e.Data)
+}
+
+func codeRange(c coder, r *Range) {
+	c.fields(2)
+	c.uint(&r.First)
+	c.uint(&r.Last)
+}
+
+func codeCursorCommand(c coder, cmd *Command) {
+	if cmd.Cursor == nil {
+		cmd.Cursor = &Cursor{}
+	}
+	x := cmd.Cursor
+	switch cmd.Kind {
+	case KindPutCursor:
+		codeHeader(c, cmd, 7)
+	case KindAck:
+		codeHeader(c, cmd, 3)
+	case KindRemoveCursor:
+		codeHeader(c, cmd, 2)
+	}
+	c.str(&cmd.Name)
+	c.str(&x.Name)
+	switch cmd.Kind {
+	case KindPutCursor:
+		codeCursorSettings(c, x)
+	case KindAck:
+		codeList(c, &x.Acked, 3, codeRange)
 	}
 }
 
-// codeList codes a list whose elements take at least minBytes each.
-func codeList[T any](c coder, list *[]T, minBytes int, code func(coder, *T)) {
-	n := c.list(len(*list), minBytes)
-	if n != len(*list) {
-		*list = make([]T, n)
-	}
-	for i := range *list {
-		code(c, &(*list)[i])
-	}
-}
-
-// encoder writes fields as msgpack.
-type encoder struct {
-	buf bytes.Buffer
-	enc *msgpack.Encoder
-	err error
-}
-
-func newEncoder() *encoder {
-	e := &encoder{}
-	e.enc = msgpack.NewEncoder(&e.buf)
-	return e
-}
-
-func (e *encoder) fail(err error) {
-	if e.err == nil {
-		e.err = err
-	}
-}
-
-func (e *encoder) check(err error) {
-	if err != nil {
-		e.fail(err)
-	}
-}
-
-func (e *encoder) str(s *string) {
-	if uint64(len(*s)) > math.MaxUint32 {
-		e.fail(fmt.Errorf("string of %d bytes", len(*s)))
-		return
-	}
-	e.check(e.enc.EncodeString(*s))
-}
-
-func (e *encoder) bytes(b *[]byte) {
-	if uint64(len(*b)) > math.MaxUint32 {
-		e.fail(fmt.Errorf("%d bytes", len(*b)))
-		return
-	}
-	e.check(e.enc.EncodeBytesLen(len(*b)))
-	e.buf.Write(*b)
-}
-
-func (e *encoder) array(n int)         { e.check(e.enc.EncodeArrayLen(n)) }
-func (e *encoder) fields(n int)        { e.array(n) }
-func (e *encoder) list(n, _ int) int   { e.array(n); return n }
-func (e *encoder) uint(n *uint64)      { e.check(e.enc.EncodeUint(*n)) }
-func (e *encoder) byte(n *uint8)       { e.check(e.enc.EncodeUint(uint64(*n))) }
-func (e *encoder) int(n *int64)        { e.check(e.enc.EncodeInt(*n)) }
-func (e *encoder) bool(b *bool)        { e.check(e.enc.EncodeBool(*b)) }
-func (e *encoder) strs(list *[]string) { codeList(e, list, 1, coder.str) }
-
-// decoder reads fields from bytes in memory.  It believes no length that is larger than the bytes
-// that are left, and nothing nests deeper than the lists of fields above.  So neither memory nor
-// stack depends on what the bytes claim.
-type decoder struct {
-	data []byte
-	r    *bytes.Reader // over data
-	dec  *msgpack.Decoder
-	err  error
-}
-
-func newDecoder(data []byte) *decoder {
-	d := &decoder{r: bytes.NewReader(nil), dec: msgpack.NewDecoder(nil)}
-	d.reset(data)
-	return d
-}
-
-// reset begins anew with other data.  An earlier error stays.
-func (d *decoder) reset(data []byte) {
-	d.data = data
-	d.r.Reset(data)
-	// The msgpack decoder reads a bytes.Reader without a buffer in between.  str relies on that.
-	d.dec.ResetReader(d.r)
-}
-
-func (d *decoder) fail(err error) {
-	if d.err == nil {
-		d.err = err
-	}
-}
-
-func (d *decoder) corrupt(format string, args ...any) {
-	at, what := len(d.data)-d.r.Len(), fmt.Sprintf(format, args...)
-	d.fail(fmt.Errorf("at byte %d of %d: %s: %w", at, len(d.data), what, ErrCorrupt))
-}
-
-// finish fails if any bytes are left.
-func (d *decoder) finish() {
-	if d.err == nil && d.r.Len() > 0 {
-		d.corrupt("%d bytes left", d.r.Len())
-	}
-}
-
-func (d *decoder) str(s *string) { *s = string(d.raw("string")) }
-
-// bytes does not copy: *b is a part of what is read.
-func (d *decoder) bytes(b *[]byte) { *b = d.raw("bytes") }
-
-// raw returns the next string or bytes.
-func (d *decoder) raw(what string) []byte {
-	if d.err != nil {
-		return nil
-	}
-	n, err := d.dec.DecodeBytesLen()
-	if err != nil {
-		d.corrupt("%v", err)
-		return nil
-	}
-	if n < 0 || n > d.r.Len() {
-		d.corrupt("%s of %d bytes, %d left", what, n, d.r.Len())
-		return nil
-	}
-	at := len(d.data) - d.r.Len()
-	if _, err := d.r.Seek(int64(n), io.SeekCurrent); err != nil {
-		d.fail(err)
-	}
-	return d.data[at : at+n : at+n]
-}
-
-func (d *decoder) array(minBytes int) int {
-	if d.err != nil {
-		return 0
-	}
-	n, err := d.dec.DecodeArrayLen()
-	if err != nil {
-		d.corrupt("%v", err)
-		return 0
-	}
-	if n < 0 || n > d.r.Len()/minBytes {
-		d.corrupt("list of %d, %d bytes left", n, d.r.Len())
-		return 0
-	}
-	return n
-}
-
-// fields takes another number of fields for a newer version, and not for damage: the checksum was
-// right.
-func (d *decoder) fields(want int) {
-	if n := d.array(1); d.err == nil && n != want {
-		d.fail(fmt.Errorf("%d fields, want %d: %w", n, want, ErrUnknownCommand))
-	}
-}
-
-func (d *decoder) list(_, minBytes int) int { return d.array(minBytes) }
-
-func (d *decoder) strs(list *[]string) { codeList(d, list, 1, coder.str) }
-
-func (d *decoder) uint(n *uint64) { decodeTo(d, n, d.dec.DecodeUint64) }
-func (d *decoder) int(n *int64)   { decodeTo(d, n, d.dec.DecodeInt64) }
-func (d *decoder) bool(b *bool)   { decodeTo(d, b, d.dec.DecodeBool) }
-
-func (d *decoder) byte(b *uint8) {
-	var n uint64
-	if d.uint(&n); n > math.MaxUint8 {
-		d.fail(fmt.Errorf("number %d, want at most %d: %w", n, math.MaxUint8, ErrUnknownCommand))
-		return
-	}
-	*b = uint8(n)
-}
-
-func decodeTo[T any](d *decoder, to *T, decode func() (T, error)) {
-	if d.err != nil {
-		return
-	}
-	v, err := decode()
-	if err != nil {
-		d.corrupt("%v", err)
-		return
-	}
-	*to = v
+func codeCursorSettings(c coder, x *Cursor) {
+	c.uint(&x.Next)
+	c.str(&x.Callback)
+	c.str(&x.Serializer)
+	codeInt(c, &x.Tries)
+	c.str(&x.Dead)
 }

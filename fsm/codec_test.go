@@ -223,10 +223,10 @@ func TestDecodeEntryStrange(t *testing.T) {
 		"bytes left":                 {"0191" + noop + "00", ErrCorrupt, "1 bytes left"},
 		"only the version":           {"01", ErrCorrupt, "EOF"},
 		"cut":                        {"0191920c9600a000", ErrCorrupt, ""},
-		"more commands than bytes":   {"01dd7fffffff" + noop, ErrCorrupt, "list of 2147483647"},
-		"string longer than message": {"0191920c9600db7fffffff0000a0a0", ErrCorrupt, "string of 2147483647"},
+		"more commands than bytes":   {"01dd00020000" + noop, ErrCorrupt, "list of 131072"},
+		"string longer than message": {"0191920c9600db002000000000a0a0", ErrCorrupt, "string of 2097152"},
 		"nil for a string":           {"0191920c9600c00000a0a0", ErrCorrupt, "string of -1"},
-		"names longer than message":  {"0191920397" + "00a00000a0a0" + "dd7fffffff", ErrCorrupt, "list of 2147483647"},
+		"names longer than message":  {"0191920397" + "00a00000a0a0" + "dd00020000", ErrCorrupt, "list of 131072"},
 		"nested":                     {"01" + strings.Repeat("91", 300), ErrUnknownCommand, "1 fields, want 2"},
 		"a float for a number":       {"0191920c96ca00000000a00000a0a0", ErrCorrupt, "invalid code"},
 	} {
@@ -247,7 +247,7 @@ func TestDecodeEntryStrange(t *testing.T) {
 // Bytes that claim much do not get much memory.  Not parallel: it counts what the process
 // allocates.
 func TestDecodeEntryMemory(t *testing.T) {
-	lies := []string{"01dd7fffffff", "0191920397" + "00a00000a0a0" + "ddffffffff", "019192db7fffffff"}
+	lies := []string{"01dd00020000", "0191920397" + "00a00000a0a0" + "dd00020000", "019192db00200000"}
 	for _, lie := range lies {
 		body, err := hex.DecodeString(lie)
 		if err != nil {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Bounds of the history.  They are part of the state machine: whoever changes one changes what a log
-// means.
+// Bounds of the history.  They are part of the state machine: whoever changes one changes what a
+// log means.
 const (
 	historyLength = 50_000 // changes
 	historyAge    = int64(30 * 24 * time.Hour)
@@ -18,51 +18,9 @@ const (
 // ErrForgotten says that the history does not go back that far.
 var ErrForgotten = errors.New("fsm: the history does not go back that far")
 
-// history has the latest changes of names, groups and locks.
-//
-// The slice is shared by all views.  Only the goroutine that applies appends to it, behind the end
-// that the views see.
-type history struct {
-	changes []Change
-	floor   uint64 // revision; changes up to this one may be missing
-}
-
-func (h *history) add(c Change) {
-	if len(h.changes) == cap(h.changes) && len(h.changes) >= historyLength/4 {
-		// The start of the slice is dropped while its end grows.  With more room it moves less often.
-		h.changes = slices.Grow(h.changes, historyLength/4)
-	}
-	h.changes = append(h.changes, c)
-}
-
-// forget drops the changes that are too many or too old.  All changes of a revision go together.
-func (t *txn) forget() {
-	h := &t.history
-	if len(h.changes) == 0 || len(h.changes) <= historyLength && t.time-h.changes[0].Time < historyAge {
-		return
-	}
-	n := max(0, len(h.changes)-historyLength)
-	for n < len(h.changes) && t.time-h.changes[n].Time >= historyAge {
-		n++
-	}
-	h.floor = h.changes[n-1].Revision
-	for n < len(h.changes) && h.changes[n].Revision == h.floor {
-		n++
-	}
-	h.changes = h.changes[n:]
-}
-
-// setFormat begins the history, if the state had none so far.
-func (t *txn) setFormat(format uint8) {
-	if t.format == 0 && format > 0 {
-		t.history.floor = t.revision
-	}
-	t.format = max(t.format, format)
-}
-
-// Since returns the changes of names, groups and locks after a revision, in their order.  It returns
-// them only if none of them is missing.  The error is [ErrForgotten] otherwise: read the state then,
-// and go on from [View.Revision].
+// Since returns the changes of names, groups and locks after a revision, in their order.  It
+// returns them only if none of them is missing.  The error is [ErrForgotten] otherwise: read the
+// state then, and go on from [View.Revision].
 //
 // The latest 50,000 changes are kept, for 30 days at most.
 func (v *View) Since(revision uint64) ([]Change, error) {
@@ -126,8 +84,8 @@ func (v *View) putEntry(name string, e *Entry) {
 	}
 }
 
-// putMember puts c.OldMember in the place of the member with that id.  If c ended the group, its tags
-// are in c.OldEntry.
+// putMember puts c.OldMember in the place of the member with that id.  If c ended the group, its
+// tags are in c.OldEntry.
 func (v *View) putMember(c *Change, id string) {
 	g := Group{Name: c.Name}
 	if old, ok := v.groups.get(c.Name); ok {
@@ -149,51 +107,4 @@ func (v *View) putMember(c *Change, id string) {
 		return
 	}
 	v.groups = v.groups.put(c.Name, &g)
-}
-
-// asEntry returns what a [Change] tells of a group itself.
-func (g *Group) asEntry() *Entry {
-	return &Entry{Name: g.Name, Tags: g.Tags, Created: g.Created, Modified: g.Version}
-}
-
-func codeHistory(c coder, h *historyRecord) {
-	c.fields(2)
-	c.uint(&h.floor)
-	c.uint(&h.count)
-}
-
-type historyRecord struct{ floor, count uint64 }
-
-func codeChange(c coder, x *Change) {
-	c.fields(12)
-	c.byte((*uint8)(&x.Kind))
-	c.uint(&x.Revision)
-	c.int(&x.Time)
-	c.str(&x.Actor)
-	c.str(&x.Reason)
-	c.str(&x.Name)
-	codeOptional(c, &x.Entry, codeEntry)
-	codeOptional(c, &x.OldEntry, codeEntry)
-	codeOptional(c, &x.Member, codeMember)
-	codeOptional(c, &x.OldMember, codeMember)
-	codeOptional(c, &x.Claim, codeClaim)
-	codeOptional(c, &x.OldClaim, codeClaim)
-}
-
-// codeOptional codes what a pointer points to as a list of one, and nil as an empty one.
-func codeOptional[T any](c coder, p **T, code func(coder, *T)) {
-	n := 0
-	if *p != nil {
-		n = 1
-	}
-	if n = c.list(n, 1); n == 0 {
-		return
-	}
-	if *p == nil {
-		*p = new(T)
-	}
-	code(c, *p)
-	if n > 1 {
-		c.fail(fmt.Errorf("%d values, want one: %w", n, ErrCorrupt))
-	}
 }

@@ -224,12 +224,12 @@ func TestRestoreStrange(t *testing.T) {
 		"other magic":                    {"7079726f66736e01", "begins with"},
 		"entries out of order":           {headOf("00", "02000000") + entry("62") + entry("61"), `"a" after "b"`},
 		"an entry twice":                 {headOf("00", "02000000") + entry("61") + entry("61"), `"a" after "a"`},
-		"more entries than there are":    {headOf("00", "cf7fffffffffffffff000000") + entry("61"), ""},
+		"more entries than there are":    {headOf("00", "ce00020000000000") + entry("61"), ""},
 		"fewer entries than there are":   {headOf("00", "00000000") + entry("61"), "checksum"},
 		"an empty group":                 {headOf("00", "00010000") + group("61", "00"), "no member"},
 		"members out of order":           {headOf("00", "00010000") + group("61", "02") + member("62") + member("61"), `"a" after "b"`},
 		"a member twice":                 {headOf("00", "00010000") + group("61", "02") + member("61") + member("61"), `"a" after "a"`},
-		"more members than there are":    {headOf("00", "00010000") + group("61", "cf7fffffffffffffff") + member("62"), ""},
+		"more members than there are":    {headOf("00", "00010000") + group("61", "ce00020000") + member("62"), ""},
 		"an entry and a group":           {headOf("00", "01010000") + entry("61") + group("61", "01") + member("62"), "entry and a group"},
 		"a ticket of two sessions":       {headOf("02", "00000002") + session("61", "01", "00") + session("62", "01", "00"), "ticket 1 of 2"},
 		"a session without a ticket":     {headOf("02", "00000001") + session("61", "00", "00"), "ticket 0 of 2"},
@@ -243,7 +243,7 @@ func TestRestoreStrange(t *testing.T) {
 		"a health that nobody knows":     {headOf("00", "00010000") + group("61", "01") + record("99a161a0a000c207a00001"), "health 7"},
 		"subscribers out of order":       {subscribers("02") + subscriber("62") + subscriber("61"), `"a" after "b"`},
 		"a subscriber twice":             {subscribers("02") + subscriber("61") + subscriber("61"), `"a" after "a"`},
-		"too few subscribers":            {subscribers("cf7fffffffffffffff") + subscriber("61"), ""},
+		"too few subscribers":            {subscribers("ce00020000") + subscriber("61"), ""},
 		"too many subscribers":           {subscribers("00") + subscriber("61"), "checksum"},
 		"subscribers in version 1":       {headOf("00", "00000000") + record("920001"), "checksum"},
 		"no subscribers in version 2":    {start2 + record("990101a0000000000000"), ""},
@@ -307,9 +307,9 @@ func (w *failingWriter) Write(p []byte) (int, error) {
 // Not parallel: it counts what the process allocates.
 func TestRestoreMemory(t *testing.T) {
 	for name, body := range map[string]string{
-		"long record": "7079726f66736d01" + "ffffffffff0f",
-		"many":        "7079726f66736d01" + record("990101a00000"+"cf7fffffffffffffff000000"),
-		"subscribers": "7079726f66736d02" + record("990101a0000000000000") + record("92cf7fffffffffffffff01"),
+		"long record": "7079726f66736d01" + "80808001", // 2 MiB
+		"many":        "7079726f66736d01" + record("990101a00000"+"ce00020000000000"),
+		"subscribers": "7079726f66736d02" + record("990101a0000000000000") + record("92ce0002000001"),
 	} {
 		raw, err := hex.DecodeString(body)
 		if err != nil {

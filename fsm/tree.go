@@ -16,8 +16,8 @@ import (
 // for readers have no mark, and the next log entry has another one, so what a reader can see stays
 // as it is.  (Clojure calls this a transient.)
 //
-// It is a B+ tree: values are in the leaves.  Whatever the order of the keys, all leaves are equally
-// deep, so a client that chooses the names cannot make the tree slow.
+// It is a B+ tree: values are in the leaves.  Whatever the order of the keys, all leaves are
+// equally deep, so a client that chooses the names cannot make the tree slow.
 type tree[K cmp.Ordered, V any] struct {
 	root  *treeNode[K, V]
 	count int
@@ -160,16 +160,24 @@ func (n *treeNode[K, V]) split(i int, added K) {
 	if added >= child.keys[len(child.keys)-1] {
 		at = len(child.keys) - 1
 	}
-	right := &treeNode[K, V]{edit: child.edit, keys: slices.Clone(child.keys[at:])}
-	child.keys = slices.Clone(child.keys[:at]) // a copy gives the rest of the memory back
+	right := &treeNode[K, V]{edit: child.edit}
+	child.keys, right.keys = divide(child.keys, at)
 	if child.children == nil {
-		right.values = slices.Clone(child.values[at:])
-		child.values = slices.Clone(child.values[:at])
+		child.values, right.values = divide(child.values, at)
 	} else {
-		right.children = slices.Clone(child.children[at:])
-		child.children = slices.Clone(child.children[:at])
+		child.children, right.children = divide(child.children, at)
 	}
 	n.keys, n.children = insert(n.keys, i+1, right.keys[0]), insert(n.children, i+1, right)
+}
+
+// divide returns s[:at] and s[at:], each in memory of its own size.  But a single last element
+// keeps the memory of s, as room for those that are likely to follow it.
+func divide[T any](s []T, at int) (left, right []T) {
+	left = slices.Clone(s[:at])
+	if at < len(s)-1 {
+		return left, slices.Clone(s[at:])
+	}
+	return left, slices.Delete(s, 0, at)
 }
 
 // remove returns the same tree if key is not in it.
@@ -177,14 +185,14 @@ func (t tree[K, V]) remove(key K) tree[K, V] {
 	if _, ok := t.get(key); !ok {
 		return t
 	}
+	if t.count == 1 {
+		return tree[K, V]{edit: t.edit}
+	}
 	t.root = t.root.editable(t.edit)
 	t.root.remove(t.edit, key)
 	t.count--
 	for len(t.root.children) == 1 {
 		t.root = t.root.children[0]
-	}
-	if t.count == 0 {
-		t.root = nil
 	}
 	return t
 }
@@ -286,8 +294,8 @@ type pair[K cmp.Ordered, V any] struct {
 	value V
 }
 
-// editBuild is the mark of trees that are built before anybody reads them.  Marks of log entries are
-// larger.
+// editBuild is the mark of trees that are built before anybody reads them.  Marks of log entries
+// are larger.
 const editBuild = 1
 
 // treeOf builds a tree from pairs in the order of their keys, from the leaves up.

@@ -1,14 +1,19 @@
-// Package ballot makes elections wait less for disks.
+// Package ballot keeps a node's term and vote on disk.  It makes elections wait less for disks, and
+// a term never falls.
 package ballot
 
 import (
 	"encoding/binary"
+	"math"
+	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
 
-// Raft's names for the two parts of its last vote, and ours for both together.
+// Raft's names for the term and the two parts of its last vote, and ours for both parts together.
 const (
+	currentTerm   = "CurrentTerm"
 	voteTerm      = "LastVoteTerm"
 	voteCandidate = "LastVoteCand"
 	wholeVote     = "LastVote"
@@ -22,13 +27,55 @@ const (
 type Store struct {
 	raft.StableStore        // the disk
 	term             uint64 // of the vote whose candidate comes next
+
+	changing sync.RWMutex  // held while current changes, and by those who want that it stays
+	current  atomic.Uint64 // raft's term
+}
+
+// New returns a store of what is on the disk.
+func New(disk raft.StableStore) *Store {
+	s := &Store{StableStore: disk}
+	current, err := disk.GetUint64([]byte(currentTerm))
+	if err != nil { // there is none yet, or raft finds the error as well
+		current = math.MaxUint64
+	}
+	s.current.Store(current)
+	return s
+}
+
+// During runs f if the term is the present one, and keeps it so until f returns.  It reports
+// whether it has run f.
+func (s *Store) During(term uint64, f func()) bool {
+	s.changing.RLock()
+	defer s.changing.RUnlock()
+	if term != s.current.Load() {
+		return false
+	}
+	f()
+	return true
+}
+
+func (s *Store) setCurrent(term uint64) error {
+	if term == s.current.Load() {
+		return nil // f of During may set it again
+	}
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	if err := s.StableStore.SetUint64([]byte(currentTerm), term); err != nil {
+		return err
+	}
+	s.current.Store(term)
+	return nil
 }
 
 // SetUint64 implements raft.StableStore.
 func (s *Store) SetUint64(key []byte, value uint64) error {
-	if string(key) == voteTerm {
+	switch string(key) {
+	case voteTerm:
 		s.term = value
 		return nil
+	case currentTerm:
+		return s.setCurrent(value)
 	}
 	return s.StableStore.SetUint64(key, value)
 }

@@ -37,7 +37,7 @@ func TestStore(t *testing.T) {
 	}
 	expect := func(when string, term uint64, candidate string) {
 		t.Helper()
-		restarted := &Store{StableStore: disk}
+		restarted := New(disk)
 		gotTerm, _ := restarted.GetUint64([]byte(voteTerm))
 		got, _ := restarted.Get([]byte(voteCandidate))
 		if gotTerm != term || string(got) != candidate {
@@ -47,7 +47,7 @@ func TestStore(t *testing.T) {
 	expect("before any vote", 0, "")
 	vote(disk, 6, "a")
 	expect("the vote of an earlier version", 6, "a")
-	s := &Store{StableStore: disk}
+	s := New(disk)
 	before := disk.writes
 	vote(s, 7, "b")
 	if got := disk.writes - before; got != 1 {
@@ -63,5 +63,36 @@ func TestStore(t *testing.T) {
 	}
 	if term, err := s.GetUint64([]byte("CurrentTerm")); term != 9 || err != nil {
 		t.Errorf("another value: got %d, %v, want 9", term, err)
+	}
+}
+
+// During the term stays what it is.  To set it again costs no write.
+func TestDuring(t *testing.T) {
+	t.Parallel()
+	disk := &counting{StableStore: raft.NewInmemStore()}
+	s := New(disk)
+	set := func(term uint64) {
+		t.Helper()
+		if err := s.SetUint64([]byte(currentTerm), term); err != nil {
+			t.Fatal(err)
+		}
+	}
+	set(5)
+	if s = New(disk); s.During(4, func() { t.Error("runs in another term") }) {
+		t.Error("term 4: got true, want false in term 5")
+	}
+	later := make(chan bool)
+	if !s.During(5, func() {
+		go func() { defer close(later); set(6) }()
+		set(5)
+		if got, err := disk.GetUint64([]byte(currentTerm)); got != 5 || err != nil {
+			t.Errorf("during term 5: got %d, %v", got, err)
+		}
+	}) {
+		t.Error("term 5: got false, want true")
+	}
+	<-later
+	if got, err := disk.GetUint64([]byte(currentTerm)); got != 6 || err != nil || disk.writes != 2 {
+		t.Errorf("afterwards: got term %d, %v after %d writes, want 6 after 2", got, err, disk.writes)
 	}
 }

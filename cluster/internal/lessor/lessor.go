@@ -17,9 +17,9 @@ const (
 
 // Lessor counts the time of leases while this node leads, and ends those that nobody renewed.
 //
-// Only the leader knows when a lease was renewed.  So a new leader counts each lease from the moment
-// at which it first sees the lease in its own term, which is after every renewal that was answered
-// before.  No lease ends too early by that, though it may end late.
+// Only the leader knows when a lease was renewed.  So a new leader counts each lease from the
+// moment at which it first sees the lease in its own term, which is after every renewal that was
+// answered before.  No lease ends too early by that, though it may end late.
 type Lessor struct {
 	view  func() *fsm.View
 	apply func(context.Context, fsm.Command) (fsm.Result, error)
@@ -29,12 +29,15 @@ type Lessor struct {
 	stalled time.Duration     // how long this process did not run; that time counts for no lease
 	tenures map[string]tenure // by lease
 	ending  map[string]bool   // leases that are being ended
+	seen    *fsm.View         // by the last call of overdue; nil before the first
+	due     time.Time         // no tenure ends before it
 }
 
 // tenure is the time that a lease has left.
 type tenure struct {
-	ttl time.Duration // with which the end was reckoned
-	end time.Time     // on a clock without Lessor.stalled
+	granted uint64        // tells the lease from an earlier one with its id
+	ttl     time.Duration // with which the end was reckoned
+	end     time.Time     // on a clock without Lessor.stalled
 }
 
 // New returns a Lessor that has just begun to lead.  It runs commands with apply.
@@ -79,12 +82,20 @@ func (l *Lessor) overdue() []string {
 	now := l.now().Add(-l.stalled)
 	var ids []string
 	v, count := l.view(), 0
+	unchanged := l.seen != nil && v.SameLeases(l.seen)
+	if l.seen = v; unchanged && now.Before(l.due) {
+		return nil // renewals only make leases longer
+	}
+	l.due = now.Add(time.Hour)
 	for lease := range v.Leases() {
 		count++
 		t := l.tenures[lease.ID]
-		if t.ttl != lease.TTL { // granted since the last look, or in an earlier term
-			t = tenure{lease.TTL, now.Add(lease.TTL)}
+		if t.granted != lease.Granted || t.ttl != lease.TTL { // granted since the last look, or in an earlier term
+			t = tenure{lease.Granted, lease.TTL, now.Add(lease.TTL)}
 			l.tenures[lease.ID] = t
+		}
+		if t.end.Before(l.due) {
+			l.due = t.end
 		}
 		if now.After(t.end) && len(ids) < maxEndLeases {
 			ids = append(ids, lease.ID)
@@ -110,17 +121,16 @@ func (l *Lessor) forget(ids []string) {
 
 // Renew begins the time of leases anew, and returns those that have ended.
 func (l *Lessor) Renew(ids []string) (gone []string) {
-	v := l.view()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now := l.now().Add(-l.stalled)
+	v, now := l.view(), l.now().Add(-l.stalled)
 	for _, id := range ids {
 		lease, ok := v.Lease(id)
 		if !ok || l.ending[id] {
 			gone = append(gone, id)
 			continue
 		}
-		l.tenures[id] = tenure{lease.TTL, now.Add(lease.TTL)}
+		l.tenures[id] = tenure{lease.Granted, lease.TTL, now.Add(lease.TTL)}
 	}
 	return gone
 }

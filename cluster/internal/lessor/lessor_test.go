@@ -98,8 +98,8 @@ func TestLeasesEnd(t *testing.T) {
 	})
 }
 
-// A lease lasts for its TTL from when it was granted, however long the leader has led, and from when
-// its TTL was changed.
+// A lease lasts for its TTL from when it was granted, however long the leader has led, and from
+// when its TTL was changed.
 func TestLeaseGrantedLate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -166,4 +166,45 @@ func TestLeaseOutlivesPause(t *testing.T) {
 			t.Errorf("5 s later: got leases %s, want b", got)
 		}
 	})
+}
+
+// A short lease ends in time although it was granted when no other one was about to end.
+func TestShortLeaseAmongLongOnes(t *testing.T) {
+	t.Parallel()
+	s, now := leases(t, "long"), time.Now()
+	l := New(s.View, s.apply)
+	l.now = func() time.Time { return now }
+	l.overdue()
+	if _, err := s.apply(t.Context(), fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "short", TTL: 2 * time.Second}}); err != nil {
+		t.Fatal(err)
+	}
+	l.overdue()
+	now = now.Add(2*time.Second + tick)
+	if got := l.overdue(); !slices.Equal(got, []string{"short"}) {
+		t.Errorf("got %q, want the short lease", got)
+	}
+}
+
+// A lease has its whole time although an earlier one had its id, and came and went between two
+// looks.
+func TestLeaseGrantedAgain(t *testing.T) {
+	t.Parallel()
+	s, now := leases(t), time.Now()
+	l := New(s.View, s.apply)
+	l.now = func() time.Time { return now }
+	run := func(c fsm.Command) {
+		if _, err := s.apply(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	grant := fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "job", TTL: 10 * time.Second}}
+	l.overdue()
+	run(grant)
+	l.Renew([]string{"job"})
+	run(fsm.Command{Kind: fsm.KindEndLeases, Names: []string{"job"}})
+	now = now.Add(time.Minute)
+	run(grant)
+	if got := l.overdue(); len(got) > 0 {
+		t.Errorf("got %q, want no lease to end", got)
+	}
 }

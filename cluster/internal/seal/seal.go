@@ -44,8 +44,8 @@ func sumOf(l *raft.Log) []byte {
 // StoreLog implements [raft.LogStore].
 func (s Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements [raft.LogStore].  The checksum is in the entry's extensions, which nobody else
-// uses.
+// StoreLogs implements [raft.LogStore].  The checksum is in the entry's extensions, which nobody
+// else uses.
 func (s Store) StoreLogs(logs []*raft.Log) error {
 	sealed, pointers := make([]raft.Log, len(logs)), make([]*raft.Log, len(logs))
 	for i, l := range logs {
@@ -70,8 +70,8 @@ func (s Store) GetLog(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// A value is followed by sealed and its checksum.  None of raft's values has that byte there: they are
-// numbers of 8 bytes and an address.
+// A value is followed by sealed and its checksum.  None of raft's values has that byte there: they
+// are numbers of 8 bytes and an address.
 const sealed = 0
 
 // Set implements [raft.StableStore].
@@ -88,13 +88,18 @@ func sumOfValue(key, value []byte) uint32 {
 func (s Store) Get(key []byte) ([]byte, error) {
 	b, err := s.Backend.Get(key)
 	n := len(b) - sumBytes
-	if err != nil || n < 1 || len(b) == 8 || b[n-1] != sealed {
+	if err != nil || n < 1 || len(b) == 8 {
 		return b, err
 	}
-	if sumOfValue(key, b[:n]) != binary.BigEndian.Uint32(b[n:]) {
+	value, isSealed := b[:n-1], b[n-1] == sealed
+	isSound := sumOfValue(key, append(slices.Clone(value), sealed)) == binary.BigEndian.Uint32(b[n:])
+	switch {
+	case isSound != isSealed: // the flipped bit may be in the byte that says so
 		return nil, ErrBroken
+	case isSealed:
+		return value, nil
 	}
-	return b[:n-1], nil
+	return b, nil
 }
 
 // SetUint64 implements [raft.StableStore].
@@ -117,8 +122,8 @@ func (s Store) GetUint64(key []byte) (uint64, error) {
 // Values are the keys under which raft keeps its few values beside the log.
 var Values = []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand", "LastVote"}
 
-// Known reports whether raft's log store has such a key in one of its buckets.  The bucket "" has the
-// others.
+// Known reports whether raft's log store has such a key in one of its buckets.  The bucket "" has
+// the others.
 func Known(bucket string, key []byte) bool {
 	switch bucket {
 	case "":

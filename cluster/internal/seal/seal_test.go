@@ -83,13 +83,15 @@ func TestValues(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b = slices.Clone(b)
-		b[len(b)-1] ^= 1
-		if err := m.Set([]byte(key), b); err != nil {
-			t.Fatal(err)
-		}
-		if got, err := s.Get([]byte(key)); !errors.Is(err, ErrBroken) {
-			t.Errorf("%s, damaged: got %q, %v, want %v", key, got, err, ErrBroken)
+		for i := range b {
+			bad := slices.Clone(b)
+			bad[i] ^= 1
+			if err := m.Set([]byte(key), bad); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := s.Get([]byte(key)); !errors.Is(err, ErrBroken) {
+				t.Errorf("%s, byte %d damaged: got %q, %v, want %v", key, i, got, err, ErrBroken)
+			}
 		}
 	}
 	if err := s.SetUint64([]byte("n"), 7); err != nil {

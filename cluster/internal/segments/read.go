@@ -59,19 +59,24 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 	}
 	defer file.Close()
 	next, at := f.nearest(id, s, from)
-	size := uint64(readBytes)
+	size := readBytes
 	for at < s.Bytes && bytes < maxBytes {
-		b := make([]byte, min(size, s.Bytes-at))
+		b := make([]byte, min(uint64(size), s.Bytes-at))
 		if _, err := file.ReadAt(b, int64(at)); err != nil {
 			return 0, err
 		}
 		parsed := 0
-		for bytes < maxBytes {
+		size = readBytes
+		for bytes < maxBytes && parsed < len(b) {
 			n := fsm.EventSize(b[parsed:])
-			if n == 0 || n > len(b)-parsed {
+			if n == 0 {
 				break
 			}
-			if next >= from {
+			if next >= from { // others are skipped without reading all of them
+				if n > len(b)-parsed {
+					size = max(size, n)
+					break
+				}
 				e, _, err := fsm.ParseEvent(b[parsed:])
 				if err != nil {
 					return 0, err
@@ -84,12 +89,9 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 			}
 			parsed, next = parsed+n, next+1
 		}
-		switch at += uint64(parsed); {
-		case parsed > 0:
-		case at+uint64(len(b)) == s.Bytes:
+		at += uint64(parsed)
+		if at > s.Bytes || parsed == 0 && at+uint64(len(b)) == s.Bytes {
 			return 0, fmt.Errorf("event %d: %w", next, io.ErrUnexpectedEOF)
-		default:
-			size *= 2
 		}
 	}
 	f.remember(place{id, next}, at)

@@ -132,6 +132,10 @@ func TestRead(t *testing.T) {
 	}
 	n.publish("t", 101, 103, 200_000) // larger than what is read at a time
 	n.want("t", 101, 103, 200_000)
+
+	n.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "large"})
+	n.publish("large", 1, 5, 200_000)
+	n.want("large", 4, 5, 200_000) // which begins in the midst of a segment
 }
 
 func TestRemoved(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"hash/crc64"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -36,8 +37,10 @@ type Meta struct {
 
 // Check returns the newest of the snapshots in a directory, which is zero if there is none.
 // The error is a [*Damage] if the newest one is not sound, or if the file store would leave one
-// out.  unfinished is what a crash has left.
+// out.  unfinished is what a crash has left: of a snapshot that was being written, or of an old one
+// that was being deleted.
 func Check(path string) (newest Meta, unfinished []string, err error) {
+	var without []Meta // snapshots that have lost their meta.json
 	dirs, err := os.ReadDir(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return newest, nil, fmt.Errorf("cluster: list snapshots: %w", err)
@@ -49,7 +52,12 @@ func Check(path string) (newest Meta, unfinished []string, err error) {
 		case strings.HasSuffix(d.Name(), ".tmp"):
 			unfinished = append(unfinished, path)
 		default:
-			meta, err := readMeta(filepath.Join(path, "meta.json"), d.Name())
+			file := filepath.Join(path, metaFile)
+			if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+				without = append(without, metaOf(d.Name()))
+				continue
+			}
+			meta, err := readMeta(file, d.Name())
 			if err != nil {
 				return newest, nil, err
 			}
@@ -58,10 +66,28 @@ func Check(path string) (newest Meta, unfinished []string, err error) {
 			}
 		}
 	}
+	for _, m := range without {
+		dir := filepath.Join(path, m.ID)
+		if m.compare(&newest) > 0 {
+			return newest, nil, damage(filepath.Join(dir, metaFile), "missing")
+		}
+		unfinished = append(unfinished, dir)
+	}
 	if newest.Index > 0 {
 		err = newest.check(path)
 	}
 	return newest, unfinished, err
+}
+
+const metaFile = "meta.json"
+
+// metaOf returns what the name of a snapshot says.
+func metaOf(name string) (m Meta) {
+	m.ID = name
+	if n, err := fmt.Sscanf(name, "%d-%d-", &m.Term, &m.Index); n < 2 || err != nil {
+		m.Term = math.MaxUint64 // no name of a snapshot: nothing is newer
+	}
+	return m
 }
 
 // compare orders snapshots as the file store does, the newest last.

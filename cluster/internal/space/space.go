@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
+	"sync"
 	"time"
 )
 
@@ -14,9 +15,33 @@ const (
 	spaceShort    = 10              // a disk is short of room when less than 1/spaceShort of it is free
 )
 
-// Data returns the size of all files in a directory.  Files that vanish meanwhile, as old
+// lookShare bounds the scanning of a [Directory] to 1/lookShare of the time.
+const lookShare = 100
+
+// Directory tells the size of a directory, which may have thousands of files.
+type Directory struct {
+	Path string
+
+	mu   sync.Mutex // guards what follows
+	size int64
+	next time.Time // when the size is found out again
+}
+
+// Size returns the size of all files in the directory, as it was a moment ago. The moment is longer
+// where looking takes long.
+func (d *Directory) Size() int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if began := time.Now(); !began.Before(d.next) {
+		d.size = sizeOf(d.Path)
+		d.next = time.Now().Add(lookShare * time.Since(began))
+	}
+	return d.size
+}
+
+// sizeOf returns the size of all files in a directory.  Files that vanish meanwhile, as old
 // snapshots do, do not count.
-func Data(path string) (size int64) {
+func sizeOf(path string) (size int64) {
 	// The function never returns an error, and so the walk does not either.
 	_ = filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

@@ -58,7 +58,12 @@ func TestDiskSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := Data(dir); got != 7 {
+	d := Directory{Path: dir}
+	if got := d.Size(); got != 7 {
 		t.Errorf("got %d bytes of data, want 7", got)
+	}
+	d.next, d.size = time.Now().Add(time.Hour), 5
+	if got := d.Size(); got != 5 {
+		t.Errorf("looked again too early: got %d bytes, want 5", got)
 	}
 }

@@ -1,0 +1,165 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// Entry is a name and what is registered under it.
+type Entry struct {
+	Name     string
+	URI      string
+	Tags     []string // sorted, without duplicates
+	Created  uint64   // revision
+	Modified uint64   // revision
+	Lease    string   // id of the lease that keeps the entry; empty if it stays until it is removed
+}
+
+func (e *Entry) equals(o *Entry) bool {
+	return e.Name == o.Name && e.URI == o.URI && slices.Equal(e.Tags, o.Tags) &&
+		e.Created == o.Created && e.Modified == o.Modified && e.Lease == o.Lease
+}
+
+// Group is an object group: several servers behind one name (FT-CORBA).  It ends when its last
+// member leaves, or when an entry with its name is registered.
+type Group struct {
+	Name    string
+	Tags    []string // sorted, without duplicates
+	Members []Member // in the order of their ids
+	Created uint64   // revision
+	Version uint64   // revision of the last change of the members or their health, but not of the tags
+}
+
+// Member is a server of a group.
+type Member struct {
+	ID     string
+	URI    string
+	Zone   string
+	Weight int // 0 means 1
+	// ByTag says that the entry with the name ID has the tag "group:NAME", and so made the member.
+	// The member leaves when that entry goes.  Joining explicitly ends this.
+	ByTag bool
+	// Primary asks that one member of the group works at a time and the others stand by, see
+	// [Group.Primary].
+	Primary bool
+	Lease   string // id of the lease that keeps the member; empty if none does, or if an entry made it
+	Health  Health
+	Reason  string // of the last verdict
+	Since   int64  // time of the last verdict, or of joining, in nanoseconds since 1970
+	// Joined is the revision of the last join that changed the member or cleared a verdict.  The
+	// member's present life began there, and verdicts about an earlier life are void.
+	Joined uint64
+	// AliveSince is the revision since which the member has been alive without a break.  For a
+	// suspect it is that of the time before the verdict.
+	AliveSince uint64
+}
+
+// Primary returns the one member that works, if any member of the group asks for that.  It is the
+// member that has been alive for longest.  So it changes only when the primary dies or leaves, and
+// a member that comes back stands by.  If no member is alive, it is the one that was alive last.
+//
+// AliveSince of the primary grows with each change of primary, so it can serve as a fencing token
+// against the earlier ones.
+func (g *Group) Primary() (m Member, ok bool) {
+	if !slices.ContainsFunc(g.Members, func(m Member) bool { return m.Primary }) {
+		return Member{}, false
+	}
+	return slices.MinFunc(g.Members, func(a, b Member) int {
+		if a.Health == Suspect && b.Health == Suspect {
+			return cmp.Compare(b.Since, a.Since)
+		}
+		return cmp.Or(cmp.Compare(a.Health, b.Health), cmp.Compare(a.AliveSince, b.AliveSince))
+	}), true
+}
+
+// Health says whether a member is taken to be alive.
+type Health uint8
+
+// The states of health.
+const (
+	Alive   Health = 0
+	Suspect Health = 1
+)
+
+// Verdict changes the health of one member.
+type Verdict struct {
+	Group, Member string
+	Joined        uint64 // the life of the member it speaks of
+	Health        Health
+	Reason        string
+}
+
+func (m *Member) sameServer(o *Member) bool {
+	return m.URI == o.URI && m.Zone == o.Zone && m.Weight == o.Weight &&
+		m.ByTag == o.ByTag && m.Primary == o.Primary && m.Lease == o.Lease
+}
+
+// needs reports whether member i must stay.  Without it the group would end, or no member would ask
+// for a primary any more, and all would begin to work at once.
+func (g *Group) needs(i int) bool {
+	others := slices.Concat(g.Members[:i], g.Members[i+1:])
+	isPrimary := func(m Member) bool { return m.Primary }
+	return len(others) == 0 || g.Members[i].Primary && !slices.ContainsFunc(others, isPrimary)
+}
+
+// find returns the place of the member with that id, or the place where it would be.
+func (g *Group) find(id string) (int, bool) {
+	return slices.BinarySearchFunc(g.Members, id, func(m Member, id string) int {
+		return strings.Compare(m.ID, id)
+	})
+}
+
+// normalTags returns a sorted copy without duplicates, or nil if there are no tags.
+func normalTags(tags []string) []string {
+	if len(tags) == 0 {
+		return nil
+	}
+	tags = slices.Clone(tags)
+	slices.Sort(tags)
+	return slices.Compact(tags)
+}
+
+// groupsOf returns the names of the groups in tags, sorted and each once.
+func groupsOf(tags []string) []string {
+	var groups []string
+	for _, tag := range tags {
+		if name, ok := GroupOfTag(tag); ok {
+			groups = append(groups, name)
+		}
+	}
+	return normalTags(groups)
+}
+
+// GroupOfTag returns the group that a tag makes its entry a member of.  It returns false for other
+// tags.
+func GroupOfTag(tag string) (group string, ok bool) {
+	group, ok = strings.CutPrefix(tag, groupTag)
+	group = strings.TrimSuffix(group, primarySuffix)
+	return group, ok && group != ""
+}
+
+// asksForPrimary reports whether the tags want one member of the group to work while the others
+// stand by.
+func asksForPrimary(tags []string, group string) bool {
+	return slices.Contains(tags, groupTag+group+primarySuffix)
+}
+
+func withoutGroups(tags []string) []string {
+	return slices.DeleteFunc(slices.Clone(tags), func(tag string) bool {
+		return strings.HasPrefix(tag, groupTag)
+	})
+}
+
+// missing returns the strings of a that are not in b.  Both must be sorted.
+func missing(a, b []string) []string {
+	return slices.DeleteFunc(slices.Clone(a), func(s string) bool {
+		_, ok := slices.BinarySearch(b, s)
+		return ok
+	})
+}
+
+// asEntry returns what a [Change] tells of a group itself.
+func (g *Group) asEntry() *Entry {
+	return &Entry{Name: g.Name, Tags: g.Tags, Created: g.Created, Modified: g.Version}
+}

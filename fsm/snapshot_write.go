@@ -1,0 +1,150 @@
+package fsm
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"hash"
+	"hash/crc32"
+	"io"
+)
+
+// Persist writes a snapshot, record by record.  The bytes are a function of the state alone.
+// Persist is safe for concurrent use.
+func (v *View) Persist(w io.Writer) error {
+	sw := &snapshotWriter{w: bufio.NewWriter(w), sum: crc32.New(castagnoli), enc: newEncoder()}
+	sw.write([]byte(snapshotMagic))
+	version, entry, member, result, subscriber, cursor := byte(snapshotVersion), codeEntry, codeMember, codeResult, codeSubscriber, codeCursor
+	if v.format < 3 {
+		version, subscriber, cursor = 6, codeSubscriber6, codeCursor6
+	}
+	if v.format < 2 {
+		version, result = 5, codeResult5
+	}
+	if v.format == 0 {
+		version, entry, member = 4, codeEntry4, codeMember4
+	}
+	sw.write([]byte{version})
+	put(sw, codeHead, &head{
+		index: v.index, revision: v.revision, clusterID: v.clusterID, time: v.time, tickets: v.sessions.tickets,
+		entries: uint64(v.entries.len()), groups: uint64(v.groups.len()),
+		nodes: uint64(v.nodes.len()), sessions: uint64(v.sessions.byID.len()),
+	})
+	for _, e := range v.entries.all() {
+		put(sw, entry, e)
+	}
+	for _, g := range v.groups.all() {
+		put(sw, codeGroup, &groupRecord{*g, uint64(len(g.Members))})
+		for i := range g.Members {
+			put(sw, member, &g.Members[i])
+		}
+	}
+	for _, n := range v.nodes.all() {
+		put(sw, codeNode, n)
+	}
+	for id, s := range v.sessions.byID.all() {
+		put(sw, codeSession, &sessionRecord{*s, id, uint64(s.results.len())})
+		for sequence, r := range s.results.all() {
+			put(sw, result, &resultRecord{sequence, r})
+		}
+	}
+	put(sw, codeSubscribersHead, &subscribersHead{uint64(v.subscribers.len()), v.subscribersVersion})
+	for _, s := range v.subscribers.all() {
+		put(sw, subscriber, s)
+	}
+	put(sw, codeCount, new(uint64(v.incarnations.len())))
+	for node, i := range v.incarnations.all() {
+		put(sw, codeIncarnation, &incarnationRecord{node, i})
+	}
+	if v.format > 0 {
+		v.persistExtras(sw)
+	}
+	if v.format > 1 {
+		v.persistTopics(sw, cursor)
+	}
+	if v.format > 2 {
+		v.persistDocuments(sw)
+	}
+	return sw.finish()
+}
+
+func (v *View) persistExtras(sw *snapshotWriter) {
+	put(sw, codeExtras, &extras{v.format, uint64(v.leases.len()), uint64(v.locks.len())})
+	for _, l := range v.leases.all() {
+		put(sw, codeLease, l)
+	}
+	for _, l := range v.locks.all() {
+		put(sw, codeLock, l)
+	}
+	put(sw, codeHistory, &historyRecord{v.history.floor, uint64(len(v.history.changes))})
+	for i := range v.history.changes {
+		put(sw, codeChange, &v.history.changes[i])
+	}
+}
+
+// snapshotWriter does nothing after its first error.
+type snapshotWriter struct {
+	w   *bufio.Writer
+	sum hash.Hash32
+	enc *encoder
+	err error
+}
+
+func (sw *snapshotWriter) write(p []byte) {
+	if sw.err == nil {
+		sw.sum.Write(p)
+		_, sw.err = sw.w.Write(p)
+	}
+}
+
+// put writes one record.
+func put[T any](sw *snapshotWriter, code func(coder, *T), record *T) {
+	if sw.err != nil {
+		return
+	}
+	sw.enc.buf.Reset()
+	code(sw.enc, record)
+	if sw.err = sw.enc.err; sw.err == nil {
+		var length [binary.MaxVarintLen64]byte
+		sw.write(length[:binary.PutUvarint(length[:], uint64(sw.enc.buf.Len()))])
+		sw.write(sw.enc.buf.Bytes())
+	}
+}
+
+func (sw *snapshotWriter) finish() error {
+	sw.write(sw.sum.Sum(nil))
+	if sw.err == nil {
+		sw.err = sw.w.Flush()
+	}
+	if sw.err != nil {
+		return fmt.Errorf("fsm: write snapshot: %w", sw.err)
+	}
+	return nil
+}
+
+func (v *View) persistDocuments(sw *snapshotWriter) {
+	put(sw, codeCount, new(uint64(v.documents.len())))
+	for _, d := range v.documents.all() {
+		put(sw, codeDocument, d)
+	}
+}
+
+func (v *View) persistTopics(sw *snapshotWriter, cursor func(coder, *Cursor)) {
+	put(sw, codeTopicsHead, &topicsHead{uint64(v.topics.len()), uint64(v.eventIDs.queue.len()), v.eventIDs.last, uint64(v.full.len())})
+	for _, t := range v.topics.all() {
+		put(sw, codeTopic, &topicRecord{*t, uint64(t.segments.len()), uint64(t.cursors.len())})
+		for _, s := range t.segments.all() {
+			put(sw, codeSegment, s)
+		}
+		for _, c := range t.cursors.all() {
+			put(sw, cursor, c)
+		}
+	}
+	for place, key := range v.eventIDs.queue.all() {
+		number, _ := v.eventIDs.byID.get(key)
+		put(sw, codeEventID, &eventIDRecord{place, number, key})
+	}
+	for id := range v.full.all() {
+		put(sw, codeID, &id)
+	}
+}

@@ -1,0 +1,79 @@
+package fsm
+
+// txn is the next view while it is being made.  Only Apply sees it.
+type txn struct {
+	View
+	changes       *[]Change // nil if nobody observes
+	actor, reason string    // of the command that is under way
+	lease         string    // keeps what the command registers; empty if none does
+	tags          *tagCache
+	writes        []Write // of the files of topics
+	events        []byte  // the data of writes, one after the other
+}
+
+// edit lets the transaction change the nodes in place that it has made itself, in the trees that
+// many commands of one log entry change.  Other trees are copied each time, which is right as well.
+func (t *txn) edit(mark uint64) {
+	t.entries.edit, t.groups.edit = mark, mark
+	t.sessions.byID.edit, t.sessions.queue.edit = mark, mark
+	t.topics.edit, t.eventIDs.byID.edit, t.eventIDs.queue.edit = mark, mark, mark
+}
+
+// note adds a change of the command that is under way.
+func (t *txn) note(c Change) {
+	c.Revision, c.Time, c.Actor, c.Reason = t.revision, t.time, t.actor, t.reason
+	if c.Kind == ChangeTopic && t.changes != nil {
+		if n := len(*t.changes); n > 0 && (*t.changes)[n-1].Kind == ChangeTopic && (*t.changes)[n-1].Name == c.Name {
+			(*t.changes)[n-1] = c
+			return
+		}
+	}
+	if t.changes != nil {
+		*t.changes = append(*t.changes, c)
+	}
+	if t.format > 0 && (c.Kind <= ChangeMemberHealth || c.Kind == ChangeLock) {
+		t.history.add(c)
+	}
+}
+
+// forget drops the changes that are too many or too old.  All changes of a revision go together.
+func (t *txn) forget() {
+	h := &t.history
+	if len(h.changes) == 0 || len(h.changes) <= historyLength && t.time-h.changes[0].Time < historyAge {
+		return
+	}
+	n := max(0, len(h.changes)-historyLength)
+	for n < len(h.changes) && t.time-h.changes[n].Time >= historyAge {
+		n++
+	}
+	h.floor = h.changes[n-1].Revision
+	for n < len(h.changes) && h.changes[n].Revision == h.floor {
+		n++
+	}
+	h.changes = h.changes[n:]
+}
+
+// setFormat begins the history, if the state had none so far.
+func (t *txn) setFormat(format uint8) {
+	if t.format == 0 && format > 0 {
+		t.history.floor = t.revision
+	}
+	t.format = max(t.format, format)
+}
+
+// keep has the lease named by to keep k, in place of the one named by from.  Either may be empty.
+func (t *txn) keep(k kept, from, to string) {
+	if from == to {
+		return
+	}
+	if l, ok := t.leases.get(from); ok {
+		changed := *l
+		changed.kept = l.kept.remove(k.key())
+		t.leases = t.leases.put(from, &changed)
+	}
+	if l, ok := t.leases.get(to); ok {
+		changed := *l
+		changed.kept = l.kept.put(k.key(), k)
+		t.leases = t.leases.put(to, &changed)
+	}
+}

@@ -1,0 +1,67 @@
+// Package patience bounds how long a call may wait, at no cost for a call that does not wait.
+package patience
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// patience is a context whose timer is started when somebody asks for its end.
+type patience struct {
+	context.Context
+	deadline time.Time
+
+	mu     sync.Mutex // guards what follows
+	timed  context.Context
+	cancel context.CancelFunc
+	over   bool // cancel was called
+}
+
+// Limit is context.WithTimeout for calls that mostly never look at Done or Err.  It costs neither a
+// timer nor the locks of ctx until somebody does.
+func Limit(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	p := &patience{Context: ctx, deadline: time.Now().Add(d)}
+	return p, p.end
+}
+
+func (p *patience) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over = true; p.cancel != nil {
+		p.cancel()
+	}
+}
+
+func (p *patience) begun() context.Context {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.timed == nil {
+		if p.timed, p.cancel = context.WithDeadline(p.Context, p.deadline); p.over {
+			p.cancel()
+		}
+	}
+	return p.timed
+}
+
+func (p *patience) Deadline() (time.Time, bool) {
+	if d, ok := p.Context.Deadline(); ok && d.Before(p.deadline) {
+		return d, true
+	}
+	return p.deadline, true
+}
+
+func (p *patience) Done() <-chan struct{} { return p.begun().Done() }
+func (p *patience) Err() error            { return p.begun().Err() }
+
+// Value asks the context with the timer if there is one: package context finds the cause of its end
+// that way, and whom to tell.
+func (p *patience) Value(key any) any {
+	p.mu.Lock()
+	timed := p.timed
+	p.mu.Unlock()
+	if timed != nil {
+		return timed.Value(key)
+	}
+	return p.Context.Value(key)
+}
