@@ -69,7 +69,7 @@ test: venv ## all tests, with the race detector and with stock Python programs
 	go test -run Alloc ./core ./failover ./metrics
 
 .PHONY: chaos
-chaos: ## random faults on real processes and their network until a promise breaks (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
+chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
 	@mkdir -p bin/chaos
 	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/chaos \
 	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)

@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Source is where a [Guard] gets its rules from: the text, and a number that grows with each change.
-// An empty text means [Default].
+// Source is where a [Guard] gets its rules from: the text, and a number that grows with each
+// change. An empty text means [Default].
 type Source func() (text string, revision uint64)
 
 // Guard applies the rules of a cluster to those who call.  The nil Guard allows everything.  It is
@@ -30,11 +30,12 @@ type Guard struct {
 
 // GuardOptions set up a [Guard]; the zero value is useful.
 type GuardOptions struct {
-	// Judged is told of each action that was refused, and of each Admin that was allowed, for an audit
-	// log.  It is called on the way of the call.
+	// Judged is told of each action that was refused, and of each Admin that was allowed, for an
+	// audit log.  It is called on the way of the call.
 	Judged func(c Caller, do Action, name string, d Decision)
-	// Ready returns an error while the source may have old rules, such as those from before a restart.
-	// Callers get it, and may do nothing.  It may wait.  Nil means that the rules are always known.
+	// Ready returns an error while the source may have old rules, such as those from before a
+	// restart.  Callers get it, and may do nothing.  It may wait.  Nil means that the rules are
+	// always known.
 	Ready  func(ctx context.Context) error
 	Logger *slog.Logger // nil discards
 }
@@ -85,9 +86,9 @@ func (g *Guard) Rules() *Rules {
 	return next.Rules
 }
 
-// Check returns nil if the caller of ctx may do something to a name, see [Rules.Decide].  Otherwise the
-// error is a python.PermissionError that says who may not do what.  A ctx without a caller is that of
-// the program itself, which may do everything.
+// Check returns nil if the caller of ctx may do something to a name, see [Rules.Decide].  Otherwise
+// the error is a python.PermissionError that says who may not do what.  A ctx without a caller is
+// that of the program itself, which may do everything.
 func (g *Guard) Check(ctx context.Context, do Action, name string) error {
 	if g == nil {
 		return nil
@@ -124,20 +125,24 @@ func (g *Guard) ready(ctx context.Context) error {
 	return g.opts.Ready(ctx)
 }
 
-// Allows is Check for those who leave out what the caller may not see.  It tells nobody.
-func (g *Guard) Allows(ctx context.Context, do Action, name string) bool {
+// Allowed returns to which names the caller of ctx may do something.  It is for those who leave out
+// what the caller may not see, and tells nobody.  The error is that of Check while the rules are
+// not known yet.
+func (g *Guard) Allowed(ctx context.Context, do Action) (func(name string) bool, error) {
 	if g == nil {
-		return true
+		return func(string) bool { return true }, nil
 	}
-	if g.ready(ctx) != nil {
-		return false
+	if err := g.ready(ctx); err != nil {
+		return nil, err
 	}
-	rules := g.Rules()
-	if rules.open[do] && ctx.Value(callerKey{}) == nil {
-		return true
-	}
-	c, ok := CallerFrom(ctx)
-	return !ok || !c.Stranger && rules.Decide(c, do, name).Allowed
+	return func(name string) bool {
+		rules := g.Rules()
+		if rules.open[do] && ctx.Value(callerKey{}) == nil {
+			return true
+		}
+		c, ok := CallerFrom(ctx)
+		return !ok || !c.Stranger && rules.Decide(c, do, name).Allowed
+	}, nil
 }
 
 func refusal(c Caller, do Action, name string, d Decision) error {
@@ -160,8 +165,8 @@ func (g *Guard) CheckCall(ctx context.Context, object, method string) error {
 // Forward guards the calls that a daemon passes on.  next is what would be
 // [core.DaemonOptions].Forward without a guard.
 //
-// Requests of a client that makes many calls at once go through without anybody reading them, but only
-// while the client may call everything.
+// Requests of a client that makes many calls at once go through without anybody reading them, but
+// only while the client may call everything.
 func (g *Guard) Forward(next ForwardFunc) ForwardFunc {
 	return func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
 		if err := g.ready(ctx); err != nil {
@@ -234,8 +239,8 @@ func (f *guarded) Forward(ctx context.Context, r *core.Forwarded) error {
 	return f.Forwarder.Forward(ctx, r)
 }
 
-// forwardBound passes on a request to another object than the client has connected to: mostly to that of
-// the server itself, for the items of a stream.
+// forwardBound passes on a request to another object than the client has connected to: mostly to
+// that of the server itself, for the items of a stream.
 func (f *guarded) forwardBound(ctx context.Context, r *core.Forwarded) error {
 	if r.Object() != "Pyro.Daemon" {
 		if err := f.guard.CheckCall(ctx, "*", "*"); err != nil {

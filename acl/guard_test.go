@@ -65,7 +65,8 @@ func serve(t *testing.T, opts core.DaemonOptions, objects map[string]any) *core.
 	return d
 }
 
-// serveGuarded returns a node that passes calls of "bank" and "vault" on to a server, and the server's objects.
+// serveGuarded returns a node that passes calls of "bank" and "vault" on to a server, and the
+// server's objects.
 func serveGuarded(t *testing.T, g *acl.Guard) (node *core.Daemon, open, vault *bank) {
 	t.Helper()
 	open, vault = &bank{}, &bank{}
@@ -203,13 +204,16 @@ func TestCheck(t *testing.T) {
 		if (err != nil) != (tt.want != "") || err != nil && (!errors.Is(err, python.PermissionError) || !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s, %s: got %v, want %q", tt.name, tt.do, err, tt.want)
 		}
-		if tt.do != acl.Admin && g.Allows(tt.ctx, tt.do, "x") != (tt.want == "") {
-			t.Errorf("%s, %s: Allows differs from Check", tt.name, tt.do)
+		if allowed, err := g.Allowed(tt.ctx, tt.do); err != nil || tt.do != acl.Admin && allowed("x") != (tt.want == "") {
+			t.Errorf("%s, %s: Allowed differs from Check: %v", tt.name, tt.do, err)
 		}
 	}
 	var none *acl.Guard
-	if err := none.Check(with(acl.Caller{}), acl.Admin, ""); err != nil || !none.Allows(with(acl.Caller{}), acl.Admin, "") {
+	if err := none.Check(with(acl.Caller{}), acl.Admin, ""); err != nil {
 		t.Errorf("nil guard: %v", err)
+	}
+	if allowed, err := none.Allowed(with(acl.Caller{}), acl.Admin); err != nil || !allowed("") {
+		t.Errorf("nil guard: %v, or it does not allow everything", err)
 	}
 	rules.set("written by a later version")
 	if err := g.Check(with(acl.Caller{Name: "joe", Local: true}), acl.Lookup, "x"); err == nil {
@@ -257,8 +261,11 @@ func TestReady(t *testing.T) {
 	starting := errors.New("starting")
 	g := acl.NewGuard(newBook("").source, acl.GuardOptions{Ready: func(context.Context) error { return starting }})
 	joe := acl.WithCaller(t.Context(), acl.Caller{Name: "joe"})
-	if err := g.Check(joe, acl.Lookup, "x"); err != starting || g.Allows(joe, acl.Lookup, "x") {
+	if err := g.Check(joe, acl.Lookup, "x"); err != starting {
 		t.Errorf("joe: got %v", err)
+	}
+	if _, err := g.Allowed(joe, acl.Lookup); err != starting {
+		t.Errorf("what joe may look up: got %v", err)
 	}
 	if err := g.Check(t.Context(), acl.Lookup, "x"); err != nil {
 		t.Errorf("the program: got %v", err)

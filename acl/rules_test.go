@@ -119,7 +119,7 @@ func TestParseErrors(t *testing.T) {
 		{"rules:\n  - who: joe\n    must: admin", `want "who", "may" or "may not"`},
 		{"rules:\n  - who: joe\n    may: admin\n---\nrules: []", "want one document"},
 		{strings.Repeat("#", acl.MaxBytes+1), "want at most"},
-		{"rules:\n- &a {who: [" + strings.Repeat("x,", 1000) + "x], may: lookup}\n" + strings.Repeat("- *a\n", 1000), "repeat too much"},
+		{"rules:\n- &a {who: [" + strings.Repeat("x,", 1000) + "x], may: lookup}\n" + strings.Repeat("- *a\n", acl.MaxBytes/1000+1), "repeat too much"},
 		{"rules: &a [*a]", "a"}, // which contains itself
 	} {
 		if _, err := acl.Parse(tt.text); err == nil || !strings.Contains(err.Error(), tt.want) {

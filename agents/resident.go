@@ -23,6 +23,7 @@ type resident struct {
 	revision uint64 // of its entry, as this host knows it
 	fence    uint64 // the revision from which on this host has it
 	state    []byte // the saved one
+	base     []byte // what is at record.Base, or nil if nobody needs it
 
 	latest    naming.Change    // the last one that the watch told of while it was here
 	requests  chan *request    // calls of its owner
@@ -72,7 +73,7 @@ const (
 // live runs an agent until it has left, ended, or the host has lost it.  visits ends earlier than
 // ctx if the agent is taken away.
 func (t *tenure) live(ctx, visits context.Context, r *resident) {
-	if err := t.loadState(ctx, r); err != nil {
+	if err := t.fetchState(ctx, r); err != nil {
 		return
 	}
 	pause := retryPause
@@ -85,7 +86,7 @@ func (t *tenure) live(ctx, visits context.Context, r *resident) {
 				t.withdraw(ctx, r, w)
 				return
 			}
-			if asked == nil && time.Since(time.UnixMilli(r.Saved)) >= t.refreshAfter() {
+			if asked == nil && t.isOld(r.Saved) {
 				if err := t.refresh(ctx, r); err != nil {
 					return
 				}
@@ -138,13 +139,11 @@ func answerOf(r *resident, o sandbox.Outcome, err error) ([]byte, error) {
 	return o.Answer, nil
 }
 
-// loadState reads a state that is not in the entry.  It tries until it has it: nobody else does.
-func (t *tenure) loadState(ctx context.Context, r *resident) (err error) {
-	if r.state = r.State; r.Large == nil {
-		return nil
-	}
+// fetchState reads the state with which an agent has come.  It tries until it has it: nobody else
+// does.
+func (t *tenure) fetchState(ctx context.Context, r *resident) (err error) {
 	for pause := retryPause; ctx.Err() == nil; pause = min(2*pause, maxRetryPause) {
-		if r.state, err = load(ctx, t.topics, stateTopic, r.Large); err == nil {
+		if r.state, r.base, err = t.loadState(ctx, &r.record); err == nil {
 			return nil
 		}
 		t.opts.Logger.Warn("the state of an agent cannot be read", slog.String("agent", r.id), slog.Any("error", err))
@@ -153,8 +152,8 @@ func (t *tenure) loadState(ctx context.Context, r *resident) (err error) {
 	return context.Cause(ctx)
 }
 
-// await waits until an agent is called, its time has come, it is taken away, or what it has stored is
-// old.
+// await waits until an agent is called, its time has come, it is taken away, or what it has stored
+// is old.
 func (r *resident) await(ctx context.Context, old time.Duration) (*request, *withdrawal) {
 	var wake <-chan time.Time
 	if r.Wake != 0 {
@@ -227,9 +226,6 @@ func (t *tenure) settle(ctx context.Context, r *resident, o sandbox.Outcome, fai
 // maxReasonBytes bounds the reason of a failure in the agent's entry.
 const maxReasonBytes = 1000
 
-// inlineBytes is how large a state may be that is in the agent's entry.
-const inlineBytes = 1024
-
 var (
 	errMovedAway = errors.New("agents: somebody else has the agent")
 	errNoSite    = errors.New("there is no such host now")
@@ -240,16 +236,12 @@ var (
 func (t *tenure) commit(ctx context.Context, r *resident, next record, state []byte) error {
 	next.Step++
 	next.Tries, next.Saved = 0, time.Now().UnixMilli()
-	if !bytes.Equal(state, r.state) {
-		next.State, next.Large = state, nil
-	}
+	base, isKept := r.base, bytes.Equal(state, r.state) && (r.Base == nil || !t.isOld(r.Based))
 	for pause := retryPause; ; pause = min(2*pause, maxRetryPause) {
 		err := t.check(ctx)
-		if err == nil && len(next.State) > inlineBytes {
-			var at blob
-			if at, err = store(ctx, t.topics, stateTopic, next.State); err == nil {
-				next.State, next.Large = nil, at
-			}
+		if err == nil && !isKept {
+			base, err = t.keepState(ctx, &next, state, r.base)
+			isKept = err == nil
 		}
 		var revision uint64
 		if err == nil {
@@ -257,7 +249,10 @@ func (t *tenure) commit(ctx context.Context, r *resident, next record, state []b
 		}
 		switch {
 		case err == nil:
-			r.record, r.revision, r.state = next, revision, state
+			if next.Status == Waiting {
+				base = nil // it may wait for long, and memory is worth more than a patch
+			}
+			r.record, r.revision, r.state, r.base = next, revision, state, base
 			return nil
 		case errors.Is(err, errNoSite):
 			next.at = t.name // it goes on here, as it does elsewhere if a host dies when it has just come

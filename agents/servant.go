@@ -54,7 +54,7 @@ func ownerOf(ctx context.Context) string {
 // maxModuleBytes bounds what each node has to store for a module.
 const maxModuleBytes = 32 << 20
 
-func (h *Host) send(ctx context.Context, args []any) (any, error) {
+func (h *Host) send(ctx context.Context, args []any) (_ any, err error) {
 	var module []byte
 	var id string
 	if err := errors.Join(python.Convert(&module, args[0]), python.Convert(&id, args[2])); err != nil {
@@ -84,19 +84,23 @@ func (h *Host) send(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n := t.count(g.signer); n >= h.opts.PerSigner {
-		return nil, python.RuntimeError.New("%s has %d agents here, which is the most that this host takes", g.signer, n)
+	if err := t.reserve(id, g.signer); err != nil {
+		return nil, err
 	}
-	r := &record{Module: hashOf(module), Signer: g.signer, Owner: ownerOf(ctx), Status: Running, Saved: time.Now().UnixMilli(), State: state, at: h.name}
+	defer func() {
+		if err != nil {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			delete(t.sent, id)
+		}
+	}()
+	r := &record{Module: hashOf(module), Signer: g.signer, Owner: ownerOf(ctx), Status: Running, Saved: time.Now().UnixMilli(), at: h.name}
 	h.know(r.Module, g)
 	if r.Code, err = h.keepCode(ctx, r.Module, module); err != nil {
 		return nil, err
 	}
-	if len(state) > inlineBytes {
-		if r.Large, err = store(ctx, h.topics, stateTopic, state); err != nil {
-			return nil, err
-		}
-		r.State = nil
+	if _, err := h.keepState(ctx, r, state, nil); err != nil {
+		return nil, err
 	}
 	var begin naming.Transaction
 	begin.If(h.name, t.revision)
@@ -123,16 +127,30 @@ func stateOf(v any) ([]byte, error) {
 	return b, nil
 }
 
-// count returns how many agents of a signer are here.
-func (t *tenure) count(signer string) (n int) {
+// reserve takes one of a signer's places for an agent that is being sent.  The agent arrives only
+// after send has returned, so without this any number could be sent at once.
+func (t *tenure) reserve(id, signer string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if _, ok := t.sent[id]; ok {
+		return python.ValueError.New("there is an agent %s already", id)
+	}
+	n := 0
 	for _, r := range t.residents {
 		if r.signer == signer {
 			n++
 		}
 	}
-	return n
+	for _, by := range t.sent {
+		if by == signer {
+			n++
+		}
+	}
+	if n >= t.opts.PerSigner {
+		return python.RuntimeError.New("%s has %d agents here, which is the most that this host takes", signer, n)
+	}
+	t.sent[id] = signer
+	return nil
 }
 
 func errMoved(id string) error { return python.NamingError.New("the agent %s is not here", id) }
@@ -247,11 +265,9 @@ func (h *Host) lastState(ctx context.Context, e naming.Entry, forget bool) (any,
 	if err != nil {
 		return nil, err
 	}
-	state := r.State
-	if r.Large != nil {
-		if state, err = load(ctx, h.topics, stateTopic, r.Large); err != nil {
-			return nil, err
-		}
+	state, _, err := h.loadState(ctx, r)
+	if err != nil {
+		return nil, err
 	}
 	if forget {
 		if _, err := h.forget(ctx, strings.TrimPrefix(e.Name, prefix), e.Revision); err != nil {
@@ -269,7 +285,8 @@ func (h *Host) forget(ctx context.Context, id string, revision uint64) (uint64, 
 	return h.names.Transact(ctx, &change)
 }
 
-// parseState returns a state as callers get it: bytes if an agent has saved something else than JSON.
+// parseState returns a state as callers get it: bytes if an agent has saved something else than
+// JSON.
 func parseState(state []byte) (any, error) {
 	if len(state) == 0 {
 		return nil, nil

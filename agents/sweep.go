@@ -96,7 +96,7 @@ func (t *tenure) sweep(ctx context.Context, before needed) (now needed, err erro
 		for _, n := range r.Code {
 			now.code = min(now.code, n)
 		}
-		for _, n := range r.Large {
+		for _, n := range slices.Concat(r.Base, r.Patch) {
 			now.state = min(now.state, n)
 		}
 	}
@@ -107,10 +107,6 @@ func (t *tenure) sweep(ctx context.Context, before needed) (now needed, err erro
 	}
 	return now, err
 }
-
-// refreshAfter returns how old what an agent has in the topics may get.  Events are purged from the
-// oldest one on, so an agent that waits for months would keep them all.
-func (h *Host) refreshAfter() time.Duration { return 12 * h.opts.Sweep }
 
 // refresh stores the module and the state of a waiting agent anew.
 func (t *tenure) refresh(ctx context.Context, r *resident) error {
@@ -123,6 +119,5 @@ func (t *tenure) refresh(ctx context.Context, r *resident) error {
 		t.opts.Logger.Warn("the module of an agent is not stored anew", slog.String("agent", r.id), slog.Any("error", err))
 		next.Code = r.Code
 	}
-	next.State, next.Large = r.state, nil
 	return t.commit(ctx, r, next, r.state)
 }

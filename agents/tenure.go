@@ -26,6 +26,7 @@ type tenure struct {
 	mu        sync.Mutex // guards what follows
 	sites     map[string]site
 	residents map[string]*resident
+	sent      map[string]string // agents that send has taken and the watch has not brought yet, and their signers
 	left      map[string]uint64 // agents that have left, and the revision at which, until the watch has come to that
 }
 
@@ -67,6 +68,7 @@ func (h *Host) hold(ctx context.Context, uri python.URI) (err error) {
 	t := &tenure{
 		Host: h, uri: uri, lease: lease, revision: revision, end: end,
 		sites: make(map[string]site), residents: make(map[string]*resident), left: make(map[string]uint64),
+		sent: make(map[string]string),
 	}
 	h.setTenure(t)
 	defer h.setTenure(nil)
@@ -117,6 +119,7 @@ func (t *tenure) followAgents(ctx context.Context) error {
 func (t *tenure) changed(ctx context.Context, id string, change naming.Change) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	delete(t.sent, id)
 	if r := t.residents[id]; r != nil {
 		r.latest = change // mostly the agent's own; it may have left and come back
 		return
@@ -201,9 +204,9 @@ func (t *tenure) followHosts(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// inherit takes this host's part of the agents of one that has died, or all if that had its name.  A
-// while later it looks for agents whose hosts are gone: those that were to take them may have died,
-// too, or there was none.
+// inherit takes this host's part of the agents of one that has died, or all if that had its name.
+// A while later it looks for agents whose hosts are gone: those that were to take them may have
+// died, too, or there was none.
 func (t *tenure) inherit(ctx context.Context, from string) {
 	t.adopt(ctx, from)
 	sleep(ctx, t.opts.TTL)

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/klauspost/compress/s2"
 
@@ -35,6 +36,66 @@ const (
 	stateTopic = "agents.state"
 )
 
+// inlineBytes is how large a state may be, or a patch, that is in the agent's entry.
+const inlineBytes = 1024
+
+// worthPatch is the part of a state that may be in a patch.  With more in it the state is stored
+// anew.
+const worthPatch = 8
+
+// refreshAfter returns how old what an agent has in the topics may get.  Events are purged from the
+// oldest one on, so an agent that waits for months would keep them all.
+func (h *Host) refreshAfter() time.Duration { return 12 * h.opts.Sweep }
+
+// isOld reports whether what was stored then, in milliseconds since 1970, is to be stored anew.
+func (h *Host) isOld(stored int64) bool {
+	return time.Since(time.UnixMilli(stored)) >= h.refreshAfter()
+}
+
+// keepState puts a state into a record.  If it is large, the topic gets it, or only a patch if
+// base, which is what r.Base has, is known and not old.  It returns what r.Base has then.
+func (h *Host) keepState(ctx context.Context, r *record, state, base []byte) ([]byte, error) {
+	r.State, r.Patch = nil, nil
+	if len(state) <= inlineBytes {
+		r.State, r.Base, r.Based = state, nil, 0
+		return nil, nil
+	}
+	if base != nil && !h.isOld(r.Based) {
+		if patch, ok := diff(base, state, len(state)/worthPatch); ok && len(patch) <= inlineBytes {
+			r.State = patch
+			return base, nil
+		} else if ok {
+			var err error
+			r.Patch, err = store(ctx, h.topics, stateTopic, patch)
+			return base, err
+		}
+	}
+	at, err := store(ctx, h.topics, stateTopic, state)
+	if err != nil {
+		return nil, err
+	}
+	r.Base, r.Based = at, r.Saved
+	return state, nil
+}
+
+// loadState returns the state that a record has, and what is at r.Base.
+func (h *Host) loadState(ctx context.Context, r *record) (state, base []byte, err error) {
+	if r.Base == nil {
+		return r.State, nil, nil
+	}
+	patch := r.State
+	if r.Patch != nil {
+		if patch, err = load(ctx, h.topics, stateTopic, r.Patch); err != nil {
+			return nil, nil, err
+		}
+	}
+	if base, err = load(ctx, h.topics, stateTopic, r.Base); err != nil || len(patch) == 0 {
+		return base, base, err
+	}
+	state, err = apply(base, patch)
+	return state, base, err
+}
+
 // partBytes is how much goes into one event, with room for what else that has.
 const partBytes = 1<<20 - 4096
 
@@ -61,15 +122,15 @@ func store(ctx context.Context, c *events.Client, topic string, data []byte) (bl
 func load(ctx context.Context, c *events.Client, topic string, b blob) ([]byte, error) {
 	var data []byte
 	for _, n := range b {
-		some, err := c.Read(ctx, topic, n)
+		e, err := c.ReadOne(ctx, topic, n)
 		if err != nil {
 			return nil, fmt.Errorf("agents: read the topic %s: %w", topic, err)
 		}
-		if len(some) == 0 || some[0].Number != n {
+		if e.Number != n {
 			return nil, fmt.Errorf("agents: event %d of the topic %s is gone", n, topic)
 		}
 		var part []byte
-		if err := some[0].Decode(&part); err != nil {
+		if err := e.Decode(&part); err != nil {
 			return nil, fmt.Errorf("agents: read event %d of the topic %s: %w", n, topic, err)
 		}
 		data = append(data, part...)

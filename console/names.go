@@ -46,17 +46,17 @@ func (i *item) Silent() int { return i.Members - i.Alive }
 func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {
 	frame := p.frame(r, "Names", "names")
 	n := p.current()
-	if n == nil {
+	allowed, err := p.allowed(r.Context(), "lookup")
+	if n == nil || err != nil {
 		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
 		return
 	}
 	v, query := n.LocalView(), r.URL.Query()
-	t := &tree{page: p, request: r, view: v, query: query, open: query["open"][:min(len(query["open"]), maxOpen)]}
+	t := &tree{page: p, allowed: allowed, request: r, view: v, query: query, open: query["open"][:min(len(query["open"]), maxOpen)]}
 	names := &namesPage{Query: strings.TrimSpace(query.Get("q")), Under: query.Get("under"), HasNone: v.Count() == 0}
 	names.Query = names.Query[:min(len(names.Query), maxSearch)]
 	after := query.Get("after")
 	var f found
-	allowed := func(name string) bool { return p.allows(r.Context(), "lookup", name) }
 	switch {
 	case names.Query != "" && allowed("*"):
 		f = p.lookups.search(v, names.Query, after)
@@ -97,6 +97,7 @@ func pathTo(under string) []link {
 // tree makes the items of a page.
 type tree struct {
 	page    *Page
+	allowed func(name string) bool
 	request *http.Request
 	view    *fsm.View
 	query   url.Values
@@ -124,7 +125,7 @@ func (t *tree) items(items []item, depth int) []treeItem {
 	for _, x := range items {
 		i := treeItem{item: x, Before: x.Label}
 		if !x.IsBranch() {
-			if !t.page.allows(t.request.Context(), "lookup", x.Name) {
+			if !t.allowed(x.Name) {
 				continue
 			}
 			i.Where, i.URL = where(x.URI), nameURL(x.Name)

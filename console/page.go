@@ -102,12 +102,14 @@ type Options struct {
 	SignIn  func(w http.ResponseWriter, r *http.Request, secret string) error
 	SignOut func(w http.ResponseWriter, r *http.Request)
 	// Authorize returns an error, which may be shown, if the person that ctx belongs to may not do
-	// something: "lookup", "register" or "remove" a name, "subscribe" to a topic, or "admin".  It is asked when
-	// somebody does that.  Nil allows everybody to look, and those who have signed in to do the rest.
+	// something: "lookup", "register" or "remove" a name, "subscribe" to a topic, or "admin".  It
+	// is asked when somebody does that.  Nil allows everybody to look, and those who have signed in
+	// to do the rest.
 	Authorize func(ctx context.Context, action, name string) error
-	// Allows is Authorize for what a page offers, or leaves out: nobody has tried anything yet.  Nil
-	// asks Authorize.
-	Allows func(ctx context.Context, action, name string) bool
+	// Allowed returns to which names the person may do something, for what a page offers, or leaves
+	// out: nobody has tried anything yet.  The error means that this is not known yet.  Nil asks
+	// Authorize.
+	Allowed func(ctx context.Context, action string) (func(name string) bool, error)
 
 	Logger *slog.Logger // gets each change that was made here; nil discards
 }
@@ -154,10 +156,16 @@ func (p *Page) may(ctx context.Context, action, name string) error {
 	return p.opts.Authorize(ctx, action, name)
 }
 
-// allows reports whether a page offers something, or has it in a list.
-func (p *Page) allows(ctx context.Context, action, name string) bool {
-	if p.opts.Allows == nil {
-		return p.may(ctx, action, name) == nil
+// allowed returns what a page offers, or has in a list.
+func (p *Page) allowed(ctx context.Context, action string) (func(name string) bool, error) {
+	if p.opts.Allowed == nil {
+		return func(name string) bool { return p.may(ctx, action, name) == nil }, nil
 	}
-	return p.opts.Allows(ctx, action, name)
+	return p.opts.Allowed(ctx, action)
+}
+
+// allows reports whether a page offers something, or has it beside what else it shows.
+func (p *Page) allows(ctx context.Context, action, name string) bool {
+	allowed, err := p.allowed(ctx, action)
+	return err == nil && allowed(name)
 }

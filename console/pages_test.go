@@ -129,6 +129,22 @@ func TestCluster(t *testing.T) {
 	}
 }
 
+// TestRulesUnknown: a node that does not know yet who may see what says so, and shows no empty
+// lists.
+func TestRulesUnknown(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		n.Do(fsm.Command{Kind: fsm.KindRegister, Name: "bank", URI: "PYRO:bank@h:1"})
+		p := n.Serve(console.Options{Allowed: func(context.Context, string) (func(string) bool, error) {
+			return nil, errors.New("no rules yet")
+		}})
+		for _, path := range []string{"/names", "/events"} {
+			if got := get(p, path); got.Code != http.StatusServiceUnavailable || !strings.Contains(got.Body.String(), "This node is starting.") {
+				t.Errorf("%s: got status %d\n%s", path, got.Code, textOf(got.Body.String()))
+			}
+		}
+	})
+}
+
 // TestMarks has the page tell what has happened.
 func TestMarks(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
@@ -166,7 +182,8 @@ func TestMarks(t *testing.T) {
 	})
 }
 
-// TestReports has two nodes tell each other about themselves, more often while somebody reads a page.
+// TestReports has two nodes tell each other about themselves, more often while somebody reads a
+// page.
 func TestReports(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
 		other := consoletest.New(t)

@@ -9,6 +9,7 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
+	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
@@ -26,8 +27,9 @@ var functions = template.FuncMap{
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
 }
 
-// templates are the pages by the names of their files, each in the common frame.
-var templates = func() map[string]*template.Template {
+// templates are the pages by the names of their files, each in the common frame.  They are
+// parsed on first use: each garbage collection has to walk them, and most commands show no page.
+var templates = sync.OnceValue(func() map[string]*template.Template {
 	files, err := pages.ReadDir("pages")
 	if err != nil {
 		panic(err) // embedded files are there
@@ -40,7 +42,7 @@ var templates = func() map[string]*template.Template {
 		}
 	}
 	return all
-}()
+})
 
 // assetPath returns the address of an asset.  It changes with the file, so that browsers keep the
 // file as long as it is the same.
@@ -75,7 +77,8 @@ type link struct{ Text, URL string }
 
 const (
 	pageRefresh = 750 * time.Millisecond // of pages that change by themselves
-	// namesRefresh is that of lists of names, for which the node may have to look through all of them.
+	// namesRefresh is that of lists of names, for which the node may have to look through all of
+	// them.
 	namesRefresh = 2 * time.Second
 )
 
@@ -118,7 +121,7 @@ func pageOf(r *http.Request, n *member) string {
 // show writes a page.
 func (p *Page) show(w http.ResponseWriter, status int, file string, f *frame) {
 	var b bytes.Buffer
-	if err := templates[file].ExecuteTemplate(&b, "frame.html", f); err != nil {
+	if err := templates()[file].ExecuteTemplate(&b, "frame.html", f); err != nil {
 		p.opts.Logger.Error("page", "file", file, "error", err)
 		http.Error(w, "this page has an error, which the node's log tells", http.StatusInternalServerError)
 		return

@@ -46,14 +46,15 @@ func topicURL(name string) string { return "/topic?" + url.Values{"name": {name}
 func (p *Page) showTopics(w http.ResponseWriter, r *http.Request) {
 	f := p.frame(r, "Events", "events")
 	n := p.current()
-	if n == nil {
+	allowed, err := p.allowed(r.Context(), "subscribe")
+	if n == nil || err != nil {
 		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
 		return
 	}
 	v, after := n.LocalView(), r.URL.Query().Get("after")
 	t := &topicsPage{Full: p.titleOf(v.FullNode())}
 	for topic := range v.Topics("") {
-		if isInternal(topic.Name) || topic.Name <= after || !p.allows(r.Context(), "subscribe", topic.Name) {
+		if isInternal(topic.Name) || topic.Name <= after || !allowed(topic.Name) {
 			continue
 		}
 		if len(t.Durable) == maxTopics {
@@ -67,7 +68,7 @@ func (p *Page) showTopics(w http.ResponseWriter, r *http.Request) {
 		defer cancel()
 		others, _ := p.opts.Events.Topics(ctx) // without an answer the list is empty
 		for _, topic := range others {
-			if !isInternal(topic.Name) && len(t.Others) < maxTopics && p.allows(r.Context(), "subscribe", topic.Name) {
+			if !isInternal(topic.Name) && len(t.Others) < maxTopics && allowed(topic.Name) {
 				t.Others = append(t.Others, topic)
 			}
 		}

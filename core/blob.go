@@ -106,7 +106,7 @@ func (c *clientConn) blobFormat(v *Invocation, b *Blob, o *outgoing) (python.Ser
 	if c.Pyro4 != nil {
 		version = wire.Version48
 	}
-	s, err := serializerFor(version, b.serializer.Name())
+	s, err := c.proxy.opts.serializerFor(version, b.serializer.Name())
 	return s, &own, err
 }
 

@@ -38,6 +38,7 @@ type servedCall struct {
 	info        CallInfo
 	observation *observation // nil if nobody observes
 	conn        *serverConn
+	number      uint64             // of a call whose answer is kept; 0 for others
 	handshake   bool               // it is no call of a method
 	beside      bool               // the connection reads on meanwhile
 	cancel      context.CancelFunc // of Context, if that is the one of an item stream
@@ -125,6 +126,8 @@ func (c *servedCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey:
 		return c
+	case callIDKey:
+		return c.conn.kept.Name(c.number)
 	case outgoingKey:
 		return outgoingFrom(c.Context).serving(&c.info)
 	}
@@ -243,8 +246,8 @@ func WithReplyAnnotations(ctx context.Context, a *Annotations) context.Context {
 	return context.WithValue(ctx, outgoingKey{}, &out)
 }
 
-// WantsReplyAnnotations reports whether calls with ctx store the annotations of their replies.  Such
-// calls have to be made one after the other.
+// WantsReplyAnnotations reports whether calls with ctx store the annotations of their replies.
+// Such calls have to be made one after the other.
 func WantsReplyAnnotations(ctx context.Context) bool { return outgoingFrom(ctx).reply != nil }
 
 type connectTimeoutKey struct{}
@@ -260,3 +263,7 @@ func WithConnectTimeout(ctx context.Context, d time.Duration) context.Context {
 func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
 	return context.WithValue(ctx, outgoingKey{}, outgoingFrom(ctx).withID(id))
 }
+
+// annotationForwarded is in the CONNECT of a daemon that passes on calls.  Its data is the address
+// of the client.  A daemon that gets it passes nothing on, so that no call goes in circles.
+const annotationForwarded = "PCFW"

@@ -40,23 +40,25 @@ type DaemonOptions struct {
 	// the method does not run.
 	MaxMessageBytes int
 	// MaxConnections refuses further clients with Pyro's "no free workers, increase server
-	// threadpool size".  Zero means 10,000.  Beyond it there is room for an eighth more, for clients
-	// that have fewer connections than the average.  So one client cannot lock out the others.
+	// threadpool size".  Zero means 10,000.  Beyond it there is room for an eighth more, for
+	// clients that have fewer connections than the average.  So one client cannot lock out the
+	// others.
 	MaxConnections int
-	// MaxConnectionsPerClient refuses further connections of one client in the same way.  A client is
-	// its principal if ValidateHandshake told one, or else the common name of its certificate, or else
-	// its host (of an IPv6 address the first 64 bits).  Zero means as many as MaxConnections.
+	// MaxConnectionsPerClient refuses further connections of one client in the same way.  A client
+	// is its principal if ValidateHandshake told one, or else the common name of its certificate,
+	// or else its host (of an IPv6 address the first 64 bits).  Zero means as many as
+	// MaxConnections.
 	MaxConnectionsPerClient int
-	// MaxRate is how many calls a second a client may make.  What it sends beyond that is read later.
-	// Zero means any number.  With or without it, a daemon that has more to do than it can serves all
-	// clients alike, however many connections each of them has.
+	// MaxRate is how many calls a second a client may make.  What it sends beyond that is read
+	// later.  Zero means any number.  With or without it, a daemon that has more to do than it can
+	// serves all clients alike, however many connections each of them has.
 	MaxRate int
-	// MaxMemoryPerClient is how many bytes the large requests of a client (32 KiB and more) may take
-	// together, from when they are read until their methods end.  Further ones are read later.  Zero means
-	// 512 MiB.  One request alone may always have MaxMessageBytes.
+	// MaxMemoryPerClient is how many bytes the large requests of a client (32 KiB and more) may
+	// take together, from when they are read until their methods end.  Further ones are read later.
+	// Zero means 512 MiB.  One request alone may always have MaxMessageBytes.
 	MaxMemoryPerClient int
-	// MaxCallsPerClient is how many calls of a client may run at once on connections that calls share, as
-	// those of Go programs do.  Further ones wait.  Zero means 16,384.
+	// MaxCallsPerClient is how many calls of a client may run at once on connections that calls
+	// share, as those of Go programs do.  Further ones wait.  Zero means 16,384.
 	MaxCallsPerClient int
 	// Compress makes replies of more than 100 bytes go by zlib where that makes them shorter, as
 	// Pyro5 with COMPRESSION.  Requests are understood either way.
@@ -67,7 +69,7 @@ type DaemonOptions struct {
 	// HandshakeTimeout is how long a new client may take until it is accepted: TLS, its CONNECT
 	// message and ValidateHandshake.  Zero means 10 s.
 	HandshakeTimeout time.Duration
-	// IdleTimeout closes a connection that sends nothing for so long.  Zero means never, as in
+	// IdleTimeout closes a connection that sends nothing for this time.  Zero means never, as in
 	// Pyro5.
 	IdleTimeout time.Duration
 	// DrainTimeout is how long Shutdown leaves idle connections open, so that requests already on
@@ -77,9 +79,9 @@ type DaemonOptions struct {
 	// its error refuses the client with that text.  ctx has a [CallInfo] and ends with
 	// HandshakeTimeout.  Package core/auth has validators.  Nil answers "hello".
 	ValidateHandshake func(ctx context.Context, handshake any) (any, error)
-	// Forward is asked when a client wants to call an object that is not registered here, and returns
-	// who passes its calls on to another server (package failover has a Router).  Its error refuses the
-	// client.  Nil refuses them as Pyro5 does, with "unknown object".
+	// Forward is asked when a client wants to call an object that is not registered here, and
+	// returns who passes its calls on to another server (package failover has a Router).  Its error
+	// refuses the client.  Nil refuses them as Pyro5 does, with "unknown object".
 	Forward func(ctx context.Context, v *Visitor) (Forwarder, error)
 	// ClientGone is told of the end of a connection whose handshake had succeeded; its streams and
 	// session have ended by then.
@@ -93,8 +95,8 @@ type DaemonOptions struct {
 	Housekeeping         func(ctx context.Context)
 	HousekeepingInterval time.Duration
 	// TLS makes clients connect by TLS 1.2 or later.  It needs a certificate; ClientAuth and
-	// ClientCAs ask clients for theirs. Server of a certs.Files follows files that change.  Nil means
-	// plain connections.
+	// ClientCAs ask clients for theirs. Server of a certs.Files follows files that change.  Nil
+	// means plain connections.
 	TLS *tls.Config
 	// TLSOptional also takes clients without TLS, which then need no certificate: for the time in
 	// which clients change over one by one.  The log names the host of each, once, and Observer
@@ -104,7 +106,7 @@ type DaemonOptions struct {
 	// (Pyro5 docs, "Item streaming"). An iterator runs only while an item is asked for; it stops,
 	// and the context of its method ends, when the client closes the stream or is gone.
 	//
-	// StreamLifetime ends item streams so long after they began.  Zero means never, as in Pyro5.
+	// StreamLifetime is the age at which item streams end.  Zero means never, as in Pyro5.
 	StreamLifetime time.Duration
 	// StreamLinger is how long an item stream outlives the connection that used it last: a client
 	// that connects again may go on with it. Zero means 30 s, as in Pyro5; negative means not at
@@ -124,6 +126,9 @@ type DaemonOptions struct {
 	HMACKey []byte
 	// Answers say where the answers of methods with the contract [expose.Once] are kept.
 	Answers AnswerOptions
+	// Formats are further serializers that clients may use, with protocol 502.  Their ids and names
+	// must differ from each other, and from those of package python.
+	Formats []python.Serializer
 	// AcceptXML lets clients use the serializer "xml", which only programs of this project know.
 	AcceptXML bool
 	// AcceptPickle lets programs with Pyro4 use the serializers "pickle", "dill" and "cloudpickle"
@@ -137,7 +142,7 @@ type DaemonOptions struct {
 	// PollTime is how long the daemon polls a socket for the next request of a busy client before
 	// it sleeps, on Linux and without TLS. That spares it being woken, which takes up to 40 µs on a
 	// virtual machine, and takes a part of a processor meanwhile. At most half of the processors
-	// poll at a time. Zero means 50 µs; negative means not at all.
+	// poll at a time. Zero means not at all; 50 µs is a good choice.
 	PollTime time.Duration
 }
 
@@ -243,7 +248,7 @@ func Listen(address string, opts DaemonOptions) (*Daemon, error) {
 // returns an error.
 func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	base, err := dial.Advertised(ln.Addr(), opts.Advertise)
-	if err != nil {
+	if err = errors.Join(err, connect.CheckFormats(opts.Formats)); err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
 	opts = opts.withDefaults()
@@ -268,7 +273,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	}
 	d.watchdog.Group = &d.running
 	makeStreams(d)
-	d.formats, d.formats4 = connect.Formats(d.replacer(), opts.AcceptXML, opts.AcceptPickle)
+	d.formats, d.formats4 = connect.Formats(d.replacer(), opts.AcceptXML, opts.AcceptPickle, opts.Formats)
 	own, err := newObject(d.servant(), expose.Options{})
 	if err != nil {
 		return nil, errors.Join(err, ln.Close())
@@ -283,9 +288,9 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 }
 
 // Register makes obj callable under id; an empty id means a new one, "obj_" and 32 hexadecimal
-// digits.  obj is any Go value, described by opts, an [expose.Servant], or an [expose.Factory] of such.
-// An id that is taken, or reserved ("Pyro.Daemon"), is a DaemonError; with Force one that is taken is
-// not.
+// digits.  obj is any Go value, described by opts, an [expose.Servant], or an [expose.Factory] of
+// such.  An id that is taken, or reserved ("Pyro.Daemon"), is a DaemonError; with Force one that is
+// taken is not.
 func (d *Daemon) Register(id string, obj any, opts expose.Options) (python.URI, error) {
 	if id == "" {
 		var random [16]byte
@@ -553,8 +558,8 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 
 // Shutdown stops accepting, lets the calls under way finish, answers further ones as not executed
 // (a ConnectionClosedError, upon which clients go elsewhere) and closes all connections, each when
-// it has been silent for DrainTimeout.  It returns ctx's cause if that ends first; then everything
-// is cut off.
+// it has been silent for DrainTimeout.  A stock client that has connected but not called yet may
+// make one call.  Shutdown returns ctx's cause if that ends first; then everything is cut off.
 //
 // A method or hook that the daemon runs can shut it down as well. There Shutdown returns at once,
 // as it would wait for its own caller: the method's reply is sent, and Serve returns when all calls
@@ -605,7 +610,8 @@ func (d *Daemon) closeAt(deadline time.Time) {
 	d.cutOff = time.AfterFunc(time.Until(deadline), func() { d.Close() })
 }
 
-// Client is what a client has of a [Daemon].  [DaemonOptions].MaxConnectionsPerClient says who counts as one.
+// Client is what a client has of a [Daemon].  [DaemonOptions].MaxConnectionsPerClient says who
+// counts as one.
 type Client = share.Client
 
 // Clients returns those who are connected, in no order.
@@ -667,14 +673,14 @@ func (d *Daemon) servant() *expose.Servant {
 			}
 			return meta, nil
 		}},
-		{Name: "resolve_call", Params: []expose.Param{{Name: "callId"}}, Contract: expose.Idempotent, Func: func(_ context.Context, args []any) (any, error) {
+		{Name: "resolve_call", Params: []expose.Param{{Name: "callId"}}, Contract: expose.Idempotent, Func: func(ctx context.Context, args []any) (any, error) {
 			name, _ := args[0].(string)
-			id, err := answers.ParseID(name)
-			if err != nil {
-				return nil, python.ValueError.New("%v", err)
+			var noted answers.Outcome
+			if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok {
+				noted = call.conn.outcome // of the object that the client has asked for when it connected
 			}
-			a := d.answers.Ask(id)
-			return []any{string(a.State), a.Data}, nil
+			a, err := d.answers.Resolve(ctx, name, noted)
+			return []any{string(a.State), a.Data}, err
 		}},
 		{Name: "get_next_stream_item", Params: stream, Func: func(ctx context.Context, args []any) (any, error) {
 			id, _ := args[0].(string)

@@ -87,6 +87,25 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
+// TestFirstCallWhileDraining has a stock client that has connected for a call when the daemon
+// begins to drain.  It gets that call, and no other.
+func TestFirstCallWhileDraining(t *testing.T) {
+	t.Parallel()
+	_, d, _ := serveAccount(t, DaemonOptions{DrainTimeout: time.Hour}, ProxyOptions{})
+	c := dialRaw(t, d)
+	c.send(wire.Header{Type: wire.MsgConnect, Serializer: 4}, nil, c.value(4, map[string]any{"handshake": "hello", "object": "account"}))
+	c.receive()
+	d.draining.Store(true)
+	deposit := c.request(python.Request{Object: "account", Method: "deposit", Args: []any{"x", 1}, Kwargs: noKwargs})
+	for _, want := range []bool{true, false} {
+		c.send(wire.Header{Type: wire.MsgInvoke, Serializer: 4}, nil, deposit)
+		if m := c.receive(); (m.Flags&wire.FlagException == 0) != want {
+			t.Errorf("answered: got %v, want %v: %v", !want, want, c.parse(m))
+		}
+	}
+	c.expectClosed()
+}
+
 // TestNotExecutedError is the client's side of draining.
 func TestNotExecutedError(t *testing.T) {
 	t.Parallel()

@@ -273,7 +273,7 @@ func TestConnectOK(t *testing.T) {
 				t.Errorf("handshake: got %v", reply["handshake"])
 			}
 			members, err := newMembers(reply["meta"], "account")
-			if err != nil || members.method("deposit") == nil || !members.method("ping").oneway ||
+			if err != nil || members.methods.Find("deposit") == nil || !members.methods.Find("ping").Oneway ||
 				!slices.Contains(members.Attrs, "credit_limit") || slices.Contains(members.Attrs, "secret") {
 				t.Errorf("metadata: %v, %+v", err, members)
 			}
@@ -592,6 +592,14 @@ func TestHandshakeTimeout(t *testing.T) {
 	c := connectRaw(t, d, "account")
 	dialRaw(t, d).expectClosed() // one that came later timed out
 	c.expectOpen()               // the deadline was that of the handshake alone
+
+	_, _, p := serveAccount(t, DaemonOptions{
+		HandshakeTimeout:  20 * time.Millisecond,
+		ValidateHandshake: func(ctx context.Context, _ any) (any, error) { <-ctx.Done(); return "hello", nil },
+	}, ProxyOptions{})
+	if err := p.Ping(t.Context()); err == nil || !strings.Contains(err.Error(), "not accepted within 20ms") {
+		t.Errorf("a check that takes too long: got %v", err)
+	}
 }
 
 func TestIdleTimeout(t *testing.T) {
@@ -655,8 +663,8 @@ func TestValidateHandshake(t *testing.T) {
 	}
 }
 
-// TestClientLimits: what one client may have is counted for its name, wherever it comes from, and not for
-// others.
+// TestClientLimits: what one client may have is counted for its name, wherever it comes from, and
+// not for others.
 func TestClientLimits(t *testing.T) {
 	t.Parallel()
 	inBubble(t, DaemonOptions{

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -25,19 +26,8 @@ type incoming struct {
 	method *method // nil if that cannot be told from the start of the message
 	direct bool    // method is run without boxing, with args
 	kept   bool    // the answer is about to be kept
-	args   encodedArguments
-}
-
-// encodedArguments are those of a msgpack request without keyword arguments, still encoded. They
-// point into the message.
-type encodedArguments struct {
-	b     []byte // values one after the other, whose structure was checked
-	count int
-}
-
-func (a *encodedArguments) scan(b []byte) (ok bool) {
-	a.b, a.count, ok = msgpack.ScanArguments(b)
-	return ok
+	call   uint64  // what the client numbers it by, if the answer is kept
+	args   msgpack.Arguments
 }
 
 // find finds the method of a request, if it is enough to look at the start of the message.
@@ -59,9 +49,12 @@ func (c *turn) accept(r *incoming, known *target, args []byte) {
 	method := known.method
 	r.method = method
 	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !c.d.draining.Load() &&
-		r.args.scan(args) &&
-		(r.args.count == len(method.Params) || method.Variadic && r.args.count > len(method.Params))
+		(method.numbered == nil || !r.HasAnnotation(once.Annotation)) &&
+		r.args.Scan(args) && method.takes(r.args.N)
 }
+
+// takes reports whether the method can be called with n positional arguments.
+func (m *method) takes(n int) bool { return n == len(m.Params) || m.Variadic && n > len(m.Params) }
 
 // target is a method that was called before, so that it is found without a search: the next request
 // begins with the same bytes, mostly, or has the method's number.
@@ -96,48 +89,35 @@ func (t *target) lookup(d *Daemon, payload []byte) bool {
 // callDirect runs a method without boxing and appends the reply to c.out, if there is to be one.
 func (c *turn) callDirect(r *incoming) (goesOn bool) {
 	call := c.nextCall(&r.Message, r.method)
+	call.number = r.call
 	var observed *observation
 	if c.d.unknown != nil {
 		observed = c.begin(r.Size)
 		observed.of(r.method.observer)
 	}
+	if r.Flags&wire.FlagOneway != 0 {
+		if c.callOneway(call, &r.args) != nil {
+			observed.ends(CallException)
+		}
+		observed.report(0)
+		return true
+	}
 	start := len(c.out)
-	a := &c.args // of which nothing else was ever set
-	a.B, a.Left, a.Pos, a.Method = r.args.b, r.args.count, 0, &r.method.Method
-	if a.Failed != nil {
-		a.Failed = nil
-	}
+	c.load(r.method, &r.args)
 	e := &c.result
-	e.B, e.N = c.out, 0
-	if e.Large != nil || e.Failed != nil {
-		e.Large, e.Failed = nil, nil
-	}
 	message := start // in which the reply goes
-	switch {
-	case r.Flags&wire.FlagOneway != 0:
-	case c.packs:
+	if c.packs {
 		e.B, message = c.pack.Begin(e.B, wire.PackedResult)
 		e.B = append(e.B, 0, 0, 0, 0)
-	default:
+	} else {
 		e.B = append(e.B, emptyHeader[:]...)
 	}
 	value := len(e.B)
 	err := c.runDirect(call, r.method)
-	goesOn = true
-	switch {
-	case r.Flags&wire.FlagOneway != 0:
-		c.out = c.result.B[:start]
-		if err != nil {
-			observed.ends(CallException)
-			c.d.callFailed(call, err)
-			c.d.logUnseen(call.served(), err)
-		}
-		if call.bounded() || call.full.Load() != nil {
-			call.end() // or else nobody can tell
-		}
-	case err == nil:
+	switch err {
+	case nil:
 		goesOn = c.finishDirect(call, r, start, message, value)
-	case err == errLate:
+	case errLate:
 		c.out = c.result.B[:start]
 		goesOn = c.failDirect(call, r, err, notExecuted)
 	default:
@@ -152,6 +132,35 @@ func (c *turn) callDirect(r *incoming) (goesOn bool) {
 		observed.report(len(c.out) - start + len(c.large))
 	}
 	return goesOn
+}
+
+// load makes these arguments what the method reads, and the end of c.out the place for its result.
+func (c *turn) load(m *method, args *msgpack.Arguments) {
+	a := &c.args // of which nothing else was ever set
+	a.B, a.Left, a.Pos, a.Method = args.B, args.N, 0, &m.Method
+	if a.Failed != nil {
+		a.Failed = nil
+	}
+	e := &c.result
+	e.B, e.N = c.out, 0
+	if e.Large != nil || e.Failed != nil {
+		e.Large, e.Failed = nil, nil
+	}
+}
+
+// callOneway is callDirect for a call whose caller does not wait.
+func (c *turn) callOneway(call *directCall, args *msgpack.Arguments) error {
+	c.load(call.method, args)
+	err := c.runDirect(call, call.method)
+	c.out = c.result.B[:len(c.out)]
+	if err != nil {
+		c.d.callFailed(call, err)
+		c.d.logUnseen(call.served(), err)
+	}
+	if call.bounded() || call.full.Load() != nil {
+		call.end() // or else nobody can tell
+	}
+	return err
 }
 
 // failDirect answers with an exception.

@@ -16,6 +16,7 @@ type directCall struct {
 	conn          *serverConn
 	method        *method
 	full          atomic.Pointer[servedCall]
+	number        uint64   // of a call whose answer is kept; 0 for others
 	correlationID [16]byte // not set of a call with callUnnamed
 	timing        uint64   // ms from the start of the program to the deadline, 0 if the caller has none, then callUnnamed, and the sequence number in the low 16 bits
 }
@@ -102,6 +103,8 @@ func (c *directCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey:
 		return c.served()
+	case callIDKey:
+		return c.conn.kept.Name(c.number)
 	case outgoingKey:
 		s := c.full.Load() // is there if the request has annotations
 		if c.timing&callUnnamed != 0 {
@@ -155,10 +158,10 @@ func (c *turn) nextCall(m *wire.Message, method *method) *directCall {
 	return call
 }
 
-// nextUnnamed makes the context of a oneway call of which only the method is known. Such calls come by
-// the million and differ in nothing, so one context serves those of a method until somebody asks it
-// who called: then that call has its own correlation id. (Two calls share one if the first hands its
-// context to a goroutine that asks only while the second runs.)
+// nextUnnamed makes the context of a oneway call of which only the method is known. Such calls come
+// by the million and differ in nothing, so one context serves those of a method until somebody asks
+// it who called: then that call has its own correlation id. (Two calls share one if the first hands
+// its context to a goroutine that asks only while the second runs.)
 func (c *turn) nextUnnamed(timing uint64, method *method) *directCall {
 	if call := c.unnamed; call != nil && call.method == method && call.timing == timing && call.full.Load() == nil {
 		return call

@@ -297,9 +297,9 @@ func TestSlowMethodIsNotSilence(t *testing.T) {
 		done := start(func() error { return p.Call(context.Background(), "block", nil, "x") })
 		<-a.entered
 		m := p.mux.Load()
-		heard := m.heard.Load()
+		heard := m.in.Heard.Load()
 		time.Sleep(10 * time.Minute)
-		if n := m.heard.Load() - heard; n < 30 || n > 62 {
+		if n := m.in.Heard.Load() - heard; n < 30 || n > 62 {
 			t.Errorf("%d answers to PING in 10 minutes, want about 6 a minute", n)
 		}
 		a.release <- struct{}{}

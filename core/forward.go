@@ -15,9 +15,9 @@ import (
 )
 
 // A daemon can pass on the calls for objects that other servers have.  A client connects to it as
-// to any server.  For its connection there is another one to the server that has the object, so that
-// sessions and item streams are where they would be without the daemon in between.  Requests and
-// replies are copied; only the object id in a request changes, because the server may know the
+// to any server.  For its connection there is another one to the server that has the object, so
+// that sessions and item streams are where they would be without the daemon in between.  Requests
+// and replies are copied; only the object id in a request changes, because the server may know the
 // object by another one.
 //
 // When the client and the server both make many calls at once, their connections are joined by a
@@ -48,10 +48,6 @@ type Visitor struct {
 
 	answersPing bool
 }
-
-// annotationForwarded is in the CONNECT of a daemon that passes on calls.  Its data is the address
-// of the client.  A daemon that gets it passes nothing on, so that no call goes in circles.
-const annotationForwarded = "PCFW"
 
 // Connect returns a proxy that is connected to the server at uri, as the client would connect: with
 // its serializer, its protocol and its handshake.  Of opts the rest counts.  A refusal is an
@@ -91,15 +87,15 @@ func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions
 // Describe says what the object offers, for a [Forwarder] that connects to no server.
 func (v *Visitor) Describe(m Metadata) { v.meta, v.response = m, defaultHandshake }
 
-// Inspect makes the daemon hand each request of the client to the [Forwarder], also if the client makes
-// many calls at once.  Call it before Connect.
+// Inspect makes the daemon hand each request of the client to the [Forwarder], also if the client
+// makes many calls at once.  Call it before Connect.
 func (v *Visitor) Inspect() { v.shares = false }
 
 // Disconnect ends the client's connection.
 func (v *Visitor) Disconnect() { v.conn.cut() }
 
-// AnswersPing reports whether the server that was connected last answers PING while its methods run, as
-// those of this project do.
+// AnswersPing reports whether the server that was connected last answers PING while its methods
+// run, as those of this project do.
 func (v *Visitor) AnswersPing() bool { return v.answersPing }
 
 // Unanswered reports whether the client waits for answers, or has gone without them.
@@ -156,8 +152,8 @@ func (r *Forwarded) Method() string { return r.request.Method() }
 // reads an attribute.
 func (r *Forwarded) Methods() []string { return r.request.Methods() }
 
-// Rewrite makes sure that the server calls what Methods and Object return, however odd the request is.  Those
-// who refuse some methods call it first.
+// Rewrite makes sure that the server calls what Methods and Object return, however odd the request
+// is.  Those who refuse some methods call it first.
 func (r *Forwarded) Rewrite() error {
 	if err := r.request.Rewrite(); err != nil {
 		return requestError(err)
@@ -177,8 +173,8 @@ func (r *Forwarded) Annotate(id string, data []byte) (err error) {
 	return err
 }
 
-// IsBound reports whether the request makes sense only at the server that has the client already: it
-// asks for an item of a stream.
+// IsBound reports whether the request makes sense only at the server that has the client already:
+// it asks for an item of a stream.
 func (r *Forwarded) IsBound() bool { return r.request.Object() != r.visitor.Object }
 
 // Message returns the request as it came, for programs that pass it on by package pipeline.
@@ -187,15 +183,23 @@ func (r *Forwarded) Message() ([]byte, error) { return r.request.Append(nil, r.r
 // Answer makes a message of a server the reply.
 func (r *Forwarded) Answer(message []byte) error {
 	m, _, err := wire.ParseMessage(message, len(message))
-	if err == nil {
-		r.reply, err = r.request.AppendReply(r.reply[:0], m, r.visitor.conn.ours)
-		r.raised = m.Flags&wire.FlagException != 0
+	if err != nil {
+		return err
 	}
+	return r.answer(m)
+}
+
+func (r *Forwarded) answer(m wire.Message) (err error) {
+	r.reply, err = r.request.AppendReply(r.reply[:0], m, r.visitor.conn.ours)
+	r.raised = m.Flags&wire.FlagException != 0
 	return err
 }
 
 // Forward passes a request on.  The reply goes to the client, also if it is an exception, which
 // Forward returns then.  The proxy has to be one of [Visitor.Connect].
+//
+// If the error has a [CallID], [Proxy.Resolve] with r in place of out makes the kept answer the
+// reply.
 func (p *Proxy) Forward(ctx context.Context, r *Forwarded) error {
 	r.reply = r.reply[:0]
 	return p.with(ctx, true, func(c conn) error { return c.(*clientConn).forward(ctx, r) })
@@ -209,7 +213,12 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	if r.IsBound() {
 		object = r.request.Object()
 	}
-	out, err := r.request.Append(c.Out[:0], object)
+	request := *r.request
+	c.place.Call = 0
+	if m := c.members.methods.Find(r.Method()); m != nil && m.Kept && c.kept.Kept && !r.IsBound() && request.Flags&(wire.FlagOneway|wire.FlagBatch) == 0 {
+		request.Annotations = append(wire.AppendCallID(nil, c.kept.Next(&c.place)), request.Annotations...)
+	}
+	out, err := request.Append(c.Out[:0], object)
 	if err == nil {
 		c.Out, c.seq = out, r.request.Seq
 		err = c.finish()
@@ -270,7 +279,7 @@ func (c *turn) forward(m wire.Message) (goesOn bool) {
 	call.observation = c.begin(m.Size)
 	defer func() { call.observation.report(len(c.out)) }()
 	defer call.end()
-	if c.d.draining.Load() {
+	if c.refuses() {
 		c.replyError(call, m, s, python.ConnectionClosedError.New(connect.ReasonDraining), notExecuted)
 		return false
 	}
@@ -293,7 +302,11 @@ func (c *turn) forward(m wire.Message) (goesOn bool) {
 	switch {
 	case err != nil:
 		c.out = c.out[:0]
-		return c.replyUnreached(call, m, s, err)
+		var a Annotations
+		if OutcomeOf(err) == CallNotExecuted {
+			a = notExecuted
+		}
+		return c.replyError(call, m, s, err, a) // no server has answered
 	case r.IsOneway():
 		return true
 	case r.raised:
@@ -307,13 +320,4 @@ func (c *turn) forward(m wire.Message) (goesOn bool) {
 		return err == nil
 	}
 	return true
-}
-
-// replyUnreached answers a request for which no server has.
-func (c *turn) replyUnreached(call *servedCall, m wire.Message, s python.Serializer, err error) bool {
-	var a Annotations
-	if OutcomeOf(err) == CallNotExecuted {
-		a = notExecuted
-	}
-	return c.replyError(call, m, s, err, a)
 }

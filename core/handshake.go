@@ -42,6 +42,9 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 	call := t.newCall(ctx, m, s)
 	call.handshake = true
 	reply, annotations, err := c.connectReply(call, m, s)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) && c.Socket.SetDeadline(time.Now().Add(time.Second)) == nil { // the client learns why
+		err = errors.New("not accepted within " + c.d.opts.HandshakeTimeout.String())
+	}
 	if err != nil {
 		c.logRefused(call, call.info.Object, err)
 		c.refuseMessage(m.Seq, m.Serializer, err)
@@ -159,6 +162,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		a = make(Annotations, 1)
 	}
 	a[wire.AnnotationContracts] = o.contracts
+	c.outcome = o.outcome
 	if kept := c.keepFor(m, o); kept != nil {
 		a[wire.AnnotationKept] = kept
 	}
@@ -199,7 +203,7 @@ func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
 	}
 	text := python.ExceptionOf(err).Text() // as Pyro5: without the class
 	payload, err := connect.AppendRefusal(nil, serializerID, text)
-	if s, ok := c.serializer(serializerID); ok && c.Pyro4 != nil {
+	if s, ok := c.serializer(serializerID); ok && (c.Pyro4 != nil || err != nil) { // or a format of the program
 		payload, err = s.AppendValue(nil, text)
 	}
 	if err != nil {
@@ -212,10 +216,9 @@ func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
 	if err != nil {
 		return
 	}
-	if _, err := c.Write(out); err != nil {
-		return
+	if _, err := c.Write(out); err == nil {
+		wire.HangUp(c.Socket)
 	}
-	wire.HangUp(c.Socket)
 }
 
 // handshakeTLS does the handshake of TLS, if there is one, under the deadline that is set.

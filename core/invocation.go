@@ -30,7 +30,11 @@ import (
 type Invocation struct {
 	Args   expose.Encoder // positional ones
 	Result expose.Decoder // after Invoke has returned nil; there is none of a oneway call
+	invoked
+}
 
+// invoked is the part of an [Invocation] that only this package sees.
+type invoked struct {
 	object string // in place of the proxy's
 	method string
 	kwargs python.Kwargs
@@ -93,8 +97,8 @@ func splitKwargs(args []any) ([]any, python.Kwargs) {
 	return args, nil
 }
 
-// Twin returns the same call once more, which another goroutine may make while v is under way.  args
-// are a copy of v.Args from before.
+// Twin returns the same call once more, which another goroutine may make while v is under way.
+// args are a copy of v.Args from before.
 func (v *Invocation) Twin(args expose.Encoder) *Invocation {
 	t := NewInvocation(v.method)
 	t.Args, t.kwargs, t.flags = args, v.kwargs, v.flags
@@ -121,9 +125,19 @@ func (v *Invocation) Free() {
 		v.reply = nil // it was given away
 	}
 	args, reply := wire.KeepLarge(v.Args.B), wire.KeepLarge(v.reply)
-	*v = Invocation{}
+	if v.flags == 0 || v.Result.Name != "" || v.Result.Failed != nil { // or else it is untouched, and large
+		v.Result = expose.Decoder{}
+	}
+	v.Args, v.invoked = expose.Encoder{}, invoked{}
 	v.Args.B, v.reply = args, reply
 	invocations.Put(v)
+}
+
+// fitsPacked reports whether the call, whose arguments are encoded, can be a part of a packed
+// message.
+func (v *Invocation) fitsPacked() bool {
+	return v.kind == isMethod && v.flags&^wire.FlagOneway == 0 && len(v.kwargs) == 0 &&
+		v.Args.Failed == nil && v.Args.Large == nil && len(v.Args.B) <= wire.MaxPackedPart
 }
 
 // hasKwargs reports whether the request has a dict of keyword arguments, rather than None.
@@ -146,11 +160,6 @@ func (v *Invocation) encode(d *Daemon) error {
 // unsent is the error of a call that could not be encoded.
 func (v *Invocation) unsent(err error) error {
 	return &LocalError{Err: fmt.Errorf("core: %s: %w", v.method, err)}
-}
-
-// appendTarget appends the start of a request in msgpack: what is called.
-func appendTarget(dst []byte, object, method string) []byte {
-	return msgpack.AppendText(msgpack.AppendText(append(dst, 0x94), object), method)
 }
 
 // appendArguments appends the rest of a request in msgpack: arguments and keyword arguments. It
@@ -182,7 +191,7 @@ func (v *Invocation) appendPayload(dst []byte, s python.Serializer, object strin
 		return s.AppendRequest(dst, r)
 	}
 	dst = wire.Grown(dst, len(v.Args.B)+len(v.Args.Large)+len(object)+len(v.method)+32)
-	dst, cut, err := v.appendArguments(appendTarget(dst, object, v.method))
+	dst, cut, err := v.appendArguments(msgpack.AppendTarget(dst, object, v.method))
 	if err == nil && v.Args.Large != nil {
 		dst = slices.Insert(dst, cut, v.Args.Large...)
 	}

@@ -2,79 +2,23 @@ package core
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// CallID names a call of a method with the contract [expose.Once], for [Proxy.Resolve].  It is text
-// without spaces, which a program can store.
-type CallID string
-
-// IsShared reports whether other servers of the same machine may know the call as well
-// ([AnswerOptions].Dir).
-func (id CallID) IsShared() bool {
-	parsed, _, err := answers.ParseName(string(id))
-	return err == nil && parsed.IsShared()
-}
-
-// CallIDOf returns the id of the call that has failed with err.  It is empty if the outcome is known,
-// or the server keeps no answer.
+// CallIDOf returns the id of the call that has failed with err.  It is empty if the outcome is
+// known, or the server keeps no answer.
 func CallIDOf(err error) CallID {
 	if e, ok := errors.AsType[*TransportError](err); ok {
 		return e.CallID
 	}
 	return ""
-}
-
-// keepAnswersFor is annotation PCKA of a client: for how long after the end of a connection somebody
-// may ask for the answers of its calls, in milliseconds.
-var keepAnswersFor = binary.BigEndian.AppendUint32(nil, uint32(2*time.Minute/time.Millisecond))
-
-// readKept reads annotation PCKA of a server.
-func (c *clientConn) readKept(m wire.Message) {
-	data, ok := m.Annotation(wire.AnnotationKept)
-	if !ok {
-		return
-	}
-	c.kept = answers.NewCaller(data)
-	for name, contract := range c.members.Contracts {
-		if known := c.members.methods[name]; known != nil && contract.Repeat() == expose.Once {
-			known.kept = !known.oneway
-		}
-	}
-}
-
-// checkKept refuses a call whose answer the server should keep, but cannot.
-func (c *clientConn) checkKept(method *knownMethod, flags uint16) error {
-	if !method.kept || c.kept.Kept || flags&wire.FlagOneway != 0 {
-		return nil
-	}
-	e := errNoRoom()
-	e.NotExecuted = true
-	return e
-}
-
-func errNoRoom() *python.Exception {
-	return python.DaemonError.New("the call was not run: %v", answers.ErrFull)
-}
-
-// withCallID returns what a call carries with that id.
-func (o *outgoing) withCallID(id uint64) *outgoing {
-	out := *o
-	if out.annotations = maps.Clone(o.annotations); out.annotations == nil {
-		out.annotations = make(Annotations, 1)
-	}
-	out.annotations[wire.AnnotationCallID] = binary.BigEndian.AppendUint64(nil, id)
-	return &out
 }
 
 // ResolveError is the error of [Proxy.Resolve] if there is no answer.
@@ -96,11 +40,12 @@ func (e *ResolveError) Unwrap() error { return e.Err }
 func (e *ResolveError) CallOutcome() CallOutcome { return e.Outcome }
 
 // Resolve finds out what became of a call whose outcome is unknown.  If it was executed, Resolve
-// returns what Call would have returned: the result in out, or the exception that the method raised.
-// If it runs, Resolve waits until it has ended or ctx has.  Otherwise the error is a *[ResolveError].
+// returns what Call would have returned: the result in out, or the exception that the method
+// raised.  If it runs, Resolve waits until it has ended or ctx has.  Otherwise the error is a
+// *[ResolveError].
 //
-// The proxy may be one for any server that can know the answer: the one that was called, or one that
-// has the same directory for its answers ([AnswerOptions]).
+// The proxy may be one for any server that can know the answer: the one that was called, or one
+// that has the same directory for its answers ([AnswerOptions]).
 func (p *Proxy) Resolve(ctx context.Context, id CallID, out any) error {
 	v := newCall("", out, nil)
 	defer v.Free()
@@ -112,8 +57,8 @@ func (p *Proxy) Resolve(ctx context.Context, id CallID, out any) error {
 
 // What [errors.Is] finds in a [ResolveError] whose outcome is unknown.
 var (
-	// ErrUnknownCall says that the server knows nothing of the call.  Another one may know it, unless
-	// this is the one that was called.
+	// ErrUnknownCall says that the server knows nothing of the call.  Another one may know it,
+	// unless this is the one that was called.
 	ErrUnknownCall = errors.New(string(answers.Elsewhere))
 	// ErrInterrupted says that the server died in the midst of the method.  Nobody can know how far
 	// that came.
@@ -132,16 +77,16 @@ func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation)
 		}
 		switch state {
 		case answers.Answered:
-			return v.setAnswer(answer, p.opts.MaxMessageBytes)
+			return v.setAnswer(answer, &p.opts)
 		case answers.NeverRuns:
 			return &ResolveError{Outcome: CallNotExecuted, Final: true, Err: errNeverRuns}
 		case answers.Elsewhere:
 			return &ResolveError{Outcome: CallUnknown, Err: ErrUnknownCall}
 		case answers.Interrupted:
-			return &ResolveError{Outcome: CallUnknown, Final: true, Err: ErrInterrupted}
+			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: ErrInterrupted}
 		case answers.Running:
 		default:
-			return &ResolveError{Outcome: CallUnknown, Final: true, Err: errors.New(string(state))}
+			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: errors.New(string(state))}
 		}
 		timer := time.NewTimer(pause)
 		select {
@@ -197,31 +142,39 @@ func (p *Proxy) askServer(ctx context.Context, id string) (state answers.State, 
 }
 
 // setAnswer makes an answer that was kept the result of v, or returns the exception in it.
-func (v *Invocation) setAnswer(answer []byte, limit int) error {
-	m, _, err := wire.ParseMessage(answer, limit)
+func (v *Invocation) setAnswer(answer []byte, opts *ProxyOptions) error {
+	m, err := answers.Read(answer, opts.MaxMessageBytes, opts.HMACKey)
 	if err != nil {
 		return unreadable(err)
 	}
-	s, ok := python.SerializerByID(m.Serializer)
-	switch {
-	case !ok:
-		return unreadable(wire.Errorf("invalid serializer in response: %d", m.Serializer))
-	case m.Flags&wire.FlagItemStream != 0:
-		return unreadable(errors.New("it is a stream, which has ended with its connection"))
-	case m.Flags&wire.FlagException != 0:
-		value, err := s.ParseValue(m.Payload)
-		if err != nil {
-			return unreadable(err)
-		}
-		e, ok := value.(*python.Exception)
-		if !ok {
-			return unreadable(wire.Errorf("exception is %s", python.TypeName(value)))
-		}
-		_, e.NotExecuted = m.Annotation(wire.AnnotationNotExecuted)
-		return e
+	if r, ok := v.out.(*Forwarded); ok {
+		v.out = nil
+		return r.setAnswer(m)
 	}
-	v.reply = answer
-	if err := v.setResult(s, m.Payload); err != nil {
+	s, value, raised, err := answers.Parse(m, wire.IsVersion48(answer), opts.Formats)
+	if err == nil && raised == nil {
+		v.reply = value
+		err = v.setResult(s, value)
+	}
+	if err != nil {
+		return unreadable(err)
+	}
+	if raised != nil {
+		return raised
+	}
+	return nil
+}
+
+// setAnswer makes an answer that was kept the reply to r.
+func (r *Forwarded) setAnswer(m wire.Message) error {
+	if m.HasAnnotation(wire.AnnotationNotExecuted) {
+		return &ResolveError{Outcome: CallNotExecuted, Final: true, Err: errNeverRuns}
+	}
+	err := r.request.Transcode(&m)
+	if err == nil {
+		err = r.answer(m)
+	}
+	if err != nil {
 		return unreadable(err)
 	}
 	return nil

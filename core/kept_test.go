@@ -287,3 +287,81 @@ func TestPlainCallHasNoID(t *testing.T) {
 		}
 	}
 }
+
+// What a server cannot tell, another member of the group can if the object notes its calls: whether
+// it ran, with the result.  The servers share no directory here.
+func TestResolveByOutcome(t *testing.T) {
+	t.Parallel()
+	for name, opts := range map[string]ProxyOptions{"shared": {}, "plain": {Plain: true}, "serpent": {Serializer: "serpent"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var noted CallID
+			running := make(chan struct{})
+			pay := expose.Method{Name: "pay", Contract: expose.Once, Func: func(ctx context.Context, _ []any) (any, error) {
+				noted = CallIDFrom(ctx)
+				close(running)
+				<-ctx.Done() // its server ends before it answers
+				return nil, ctx.Err()
+			}}
+			var failed error
+			till := expose.Options{Outcome: func(_ context.Context, call string) (any, bool, error) {
+				return []int{1, 2}, call == string(noted), failed
+			}}
+			d, other := serve(t, DaemonOptions{}), serve(t, DaemonOptions{})
+			var uris []python.URI
+			for _, d := range []*Daemon{d, other} {
+				uri, err := d.Register("till", &expose.Servant{Class: "Till", Methods: []expose.Method{pay}}, till)
+				if err != nil {
+					t.Fatal(err)
+				}
+				uris = append(uris, uri)
+			}
+			id := giveUp(t, proxyFor(t, uris[0], opts), "pay", func() { <-running })
+			if id != noted || !id.IsNoted() || !id.IsShared() {
+				t.Fatalf("the caller has id %q, and the method %q", id, noted)
+			}
+			p := proxyFor(t, uris[1], opts)
+			var result []int
+			if err := p.Resolve(t.Context(), id, &result); err != nil || len(result) != 2 {
+				t.Errorf("a call that has run: got %v, %v", result, err)
+			}
+			noted = ""
+			wantUnresolved(t, "a call that has not run", p.Resolve(t.Context(), id, nil), CallNotExecuted, true)
+			failed = errors.New("no database")
+			err := p.Resolve(t.Context(), id, nil)
+			if wantUnresolved(t, "nobody can tell now", err, CallUnknown, false); !strings.Contains(err.Error(), "no database") {
+				t.Errorf("got %v, want the reason", err)
+			}
+		})
+	}
+}
+
+// Only methods that are once know an id.
+func TestCallIDFrom(t *testing.T) {
+	t.Parallel()
+	id := func(ctx context.Context, _ *expose.Decoder, result *expose.Encoder) error {
+		result.String(string(CallIDFrom(ctx)))
+		return nil
+	}
+	uri, err := serve(t, DaemonOptions{}).Register("till", &expose.Servant{Class: "Till", Methods: []expose.Method{
+		{Name: "pay", Contract: expose.Once, Direct: id}, {Name: "look", Direct: id},
+	}}, expose.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, opts := range []ProxyOptions{{}, {Plain: true}} {
+		p := proxyFor(t, uri, opts)
+		var first, second, look string
+		for method, out := range map[string]*string{"pay": &first, "look": &look} {
+			if err := p.Call(t.Context(), method, out); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := p.Call(t.Context(), "pay", &second); err != nil || first == "" || first == second || look != "" {
+			t.Errorf("got ids %q, %q and %q, %v", first, second, look, err)
+		}
+	}
+	if id := CallIDFrom(t.Context()); id != "" {
+		t.Errorf("outside of a call: got %q", id)
+	}
+}

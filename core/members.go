@@ -5,52 +5,19 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // members is what an object offers, ready to be asked.
 type members struct {
 	Metadata
-	methods map[string]*knownMethod
-	recent  [16]atomic.Pointer[knownMethod] // some of methods, by recentIndex; what is there stays
-	limited bool                            // a method has a deadline
-}
-
-// knownMethod is a method of the object that a connection was made for.
-type knownMethod struct {
-	name   string
-	oneway bool
-	kept   bool   // the server keeps the answers, or would if it had room
-	number int    // in packed messages
-	target []byte // the start of its requests in msgpack, see appendTarget
-}
-
-func recentIndex(method string) uint {
-	n := uint(len(method))
-	if n > 0 {
-		n += uint(method[n-1])
-	}
-	return n % uint(len(members{}.recent))
-}
-
-// method returns what is known of a method; nil if there is none. Mostly that takes no search in a
-// map.
-func (m *members) method(name string) *knownMethod {
-	place := &m.recent[recentIndex(name)]
-	known := place.Load()
-	if known != nil && known.name == name {
-		return known
-	}
-	found := m.methods[name]
-	if known == nil && found != nil {
-		place.CompareAndSwap(nil, found)
-	}
-	return found
+	methods methods.Table
+	limited bool // a method has a deadline
 }
 
 // newMembers reads the metadata in an answer to CONNECT.
@@ -60,13 +27,7 @@ func newMembers(v any, object string) (*members, error) {
 	if m.Methods, m.Oneway, m.Attrs, err = connect.ParseMetadata(v); err != nil {
 		return nil, err
 	}
-	m.methods = make(map[string]*knownMethod, len(m.Methods))
-	known := make([]knownMethod, len(m.Methods))
-	for i, name := range m.Methods {
-		_, oneway := slices.BinarySearch(m.Oneway, name)
-		known[i] = knownMethod{name: name, oneway: oneway, number: i, target: appendTarget(nil, object, name)}
-		m.methods[name] = &known[i]
-	}
+	m.methods.Set(object, m.Methods, m.Oneway)
 	return m, nil
 }
 
@@ -78,8 +39,8 @@ func (m *members) declare(contracts map[string]expose.Contract) {
 	}
 }
 
-// within returns a context that ends with the deadline that the server declares for a method, unless
-// ctx ends before.
+// within returns a context that ends with the deadline that the server declares for a method,
+// unless ctx ends before.
 func (m *members) within(ctx context.Context, method string) (context.Context, context.CancelFunc) {
 	if m.limited {
 		limit, own := m.Contracts[method].Deadline(), time.Duration(math.MaxInt64)
@@ -121,7 +82,7 @@ func (m *members) check(v *Invocation, uri *python.URI) error {
 }
 
 func (m *members) checkMethod(name string, uri *python.URI) error {
-	if m.method(name) != nil {
+	if m.methods.Find(name) != nil {
 		return nil
 	}
 	if _, ok := slices.BinarySearch(m.Attrs, name); ok {

@@ -10,10 +10,13 @@ import "github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 // The first ability is to make many calls at once on one connection.  Without it everything is
 // plain Pyro.  With it
 //
-//   - requests need not wait for replies, which come in any order and are told apart by the sequence number;
-//   - requests carry the time that their callers wait, in annotation PCDL, 4 bytes with milliseconds: what comes too late is not run, and a
-//     method's context ends with it; a RESULT with PCDL, without data, has the exception of a method that gave up for that reason;
-//   - a server that shuts down says so, in a RESULT of number 65,535 with annotation PCDR, so that clients go elsewhere with the next call.
+//   - requests need not wait for replies, which come in any order and are told apart by the
+//     sequence number;
+//   - requests carry the time that their callers wait, in annotation PCDL, 4 bytes with
+//     milliseconds: what comes too late is not run, and a method's context ends with it; a RESULT
+//     with PCDL, without data, has the exception of a method that gave up for that reason;
+//   - a server that shuts down says so, in a RESULT of number 65,535 with annotation PCDR, so that
+//     clients go elsewhere with the next call.
 //
 // Python's programs ignore annotations that they do not know (Pyro5 docs, "Annotations").
 const (
@@ -25,7 +28,7 @@ const (
 
 	abilityPacked = 1 << 2 // small calls, and their results, travel in packed messages
 
-	drainSeq = 0xffff
+	drainSeq = wire.NoticeSeq
 )
 
 // The values of annotation PCAB that this program sends. The last one is that of a connection for
@@ -42,4 +45,13 @@ func hasMux(m wire.Message) bool { return hasAbility(m, abilityMux) }
 func hasAbility(m wire.Message, ability byte) bool {
 	data, ok := m.Annotation(annotationAbilities)
 	return ok && len(data) > 0 && data[0]&ability != 0
+}
+
+// abilitiesOf is annotation PCAB of an end that takes messages of up to maxMessageBytes, and
+// compresses its own or not.
+func abilitiesOf(maxMessageBytes int, compresses bool) []byte {
+	if maxMessageBytes < wire.MaxPacked || compresses {
+		return muxAbilities
+	}
+	return packedAbilities
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -44,13 +46,16 @@ type muxConn struct {
 	err     error  // ended everything
 	reading bool   // the reading goroutine was started
 	room    sync.Cond
+	last    *methods.Method // of the last oneway call; nil if there was none
+	posts   int             // oneway calls that postAgain has put into out
+	linger  *time.Timer     // see lingerLocked; nil before the first time
+	lingers bool            // that timer runs
 
 	flushing atomic.Bool             // somebody writes; changes under mu
 	slots    atomic.Pointer[[]*slot] // by sequence number; replaced as a whole when one is added
 	inflight atomic.Int32            // calls without an answer
 	given    atomic.Int32            // of those, calls whose callers gave up
 	crowded  atomic.Bool             // the last replies came together, so their callers may call again together
-	heard    atomic.Uint64           // messages, and parts of large ones
 	leading  atomic.Bool             // a goroutine reads, the leader
 	lead     chan struct{}           // hands reading to the goroutine
 	closed   chan struct{}
@@ -69,14 +74,13 @@ type muxConn struct {
 type slot struct {
 	seq   uint16
 	state atomic.Int32
-	done  chan struct{} // has room for the one signal that the call has ended
-	own   bool          // it ended, and its caller knows, since it was the leader
-	start uint64        // of the request, in the bytes ever queued
-	kept  answers.Place // for calls whose answers the server keeps
-	reply []byte        // annotations and payload; the payload alone if it was packed
-	head  wire.Header
-	err   error // in place of a reply
-	bad   error // why the reply was not read
+	done  chan struct{}   // has room for the one signal that the call has ended
+	own   bool            // it ended, and its caller knows, since it was the leader
+	start uint64          // of the request, in the bytes ever queued
+	kept  answers.Place   // for calls whose answers the server keeps
+	wave  *sync.WaitGroup // of the wave that wakes the caller; nil if none does
+	err   error           // in place of a reply
+	wire.Reply
 }
 
 // The states of a slot.
@@ -89,7 +93,7 @@ const (
 
 func newMuxConn(c *clientConn) *muxConn {
 	m := &muxConn{c: c, lead: make(chan struct{}, 1), closed: make(chan struct{})}
-	m.in = replyReader{m: m, poller: wire.NewPoller(c.Socket)}
+	m.in = replyReader{ReplyReader: wire.NewReplyReader(c.Conn, &m.in, c.packs), m: m}
 	m.scatters = wire.Scatters(c.Socket)
 	m.watch.init(m)
 	m.room.L = &m.mu
@@ -103,10 +107,6 @@ var errRetired = errors.New("core: the connection takes no more calls")
 
 // errFull says that nothing was sent, since too many calls are under way.
 var errFull = errors.New("core: too many calls under way on the connection")
-
-// closeTimeout is how long a peer may take for what was sent without waiting when a proxy is
-// closed.
-const closeTimeout = time.Second
 
 // Close ends the connection, and with it the calls under way.
 func (m *muxConn) Close() error {
@@ -173,7 +173,7 @@ type request struct {
 
 	v        *Invocation
 	conn     *clientConn
-	method   *knownMethod // nil if v calls something else
+	method   *methods.Method // nil if v calls something else
 	out      *outgoing
 	flags    uint16
 	patience int64  // milliseconds that the caller waits; 0 is without end
@@ -194,14 +194,14 @@ func (r *request) append(b []byte, seq uint16) (_ []byte, cut int, err error) {
 	if r.ready != nil {
 		b = append(b, r.ready...)
 		binary.BigEndian.PutUint16(b[start+10:], seq)
-		if r.method != nil && r.method.kept {
+		if r.method != nil && r.method.Kept {
 			wire.AppendCallID(b[:start+wire.HeaderBytes], r.callID)
 		}
 		r.sent = len(r.ready)
 		return b, 0, nil
 	}
 	b = append(b, requestHeader...)
-	if r.method != nil && r.method.kept {
+	if r.method != nil && r.method.Kept {
 		b = wire.AppendCallID(b, r.callID)
 	}
 	if len(r.out.annotations) > 0 {
@@ -214,9 +214,9 @@ func (r *request) append(b []byte, seq uint16) (_ []byte, cut int, err error) {
 	}
 	annotations := len(b) - start - wire.HeaderBytes
 	if r.method != nil {
-		b = append(b, r.method.target...)
+		b = append(b, r.method.Target...)
 	} else {
-		b = appendTarget(b, cmp.Or(r.v.object, r.conn.object), r.v.method)
+		b = msgpack.AppendTarget(b, cmp.Or(r.v.object, r.conn.object), r.v.method)
 	}
 	if b, cut, err = r.v.appendArguments(b); err != nil {
 		return b[:start], 0, r.v.unsent(err)
@@ -288,7 +288,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (*slot, error) {
 			return nil, errFull
 		}
 		seq = s.seq
-		if r.method != nil && r.method.kept {
+		if r.method != nil && r.method.Kept {
 			r.callID = m.c.kept.Next(&s.kept)
 		}
 	}
@@ -317,8 +317,8 @@ func (m *muxConn) send(ctx context.Context, r *request) (*slot, error) {
 	return s, nil
 }
 
-// begin makes it the slot of a call that is about to be queued; m is locked. It reports whether others
-// may be about to call as well.
+// begin makes it the slot of a call that is about to be queued; m is locked. It reports whether
+// others may be about to call as well.
 func (s *slot) begin(m *muxConn) (others bool) {
 	s.start = m.queued
 	s.err, s.own = nil, false
@@ -343,8 +343,7 @@ func (m *muxConn) awaitTurnLocked(ctx context.Context) {
 // put there meanwhile.  When ctx ends before the peer has taken all, somebody else goes on with a
 // copy, since the bytes are the caller's again then.
 func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
-	out := m.out
-	m.out, m.pack, m.handed = m.spare[:0], wire.Packer{}, m.queued
+	out := m.takeLocked()
 	m.flushing.Store(true)
 	m.mu.Unlock()
 	parts := net.Buffers{out[:cut], large, out[cut:]}
@@ -352,8 +351,7 @@ func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	m.mu.Lock()
 	m.written += uint64(n)
 	if err != nil && ctx.Err() != nil && isTimeout(err) {
-		m.out, m.pack = append(slices.Concat(parts...), m.out...), wire.Packer{}
-		m.handed = m.written
+		m.putBackLocked(parts...)
 		go m.writeRest()
 		return
 	}
@@ -411,7 +409,7 @@ func (m *muxConn) takeSlot() *slot {
 }
 
 func (m *muxConn) giveBack(s *slot) {
-	s.reply, s.bad = wire.KeepLarge(s.reply), nil
+	s.Body = wire.KeepLarge(s.Body)
 	s.state.Store(slotFree)
 	m.mu.Lock()
 	m.free = append(m.free, s)
@@ -425,7 +423,7 @@ const keepSharedBytes = 1 << 20
 const (
 	// postBytes is how much is left to another goroutine to write before the one that posts writes
 	// itself.
-	postBytes = 32 << 10
+	postBytes = 64 << 10
 	// maxPosted is how much may wait while another goroutine writes. More would not fit into the
 	// caches of a processor.
 	maxPosted = 256 << 10
@@ -440,6 +438,9 @@ func (m *muxConn) postLocked() error {
 	switch {
 	case m.flushing.Load():
 	case len(m.out) >= postBytes:
+		if m.lingers {
+			m.lingerLocked() // the flood goes on
+		}
 		m.flushLocked(context.Background(), false)
 	default:
 		m.flushing.Store(true)
@@ -486,13 +487,16 @@ func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 // writeLocked writes until the buffer is empty; m.flushing is set.
 func (m *muxConn) writeLocked() {
 	for len(m.out) > 0 && m.err == nil {
-		out := m.out
-		m.out, m.pack, m.handed = m.spare[:0], wire.Packer{}, m.queued
+		out := m.takeLocked()
 		m.mu.Unlock()
 		n, err := m.c.Write(out)
 		m.mu.Lock()
 		m.written += uint64(n)
 		m.wroteLocked(out, err)
+		if m.posts >= floodPosts && len(m.out) < postBytes && m.inflight.Load() == 0 && !m.retired {
+			m.lingerLocked()
+			break
+		}
 	}
 	m.flushing.Store(false)
 	m.room.Broadcast()
@@ -501,6 +505,18 @@ func (m *muxConn) writeLocked() {
 		m.endIfIdle()
 		m.mu.Lock()
 	}
+}
+
+// takeLocked returns the requests in the buffer for a write, and leaves the buffer empty.
+func (m *muxConn) takeLocked() []byte {
+	out := m.out
+	m.out, m.pack, m.handed, m.posts = m.spare[:0], wire.Packer{}, m.queued, 0
+	return out
+}
+
+// putBackLocked puts a copy of what a write has left before the requests in the buffer.
+func (m *muxConn) putBackLocked(left ...[]byte) {
+	m.out, m.pack, m.handed = append(slices.Concat(left...), m.out...), wire.Packer{}, m.written
 }
 
 // wroteLocked keeps the memory of what was written, and ends the connection if that failed.
@@ -523,29 +539,33 @@ func (e writeError) Unwrap() error { return e.error }
 
 // await waits for the reply of s, and reads it if nobody else reads.
 func (m *muxConn) await(ctx context.Context, s *slot) error {
-	if m.leading.CompareAndSwap(false, true) {
-		m.leadUntil(ctx, s)
-		m.handOver()
+	if !m.leading.Load() && m.leading.CompareAndSwap(false, true) {
+		m.in.leadUntil(ctx, s)
+		m.in.handOver()
 	}
 	if s.own {
 		s.own = false
 		return s.err
 	}
-	select {
-	case <-s.done:
-		return s.err
-	default:
-	}
 	if ctx.Done() == nil {
 		<-s.done
-		return s.err
+		return s.woken()
 	}
 	select {
 	case <-s.done:
-		return s.err
+		return s.woken()
 	case <-ctx.Done():
 		return m.abandon(ctx, s)
 	}
+}
+
+// woken returns the error of a call whose caller has taken the signal from s.done.
+func (s *slot) woken() error {
+	if wave := s.wave; wave != nil {
+		s.wave = nil
+		wave.Done()
+	}
+	return s.err
 }
 
 // abandon gives a call up whose context has ended.
@@ -557,7 +577,7 @@ func (m *muxConn) abandon(ctx context.Context, s *slot) error {
 		s.kept.Left = false
 		m.given.Add(-1)
 		<-s.done // it came at the last moment
-		return s.err
+		return s.woken()
 	}
 	m.endIfRetired()
 	return &abandoned{err}
@@ -568,93 +588,7 @@ type abandoned struct{ error }
 
 func (e *abandoned) Unwrap() error { return e.error }
 
-// leadUntil reads until the call of s has ended or ctx has.
-func (m *muxConn) leadUntil(ctx context.Context, s *slot) {
-	if ctx.Done() != nil {
-		cut := make(chan struct{})
-		stop := context.AfterFunc(ctx, func() {
-			m.c.Socket.SetReadDeadline(longAgo)
-			close(cut)
-		})
-		defer func() {
-			if !stop() {
-				<-cut
-				m.c.Socket.SetReadDeadline(time.Time{})
-			}
-		}()
-	}
-	for !s.own && s.state.Load() == slotWaiting {
-		if _, err := m.in.step(s); err != nil {
-			if ctx.Err() != nil && isTimeout(err) {
-				return
-			}
-			m.fail(err)
-			return
-		}
-	}
-}
-
-func isTimeout(err error) bool {
-	e, ok := errors.AsType[net.Error](err)
-	return ok && e.Timeout()
-}
-
-// handOver gives reading to the goroutine if calls are under way, else nobody reads.
-func (m *muxConn) handOver() {
-	if m.inflight.Load() == 0 {
-		m.leading.Store(false)
-		if m.inflight.Load() == 0 || !m.leading.CompareAndSwap(false, true) {
-			return
-		}
-	}
-	m.mu.Lock()
-	if !m.reading {
-		m.reading = true
-		go m.read()
-	}
-	m.mu.Unlock()
-	m.lead <- struct{}{}
-}
-
-// lonelyReads is after how many replies that came alone the goroutine leaves reading to callers
-// again.
-const lonelyReads = 16
-
-// read is the goroutine that reads while several calls are under way.
-func (m *muxConn) read() {
-	for {
-		select {
-		case <-m.lead:
-		case <-m.closed:
-			return
-		}
-		for lonely := 0; ; {
-			n, err := m.in.step(nil)
-			if err != nil {
-				m.fail(err)
-				return
-			}
-			if lonely++; n > 1 {
-				lonely = 0
-			}
-			if m.inflight.Load() > 0 || lonely < lonelyReads && n > 0 && m.expectsMore() {
-				continue
-			}
-			m.leading.Store(false)
-			if m.inflight.Load() == 0 || !m.leading.CompareAndSwap(false, true) {
-				break
-			}
-		}
-	}
-}
-
-// expectsMore gives callers that were just woken the chance to make their next calls.
-func (m *muxConn) expectsMore() bool {
-	runtime.Gosched()
-	return m.inflight.Load() > 0
-}
-
-// endIfRetired is endIfIdle for who reads and need not lock otherwise.
+// endIfRetired is endIfIdle for a connection that is retired and has not ended.
 func (m *muxConn) endIfRetired() {
 	m.mu.Lock()
 	retired := m.retired && m.err == nil
@@ -677,30 +611,31 @@ func (m *muxConn) isQuiet() bool {
 	if m.inflight.Load() != 0 || !m.leading.CompareAndSwap(false, true) {
 		return true
 	}
-	quiet := m.c.isQuiet() || m.inflight.Load() != 0 // what came may be for a call that was made meanwhile
-	m.handOver()
+	quiet := m.in.isQuiet()
 	if !quiet {
 		m.fail(io.EOF)
 	}
+	m.in.handOver()
 	return quiet
 }
 
-// exchange sends a request and returns the slot with its reply, which giveBack frees.
+// exchange sends a request and returns the slot with its reply, which giveBack frees. The slot is
+// nil of a request without a reply.
 func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, wire.Message, error) {
 	if ctx.Err() != nil {
 		return nil, wire.Message{}, m.c.fault(opSend, false, contextError(ctx))
 	}
-	if !m.isQuiet() {
+	if !(r.flags&wire.FlagOneway != 0 && m.flushing.Load()) && !m.isQuiet() {
 		return nil, wire.Message{}, errRetired
 	}
 	s, err := m.send(ctx, r)
-	if err != nil {
+	if s == nil {
 		return nil, wire.Message{}, err
 	}
 	if err := m.await(ctx, s); err != nil {
 		return nil, wire.Message{}, m.brokenBy(ctx, s, err)
 	}
-	reply, err := s.message(m.c)
+	reply, err := m.message(s)
 	if err != nil {
 		m.giveBack(s)
 		return nil, wire.Message{}, unreadable(err)
@@ -708,16 +643,16 @@ func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, wire.Message
 	return s, reply, nil
 }
 
-// message returns the reply.
-func (s *slot) message(c *clientConn) (wire.Message, error) {
-	if s.bad != nil {
-		return wire.Message{}, s.bad
+// message returns the reply in s.
+func (m *muxConn) message(s *slot) (wire.Message, error) {
+	if s.Bad != nil {
+		return wire.Message{}, s.Bad
 	}
-	if c.isPacked(&s.head) {
-		return wire.Message{Header: s.head, Payload: s.reply, Size: wire.PackedValueBytes + len(s.reply)}, nil
+	if m.in.IsPacked(&s.Head) {
+		return wire.Message{Header: s.Head, Payload: s.Body, Size: wire.PackedValueBytes + len(s.Body)}, nil
 	}
-	reply, err := wire.ParseBody(s.head, s.reply, c.Limit)
-	reply.Size = wire.HeaderBytes + len(s.reply)
+	reply, err := wire.ParseBody(s.Head, s.Body, m.c.Limit)
+	reply.Size = wire.HeaderBytes + len(s.Body)
 	return reply, err
 }
 
@@ -797,15 +732,14 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 	case !m.scatters:
 		v.Args.Join()
 	}
-	if flags&wire.FlagOneway != 0 {
-		err := m.post(ctx, &r)
-		v.sent += r.sent
-		return err
-	}
 	s, reply, err := m.exchange(ctx, &r)
 	v.sent += r.sent
 	if err != nil {
 		return err
+	}
+	if s == nil {
+		v.setValue(nil)
+		return nil
 	}
 	if r.out.reply != nil {
 		*r.out.reply = reply.AnnotationMap()
@@ -833,7 +767,7 @@ func (m *muxConn) take(s *slot, reply wire.Message, v *Invocation) error {
 	case reply.Flags&wire.FlagException != 0:
 		return m.exception(reply)
 	}
-	s.reply, v.reply = v.reply[:0], s.reply
+	s.Body, v.reply = v.reply[:0], s.Body
 	if err := v.setResult(m.c.serializer, reply.Payload); err != nil {
 		return unreadable(err)
 	}
@@ -853,21 +787,6 @@ func (m *muxConn) exception(reply wire.Message) error {
 		m.retire() // the server shuts down
 	}
 	return e
-}
-
-// post sends a call without a reply: it is written soon.
-func (m *muxConn) post(ctx context.Context, r *request) error {
-	if ctx.Err() != nil {
-		return m.c.fault(opSend, false, contextError(ctx))
-	}
-	if !m.flushing.Load() && !m.isQuiet() {
-		return errRetired
-	}
-	_, err := m.send(ctx, r)
-	if err == nil {
-		r.v.setValue(nil)
-	}
-	return err
 }
 
 // stillOpen returns why the connection has ended, if it has: by Close of the proxy, perhaps, which

@@ -1,253 +1,260 @@
 package core
 
-import "github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+import (
+	"context"
+	"runtime"
+	"sync"
+	"time"
 
-// replyReader reads the replies of a shared connection and hands them to their callers. It belongs
-// to the goroutine that leads (Leader/Followers, see DESIGN.md).
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+)
+
+// replyReader reads the replies of a shared connection and wakes their callers. It belongs to the
+// goroutine that leads (Leader/Followers, see DESIGN.md).
 type replyReader struct {
-	m         *muxConn
-	poller    *wire.Poller
-	large     *slot // whose reply is being read straight into its memory
-	largeHead wire.Header
-	skip      int64 // bytes of a reply that are not wanted and still to come
+	*wire.ReplyReader
+	m        *muxConn
+	answered []*slot // calls that have their replies, and whose callers are still to be woken
+
+	waking sync.WaitGroup // the callers of a wave that have not run yet
+	rest   int            // steps for which there are no waves
 }
 
-// step reads once and delivers the replies that are complete then; it returns how many.
-func (r *replyReader) step(me *slot) (n int, err error) {
-	if r.large != nil {
-		return r.stepLarge(me)
-	}
-	n, missing, err := r.deliverAll(me)
-	if n > 0 || err != nil || r.large != nil {
-		return n, err
-	}
-	w := r.m.c.Conn
-	if me != nil && r.m.inflight.Load() == 1 {
-		w.In.Poll(r.poller) // a lone caller
-	}
-	if w.In.Buffered() >= missing {
-		n, _, err = r.deliverAll(me)
-		return n, err
-	}
-	if err := w.In.Fill(missing); err != nil {
-		return 0, torn2(err, w.In.Buffered())
-	}
-	if n, _, err = r.deliverAll(me); n == 0 {
-		r.m.heard.Add(1) // a part of a reply
-	}
-	return n, err
-}
-
-// deliverAll delivers the replies that were read ahead.  It returns how many, and of how many bytes
-// the next one is.
-func (r *replyReader) deliverAll(me *slot) (n, missing int, err error) {
-	w := r.m.c.Conn
-	defer func() {
-		if crowded := n > 1; n > 0 && crowded != r.m.crowded.Load() {
-			r.m.crowded.Store(crowded)
-		}
-	}()
-	for w.In.Buffered() >= wire.HeaderBytes {
-		b, err := w.In.Peek(wire.HeaderBytes)
-		if err != nil {
-			return n, 0, err
-		}
-		h, err := wire.ParseHeader(b, w.Limit)
-		if err != nil {
-			if wire.IsTooLarge(err) && h.BodyLen() <= wire.MaxSendBytes {
-				w.In.Discard(wire.HeaderBytes)
-				err = r.beginSkip(h, err)
-			}
-			return n, 0, err
-		}
-		size := wire.HeaderBytes + int(h.BodyLen())
-		packed := r.m.c.isPacked(&h)
-		switch {
-		case w.In.Buffered() >= size:
-			delivered := 1
-			if b, err = w.In.Peek(size); err == nil && packed {
-				delivered, err = r.deliverPacked(me, h, b[wire.HeaderBytes:])
-			} else if err == nil {
-				err = r.deliver(me, h, b[wire.HeaderBytes:])
-			}
-			n += delivered
-			if err != nil {
-				return n, 0, err
-			}
-			w.In.Discard(size)
-		case size > wire.MaxPacked && packed:
-			return n, 0, wire.Errorf("packed message of %d bytes, want at most %d", size, wire.MaxPacked)
-		case size > wire.MaxReadBuffer:
-			w.In.Discard(wire.HeaderBytes)
-			return n, 0, r.beginLarge(h)
-		default:
-			return n, size, nil
+// Expected implements [wire.Calls], as the next two methods do.
+func (r *replyReader) Expected(seq uint16) *wire.Reply {
+	if slots := *r.m.slots.Load(); int(seq) < len(slots) {
+		if state := slots[seq].state.Load(); state == slotWaiting || state == slotAbandoned {
+			return &slots[seq].Reply
 		}
 	}
-	return n, wire.HeaderBytes, nil
-}
-
-// beginLarge makes the slot of a large reply the place that it is read into.
-func (r *replyReader) beginLarge(h wire.Header) error {
-	s, err := r.slotOf(h)
-	if err != nil {
-		return err
-	}
-	size := int(h.BodyLen())
-	if cap(s.reply) < size {
-		s.reply = wire.GetLarge(size)
-	}
-	if cap(s.reply) == 0 {
-		s.reply = make([]byte, 0, wire.NextStep(size, r.m.c.Conn.In.Buffered()))
-	}
-	s.reply = s.reply[:0]
-	r.large, r.largeHead = s, h
 	return nil
 }
 
-// beginSkip has a reply that is too large read for nobody, so that its caller alone goes without.
-func (r *replyReader) beginSkip(h wire.Header, tooLarge error) error {
-	s, err := r.slotOf(h)
-	if err != nil {
-		return err
-	}
-	s.reply, s.bad = s.reply[:0], tooLarge
-	r.large, r.largeHead, r.skip = s, h, h.BodyLen()
-	return nil
-}
-
-// stepSkip reads more of a reply that nobody wants.
-func (r *replyReader) stepSkip(me *slot) (int, error) {
-	in := r.m.c.Conn.In
-	if in.Buffered() == 0 {
-		if err := in.Fill(wire.MaxReadBuffer); err != nil {
-			return 0, wire.Torn(err)
-		}
-	}
-	r.m.heard.Add(1)
-	n := min(r.skip, int64(in.Buffered()))
-	in.Discard(int(n))
-	if r.skip -= n; r.skip > 0 {
-		return 0, nil
-	}
-	s := r.large
-	r.large = nil
-	r.ended(me, s, r.largeHead)
-	return 1, nil
-}
-
-// stepLarge reads more of a large reply.
-func (r *replyReader) stepLarge(me *slot) (int, error) {
-	if r.skip > 0 {
-		return r.stepSkip(me)
-	}
-	s, size := r.large, int(r.largeHead.BodyLen())
-	if len(s.reply) == cap(s.reply) {
-		s.reply = append(make([]byte, 0, wire.NextStep(size, cap(s.reply))), s.reply...)
-	}
-	n, err := r.m.c.Conn.In.Read(s.reply[len(s.reply):min(cap(s.reply), size)])
-	if n > 0 {
-		r.m.heard.Add(1) // the rest may take a while
-	}
-	s.reply = s.reply[:len(s.reply)+n]
-	if len(s.reply) == size {
-		r.large = nil
-		r.ended(me, s, r.largeHead)
-		return 1, nil
-	}
-	if err != nil {
-		return 0, wire.Torn(err)
-	}
-	return 0, nil
-}
-
-// slotOf returns the slot of a reply.
-func (r *replyReader) slotOf(h wire.Header) (*slot, error) {
-	if slots := *r.m.slots.Load(); int(h.Seq) < len(slots) {
-		if s := slots[h.Seq]; s.state.Load() == slotWaiting || s.state.Load() == slotAbandoned {
-			return s, nil
-		}
-	}
-	return nil, wire.Errorf("reply %d to no call", h.Seq)
-}
-
-// deliver hands a message to whom it is for.
-func (r *replyReader) deliver(me *slot, h wire.Header, body []byte) error {
-	if h.Seq == drainSeq {
-		switch h.Type {
-		case wire.MsgResult:
-			r.m.heard.Add(1)
-			r.m.retire()
-			return nil
-		case wire.MsgPing: // the server lives, but reads nothing for now
-			r.m.heard.Add(1)
-			return nil
-		}
-	}
-	s, err := r.slotOf(h)
-	if err != nil {
-		return err
-	}
-	s.reply = append(s.reply[:0], body...)
-	r.ended(me, s, h)
-	return nil
-}
-
-// deliverPacked hands the results in a packed message to their callers, and returns how many.
-func (r *replyReader) deliverPacked(me *slot, h wire.Header, b []byte) (n int, err error) {
-	for ; len(b) > 0; n++ {
-		var value []byte
-		if h.Seq, value, b, err = wire.CutValue(b); err != nil {
-			return n, err
-		}
-		s, err := r.slotOf(h)
-		if err != nil {
-			return n, err
-		}
-		s.reply = append(s.reply[:0], value...)
-		r.ended(me, s, h)
-	}
-	return n, nil
-}
-
-// ended tells the caller that its reply is there.
-func (r *replyReader) ended(me, s *slot, h wire.Header) {
-	r.m.heard.Add(1)
-	s.head = h
+func (r *replyReader) Answered(seq uint16) {
+	s := (*r.m.slots.Load())[seq]
 	left := r.m.inflight.Add(-1)
-	switch {
-	case !s.state.CompareAndSwap(slotWaiting, slotEnded):
-		if h.Flags&wire.FlagItemStream != 0 {
-			r.dropStream(s)
-		}
+	if s.state.CompareAndSwap(slotWaiting, slotEnded) {
+		r.answered = append(r.answered, s)
+	} else if s.state.Load() == slotAbandoned { // or else the connection has failed meanwhile
+		r.dropStream(s)
 		r.m.given.Add(-1)
 		r.m.giveBack(s)
-	case s == me:
-		s.own = true
-	default:
-		s.done <- struct{}{}
 	}
 	if left == 0 {
 		r.m.endIfRetired()
 	}
 }
 
-// dropStream closes a stream that came when its caller had given up.  Who reads must not wait until
-// that can be written.
+func (r *replyReader) Draining() { r.m.retire() }
+
+// dropStream closes a stream that came when its caller had given up.  The leader must not wait
+// until that can be written.
 func (r *replyReader) dropStream(s *slot) {
-	reply, err := wire.ParseBody(s.head, s.reply, r.m.c.Limit)
-	if err != nil {
+	if s.Head.Flags&wire.FlagItemStream == 0 {
 		return
 	}
-	if id, ok := reply.Annotation(wire.AnnotationStream); ok {
+	reply, err := r.m.message(s)
+	if id, ok := reply.Annotation(wire.AnnotationStream); err == nil && ok {
 		go (&Stream{c: r.m, id: string(id)}).drop() // ends with the connection at the latest
 	}
 }
 
-// torn2 tells the end between messages from one inside of a message.
-func torn2(err error, buffered int) error {
-	if buffered > 0 {
-		return wire.Torn(err)
+// leadUntil reads until the call of s has ended or ctx has.
+func (r *replyReader) leadUntil(ctx context.Context, s *slot) {
+	m := r.m
+	if ctx.Done() != nil {
+		cut := make(chan struct{})
+		stop := context.AfterFunc(ctx, func() {
+			m.c.Socket.SetReadDeadline(longAgo)
+			close(cut)
+		})
+		defer func() {
+			if !stop() {
+				<-cut
+				m.c.Socket.SetReadDeadline(time.Time{})
+			}
+		}()
 	}
-	return err
+	for !s.own && s.state.Load() == slotWaiting {
+		if _, err := r.step(s); err != nil {
+			if ctx.Err() != nil && isTimeout(err) {
+				return
+			}
+			m.fail(err)
+			return
+		}
+	}
+}
+
+// handOver gives reading to the goroutine if calls are under way, else nobody reads.
+func (r *replyReader) handOver() {
+	m := r.m
+	if m.inflight.Load() == 0 {
+		m.leading.Store(false)
+		if m.inflight.Load() == 0 || !m.leading.CompareAndSwap(false, true) {
+			return
+		}
+	}
+	m.mu.Lock()
+	if !m.reading {
+		m.reading = true
+		go r.read()
+	}
+	m.mu.Unlock()
+	m.lead <- struct{}{}
+}
+
+// lonelyReads is after how many replies that came alone the goroutine leaves reading to callers
+// again.
+const lonelyReads = 16
+
+// read is the goroutine that reads while several calls are under way.
+func (r *replyReader) read() {
+	m := r.m
+	for {
+		select {
+		case <-m.lead:
+		case <-m.closed:
+			return
+		}
+		for lonely := 0; ; {
+			n, err := r.step(nil)
+			if err != nil {
+				m.fail(err)
+				return
+			}
+			if lonely++; n > 1 {
+				lonely = 0
+			}
+			if m.inflight.Load() > 0 || lonely < lonelyReads && n > 0 && r.expectsMore() {
+				continue
+			}
+			m.leading.Store(false)
+			if m.inflight.Load() == 0 || !m.leading.CompareAndSwap(false, true) {
+				break
+			}
+		}
+	}
+}
+
+// expectsMore gives callers that were just woken the chance to make their next calls.
+func (r *replyReader) expectsMore() bool {
+	runtime.Gosched()
+	return r.m.inflight.Load() > 0
+}
+
+// isQuiet reports whether a connection without calls under way can be used.  It takes the notices
+// that the server has sent meanwhile: a sign of life is no reason to give up oneway calls that are
+// on their way.
+func (r *replyReader) isQuiet() bool {
+	m := r.m
+	if m.c.isQuiet() {
+		return true
+	}
+	m.c.Socket.SetReadDeadline(time.Now().Add(askTimeout)) // for the rest of a notice
+	defer m.c.Socket.SetReadDeadline(time.Time{})
+	for m.inflight.Load() == 0 && !m.c.isQuiet() { // or else a call was made meanwhile, and its leader reads
+		if _, err := r.step(nil); err != nil {
+			return isTimeout(err) && m.inflight.Load() != 0
+		}
+	}
+	return true
+}
+
+// step reads once, wakes the callers whose replies are complete then, and returns how many replies
+// those were.  me is the leader's own call, or nil if the connection's goroutine leads.
+func (r *replyReader) step(me *slot) (n int, err error) {
+	n, err = r.Step(me != nil && r.m.inflight.Load() == 1)
+	if crowded := n > 1; n > 0 && crowded != r.m.crowded.Load() {
+		r.m.crowded.Store(crowded)
+	}
+	answered := r.answered
+	r.answered = r.answered[:0]
+	if me == nil && err == nil {
+		answered = r.wakeInWaves(answered)
+	}
+	for _, s := range answered {
+		if s == me {
+			s.own = true
+		} else {
+			s.done <- struct{}{}
+		}
+	}
+	return n, err
+}
+
+const (
+	minWave  = 16               // so many callers or fewer are not divided: a write costs as much as their calls
+	maxWave  = 128              // callers
+	slowWave = time.Millisecond // a wave that takes longer has kept requests waiting for too long
+	waveRest = 16               // steps without waves after such a one
+)
+
+// wakeInWaves wakes callers in waves, and returns those that it has not woken.
+//
+// Callers that get their replies together mostly call again at once.  Woken all together, they
+// would work while the server waits, and then wait while the server works.  So the leader wakes
+// half of all callers, writes their next requests with one system call, and wakes the other half
+// while the server answers the first (double buffering).
+func (r *replyReader) wakeInWaves(answered []*slot) []*slot {
+	if r.rest > 0 {
+		r.rest--
+		return answered
+	}
+	size := min(max((len(answered)+int(r.m.inflight.Load()))/2, minWave), maxWave)
+	for len(answered) > 1 && r.rest == 0 {
+		n := len(answered)
+		if n > size*3/2 {
+			n = size
+		}
+		if !r.wave(answered[:n]) {
+			break
+		}
+		answered = answered[n:]
+	}
+	return answered
+}
+
+// wave wakes callers, waits until each of them has begun to run, and writes the requests that were
+// made meanwhile.  It does nothing, and returns false, if another goroutine writes.
+//
+// The leader must never wait for the server here: that may have stopped reading because nobody
+// takes its replies.  So the leader writes only what the socket takes at once.  And it waits only
+// for callers that cannot be in a write, since it holds the right to write itself.
+func (r *replyReader) wave(callers []*slot) bool {
+	m := r.m
+	m.mu.Lock()
+	busy := m.flushing.Swap(true)
+	m.mu.Unlock()
+	if busy {
+		return false
+	}
+	began := wire.Now()
+	r.waking.Add(len(callers))
+	for _, s := range callers {
+		s.wave = &r.waking
+		s.done <- struct{}{}
+	}
+	r.waking.Wait()
+	if time.Duration(wire.Now()-began) > slowWave {
+		r.rest = waveRest // the callers compute between their calls, or the processors are busy
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.out) > 0 && m.err == nil && m.scatters {
+		out := m.takeLocked()
+		m.mu.Unlock()
+		n := m.c.Push(out)
+		m.mu.Lock()
+		if m.written += uint64(n); n < len(out) {
+			m.putBackLocked(out[n:])
+		}
+		m.wroteLocked(out, nil)
+	}
+	if len(m.out) > 0 {
+		go m.writeRest()
+	} else {
+		m.writeLocked() // only gives up the right to write
+	}
+	return true
 }

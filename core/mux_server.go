@@ -29,15 +29,16 @@ type muxServer struct {
 	*serverConn
 	out    wire.Combiner
 	calls  sync.WaitGroup // goroutines that lead or run methods
-	poller *wire.Poller   // of who leads
-	next   wire.PollNext  // of who leads
+	poller *wire.Poller   // belongs to the leader
+	next   wire.PollNext  // belongs to the leader
 	beside atomic.Int32   // calls beside the leading goroutine, also those that it left
 	room   chan struct{}  // gets a token when beside is maxCallsConn again
 	bytes  wire.Budget    // of the requests of those calls
-	sample uint64         // a random number for each call beside, so that any order of methods is measured; of who leads
+	sample uint64         // a random number for each call beside, so that any order of methods is measured; belongs to the leader
 
-	packed  []byte   // the rest of the packed message that is being served; of who leads
-	methods []target // by their numbers in packed messages; of who leads
+	packed  []byte   // the rest of the packed message that is being served; belongs to the leader
+	methods []target // by their numbers in packed messages; belongs to the leader
+	run     uint64   // number of the first call in packed while serveRun runs them, or else 0; set before running
 
 	watchdog.Leader
 	done    []byte        // replies of the leading goroutine that are to be written; set before running
@@ -105,6 +106,16 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 	for ; ; number++ {
 		var err error
 		if len(s.packed) > 0 {
+			if method := wire.OnewayMethod(s.packed); method >= 0 {
+				ran, leads := s.serveRun(t, method, number)
+				if !leads {
+					return number, false, false
+				}
+				if ran > 0 {
+					served, number = served+ran, number+uint64(ran)-1
+					continue
+				}
+			}
 			err = s.nextPacked(t, &r)
 		} else {
 			if !s.TakeAhead(&r.Message) {
@@ -120,7 +131,8 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 				r.Message, err = s.ReadStarted()
 			}
 			if s.packs && err == nil && r.Flags&wire.FlagPacked != 0 && r.Type == wire.MsgInvoke {
-				if err = s.beginPacked(r.Payload); err == nil {
+				if err = wire.CheckPacked(r.Payload); err == nil {
+					s.packed = r.Payload
 					continue
 				}
 			}
@@ -145,19 +157,8 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 			t.lend(s.MemoryOf(r.Payload))
 			t.hold()
 		}
-		// From here until running is taken back another goroutine may take the lead, and with it
-		// all that belongs to s.
 		start := len(t.out)
-		if start > 0 || len(s.done) > 0 {
-			s.done = t.out[:start:start]
-		}
-		if s.current != r.method {
-			s.current = r.method
-		}
-		s.Running.Store(number)
-		if !s.IsWatched() {
-			s.d.watchdog.Add(&s.Leader)
-		}
+		s.begin(t, r.method, number)
 		goesOn := t.answer(s.ctx, &r)
 		fatal := !goesOn && len(t.out) == start // an exception ends nothing here, whatever its class
 		if !s.Running.CompareAndSwap(number, 0) {
@@ -191,6 +192,21 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 	}
 }
 
+// begin is called before a method runs. From then on another goroutine may take the lead, and with
+// it all that belongs to s, until this one has set Running back.
+func (s *muxServer) begin(t *turn, m *method, number uint64) {
+	if len(t.out) > 0 || len(s.done) > 0 {
+		s.done = t.out[:len(t.out):len(t.out)]
+	}
+	if s.current != m {
+		s.current = m
+	}
+	s.Running.Store(number)
+	if !s.IsWatched() {
+		s.d.watchdog.Add(&s.Leader)
+	}
+}
+
 // flush writes the replies to the requests that were served since the last time; false means that
 // the connection has ended.
 func (s *muxServer) flush(t *turn, served int) bool {
@@ -214,8 +230,8 @@ func (s *muxServer) flush(t *turn, served int) bool {
 	return true
 }
 
-// pollsAfter reports whether the next request is to be polled for after so many replies that were
-// written together.
+// pollsAfter reports whether the next request is to be polled for after this number of replies that
+// were written together.
 func (s *muxServer) pollsAfter(replies int) bool {
 	if replies != 1 {
 		s.crowd()
@@ -268,8 +284,8 @@ func (s *muxServer) awaitRoom() bool {
 	return true
 }
 
-// signEvery is how often a client learns that the server lives: often enough for clients with a short
-// SilenceTimeout.
+// signEvery is how often a client learns that the server lives: often enough for clients with a
+// short SilenceTimeout.
 const signEvery = 50 * time.Millisecond
 
 // giveSigns tells the client that the server lives while nothing is read from the connection, not
@@ -289,6 +305,9 @@ func (s *muxServer) takeOver(number uint64) {
 	}
 	if s.current != nil {
 		s.current.pace.TookLong()
+	}
+	if s.run > 0 {
+		s.packed, s.run = wire.SkipOneway(s.packed, number-s.run+1), 0
 	}
 	// The call may still read what it was sent: that memory is left to it.
 	s.In, s.Body = s.In.Split(), nil
@@ -340,8 +359,8 @@ func (s *muxServer) start(r *incoming) bool {
 		j.bytes = append(append(j.bytes[:0], r.Annotations...), r.Payload...)
 		j.request.Annotations, j.request.Payload = j.bytes[:len(r.Annotations)], j.bytes[len(r.Annotations):]
 		if r.direct {
-			from := cap(r.Payload) - cap(r.args.b) // one is a part of the other
-			j.request.args.b = j.request.Payload[from : from+len(r.args.b)]
+			from := cap(r.Payload) - cap(r.args.B) // one is a part of the other
+			j.request.args.B = j.request.Payload[from : from+len(r.args.B)]
 		}
 	}
 	s.sample = s.sample*6364136223846793005 + 1442695040888963407 // Knuth, The Art of Computer Programming 2, 3.3.4
@@ -351,7 +370,7 @@ func (s *muxServer) start(r *incoming) bool {
 	return true
 }
 
-func (j *job) begin() { j.s.d.inside(j.inner) }
+func (j *job) begin() { j.s.d.mark.RunLong(j.inner) }
 
 func (j *job) run() {
 	s := j.s
@@ -378,7 +397,7 @@ func (j *job) release() {
 	if j.given() {
 		j.bytes = nil
 	}
-	out, bytes, work, inner, calls, ids := wire.KeepLarge(j.out), wire.KeepLarge(j.bytes), j.work, j.inner, j.calls, j.ids
+	out, bytes, work, inner, calls, ids := wire.KeepSmall(j.out), wire.KeepSmall(j.bytes), j.work, j.inner, j.calls, j.ids
 	*j = job{}
 	j.out, j.bytes, j.work, j.inner, j.calls, j.ids = out, bytes, work, inner, calls, ids
 	jobs.Put(j)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/trust"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -15,28 +16,26 @@ import (
 // lost, as are all calls that are sent after that.  A server may be stopped, or cut off.  Hence a
 // connection on which calls wait is looked at several times within SilenceTimeout.  When nothing
 // came since the last look, it is asked with PING, which servers of this project answer at once,
-// whatever their methods do.  When there is no answer until the next look, new calls go over another
-// connection, while the calls under way go on waiting, as the server may only have been stopped for
-// a moment.  If the connection is heard again it is used again, unless another one has taken its
-// place; if it is not for SilenceTimeout, it ends, and with it the calls that wait.
+// whatever their methods do.  When there is no answer until the next look, new calls go over
+// another connection, while the calls under way go on waiting, as the server may only have been
+// stopped for a moment.  If the connection is heard again it is used again, unless another one has
+// taken its place; if it is not for SilenceTimeout, it ends, and with it the calls that wait.
 //
-// Silence is counted in looks, by the time that each was meant to take: when this process itself was
-// stopped, the server had no chance to be heard, and the first look afterwards says little.
+// Silence is counted in looks, by the time that each was meant to take: when this process itself
+// was stopped, the server had no chance to be heard, and the first look afterwards says little.
 //
 // A call pays for this with one comparison: the first request after a rest starts the looks again.
 const (
 	watchEvery = 250 * time.Millisecond // or a quarter of SilenceTimeout, if that is less
 	restEvery  = 10 * time.Second       // at most, between looks at a connection on which nothing was sent since it answered PING
-	idleLimit  = 30 * time.Second       // a connection that was idle for longer is asked before it is used: no firewall forgets sooner
-	askTimeout = 500 * time.Millisecond
 
 	// maxSilent is how many silent connections a proxy leaves for others: a server that hangs must
 	// not be met with ever more of them.
 	maxSilent = 4
 )
 
-// ErrSilent is the cause of the [TransportError] of a call whose connection was given up, because the
-// server answered neither calls nor PING for [ProxyOptions].SilenceTimeout.
+// ErrSilent is the cause of the [TransportError] of a call whose connection was given up, because
+// the server answered neither calls nor PING for [ProxyOptions].SilenceTimeout.
 var ErrSilent = errors.New("the server answers neither calls nor PING")
 
 // muxWatch is what is known of whether a connection lives.
@@ -81,12 +80,12 @@ func (w *muxWatch) wakeLocked(ctx context.Context) error {
 	if w.awake || m.retired {
 		return nil
 	}
-	if m.inflight.Load() == 0 && time.Since(w.alive) > idleLimit {
+	if m.inflight.Load() == 0 && time.Since(w.alive) > trust.IdleLimit {
 		if err := w.askLocked(ctx); err != nil {
 			return err
 		}
 	}
-	w.awake, w.heard, w.next, w.quiet = true, m.heard.Load(), w.every, 0
+	w.awake, w.heard, w.next, w.quiet = true, m.in.Heard.Load(), w.every, 0
 	if w.timer == nil {
 		w.timer = time.AfterFunc(w.next, w.look)
 	} else {
@@ -169,7 +168,7 @@ func (w *muxWatch) look() {
 	case recovered:
 		w.recover()
 	case asked && m.leading.CompareAndSwap(false, true):
-		m.handOver() // somebody has to read the answer
+		m.in.handOver() // somebody has to read the answer
 	}
 }
 
@@ -178,7 +177,7 @@ func (w *muxWatch) lookLocked() (ended, recovered bool) {
 	if m.err != nil {
 		return false, false
 	}
-	heard, limit := m.heard.Load(), m.c.proxy.opts.SilenceTimeout
+	heard, limit := m.in.Heard.Load(), m.c.proxy.opts.SilenceTimeout
 	w.quiet += w.next
 	w.next = w.every
 	switch waits := m.inflight.Load() > 0 || w.posted; {

@@ -7,8 +7,10 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/lifetime"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -28,6 +30,7 @@ type object struct {
 	meta         Metadata
 	contracts    []byte          // annotation PCCT
 	keepsAnswers bool            // some methods need that
+	outcome      answers.Outcome // see [expose.Options]; nil if the object notes no calls
 	serial       *sync.Mutex     // nil if calls may run at the same time
 	reading      sync.Locker     // held while an attribute is read; nil if none is to be
 	writing      sync.Locker     // the same while one is set
@@ -44,6 +47,7 @@ type method struct {
 	object   string       // id that the object is registered under
 	observer CallObserver // nil if nobody observes
 	pace     *watchdog.Pace
+	numbered *once.Memory // of calls with numbers; nil if the contract is not [expose.Once]
 }
 
 // newObject returns what is to be registered for obj, which may be a Factory.
@@ -68,16 +72,22 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 		meta:       Metadata{Contracts: make(map[string]expose.Contract)},
 		reading:    opts.Lock,
 		writing:    opts.Lock,
+		outcome:    opts.Outcome,
 	}
+	var numbered once.Memory
 	for _, m := range servant.Methods {
-		o.methods[m.Name] = &method{Method: m, pace: new(watchdog.Pace)}
+		known := &method{Method: m, pace: new(watchdog.Pace)}
+		o.methods[m.Name] = known
 		if m.Oneway {
 			o.meta.Oneway = append(o.meta.Oneway, m.Name)
 		}
 		if m.Contract != expose.Plain {
 			o.meta.Contracts[m.Name] = m.Contract
 		}
-		o.keepsAnswers = o.keepsAnswers || m.Contract.Repeat() == expose.Once && !m.Oneway
+		if m.Contract.Repeat() == expose.Once && !m.Oneway {
+			o.keepsAnswers = true
+			known.numbered = &numbered
+		}
 	}
 	for _, a := range servant.Attributes {
 		o.attributes[a.Name] = &a

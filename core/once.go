@@ -37,6 +37,7 @@ func (c *serverConn) keepFor(m wire.Message, o *object) []byte {
 		c.d.opts.Logger.LogAttrs(c.ctx, slog.LevelError, "answers cannot be kept", slog.Any("error", err))
 		return []byte{}
 	}
+	s.Noted = o.outcome != nil
 	c.kept = s
 	return append(s.Append(nil), c.d.opts.Answers.Keeper...)
 }
@@ -44,12 +45,12 @@ func (c *serverConn) keepFor(m wire.Message, o *object) []byte {
 // answerKept is answer for a call whose answer is kept.
 func (c *turn) answerKept(ctx context.Context, r *incoming) (goesOn bool) {
 	r.kept = true
-	defer func() { r.kept = false }()
+	defer func() { r.kept, r.call = false, 0 }()
 	id, rest := wire.CutCallID(r.Annotations)
 	if id == 0 {
 		return c.answer(ctx, r)
 	}
-	r.Annotations = rest
+	r.Annotations, r.call = rest, id
 	kept, err := c.kept.Begin(id)
 	if err != nil {
 		return c.refuseKept(ctx, r, err)

@@ -8,14 +8,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// A connection is polled unless PollTime is negative.
+// A connection is polled if PollTime asks for it.
 func TestPollTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name string
 		time time.Duration
 		want bool
-	}{{"default", 0, true}, {"longer", time.Minute, true}, {"off", -1, false}} {
+	}{{"default", 0, false}, {"longer", time.Minute, true}, {"off", -1, false}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			ln, err := net.Listen("tcp", "127.0.0.1:0")

@@ -40,6 +40,9 @@ type ProxyOptions struct {
 	// with a server that hangs up on msgpack in the handshake (a Python without that package), and
 	// with protocol 48.  "xml" is for daemons of this project with AcceptXML.
 	Serializer string
+	// Formats are further serializers that Serializer can name, for servers that have them too
+	// ([DaemonOptions].Formats).  Their ids and names must differ from those of package python.
+	Formats []python.Serializer
 	// Resolver is asked at every connect for a URI that is not PYRO; without one such a URI is an
 	// error.
 	Resolver Resolver
@@ -80,7 +83,8 @@ type ProxyOptions struct {
 	// URI, unless ServerName is set; over a unix socket it has to be.  Nil means plain connections.
 	TLS *tls.Config
 	// TLSSource, when not nil, is asked for the configuration of each connection in place of TLS
-	// (Config of a [certs.Files]); nil from it means a plain connection.  What it returns is not changed.
+	// (Config of a [certs.Files]); nil from it means a plain connection.  What it returns is not
+	// changed.
 	TLSSource func() *tls.Config
 	// TLSCommonName accepts a certificate without DNS names whose common name is the host, as
 	// Python does.
@@ -109,13 +113,13 @@ type ProxyOptions struct {
 	// are no calls.  Nil costs nothing.
 	Observer Observer
 	// Intercept, when not nil, is asked to make each call, for what concerns all of them (package
-	// tracing makes spans).  It calls run once, with ctx or a context that is made of it, and returns
-	// the error of run.  Items of streams, pings and reading the metadata are no calls.
+	// tracing makes spans).  It calls run once, with ctx or a context that is made of it, and
+	// returns the error of run.  Items of streams, pings and reading the metadata are no calls.
 	Intercept func(ctx context.Context, to python.URI, method string, run func(ctx context.Context) error) error
 	// PollTime is how long a caller polls the socket for its reply before it sleeps, on Linux,
 	// without TLS, and while it is the only one on a shared connection. That spares it being woken,
 	// which takes up to 40 µs on a virtual machine, and takes a part of a processor meanwhile. Zero
-	// means 50 µs; negative means not at all.
+	// means not at all; 50 µs is a good choice.
 	PollTime time.Duration
 }
 
@@ -143,8 +147,8 @@ const (
 //
 // When a server of this project answers neither calls nor PING on a shared connection for half a
 // second, or half of SilenceTimeout if that is less, new calls use another connection.  Calls under
-// way go on waiting until their contexts end, but no longer than SilenceTimeout.  Python's servers do
-// not answer PING during a call, so that a lost call ends with its context alone.
+// way go on waiting until their contexts end, but no longer than SilenceTimeout.  Python's servers
+// do not answer PING during a call, so that a lost call ends with its context alone.
 type Proxy struct {
 	uri       python.URI
 	opts      ProxyOptions
@@ -264,12 +268,15 @@ func (p *Proxy) Ping(ctx context.Context) error {
 // Close implements [Caller].
 func (p *Proxy) Close() error {
 	p.mu.Lock()
-	open := p.open
+	open, idle := p.open, p.idle
 	if !p.closed && p.done != nil {
 		close(p.done)
 	}
 	p.closed, p.idle, p.open = true, nil, nil
 	p.mu.Unlock()
+	for _, c := range idle {
+		c.confirmKept()
+	}
 	for c := range open { // without the lock: TLS says goodbye, for which the peer may take its time
 		c.Close() // of a socket that is given up: its error says nothing
 	}
@@ -284,6 +291,12 @@ func (p *Proxy) Invoke(ctx context.Context, v *Invocation) error {
 	case p.opts.Intercept != nil:
 		return p.opts.Intercept(ctx, p.URI(), v.method, func(ctx context.Context) error { return p.observed(ctx, v) })
 	case p.opts.Observer == nil:
+		// Generated code makes oneway calls by the million, and the steps to callPacked would cost
+		// a tenth of each.
+		if m := p.mux.Load(); v.flags != 0 && m != nil && !v.named && v.fitsPacked() &&
+			ctx.Done() == nil && outgoingFrom(ctx) == &nothing && m.postAgain(v) {
+			return nil
+		}
 		return p.send(ctx, v)
 	}
 	return p.observed(ctx, v)
@@ -308,12 +321,7 @@ func (p *Proxy) send(ctx context.Context, v *Invocation) error {
 		return err
 	}
 	m := p.mux.Load()
-	if m != nil {
-		var cancel context.CancelFunc
-		ctx, cancel = m.c.members.within(ctx, v.method)
-		defer cancel()
-	}
-	if m == nil || blob != nil || !m.callPacked(ctx, v, &err) {
+	if m == nil || blob != nil || m.c.members.limited || !m.callPacked(ctx, v, &err) {
 		err = p.with(ctx, blob != nil, func(c conn) error {
 			ctx, cancel := c.offers().within(ctx, v.method)
 			defer cancel()

@@ -4,25 +4,24 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"os"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/trust"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
-
-// longAgo is a deadline that has passed.
-var longAgo = time.Unix(1, 0)
 
 // clientConn is one connection of a proxy, used by one call at a time.
 type clientConn struct {
@@ -39,17 +38,16 @@ type clientConn struct {
 	kept       answers.Caller // of calls whose answers the server keeps
 	place      answers.Place  // of the call under way, if the connection is not shared
 	seq        uint16
-	quiet      func() bool  // nil if that cannot be told
-	asker      *wire.Asker  // nil if there can be none; looks itself whether the connection is good
-	reused     bool         // a call gave it back before
-	exact      bool         // a failed write tells exactly what was written
-	bounded    bool         // a deadline is set
-	broken     bool         // not to be used again
-	generation int64        // of the proxy's when it was made
-	streaming  bool         // a Stream has it
-	taken      wire.Instant // when a call got it last from among the idle ones, or it was made
-	answered   bool         // something came since then
-	doubted    bool         // it is to be asked before it is used
+	quiet      func() bool // nil if that cannot be told
+	asker      *wire.Asker // nil if there can be none; looks itself whether the connection is good
+	reused     bool        // a call gave it back before
+	exact      bool        // a failed write tells exactly what was written
+	bounded    bool        // a deadline is set
+	broken     bool        // not to be used again
+	generation int64       // of the proxy's when it was made
+	streaming  bool        // a Stream has it
+	trust      trust.Conn
+	doubted    bool // it is to be asked before it is used
 	cut        func()
 
 	sent, received int         // bytes of the exchanges of a call
@@ -58,7 +56,7 @@ type clientConn struct {
 
 func newClientConn(p *Proxy, nc net.Conn, endpoint, object string, s python.Serializer) *clientConn {
 	c := &clientConn{proxy: p, endpoint: endpoint, object: object, serializer: s, quiet: wire.QuietCheck(nc), asker: wire.NewAsker(nc),
-		peerLimit: wire.MaxSendBytes, taken: wire.Now()}
+		peerLimit: wire.MaxSendBytes, trust: trust.New()}
 	c.Conn = wire.New(nc, p.opts.MaxMessageBytes)
 	_, isTLS := nc.(*tls.Conn) // may have sent a part of a record
 	c.exact = !isTLS
@@ -99,7 +97,8 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	}
 	if v := c.proxy.visitor; v != nil {
 		a.annotations[annotationForwarded] = []byte(v.conn.peer.String())
-	} else {
+	}
+	if c.proxy.visitor == nil || !c.offersMux() { // a relay.Pipe knows no calls
 		a.annotations[wire.AnnotationKept] = keepAnswersFor
 	}
 	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {
@@ -194,11 +193,11 @@ func (c *clientConn) ping(ctx context.Context) error {
 
 // flags returns those of the message of a call, and what is known of its method. The error is that
 // the object has no such member, as Pyro5's proxy checks before it sends anything.
-func (c *clientConn) flags(v *Invocation) (uint16, *knownMethod, error) {
+func (c *clientConn) flags(v *Invocation) (uint16, *methods.Method, error) {
 	if v.kind == isMethod {
-		if m := c.members.method(v.method); m != nil {
+		if m := c.members.methods.Find(v.method); m != nil {
 			flags := v.flags
-			if m.oneway && !c.proxy.opts.AwaitOneway {
+			if m.Oneway && !c.proxy.opts.AwaitOneway {
 				flags |= wire.FlagOneway
 			}
 			return flags, m, c.checkKept(m, flags)
@@ -220,7 +219,7 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 		return err
 	}
 	c.place.Call = 0
-	if method != nil && method.kept && flags&wire.FlagOneway == 0 {
+	if method != nil && method.Kept && flags&wire.FlagOneway == 0 {
 		c.kept.Next(&c.place)
 	}
 	return c.invoke(ctx, v, flags)
@@ -365,8 +364,16 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		return wire.Message{}, c.fault(opRead, true, c.cause(ctx, err))
 	}
 	c.received += m.Size
-	c.answered = true
+	c.trust.Answered()
 	return m, nil
+}
+
+// answers asks an idle connection with PING.
+func (c *clientConn) answers(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	c.seq++
+	return c.ping(ctx) == nil
 }
 
 // errStale is why a call is made with another connection.
@@ -498,43 +505,8 @@ func (c *clientConn) exceptionIn(m wire.Message, s python.Serializer) (*python.E
 		return nil, wire.Errorf("exception is %s", python.TypeName(v))
 	}
 	_, declared := m.Annotation(wire.AnnotationNotExecuted)
-	e.NotExecuted = declared || !c.ours && (isUnknownObject(e) || isUnreadRequest(e))
+	e.NotExecuted = declared || !c.ours && (traceback.IsUnknownObject(e) || traceback.IsUnreadRequest(e))
 	return e, nil
-}
-
-// isUnknownObject reports whether a stock server says that it does not have the object.  The same
-// exception of a call that the method made itself passed through Pyro5's client there, as its
-// traceback tells; without a traceback nothing is known.
-func isUnknownObject(e *python.Exception) bool {
-	return e.Class == python.DaemonError && e.Text() == "unknown object" && len(e.Traceback) > 0 &&
-		!slices.ContainsFunc(e.Traceback, func(line string) bool { return strings.Contains(line, "_pyroInvoke") })
-}
-
-// isUnreadRequest reports whether a stock server raised e when it read the request.  The line of
-// its traceback tells at which the server's own code, whose frame is the outermost, was left: in
-// reading, in the method, or in writing the result.
-func isUnreadRequest(e *python.Exception) bool {
-	start := 0 // of the last traceback: those before are of exceptions that led to this one
-	for i, line := range e.Traceback {
-		if strings.Contains(line, "(most recent call last)") {
-			start = i + 1
-		}
-	}
-	frames := 0
-	for _, line := range e.Traceback[start:] {
-		if strings.Contains(line, "File \"") {
-			frames++
-		}
-		if frames > 1 {
-			return false
-		}
-		for _, reads := range []string{"loadsCall(", "deserializeCall(", "__deserializeBlobArgs("} { // Pyro5, Pyro4, both
-			if strings.Contains(line, reads) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func errNoStreams() error {
@@ -581,4 +553,57 @@ func (c *clientConn) checkSize(n int) error {
 		return wire.TooLarge(int64(body), c.peerLimit)
 	}
 	return nil
+}
+
+// keepAnswersFor is annotation PCKA of a client: for how long after the end of a connection
+// somebody may ask for the answers of its calls, in milliseconds.
+var keepAnswersFor = binary.BigEndian.AppendUint32(nil, uint32(2*time.Minute/time.Millisecond))
+
+// readKept reads annotation PCKA of a server.
+func (c *clientConn) readKept(m wire.Message) {
+	data, ok := m.Annotation(wire.AnnotationKept)
+	if !ok {
+		return
+	}
+	c.kept = answers.NewCaller(data)
+	for name, contract := range c.members.Contracts {
+		if known := c.members.methods.Find(name); known != nil && contract.Repeat() == expose.Once {
+			known.Kept = !known.Oneway
+		}
+	}
+}
+
+// confirmKept tells the server of an idle connection that no answer is missing, so that it need not
+// keep them for minutes.  Programs that connect for each call would fill its table.
+func (c *clientConn) confirmKept() {
+	confirmation := outgoing{annotations: Annotations{wire.AnnotationKept: nil}}
+	empty := func(dst []byte) ([]byte, error) { return dst, nil }
+	if c.kept.Kept && c.encode(wire.Header{Type: wire.MsgPing}, &confirmation, empty) == nil {
+		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
+		c.Write(c.Out) // without it the server only keeps them longer
+	}
+}
+
+// checkKept refuses a call whose answer the server should keep, but cannot.
+func (c *clientConn) checkKept(method *methods.Method, flags uint16) error {
+	if !method.Kept || c.kept.Kept || flags&wire.FlagOneway != 0 {
+		return nil
+	}
+	e := errNoRoom()
+	e.NotExecuted = true
+	return e
+}
+
+func errNoRoom() *python.Exception {
+	return python.DaemonError.New("the call was not run: %v", answers.ErrFull)
+}
+
+// withCallID returns what a call carries with that id.
+func (o *outgoing) withCallID(id uint64) *outgoing {
+	out := *o
+	if out.annotations = maps.Clone(o.annotations); out.annotations == nil {
+		out.annotations = make(Annotations, 1)
+	}
+	out.annotations[wire.AnnotationCallID] = binary.BigEndian.AppendUint64(nil, id)
+	return &out
 }

@@ -68,7 +68,7 @@ func (d *connector) connectBy(ctx context.Context, uri python.URI, version int) 
 	case wire.ProtocolVersion:
 		return d.connect502(ctx, uri)
 	default:
-		_, err := serializerFor(version, "")
+		_, err := d.proxy.opts.serializerFor(version, "")
 		return nil, err
 	}
 	serializer := d.proxy.opts.Serializer
@@ -119,7 +119,7 @@ func hungUp(err error) bool {
 }
 
 func (d *connector) dialAndShake(ctx context.Context, uri python.URI, serializer string, version int) (*clientConn, error) {
-	s, err := serializerFor(version, serializer)
+	s, err := d.proxy.opts.serializerFor(version, serializer)
 	if v := d.proxy.visitor; v != nil {
 		s, err = v.serializer, nil
 	}

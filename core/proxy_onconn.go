@@ -43,7 +43,7 @@ var errUsedUp = errors.New("the connection that the proxy was made with has ende
 // connect makes the connection ready for calls.
 func (g *givenConn) connect(ctx context.Context, p *Proxy) (*clientConn, error) {
 	version := p.opts.version()
-	s, err := serializerFor(version, p.opts.Serializer)
+	s, err := p.opts.serializerFor(version, p.opts.Serializer)
 	if err != nil {
 		return nil, err
 	}

@@ -1,8 +1,7 @@
 package core
 
 import (
-	"fmt"
-
+	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -19,18 +18,10 @@ func (o *ProxyOptions) version() int {
 }
 
 // serializerFor returns a serializer as a protocol has it.
-func serializerFor(version int, name string) (python.Serializer, error) {
-	find := python.SerializerByName
-	switch version {
-	case wire.ProtocolVersion:
-	case wire.Version48:
-		find = python.Pyro4SerializerByName
-	default:
-		return nil, &LocalError{Err: fmt.Errorf("core: unknown protocol %d, want %d or %d", version, wire.ProtocolVersion, wire.Version48)}
-	}
-	s, ok := find(name)
-	if !ok {
-		return nil, &LocalError{Err: fmt.Errorf("core: unknown serializer %q", name)}
+func (o *ProxyOptions) serializerFor(version int, name string) (python.Serializer, error) {
+	s, err := connect.Format(version, name, o.Formats)
+	if err != nil {
+		return nil, &LocalError{Err: err}
 	}
 	return s, nil
 }

@@ -13,6 +13,9 @@ import (
 )
 
 func (c *turn) answerPing(m wire.Message) error {
+	if c.kept != nil && m.HasAnnotation(wire.AnnotationKept) {
+		c.kept.Confirm()
+	}
 	h := wire.Header{Type: wire.MsgPing, Serializer: m.Serializer, Seq: m.Seq, Flags: wire.FlagCorrelationID, CorrelationID: m.CorrelationID}
 	if m.Flags&wire.FlagCorrelationID == 0 {
 		h.CorrelationID = wire.NewCorrelationID()
@@ -159,3 +162,6 @@ func (c *turn) prepare(h wire.Header, a Annotations, s python.Serializer, value 
 	}
 	return err
 }
+
+// notExecuted are the annotations of a reply whose method did not run.
+var notExecuted = Annotations{wire.AnnotationNotExecuted: nil}

@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -50,6 +51,7 @@ func (c *turn) answer(ctx context.Context, r *incoming) bool {
 		return false
 	}
 	call := c.newCall(ctx, r.Message, s)
+	call.number = r.call
 	call.observation = c.begin(r.Size)
 	start := len(c.out)
 	goesOn := c.invoke(call, r.Message, s)
@@ -61,7 +63,7 @@ func (c *turn) answer(ctx context.Context, r *incoming) bool {
 
 // invoke runs the method of a request and appends the reply to c.out.
 func (c *turn) invoke(call *servedCall, m wire.Message, s python.Serializer) bool {
-	if c.d.draining.Load() {
+	if c.refuses() {
 		c.replyError(call, m, s, python.ConnectionClosedError.New("server is shutting down"), notExecuted)
 		return false
 	}
@@ -118,9 +120,6 @@ func (c *turn) parseRequest(m wire.Message, s python.Serializer) (python.Request
 	}
 	return s.ParseRequest(m.Payload)
 }
-
-// notExecuted are the annotations of a reply whose method did not run.
-var notExecuted = Annotations{wire.AnnotationNotExecuted: nil}
 
 // requestError is what the client of an unreadable request gets: a ValueError, unless the
 // serializer chose a class.
@@ -248,6 +247,9 @@ func (m *method) run(call *servedCall, args []any, kwargs map[string]any) (any, 
 	values, err := m.Bind(args, kwargs)
 	if err != nil {
 		return nil, err
+	}
+	if number, ok := call.info.Annotations[once.Annotation]; ok && m.numbered != nil {
+		return m.numbered.Run(call, number, func(ctx context.Context) (any, error) { return m.Run(ctx, values) })
 	}
 	return m.Run(call, values)
 }

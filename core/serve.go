@@ -33,6 +33,7 @@ type serverConn struct {
 	share      *share.Conn                               // of what the daemon can do; nil if there is none for it
 	welcome    bool                                      // the handshake is done
 	ours       bool                                      // the client is a program of this project, as far as it said so
+	called     bool                                      // the client has made a call; not set if it makes many at once
 	streams    itemstream.Client                         // which the client reads
 	wantsMux   bool                                      // the client makes many calls at once
 	wantsSigns bool                                      // and takes signs of life
@@ -40,6 +41,7 @@ type serverConn struct {
 	offeredBy  string                                    // the object that the client has asked for when it connected,
 	offered    []string                                  // and its methods: those that packed messages number
 	kept       *answers.Session                          // of calls whose answers are kept; nil if there are none
+	outcome    answers.Outcome                           // of the object that the client has asked for when it connected
 	forwarder  Forwarder                                 // passes its calls on; nil if its object is here
 	forwards   *Visitor                                  // for forwarder
 	tell       atomic.Pointer[func(notice []byte) error] // nil until the handshake is done, and if the client makes one call after the other
@@ -80,8 +82,8 @@ func (c *serverConn) TakeMemory(n int) int { return c.share.TakeMemory(c.ctx, n)
 // GiveMemory implements [wire.Memory].
 func (c *serverConn) GiveMemory(n int) { c.share.GiveMemory(n) }
 
-// hold makes what was taken of the client's memory for the message that was read last the turn's, until
-// free is called: the connection may read on meanwhile.
+// hold makes what was taken of the client's memory for the message that was read last the turn's,
+// until free is called: the connection may read on meanwhile.
 func (c *turn) hold() { c.taken, c.Taken = c.Taken, 0 }
 
 func (c *turn) free() {
@@ -157,6 +159,7 @@ func (c *serverConn) answerAll(next func() (goesOn bool)) {
 			return
 		}
 		c.In.Calls++
+		c.called = true
 		if calls%aloneCalls == 0 {
 			alone = c.isAlone()
 		}
@@ -226,6 +229,11 @@ func (c *serverConn) recoverBug(ctx context.Context) {
 			slog.Any("peer", c.peer), slog.Any("panic", r), slog.Any("stack", traceback.Stack(2)))
 	}
 }
+
+// refuses reports whether a call has to go elsewhere, because the daemon is draining.  The first
+// call of a stock client is answered nevertheless: many connect for a single one, and would see an
+// error of it.
+func (c *serverConn) refuses() bool { return c.d.draining.Load() && (c.ours || c.called) }
 
 // wait returns when there is something to read.  A deadline holds if the daemon has an idle timeout
 // or is draining.  Shutdown sets draining, and then a read deadline on every connection: one that

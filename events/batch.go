@@ -116,7 +116,13 @@ func (b *batch) nextOfRun(e *Event) bool {
 // cutMessage returns the message that begins, with its length, at b[at], and where it ends; nil if
 // it is not whole or too long.
 func cutMessage(b []byte, at int) (message []byte, end int) {
-	n, width := binary.Uvarint(b[at:])
+	var n uint64
+	var width int
+	if head := b[at:]; len(head) >= 2 && head[0] >= 0x80 && head[1] < 0x80 { // up to 16 KiB, without a loop
+		n, width = uint64(head[0]&0x7f)|uint64(head[1])<<7, 2
+	} else {
+		n, width = binary.Uvarint(head)
+	}
 	start := at + width
 	if width <= 0 || n > MaxEventBytes || n > uint64(len(b)-start) {
 		return nil, at

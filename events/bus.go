@@ -25,8 +25,8 @@ const (
 	busCreated = "2006-01-02T15:04:05.000000"
 )
 
-// bus has the calls of the message bus among Pyro5's examples (examples/messagebus), whose programs run
-// with it as they are. Its topics are durable topics, so they are the same at all nodes.
+// bus has the calls of the message bus among Pyro5's examples (examples/messagebus), whose programs
+// run with it as they are. Its topics are durable topics, so they are the same at all nodes.
 type bus struct{ *cursors }
 
 // Bus returns the object to register under [BusID].
@@ -44,8 +44,8 @@ func (b *Broker) Bus() *expose.Servant {
 	}}
 }
 
-// topic returns a topic of the bus as the cluster has it, if the caller may do that to it. Other durable topics are not on the bus: their
-// subscribers expect something else.
+// topic returns a topic of the bus as the cluster has it, if the caller may do that to it. Other
+// durable topics are not on the bus: their subscribers expect something else.
 func (b bus) topic(ctx context.Context, action string, arg any) (name string, t fsm.Topic, err error) {
 	if name, err = b.rights.topicFor(ctx, action, arg); err != nil {
 		return "", t, err
@@ -101,7 +101,11 @@ func (b bus) callTopics(ctx context.Context, _ []any) (any, error) {
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	topics, seen := python.Set{}, b.rights.seen(ctx)
+	seen, err := b.rights.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
+	topics := python.Set{}
 	for t := range view.Topics("") {
 		if p, err := ParsePattern(t.Name); t.Settings == BusID && err == nil && seen(p) {
 			topics = append(topics, t.Name)
@@ -158,7 +162,8 @@ func (b bus) callUnsubscribe(ctx context.Context, args []any) (any, error) {
 // isOfBus reports whether a subscription was made by the message bus.
 func (id cursorID) isOfBus() bool { return strings.HasPrefix(id.name, busPrefix) }
 
-// busMessage returns an event as subscribers of the bus get it, which Python programs read as a Message.
+// busMessage returns an event as subscribers of the bus get it, which Python programs read as a
+// Message.
 func busMessage(topic uint64, e *fsm.Event) (any, error) {
 	kept := keptEvent("", e)
 	data, err := kept.Message()

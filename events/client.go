@@ -40,9 +40,10 @@ type ClientOptions struct {
 	// FromLeader reads durable topics at the node that leads.  It has events first: another node
 	// hears of one up to 20 ms later if no other follows.  But all such clients ask the same node.
 	FromLeader bool
-	// SameCluster is for programs that remember the numbers of events.  After [Client.TopicStatus] has
-	// answered once, it and [Client.Read] return [ErrOtherCluster] if the nodes belong to another
-	// cluster by now: one that was restored from a backup has other events under the latest numbers.
+	// SameCluster is for programs that remember the numbers of events.  After [Client.TopicStatus]
+	// has answered once, it and [Client.Read] return [ErrOtherCluster] if the nodes belong to
+	// another cluster by now: one that was restored from a backup has other events under the latest
+	// numbers.
 	SameCluster bool
 	// SilenceTimeout is how long a node may answer neither calls nor PING until another one is
 	// asked; zero means two seconds.  Between machines of one network 300 ms will do.
@@ -61,6 +62,7 @@ type Client struct {
 	session   session.Client         // numbers what changes durable topics, and knows the leader
 	writers   *failover.Proxy        // for that; the leader, if it is one of the nodes
 	readers   *failover.Proxy        // for what any node answers
+	shared    sharedProxies          // for durable subscriptions
 	cluster   atomic.Pointer[string] // id of the one that SameCluster means; nil until it is known
 
 	ctx    context.Context // ends with the client
@@ -86,6 +88,8 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	}
 	opts.Proxy.Plain, opts.Proxy.SilenceTimeout = false, opts.SilenceTimeout
 	c := &Client{opts: opts}
+	c.shared.opts = opts.Proxy
+	c.shared.opts.SilenceTimeout = leaderSilence
 	for _, node := range nodes {
 		uri, err := python.ParseURI("PYRONAME:" + ObjectID + "@" + node) // the form with a default port
 		if err != nil {
@@ -185,7 +189,8 @@ func (c *Client) Close() error {
 	return errors.Join(c.writers.Close(), c.readers.Close())
 }
 
-// TopicInfo describes a pattern that is subscribed to, or a topic that is durable or was published to.
+// TopicInfo describes a pattern that is subscribed to, or a topic that is durable or was published
+// to.
 type TopicInfo struct {
 	Pattern   string `pyro:"pattern"`   // "news", "prices.>" or a regular expression
 	Kind      string `pyro:"kind"`      // "topic", "durable", "wildcard" or "expression"

@@ -17,20 +17,21 @@ const (
 	courierPause   = 10 * time.Second       // between two attempts to reach a callback, at most
 	courierEvents  = 100                    // that a courier has
 
-	// courierAhead is how many handled events wait while others are being acknowledged. With those, and one
-	// more on each side, up to 20 come again when the leader dies.
+	// courierAhead is how many handled events wait while others are being acknowledged. With those,
+	// and one more on each side, up to 20 come again when the leader dies.
 	courierAhead = 9
 
 	lastAck = time.Second // for acknowledgements when a courier has to stop
 
-	// A callback that failed gets the event again after firstPause. The pause doubles with each try, up to
-	// lastPause.
+	// A callback that failed gets the event again after firstPause. The pause doubles with each
+	// try, up to lastPause.
 	firstPause = time.Second
 	lastPause  = 5 * time.Minute
 )
 
-// courier calls the callback of a durable subscription, one event at a time, while this node leads. The
-// fence keeps the courier of an earlier leader, whose process may have been stopped, from calling too.
+// courier calls the callback of a durable subscription, one event at a time, while this node leads.
+// The fence keeps the courier of an earlier leader, whose process may have been stopped, from
+// calling too.
 type courier struct {
 	*member
 	fence
@@ -73,7 +74,10 @@ func (cs *couriers) look() {
 	seen := map[cursorID]bool{}
 	for t := range cs.cluster.LocalView().Topics("") {
 		for x := range t.Cursors() {
-			if x.Callback == "" || !cs.rights.mayGet(cs.ctx, t.Name, x.By) {
+			if x.Callback == "" {
+				continue
+			}
+			if may, err := cs.rights.mayGet(cs.ctx, t.Name, x.By); err != nil || !may {
 				continue // its events wait
 			}
 			id := cursorID{t.Name, x.Name}

@@ -54,8 +54,8 @@ func (cs *cursors) idFor(ctx context.Context, topic, name any) (id cursorID, err
 	return id, nil
 }
 
-// callSubscribe has the events of a topic delivered to a callback, under a name. Start says where a new
-// subscription begins: "new", "first", "last" or the number of an event.
+// callSubscribe has the events of a topic delivered to a callback, under a name. Start says where a
+// new subscription begins: "new", "first", "last" or the number of an event.
 func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	id, err := cs.idFor(ctx, args[0], args[1])
 	if err != nil {
@@ -92,9 +92,9 @@ func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	return nil, cs.ensure(ctx, id, want)
 }
 
-// callOpen makes the caller a subscriber until its connection ends. Held are events that it has from
-// another leader. The answer has those that it can keep, and the subscriber's key. Or it has where the
-// leader is, which may be unknown.
+// callOpen makes the caller a subscriber until its connection ends. Held are events that it has
+// from another leader. The answer has those that it can keep, and the subscriber's key. Or it has
+// where the leader is, which may be unknown.
 func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	id, err := cs.idFor(ctx, args[0], args[1])
 	if err != nil {
@@ -126,6 +126,9 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	c, err := cs.of(id)
 	if err != nil {
 		return elsewhere, nil
+	}
+	if key, _ := options["left"].(string); key != "" {
+		cs.leave(ctx, key) // or else it would still have the events
 	}
 	m, err := c.join(ackWait)
 	if err != nil {
@@ -164,8 +167,8 @@ func settingsOf(options map[string]any) (want deliverySettings, ackWait time.Dur
 	return want, min(max(ackWait, minAckWait), maxAckWait), err
 }
 
-// callNext returns events for a subscriber, after its status. Kept are ranges of events that it has, and
-// has not begun with.
+// callNext returns events for a subscriber, after its status. Kept are ranges of events that it
+// has, and has not begun with.
 func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	key, most, encoded, seconds := args.String(), args.Int(), args.Bytes(), args.Float64()
 	if err := args.Err(); err != nil {
@@ -206,11 +209,15 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 // callLeave ends a subscriber before its connection has ended.
 func (cs *cursors) callLeave(ctx context.Context, args []any) (any, error) {
 	key, _ := args[0].(string)
+	cs.leave(ctx, key)
+	return nil, nil
+}
+
+func (cs *cursors) leave(ctx context.Context, key string) {
 	if m := cs.member(key); m != nil {
 		core.Untrack(ctx, m)
-		return nil, m.Close()
+		m.Close()
 	}
-	return nil, nil
 }
 
 // nextStatus begins the answer of next_events.

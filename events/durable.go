@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 	"github.com/pyro-cluster/pyro-cluster/internal/session"
 )
 
@@ -26,7 +27,8 @@ type durable struct {
 	arrivals arrivals
 }
 
-// apply runs the command that a call asks for. Its number is that of the call, so that it happens once.
+// apply runs the command that a call asks for. Its number is that of the call, so that it happens
+// once.
 func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if !d.isRunning() {
 		return fsm.Result{}, errNotRunning()
@@ -50,7 +52,7 @@ func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 
 // run runs a command. The error is one for callers, who learn why the command was refused.
 func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	ctx, cancel := patience.Limit(ctx, applyTimeout)
 	defer cancel()
 	r, err := d.cluster.Apply(ctx, c)
 	for waited := time.Duration(0); err == nil && r.Code == fsm.FormatNeeded && waited < formatWindow && pause(ctx, formatPoll); waited += formatPoll {
@@ -70,8 +72,8 @@ func unavailable(err error) error {
 	return python.ConnectionClosedError.New("event server: this node cannot answer now: %v", err)
 }
 
-// create makes a topic, or changes it. When it returns, all nodes that answer know that the events of
-// the topic are durable.
+// create makes a topic, or changes it. When it returns, all nodes that answer know that the events
+// of the topic are durable.
 func (d *durable) create(ctx context.Context, topic string, limits fsm.Limits, settings string) error {
 	if _, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPutTopic, Name: topic, Limits: limits, Settings: settings}); err != nil {
 		return err
@@ -111,8 +113,9 @@ func (d *durable) catchUp(ctx context.Context) error {
 	return err
 }
 
-// read returns events of a topic from a number on. If there are none it waits, and then returns none.
-func (d *durable) read(ctx context.Context, topic string, from uint64, wait time.Duration) ([]fsm.Event, error) {
+// read returns events of a topic from a number on. If there are none it waits, and then returns
+// none.
+func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]fsm.Event, error) {
 	if !d.isRunning() {
 		return nil, errNotRunning()
 	}
@@ -122,7 +125,7 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, wait time
 	defer over.Stop()
 	for sure := false; ; {
 		more := d.arrivals.next(topic)
-		events, err := d.cluster.ReadEvents(ctx, topic, from, answerBytes)
+		events, err := d.cluster.ReadEvents(ctx, topic, from, maxBytes)
 		if err != nil {
 			return nil, unavailable(err)
 		}
@@ -152,8 +155,8 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, wait time
 	}
 }
 
-// codeAttribute and numberAttribute of an exception have the code and the number of the [fsm.Result]
-// that it stands for.
+// codeAttribute and numberAttribute of an exception have the code and the number of the
+// [fsm.Result] that it stands for.
 const (
 	codeAttribute   = "code"
 	numberAttribute = "number"

@@ -25,7 +25,7 @@ func (d *durable) methods() []expose.Method {
 		{Name: "topic_status", Params: []expose.Param{topic}, Contract: expose.ReadOnly, Func: d.callStatus},
 		{Name: "event_at", Params: []expose.Param{topic, {Name: "nanoseconds"}}, Contract: expose.ReadOnly, Func: d.callNumberAt},
 		{Name: "append_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}}, Contract: expose.Idempotent, Direct: d.callAppend},
-		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", "")}, Contract: expose.ReadOnly, Direct: d.callRead},
+		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", ""), zero("max_bytes", int64(answerBytes))}, Contract: expose.ReadOnly, Direct: d.callRead},
 	}
 }
 
@@ -171,9 +171,12 @@ func (d *durable) callAppend(ctx context.Context, args *expose.Decoder, result *
 }
 
 func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
-	name, from, seconds, cluster := args.String(), args.Uint64(), args.Float64(), ""
+	name, from, seconds, cluster, maxBytes := args.String(), args.Uint64(), args.Float64(), "", uint64(answerBytes)
 	if args.More() {
 		cluster = args.String()
+	}
+	if args.More() {
+		maxBytes = args.Uint64()
 	}
 	if err := args.Err(); err != nil {
 		return err
@@ -193,7 +196,7 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	if err := d.checkCluster(cluster); err != nil {
 		return err
 	}
-	events, err := d.read(ctx, topic, from, min(wait, maxReadWait))
+	events, err := d.read(ctx, topic, from, int(min(maxBytes, answerBytes)), min(wait, maxReadWait))
 	if err == nil {
 		err = d.rights.renew(ctx, reading) // it may have waited for long
 	}

@@ -19,8 +19,8 @@ import (
 
 const (
 	defaultPending = 1000
-	// A node may keep a question for events for minAskWait, and the longer the quieter the topic is. It
-	// learns that a subscriber has died when it answers.
+	// A node may keep a question for events for minAskWait, and the longer the quieter the topic
+	// is. It learns that a subscriber has died when it answers.
 	minAskWait    = time.Second
 	maxAskWait    = 10 * time.Second
 	ackLimit      = 30 * time.Second
@@ -29,14 +29,14 @@ const (
 
 // DurableOptions say how to subscribe to a durable topic. The zero value is useful.
 type DurableOptions struct {
-	// From is the number of the first event that a new subscription gets: 1 for all that the topic has.
-	// Zero means the next event that is published. One that is there goes on where it was.
+	// From is the number of the first event that a new subscription gets: 1 for all that the topic
+	// has. Zero means the next event that is published. One that is there goes on where it was.
 	From uint64
-	// AckWait is how long the program may take for an event. When it has not acknowledged the event by
-	// then, a subscriber gets it again. Zero means 30 s; at least 1 s.
+	// AckWait is how long the program may take for an event. When it has not acknowledged the event
+	// by then, a subscriber gets it again. Zero means 30 s; at least 1 s.
 	AckWait time.Duration
-	// Pending is how many events that are not acknowledged this subscriber has at most, with those that
-	// Next will return. Zero means 1,000, which is the most.
+	// Pending is how many events that are not acknowledged this subscriber has at most, with those
+	// that Next will return. Zero means 1,000, which is the most.
 	Pending int
 	// Tries is how often subscribers get an event that nobody acknowledges. Then it is moved to the
 	// durable topic Dead. Zero leaves what the subscription has, which is no end at first.
@@ -45,9 +45,9 @@ type DurableOptions struct {
 	Dead string
 }
 
-// DurableSubscription is a subscription with a name, which the cluster remembers. It gets each event
-// until somebody has acknowledged it. Several subscribers with the same name share the events. Its
-// methods are safe for concurrent use.
+// DurableSubscription is a subscription with a name, which the cluster remembers. It gets each
+// event until somebody has acknowledged it. Several subscribers with the same name share the
+// events. Its methods are safe for concurrent use.
 type DurableSubscription struct {
 	c           *Client
 	topic, name string
@@ -77,12 +77,12 @@ type ackBatch struct {
 	err     error
 }
 
-// SubscribeDurable subscribes to a durable topic under a name. It makes the subscription if there is
-// none, and otherwise goes on where that was, whoever subscribed. Only [Client.Unsubscribe] ends it.
-// ctx bounds only the beginning.
+// SubscribeDurable subscribes to a durable topic under a name. It makes the subscription if there
+// is none, and otherwise goes on where that was, whoever subscribed. Only [Client.Unsubscribe] ends
+// it. ctx bounds only the beginning.
 //
-// The events come from the node that leads, wherever it is. When another one leads, the subscription
-// goes on there. What was acknowledged does not come again.
+// The events come from the node that leads, wherever it is. When another one leads, the
+// subscription goes on there. What was acknowledged does not come again.
 func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o DurableOptions) (*DurableSubscription, error) {
 	if err := errors.Join(CheckTopic(topic), checkText("subscription", name)); err != nil {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: %w", err)}
@@ -96,17 +96,23 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	ctx, cancel := c.until(ctx, openLimit)
 	defer cancel()
-	conn, err := s.open(ctx, python.URI{}, false)
+	conn, err := s.open(ctx, python.URI{}, "")
 	if err != nil {
 		s.cancel(err)
 		return nil, err
 	}
 	s.running.Add(2)
 	if !c.start(func() { defer s.running.Done(); s.read(conn) }) || !c.start(func() { defer s.running.Done(); s.acknowledge() }) {
-		conn.proxy.Close()
+		s.c.shared.release(conn.proxy)
 		return nil, core.ErrClosed
 	}
 	return s, nil
+}
+
+// subscribed is a subscriber as a node knows it.
+type subscribed struct {
+	proxy *sharedProxy
+	key   string
 }
 
 // Unsubscribe removes a durable subscription, and reports whether there was one.
@@ -119,10 +125,12 @@ func (c *Client) Unsubscribe(ctx context.Context, topic, name string) (removed b
 // returns them, unless the program does not call Next for so long that others should have them.
 func (s *DurableSubscription) touch() time.Duration { return min(s.opts.AckWait/3, maxAskWait) }
 
-// open subscribes at the node that leads. It looks for that until ctx ends, and first at another node
-// than the one that was left, if there was one.
-func (s *DurableSubscription) open(ctx context.Context, left python.URI, again bool) (*streamConn, error) {
-	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.touch()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again}
+// open subscribes at the node that leads. It looks for that until ctx ends. Left is the node that
+// did not answer, if there was one: another one is asked first. Key is what the subscriber had
+// there.
+func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*subscribed, error) {
+	again := key != ""
+	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.touch()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key}
 	var leader python.URI
 	for wait := backoff(0); ; {
 		node := leader
@@ -149,19 +157,17 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, again b
 	}
 }
 
-// isFinal reports whether another node would give the same answer. A subscription that was there before
-// outlives a mistake with certificates or secrets.
+// isFinal reports whether another node would give the same answer. A subscription that was there
+// before outlives a mistake with certificates or secrets.
 func isFinal(err error, again bool) bool {
 	return errors.Is(err, python.ValueError) || errors.Is(err, python.TypeError) || errors.Is(err, python.PermissionError) || !again && errors.Is(err, core.ErrNotAdmitted)
 }
 
 // openAt subscribes at a node, or returns the one that leads if it knows that.
-func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, options map[string]any) (conn *streamConn, leader python.URI, err error) {
+func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, options map[string]any) (conn *subscribed, leader python.URI, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	opts := s.c.opts.Proxy
-	opts.SilenceTimeout = leaderSilence
-	conn = &streamConn{node: node, proxy: core.NewProxy(node, opts)}
+	conn = &subscribed{proxy: s.c.shared.take(node)}
 	var answer struct {
 		Leader, Key string
 		Held        []byte
@@ -170,11 +176,11 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, appendRanges(nil, rangesOf(held)))
 	if err == nil && answer.Key != "" {
 		kept, err := parseRanges(answer.Held)
-		conn.id = answer.Key
+		conn.key = answer.Key
 		s.keep(kept)
 		return conn, leader, err
 	}
-	conn.proxy.Close()
+	s.c.shared.release(conn.proxy)
 	if err == nil && answer.Leader != "" {
 		leader, err = python.ParseURI("PYRO:" + ObjectID + "@" + answer.Leader)
 	}
@@ -198,18 +204,18 @@ func (s *DurableSubscription) keep(ranges []fsm.Range) {
 }
 
 // read asks for events until the subscription ends, at whichever node leads.
-func (s *DurableSubscription) read(conn *streamConn) {
+func (s *DurableSubscription) read(conn *subscribed) {
 	for {
 		err := s.follow(conn)
-		if s.ctx.Err() != nil {
+		if err != nil || s.ctx.Err() != nil {
 			// Whoever subscribes next is to get first what was left here.
 			ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
-			_ = conn.proxy.Call(ctx, "leave_subscription", nil, conn.id)
+			_ = conn.proxy.Call(ctx, "leave_subscription", nil, conn.key)
 			cancel()
 		}
-		conn.proxy.Close()
+		s.c.shared.release(conn.proxy)
 		if err == nil {
-			conn, err = s.open(s.ctx, conn.node, true)
+			conn, err = s.open(s.ctx, conn.proxy.node, conn.key)
 		}
 		if err != nil {
 			s.end(err)
@@ -218,8 +224,9 @@ func (s *DurableSubscription) read(conn *streamConn) {
 	}
 }
 
-// follow gets events from a node until that does not lead any more. The error ends the subscription.
-func (s *DurableSubscription) follow(conn *streamConn) error {
+// follow gets events from a node until that does not lead any more. The error ends the
+// subscription.
+func (s *DurableSubscription) follow(conn *subscribed) error {
 	for {
 		most, waiting := s.room()
 		if s.ctx.Err() != nil {
@@ -285,13 +292,13 @@ func (s *DurableSubscription) patience() time.Duration {
 }
 
 // ask asks a node for events. Open is false if it does not lead.
-func (s *DurableSubscription) ask(conn *streamConn, most int, waiting []fsm.Range) (events []Event, open bool, err error) {
+func (s *DurableSubscription) ask(conn *subscribed, most int, waiting []fsm.Range) (events []Event, open bool, err error) {
 	wait := s.patience()
 	ctx, cancel := context.WithTimeout(s.ctx, wait+readTimeout)
 	defer cancel()
 	call := core.NewInvocation("next_events")
 	defer call.Free()
-	call.Args.String(conn.id)
+	call.Args.String(conn.key)
 	call.Args.Int(most)
 	call.Args.Bytes(appendRanges(nil, waiting))
 	call.Args.Float64(wait.Seconds())
@@ -336,8 +343,8 @@ func (s *DurableSubscription) end(err error) {
 	s.wakeLocked()
 }
 
-// Next returns the next event. The program has AckWait to acknowledge it. The error is the cause of ctx
-// when that has ended, [core.ErrClosed] after Close, or wraps [ErrUnknownTopic] or
+// Next returns the next event. The program has AckWait to acknowledge it. The error is the cause of
+// ctx when that has ended, [core.ErrClosed] after Close, or wraps [ErrUnknownTopic] or
 // [ErrUnknownSubscription] if these were removed. While no node leads, Next waits.
 func (s *DurableSubscription) Next(ctx context.Context) (Event, error) {
 	s.enter(1)
@@ -378,8 +385,8 @@ func (s *DurableSubscription) enter(by int) {
 	s.signalRoom()
 }
 
-// All returns the events until ctx ends, or the subscription; the last error is yielded if it is not
-// that of ctx.
+// All returns the events until ctx ends, or the subscription; the last error is yielded if it is
+// not that of ctx.
 func (s *DurableSubscription) All(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for {
@@ -398,8 +405,8 @@ func (s *DurableSubscription) signalRoom() {
 	}
 }
 
-// Ack acknowledges events. When it returns without an error, no subscriber gets them again. Calls of
-// several goroutines share messages, and one call can have many events. On error they may be
+// Ack acknowledges events. When it returns without an error, no subscriber gets them again. Calls
+// of several goroutines share messages, and one call can have many events. On error they may be
 // acknowledged, or come again.
 func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 	if len(events) == 0 {

@@ -126,8 +126,8 @@ func TestDurableSubscription(t *testing.T) {
 	})
 }
 
-// TestAckWait: an event that is not acknowledged in time goes to another subscriber. The time of one
-// that waits in a client begins when the program takes it.
+// TestAckWait: an event that is not acknowledged in time goes to another subscriber. The time of
+// one that waits in a client begins when the program takes it.
 func TestAckWait(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T, c *Client, _ *Standalone, _ *fakeNet) {
@@ -156,8 +156,8 @@ func TestAckWait(t *testing.T) {
 	})
 }
 
-// TestStalledSubscriber: a program that takes no more events keeps none from others, and goes on when
-// it calls Next.
+// TestStalledSubscriber: a program that takes no more events keeps none from others, and goes on
+// when it calls Next.
 func TestStalledSubscriber(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T, c *Client, _ *Standalone, _ *fakeNet) {
@@ -312,8 +312,8 @@ func TestQueueGroup(t *testing.T) {
 	}
 }
 
-// TestSubscriptionFollowsLeader: a subscription goes on with the next leader, which gives it nothing
-// that was acknowledged, nor what it still has.
+// TestSubscriptionFollowsLeader: a subscription goes on with the next leader, which gives it
+// nothing that was acknowledged, nor what it still has.
 func TestSubscriptionFollowsLeader(t *testing.T) {
 	t.Parallel()
 	cluster := newTestCluster(t, "n1", "n2", "n3")
@@ -339,4 +339,55 @@ func TestSubscriptionFollowsLeader(t *testing.T) {
 			t.Fatalf("got %v, want each event once, in their order", got)
 		}
 	}
+}
+
+// TestSubscriptionsShareConnections: a client with many durable subscriptions needs few
+// connections, and none after the last one has ended.
+func TestSubscriptionsShareConnections(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, c *Client, _ *Standalone, _ *fakeNet) {
+		mustCreate(t, c, "t", TopicOptions{})
+		var all []*DurableSubscription
+		for i := range maxSharing + 1 {
+			all = append(all, mustSubscribeDurable(t, c, fmt.Sprint(i), DurableOptions{}))
+		}
+		if n := len(c.shared.all); n != 2 {
+			t.Errorf("%d subscriptions have %d connections, want 2", len(all), n)
+		}
+		appendSome(t, c, 1)
+		for _, s := range all {
+			take(t, s, 1)
+			s.Close()
+		}
+		if n := len(c.shared.all); n != 0 {
+			t.Errorf("%d connections are left, want none", n)
+		}
+	})
+}
+
+// TestSubscriberOfRemovedTopic: when a topic is removed, the node forgets who subscribed to it,
+// though the client has subscriptions to others on the same connection.
+func TestSubscriberOfRemovedTopic(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, c *Client, _ *Standalone, net *fakeNet) {
+		mustCreate(t, c, "other", TopicOptions{})
+		if _, err := c.SubscribeDurable(t.Context(), "other", "s", DurableOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		mustCreate(t, c, "t", TopicOptions{})
+		s := mustSubscribeDurable(t, c, "s", DurableOptions{})
+		if _, err := c.RemoveTopic(t.Context(), "t"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Next(t.Context()); !errors.Is(err, ErrUnknownSubscription) {
+			t.Errorf("after the topic was removed: got %v", err)
+		}
+		synctest.Wait()
+		cs := net.broker.cursors
+		cs.mu.Lock()
+		defer cs.mu.Unlock()
+		if len(cs.members) != 1 {
+			t.Errorf("the node remembers %d subscribers, want 1", len(cs.members))
+		}
+	})
 }

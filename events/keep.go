@@ -6,9 +6,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
-// kept is what became of the events that a call published to a durable topic, or to one that was denied.
+// kept is what became of the events that a call published to a durable topic, or to one that was
+// denied.
 type kept struct {
 	Topic string `pyro:"topic"` // as the state has it
 	Count int    `pyro:"count"` // events
@@ -17,7 +19,8 @@ type kept struct {
 	Text string   `pyro:"text"`
 	// Unsure says that the node does not know. The publisher can ask any node again.
 	Unsure bool `pyro:"unsure"`
-	// Denied says why the publisher may not publish to the topic, which need not be a durable one then.
+	// Denied says why the publisher may not publish to the topic, which need not be a durable one
+	// then.
 	Denied string `pyro:"denied"`
 }
 
@@ -35,9 +38,9 @@ type part struct {
 	events []submission
 }
 
-// divide returns a command for each durable topic that v has among those of the events, and the other
-// events. It leaves out those for topics in denied. The Sequence of a command is the place of its first
-// event.
+// divide returns a command for each durable topic that v has among those of the events, and the
+// other events. It leaves out those for topics in denied. The Sequence of a command is the place of
+// its first event.
 func divide(v *fsm.View, events []submission, denied []kept) (commands []fsm.Command, others []part) {
 	if !v.HasTopics() && len(denied) == 0 {
 		return nil, []part{{0, events}}
@@ -89,7 +92,7 @@ func (d *durable) keep(ctx context.Context, commands []fsm.Command) []kept {
 	if len(commands) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	ctx, cancel := patience.Limit(ctx, applyTimeout)
 	defer cancel()
 	results := make([]kept, len(commands))
 	run := func(i int) {

@@ -11,14 +11,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Replay returns the events that a durable topic has at the time of the call, from the given number on,
-// in their order. It remembers nothing of who reads. An error is the last that it yields.
+// Replay returns the events that a durable topic has at the time of the call, from the given number
+// on, in their order. It keeps no state about the reader. An error is the last that it yields.
 func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		status, err := c.TopicStatus(ctx, topic)
 		for err == nil && from <= status.Last {
 			var events []Event
-			events, err = c.readOnce(ctx, topic, from, 0)
+			events, err = c.readOnce(ctx, topic, from, answerBytes, 0)
 			if err == nil && len(events) == 0 {
 				return // purged meanwhile
 			}
@@ -35,8 +35,8 @@ func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq
 	}
 }
 
-// Latest returns the last event of each key that a durable topic has, in the order of the events. It
-// reads the whole topic, and holds what it returns in memory.
+// Latest returns the last event of each key that a durable topic has, in the order of the events.
+// It reads the whole topic, and holds what it returns in memory.
 func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
 	latest := map[string]Event{}
 	for e, err := range c.Replay(ctx, topic, 1) {
@@ -51,8 +51,9 @@ func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
 	return slices.SortedFunc(maps.Values(latest), func(a, b Event) int { return cmp.Compare(a.Number, b.Number) }), nil
 }
 
-// NumberAt returns the number of the first event of a durable topic that came at a time or later, by the
-// clock of the leader. If there is none, it returns the number that the next event will have.
+// NumberAt returns the number of the first event of a durable topic that came at a time or later,
+// by the clock of the leader. If there is none, it returns the number that the next event will
+// have.
 func (c *Client) NumberAt(ctx context.Context, topic string, at time.Time) (number uint64, err error) {
 	err = c.ask(ctx, c.readers, topic, "event_at", &number, at.UnixNano())
 	return number, err

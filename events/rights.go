@@ -2,23 +2,24 @@ package events
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Guard says who may do what with topics. Package acl has one, and explains the actions. A broker asks
-// again about those who read, when a document of the cluster has changed: the rules may be one.
+// Guard says who may do what with topics. Package acl has one, and explains the actions. A broker
+// asks again about those who read, when a document of the cluster has changed: the rules may be
+// one.
 type Guard interface {
-	// Check returns nil if the caller of ctx may do something to a topic, and otherwise an error for the
-	// caller, which is a [python.PermissionError]. The topic is in lower case, and a star in it stands for
-	// any text.
+	// Check returns nil if the caller of ctx may do something to a topic, and otherwise an error
+	// for the caller, which is a [python.PermissionError]. The topic is in lower case, and a star
+	// in it stands for any text.
 	Check(ctx context.Context, action, topic string) error
-	// Allows is Check for topics that are left out of lists.
-	Allows(ctx context.Context, action, topic string) bool
-	// Who returns a text that names the caller of ctx, and As a context in which that one asks, also at
+	// Allowed returns to which topics the caller of ctx may do something, for lists that leave out
+	// the others. The error is for the caller: it is not known yet who may do what.
+	Allowed(ctx context.Context, action string) (func(name string) bool, error)
+	// Who returns a text that names the caller of ctx, and As a context with that caller, also at
 	// another node.  The broker remembers who has subscribed a callback.
 	Who(ctx context.Context) string
 	As(ctx context.Context, who string) context.Context
@@ -36,8 +37,10 @@ const (
 type openGuard struct{}
 
 func (openGuard) Check(context.Context, string, string) error { return nil }
-func (openGuard) Allows(context.Context, string, string) bool { return true }
-func (openGuard) Who(context.Context) string                  { return "" }
+func (openGuard) Allowed(context.Context, string) (func(string) bool, error) {
+	return func(string) bool { return true }, nil
+}
+func (openGuard) Who(context.Context) string { return "" }
 func (openGuard) As(ctx context.Context, _ string) context.Context {
 	return ctx
 }
@@ -106,18 +109,24 @@ func (r *rights) renew(ctx context.Context, g *grant) error {
 	return nil
 }
 
-// mayGet reports whether a callback still gets the events of a topic: one of those who have subscribed it
-// has to have the right.
-func (r *rights) mayGet(ctx context.Context, topic string, by ...string) bool {
-	return len(by) == 0 || slices.ContainsFunc(by, func(who string) bool {
-		return who == "" || r.Allows(r.As(ctx, who), subscribeAction, topic)
-	})
+// mayGet reports whether a callback still gets the events of a topic: one of those who have
+// subscribed it has to have the right.
+func (r *rights) mayGet(ctx context.Context, topic string, by ...string) (bool, error) {
+	for _, who := range by {
+		if who == "" {
+			return true, nil
+		}
+		if allowed, err := r.Allowed(r.As(ctx, who), subscribeAction); err != nil || allowed(topic) {
+			return err == nil, err
+		}
+	}
+	return len(by) == 0, nil
 }
 
 // denied returns the topics to which the caller may not publish, with the number of their events.
-func (r *rights) denied(ctx context.Context, events []submission) (list []kept) {
-	if r.Allows(ctx, publishAction, "*") {
-		return nil
+func (r *rights) denied(ctx context.Context, events []submission) (list []kept, err error) {
+	if allowed, err := r.Allowed(ctx, publishAction); err != nil || allowed("*") {
+		return nil, err
 	}
 	places := map[string]int{} // in list, by topic; -1 for one that is allowed
 	place := func(topic string) int {
@@ -140,16 +149,19 @@ func (r *rights) denied(ctx context.Context, events []submission) (list []kept) 
 			list[p].Count++
 		}
 	}
-	return list
+	return list, nil
 }
 
 // seen returns which patterns the caller finds in lists: those of topics that it may publish or
 // subscribe to.
-func (r *rights) seen(ctx context.Context) func(Pattern) bool {
-	if r.Allows(ctx, subscribeAction, "*") || r.Allows(ctx, publishAction, "*") {
-		return func(Pattern) bool { return true }
+func (r *rights) seen(ctx context.Context) (func(Pattern) bool, error) {
+	maySubscribe, err := r.Allowed(ctx, subscribeAction)
+	if err != nil {
+		return nil, err
 	}
-	return func(p Pattern) bool {
-		return r.Allows(ctx, subscribeAction, p.Glob()) || r.Allows(ctx, publishAction, p.Glob())
+	mayPublish, err := r.Allowed(ctx, publishAction)
+	if err != nil {
+		return nil, err
 	}
+	return func(p Pattern) bool { return maySubscribe(p.Glob()) || mayPublish(p.Glob()) }, nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,6 +27,15 @@ type guarded struct {
 	t      *testing.T
 	state  *Standalone
 	dialed int // connections of proxies
+
+	forgetful atomic.Bool // the node does not know yet what joe may do
+}
+
+func (w *guarded) ready(ctx context.Context) error {
+	if c, _ := acl.CallerFrom(ctx); c.Name == "joe" && w.forgetful.Load() {
+		return python.ConnectionClosedError.New("no rules yet")
+	}
+	return nil
 }
 
 var secrets = map[string]string{"ann": "ann:1", "joe": "joe:2"}
@@ -40,7 +50,7 @@ func inGuardedWorld(t *testing.T, joeMay string, f func(t *testing.T, w *guarded
 		}
 		w := &guarded{fakeNet: newFakeNet(t), t: t}
 		w.daemon.ValidateHandshake = auth.Require(secret)
-		b := NewBroker(BrokerOptions{Proxy: core.ProxyOptions{Dial: w.dial}, Guard: acl.NewGuard(w.rules, acl.GuardOptions{})})
+		b := NewBroker(BrokerOptions{Proxy: core.ProxyOptions{Dial: w.dial}, Guard: acl.NewGuard(w.rules, acl.GuardOptions{Ready: w.ready})})
 		w.state = NewStandalone(b.Changes)
 		w.allow(joeMay)
 		ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
@@ -91,7 +101,8 @@ func (w *guarded) proxy(who, object string) *core.Proxy {
 	return p
 }
 
-// publishEvents is the call of a client that numbers its events. It returns why one of them was refused.
+// publishEvents is the call of a client that numbers its events. It returns why one of them was
+// refused.
 func publishEvents(method string, topics ...string) func(ctx context.Context, p *core.Proxy) error {
 	return func(ctx context.Context, p *core.Proxy) error {
 		s, _ := python.SerializerByName(defaultMessage)
@@ -219,8 +230,8 @@ func TestRightsAtOnce(t *testing.T) {
 	})
 }
 
-// TestRightsWithinBatch: events of one call may be of several parts of a program. Those that are allowed
-// are published, in their order, whether their topics are durable or not.
+// TestRightsWithinBatch: events of one call may be of several parts of a program. Those that are
+// allowed are published, in their order, whether their topics are durable or not.
 func TestRightsWithinBatch(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["publish:joe.*"]`, func(t *testing.T, w *guarded) {
@@ -261,7 +272,8 @@ func TestRightsWithinBatch(t *testing.T) {
 	})
 }
 
-// TestRightsWithdrawn: who reads gets nothing more when the rules have changed, whatever waits by then.
+// TestRightsWithdrawn: who reads gets nothing more when the rules have changed, whatever waits by
+// then.
 func TestRightsWithdrawn(t *testing.T) {
 	t.Parallel()
 	const may, mayNot = `["subscribe:joe.*"]`, `["publish:joe.*"]`
@@ -331,8 +343,9 @@ func TestRightsWithdrawn(t *testing.T) {
 	})
 }
 
-// TestRightsOfCallbacksWithdrawn: callbacks get nothing while those who subscribed them may not have the
-// events, whatever waits by then. Those of a durable topic wait for the right to come back.
+// TestRightsOfCallbacksWithdrawn: callbacks get nothing while those who subscribed them may not
+// have the events, whatever waits by then. Those of a durable topic wait for the right to come
+// back.
 func TestRightsOfCallbacksWithdrawn(t *testing.T) {
 	t.Parallel()
 	const may, mayNot = `["subscribe:joe.*"]`, `["publish:joe.*"]`
@@ -377,6 +390,35 @@ func TestRightsOfCallbacksWithdrawn(t *testing.T) {
 			if fmt.Sprint(tt.got) != tt.want {
 				t.Errorf("%s: got %v, want %s", tt.name, tt.got, tt.want)
 			}
+		}
+	})
+}
+
+// TestRightsUnknown: a node that does not know the rules yet keeps the events of a callback for
+// later, and tells nobody that there are no topics.
+func TestRightsUnknown(t *testing.T) {
+	t.Parallel()
+	inGuardedWorld(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
+		ann, joe := w.clientOf("ann"), w.proxy("joe", ObjectID)
+		var c callee
+		w.daemon.ValidateHandshake = nil // the callback lets everybody in
+		defer w.serveObject("plain:1", c.servant()).cut()
+		if err := joe.Call(t.Context(), "subscribe", nil, "joe.a", "PYRO:"+ObjectID+"@plain:1"); err != nil {
+			t.Fatal(err)
+		}
+		w.forgetful.Store(true)
+		if err := ann.Publish(t.Context(), "joe.a", "early"); err != nil {
+			t.Fatal(err)
+		}
+		if err := joe.Call(t.Context(), "topics", nil); !errors.Is(err, python.ConnectionClosedError) {
+			t.Errorf("topics: got %v, want that another node is asked", err)
+		}
+		time.Sleep(time.Minute)
+		early := len(c.calls())
+		w.forgetful.Store(false)
+		time.Sleep(time.Second)
+		if late := len(c.calls()) - early; early != 0 || late != 1 {
+			t.Errorf("callback: got %d events before the rules were known, and %d then; want 0 and 1", early, late)
 		}
 	})
 }
@@ -443,8 +485,8 @@ func TestRightsOfDeadTopic(t *testing.T) {
 	})
 }
 
-// TestUnsubscribeWithRights: a text may stand for a topic and for an expression, and the caller needs no
-// right to the other.
+// TestUnsubscribeWithRights: a text may stand for a topic and for an expression, and the caller
+// needs no right to the other.
 func TestUnsubscribeWithRights(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
@@ -460,8 +502,8 @@ func TestUnsubscribeWithRights(t *testing.T) {
 	})
 }
 
-// BenchmarkPublishWithRights is calls that publish one event, at a node without a guard, with one but no
-// rules, and with rules for the caller.
+// BenchmarkPublishWithRights is calls that publish one event, at a node without a guard, with one
+// but no rules, and with rules for the caller.
 func BenchmarkPublishWithRights(b *testing.B) {
 	rules := `rules: [{who: joe, may: ["publish:prices.*", "publish:news"]}]`
 	for _, bb := range []struct{ name, rules string }{{"no guard", "none"}, {"no rules", ""}, {"rules", rules}} {

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -51,7 +52,7 @@ func (b *Broker) Servant() *expose.Servant {
 		{Name: "open_stream", Params: required("options"), Func: b.callOpenStream},
 		{Name: "read_stream", Params: required("stream", "wait"), Direct: b.callReadStream},
 		{Name: "close_stream", Params: required("stream"), Contract: expose.Idempotent, Func: b.callCloseStream},
-		{Name: "topics", Contract: expose.ReadOnly, Func: func(ctx context.Context, _ []any) (any, error) { return b.callTopics(ctx), nil }},
+		{Name: "topics", Contract: expose.ReadOnly, Func: b.callTopics},
 	})}
 }
 
@@ -102,7 +103,8 @@ func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {
 	return nil, b.publishParts(ctx, publisherID{}, 0, others)
 }
 
-// serializerOf returns the serializer of a call, so that tuples, sets and so on arrive as what they are.
+// serializerOf returns the serializer of a call, so that tuples, sets and so on arrive as what they
+// are.
 func serializerOf(ctx context.Context) (python.Serializer, error) {
 	name := defaultMessage
 	if info := core.CallInfoFrom(ctx); info != nil {
@@ -182,9 +184,9 @@ func (n *numberedEvents) divide(v *fsm.View, denied []kept) (commands []fsm.Comm
 	return commands, others
 }
 
-// callPublishEvents is publish for many events, whose publisher numbers them. They may come from several
-// parts of a program, so it publishes those that it may. It returns what became of those for durable
-// topics and of those that were refused, or None if all is well.
+// callPublishEvents is publish for many events, whose publisher numbers them. They may come from
+// several parts of a program, so it publishes those that it may. It returns what became of those
+// for durable topics and of those that were refused, or None if all is well.
 func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	n, err := parseNumbered(args)
 	if err != nil {
@@ -193,7 +195,10 @@ func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, re
 	if !b.isRunning() {
 		return errNotRunning()
 	}
-	denied := b.rights.denied(ctx, n.events)
+	denied, err := b.rights.denied(ctx, n.events)
+	if err != nil {
+		return err
+	}
 	commands, others := n.divide(b.cluster.LocalView(), denied)
 	results := append(b.durable.keep(ctx, commands), denied...)
 	if len(others) == 0 {
@@ -210,8 +215,8 @@ func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, re
 	return nil
 }
 
-// callConfirmEvents makes sure that durable topics have what may have been published to them, and tells
-// which those are. It does nothing for others.
+// callConfirmEvents makes sure that durable topics have what may have been published to them, and
+// tells which those are. It does nothing for others.
 func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	n, err := parseNumbered(args)
 	if err != nil {
@@ -224,7 +229,10 @@ func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, re
 	if err != nil {
 		return unavailable(err)
 	}
-	denied := b.rights.denied(ctx, n.events)
+	denied, err := b.rights.denied(ctx, n.events)
+	if err != nil {
+		return err
+	}
 	commands, _ := n.divide(view, denied)
 	results := append(b.durable.keep(ctx, commands), denied...)
 	if slices.ContainsFunc(results, func(k kept) bool { return k.Unsure }) {
@@ -237,36 +245,44 @@ func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, re
 // parseSubmissions takes apart what appendSubmission wrote. The payloads are parts of encoded.
 func parseSubmissions(encoded []byte) (events []submission, err error) {
 	r := reader{b: encoded}
-	var last submission // most events are like the one before
+	var e submission
+	var head []byte // of e; most events have the same as the one before
 	for len(r.b) > 0 {
 		if len(events) == maxPublishEvents {
 			return nil, python.ValueError.New("more than %d events", maxPublishEvents)
 		}
-		r.publisher()
-		r.uint()
-		r.int()
-		topic, serializer, payload := r.bytes(maxTopicBytes), r.byte(), r.bytes(MaxEventBytes)
+		if start := r.b; head != nil && bytes.HasPrefix(start, head) {
+			r.b = start[len(head):]
+		} else if e, err = parseSubmissionHead(&r); err != nil {
+			return nil, err
+		} else {
+			head = start[:len(start)-len(r.b)]
+		}
+		payload := r.bytes(MaxEventBytes)
 		if r.err != nil {
 			return nil, r.err
-		}
-		if string(topic) != last.topic || len(events) == 0 {
-			last.topic = string(topic)
-			if err := CheckTopic(last.topic); err != nil {
-				return nil, err
-			}
-		}
-		if serializer != last.serializer || len(events) == 0 {
-			if _, ok := python.SerializerByID(serializer); !ok {
-				return nil, python.ValueError.New("message in unknown serializer %d", serializer)
-			}
-			last.serializer = serializer
 		}
 		if events == nil {
 			events = make([]submission, 0, min(len(encoded)/(len(encoded)-len(r.b))+1, maxPublishEvents))
 		}
-		events = append(events, submission{last.topic, last.serializer, payload})
+		events = append(events, submission{e.topic, e.serializer, payload})
 	}
-	return events, r.err
+	return events, nil
+}
+
+// parseSubmissionHead reads what stands before the message of an event.
+func parseSubmissionHead(r *reader) (submission, error) {
+	r.publisher()
+	r.uint()
+	r.int()
+	e := submission{topic: r.string(maxTopicBytes), serializer: r.byte()}
+	if r.err != nil {
+		return e, r.err
+	}
+	if _, ok := python.SerializerByID(e.serializer); !ok {
+		return e, python.ValueError.New("message in unknown serializer %d", e.serializer)
+	}
+	return e, CheckTopic(e.topic)
 }
 
 func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(string) (Pattern, error)) (any, error) {
@@ -352,14 +368,19 @@ func (b *Broker) callUnsubscribe(ctx context.Context, args []any) (any, error) {
 }
 
 // unsubscribable returns the patterns that a text may stand for, since Pyro3 takes topics and
-// expressions in one call. It leaves out one that the caller may not subscribe to, if there is another.
+// expressions in one call. It leaves out one that the caller may not subscribe to, if there is
+// another.
 func (b *Broker) unsubscribable(ctx context.Context, text string) (patterns []string, err error) {
+	allowed, err := b.rights.Allowed(ctx, subscribeAction)
+	if err != nil {
+		return nil, err
+	}
 	denied := ""
 	for _, parse := range []func(string) (Pattern, error){ParsePattern, ParseExpression} {
 		p, err := parse(text)
 		switch {
 		case err != nil:
-		case b.rights.Allows(ctx, subscribeAction, p.Glob()):
+		case allowed(p.Glob()):
 			patterns = append(patterns, p.String())
 		default:
 			denied = cmp.Or(denied, p.Glob())
@@ -453,7 +474,11 @@ func (t topicInfos) of(p Pattern) *TopicInfo {
 }
 
 // callTopics lists what [TopicInfo] describes.
-func (b *Broker) callTopics(ctx context.Context) []any {
+func (b *Broker) callTopics(ctx context.Context, _ []any) (any, error) {
+	seen, err := b.rights.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
 	infos := topicInfos{}
 	b.peers.mu.Lock()
 	for _, p := range b.peers.nodes {
@@ -484,7 +509,7 @@ func (b *Broker) callTopics(ctx context.Context) []any {
 			}
 		}
 	}
-	list, seen := []any{}, b.rights.seen(ctx)
+	list := []any{}
 	for _, key := range slices.Sorted(maps.Keys(infos)) {
 		if p, err := topic.FromString(key); err != nil || !seen(p) {
 			continue
@@ -492,7 +517,7 @@ func (b *Broker) callTopics(ctx context.Context) []any {
 		i := infos[key]
 		list = append(list, map[string]any{"pattern": i.Pattern, "kind": i.Kind, "streams": i.Streams, "callbacks": i.Callbacks, "nodes": i.Nodes, "published": i.Published})
 	}
-	return list
+	return list, nil
 }
 
 // textList takes one string, or several in a list, tuple or set.

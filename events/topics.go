@@ -15,8 +15,8 @@ import (
 
 // The bounds of what durable topics take.
 const (
-	// MaxDurableBytes bounds the encoded message of an event of a durable topic: 1 MiB, and what the
-	// serializer adds.
+	// MaxDurableBytes bounds the encoded message of an event of a durable topic: 1 MiB, and what
+	// the serializer adds.
 	MaxDurableBytes = 1<<20 + 1<<10
 	// MaxAppendBytes bounds the events of one [Client.Append], with 40 bytes more for each.
 	MaxAppendBytes = MaxDurableBytes + 32<<10
@@ -29,8 +29,8 @@ const (
 // ErrUnknownTopic means that a topic was not created, or is removed.
 var ErrUnknownTopic = errors.New("events: unknown topic")
 
-// ErrUnknownSubscription means that a topic has no durable subscription with that name. It may have been
-// removed.
+// ErrUnknownSubscription means that a topic has no durable subscription with that name. It may have
+// been removed.
 var ErrUnknownSubscription = errors.New("events: unknown subscription")
 
 // ErrDiskFull means that a topic takes no events since the disk of a node is full. None is lost.
@@ -53,8 +53,8 @@ func (e *ConflictError) Error() string {
 // CallOutcome is what [core.OutcomeOf] returns for the error.
 func (e *ConflictError) CallOutcome() core.CallOutcome { return core.CallNotExecuted }
 
-// TopicOptions say which events a durable topic keeps. When a limit is exceeded, the oldest go. Zero
-// is no limit.
+// TopicOptions say which events a durable topic keeps. When a limit is exceeded, the oldest go.
+// Zero is no limit.
 type TopicOptions struct {
 	Keep      time.Duration // how long an event is kept; it may stay for a sixteenth longer
 	MaxBytes  int64         // on the disk of each node; up to a sixteenth less may be kept
@@ -63,7 +63,7 @@ type TopicOptions struct {
 }
 
 // ObjectLog as the Settings of a topic says that it has the calls of an object, or the like. Nobody
-// gets its events who has not asked for the topic by [Client.Read] or a durable subscription.
+// gets its events without asking for the topic by [Client.Read] or a durable subscription.
 const ObjectLog = "log of an object"
 
 // TopicStatus is what the cluster knows of a durable topic.
@@ -88,8 +88,8 @@ type SubscriptionStatus struct {
 
 // NewEvent is an event for a durable topic.
 type NewEvent struct {
-	// ID makes the topic take the event once. It remembers the latest 262,144 ids of all topics. Events
-	// without one are taken each time.
+	// ID makes the topic take the event once. It remembers the latest 262,144 ids of all topics.
+	// Events without one are taken each time.
 	ID string
 	// Key is what the event is about. A reader may want only the last event of each.
 	Key string
@@ -98,8 +98,8 @@ type NewEvent struct {
 }
 
 // CreateTopic makes a topic durable: all events that are published to it from then on are kept, and
-// acknowledged when a majority of the nodes has them on disk. It changes the options of a topic that
-// is durable already.
+// acknowledged when a majority of the nodes has them on disk. It changes the options of a topic
+// that is durable already.
 func (c *Client) CreateTopic(ctx context.Context, topic string, o TopicOptions) error {
 	return c.change(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings)
 }
@@ -117,9 +117,9 @@ func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged
 	return purged, err
 }
 
-// Append adds events to a durable topic, all of them or none, and returns the number of the last one.
-// It returns when a majority of the nodes has them on disk. It tries until that is sure, or ctx ends,
-// and adds nothing twice.
+// Append adds events to a durable topic, all of them or none, and returns the number of the last
+// one. It returns when a majority of the nodes has them on disk. It tries until that is sure, or
+// ctx ends, and adds nothing twice.
 //
 // The error wraps [ErrUnknownTopic] or [ErrDiskFull] if that is why the topic did not take them.
 func (c *Client) Append(ctx context.Context, topic string, events ...NewEvent) (last uint64, err error) {
@@ -164,27 +164,42 @@ func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, er
 }
 
 // Read returns events of a durable topic, in their order, from the given number on. It waits until
-// there is one, or ctx ends. If events are gone, because of a limit or [Client.Purge], it begins with
-// the oldest one that is there.
+// there is one, or ctx ends. If events are gone, because of a limit or [Client.Purge], it begins
+// with the oldest one that is there.
 //
 // Nothing is remembered of readers. To read on, ask for the number after that of the last event.
 func (c *Client) Read(ctx context.Context, topic string, from uint64) ([]Event, error) {
 	for {
-		events, err := c.readOnce(ctx, topic, from, readWait)
+		events, err := c.readOnce(ctx, topic, from, answerBytes, readWait)
 		if err != nil || len(events) > 0 {
 			return events, err
 		}
 	}
 }
 
-// readOnce is Read that a node answers with no events when it has waited for some.
-func (c *Client) readOnce(ctx context.Context, topic string, from uint64, wait time.Duration) ([]Event, error) {
-	args := []any{from, wait.Seconds()}
-	if cluster := c.cluster.Load(); cluster != nil {
-		args = append(args, *cluster)
+// ReadOne is [Client.Read] for one event, whatever there is behind it: the one with the given
+// number, or the oldest if that is gone.
+func (c *Client) ReadOne(ctx context.Context, topic string, number uint64) (Event, error) {
+	for {
+		events, err := c.readOnce(ctx, topic, number, 1, readWait)
+		if err != nil {
+			return Event{}, err
+		}
+		if len(events) > 0 {
+			return events[0], nil
+		}
+	}
+}
+
+// readOnce is Read that a node answers with no events when it has waited for some, and otherwise
+// with about maxBytes and at least one.
+func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]Event, error) {
+	cluster := "" // any
+	if known := c.cluster.Load(); known != nil {
+		cluster = *known
 	}
 	var encoded []byte
-	if err := c.ask(ctx, c.readers, topic, "read_events", &encoded, args...); err != nil {
+	if err := c.ask(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes); err != nil {
 		return nil, err
 	}
 	return parseEvents(topic, encoded)

@@ -53,7 +53,8 @@ func mustAppend(t *testing.T, c *Client, topic string, events ...NewEvent) (last
 	return last
 }
 
-// readTopic returns "number id key message" of the events from a number on, of which there must be n.
+// readTopic returns "number id key message" of the events from a number on, of which there must be
+// n.
 func readTopic(t *testing.T, c *Client, topic string, from uint64, n int) (list []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -88,6 +89,14 @@ func TestDurableTopic(t *testing.T) {
 	mustAppend(t, c, "orders", NewEvent{Message: []byte{0, 0xff}}, NewEvent{Message: map[string]any{"four": nil}})
 	if got, want := readTopic(t, c, "orders", 1, 3), []string{"2   2", "3   [0 255]", "4   map[four:<nil>]"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+	for number, want := range map[uint64]uint64{1: 2, 3: 3} { // the first event is gone
+		if e, err := c.ReadOne(t.Context(), "orders", number); err != nil || e.Number != want {
+			t.Errorf("read event %d alone: got %d, %v, want %d", number, e.Number, err, want)
+		}
+	}
+	if events, err := c.readOnce(t.Context(), "orders", 2, 1, 0); err != nil || len(events) != 1 {
+		t.Errorf("read a byte: got %d events, %v, want one", len(events), err)
 	}
 	got, err := c.TopicStatus(t.Context(), "orders")
 	want := TopicStatus{Topic: "orders", TopicOptions: TopicOptions{Keep: time.Hour, MaxEvents: 3, Settings: "mine"}, First: 2, Last: 4, Bytes: got.Bytes}
@@ -254,8 +263,8 @@ func TestAppendSurvivesNode(t *testing.T) {
 	}
 }
 
-// TestPublishToDurable: what is published to a durable topic is kept, and those who subscribe hear it
-// once, at any node.
+// TestPublishToDurable: what is published to a durable topic is kept, and those who subscribe hear
+// it once, at any node.
 func TestPublishToDurable(t *testing.T) {
 	t.Parallel()
 	cluster := newTestCluster(t, "n1", "n2")
@@ -353,8 +362,8 @@ func TestPublishToFullDisk(t *testing.T) {
 	}
 }
 
-// TestPublishOfPython: the limits of a message depend on its topic, and ids are for durable ones. Current
-// subscribers are told of what is too large for them.
+// TestPublishOfPython: the limits of a message depend on its topic, and ids are for durable ones.
+// Current subscribers are told of what is too large for them.
 func TestPublishOfPython(t *testing.T) {
 	t.Parallel()
 	cluster := newTestCluster(t, "n1")
@@ -389,8 +398,8 @@ func TestPublishOfPython(t *testing.T) {
 	}
 }
 
-// TestNewTopicAtStartingNode: a node says that it knows all topics only when it takes events, since it may
-// have learned what it knows before.
+// TestNewTopicAtStartingNode: a node says that it knows all topics only when it takes events, since
+// it may have learned what it knows before.
 func TestNewTopicAtStartingNode(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -409,7 +418,8 @@ func TestNewTopicAtStartingNode(t *testing.T) {
 	}
 }
 
-// TestNewTopicAtLaggingNodes: when a topic is made, no node takes its events for those of another kind.
+// TestNewTopicAtLaggingNodes: when a topic is made, no node takes its events for those of another
+// kind.
 func TestNewTopicAtLaggingNodes(t *testing.T) {
 	t.Parallel()
 	cluster := newTestCluster(t, "n1", "n2")

@@ -84,7 +84,11 @@ func (e *Event) dict() (map[string]any, error) {
 // deliver calls the callback with an event, trying again while it surely did not get it; false if
 // it may not have.
 func (w *worker) deliver(e *routed, missed loss) bool {
-	if !w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...) {
+	may, err := w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+	for err != nil && pause(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
+		may, err = w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+	}
+	if !may {
 		w.drop(dropDenied, 1)
 		return false
 	}

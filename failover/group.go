@@ -19,7 +19,7 @@ const (
 	// refetchDelay is the least time between two fetches that failed calls ask for.
 	refetchDelay = 100 * time.Millisecond
 	// staleLimit is how long answers older than the list in use are taken for those of a stale
-	// node.  If nobody knows the newer version for so long, the registry was restored from a
+	// node.  If nobody knows the newer version for this time, the registry was restored from a
 	// backup.
 	staleLimit = 30 * time.Second
 )
@@ -56,8 +56,8 @@ type Resolver interface {
 	Group(ctx context.Context, name string) (Group, error)
 }
 
-// Follower is a [Resolver] that can wait for a change.  While calls are made the proxy waits there, and
-// so hears of each change at once.
+// Follower is a [Resolver] that can wait for a change.  While calls are made the proxy waits there,
+// and so hears of each change at once.
 type Follower interface {
 	Resolver
 	// GroupAfter is like Group, but returns only when the group has a later version than the given
@@ -102,8 +102,8 @@ type fetch struct {
 	err  error // set before done is closed
 }
 
-// refresh renews the list in the background: when it is old, or as soon as it changes if the resolver
-// can tell.
+// refresh renews the list in the background: when it is old, or as soon as it changes if the
+// resolver can tell.
 func (p *Proxy) refresh(now int64) {
 	if now >= p.due.Load() {
 		p.startFetch()
@@ -115,6 +115,9 @@ func (p *Proxy) firstMembers(ctx context.Context) error {
 	f := p.startFetch()
 	if f == nil {
 		return core.ErrClosed
+	}
+	if p.view.Load() != nil {
+		return nil // another caller got it meanwhile, and this fetch may wait for a change of it
 	}
 	select {
 	case <-f.done:

@@ -49,6 +49,25 @@ func TestFirstCallersShareOneFetch(t *testing.T) {
 	})
 }
 
+// TestFirstMembersCameMeanwhile has a caller that saw no list, and asks for one when another caller
+// has it.
+func TestFirstMembersCameMeanwhile(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGroup("a")
+		p := g.proxy(t, Options{})
+		mustCall(t, p, "plain")
+		g.set(func(g *fakeGroup) { g.block = make(chan struct{}) }) // as one that waits for a change
+		if d := elapsed(func() {
+			if err := p.firstMembers(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}); d != 0 {
+			t.Errorf("the caller waited for %v", d)
+		}
+	})
+}
+
 func TestNoMembers(t *testing.T) {
 	t.Parallel()
 	unknownName := python.NamingError.New("unknown name: bank")

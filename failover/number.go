@@ -7,29 +7,20 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 )
 
-// A server that remembers the results of numbered calls runs each of them once, however often it is
-// sent (Raft thesis, 6.3).  The number travels in an annotation: session, sequence number and
-// floor, big-endian.
-const (
-	// NumberAnnotation is the id of that annotation.
-	NumberAnnotation = "PCSQ"
-	sessionIDBytes   = 16
-	numberBytes      = sessionIDBytes + 8 + 8
-)
+// NumberAnnotation is the id of the annotation in which numbers travel.
+const NumberAnnotation = once.Annotation
 
 // MaxUnderWay is how far the sequence numbers of a session run ahead of the oldest call under way.
 // A server has to remember at least as many results of a session.
 const MaxUnderWay = 512
 
-// Number is what tells a call from all others, and is the same each time that the call is sent.
-type Number struct {
-	Session  [sessionIDBytes]byte // random
-	Sequence uint64               // in the session, from 1
-	Floor    uint64               // nobody sends calls of the session again whose numbers are less
-}
+// Number is what tells a call from all others, and is the same each time that the call is sent.  A
+// server that remembers the results of numbered calls runs each of them once, however often it is
+// sent (Raft thesis, 6.3).
+type Number once.Number
 
 // NumberOf returns the number of a call that a method serves.  It is false if the call has none.
 func NumberOf(info *core.CallInfo) (n Number, ok bool, err error) {
@@ -40,17 +31,12 @@ func NumberOf(info *core.CallInfo) (n Number, ok bool, err error) {
 	if !ok {
 		return Number{}, false, nil
 	}
-	if len(data) != numberBytes {
-		return Number{}, false, python.ProtocolError.New("annotation %s has %d bytes, want %d", NumberAnnotation, len(data), numberBytes)
-	}
-	copy(n.Session[:], data)
-	n.Sequence = binary.BigEndian.Uint64(data[sessionIDBytes:])
-	n.Floor = binary.BigEndian.Uint64(data[sessionIDBytes+8:])
-	return n, true, nil
+	number, err := once.Parse(data)
+	return Number(number), err == nil, err
 }
 
-// Context returns a context whose call has the number.  A [Proxy] gives numbers by itself; this is for programs
-// that make a call again after a restart, and know which number it had.
+// Context returns a context whose call has the number.  A [Proxy] gives numbers by itself; this is
+// for programs that make a call again after a restart, and know which number it had.
 func (n Number) Context(ctx context.Context) context.Context {
 	ctx = core.WithAnnotations(ctx, core.Annotations{NumberAnnotation: n.annotation()})
 	return context.WithValue(ctx, numberKey{}, n)
@@ -59,9 +45,7 @@ func (n Number) Context(ctx context.Context) context.Context {
 type numberKey struct{}
 
 func (n Number) annotation() []byte {
-	b := make([]byte, 0, numberBytes)
-	b = append(b, n.Session[:]...)
-	b = binary.BigEndian.AppendUint64(b, n.Sequence)
+	b := binary.BigEndian.AppendUint64(n.Session[:], n.Sequence)
 	return binary.BigEndian.AppendUint64(b, n.Floor)
 }
 
@@ -74,7 +58,7 @@ type Numbers struct {
 
 // numbering is that of one session.  Its fields belong to Numbers.mu.
 type numbering struct {
-	id       [sessionIDBytes]byte
+	id       [16]byte
 	last     uint64          // number given last
 	floor    uint64          // all numbers below are of calls that ended
 	underWay map[uint64]bool // calls that did not end

@@ -12,8 +12,8 @@ import (
 
 // A call whose method is declared [expose.Once] is not repeated on suspicion.  When there was no
 // answer, somebody who can know is asked what became of it: the member that was called, or another
-// one of its machine that has the same directory for answers.  The call is sent again only if it did
-// not run, and never will.
+// one of its machine that has the same directory for answers.  The call is sent again only if it
+// did not run, and never will.
 
 // asked is an endpoint that can say what became of calls; a *core.Proxy is one.
 type asked interface {
@@ -22,8 +22,8 @@ type asked interface {
 }
 
 const (
-	// askTimeout is how long one member may take to say what became of a call, while others may know
-	// it as well.  It doubles with each round.
+	// askTimeout is how long one member may take to say what became of a call, while others may
+	// know it as well.  It doubles with each round.
 	askTimeout = 100 * time.Millisecond
 	// maxAsked bounds the other members that are asked in one round.
 	maxAsked = 16
@@ -64,8 +64,8 @@ func (c *call) settle(ctx context.Context, r *replica, id core.CallID) (done boo
 	}
 }
 
-// askAround asks the member that was called, and the others if the call may be known to them.  Known
-// means that nobody will ever know more.
+// askAround asks the member that was called, and the others if the call may be known to them.
+// Known means that nobody will ever know more.
 func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeout time.Duration) (err error, known bool) {
 	hangs := errors.Is(c.last, core.ErrSilent)
 	if hangs { // it would only cost time to ask it
@@ -83,6 +83,9 @@ func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeou
 		if err := c.askOthers(ctx, r, id, timeout); isFinal(err) {
 			return err, true
 		}
+	}
+	if id.IsNoted() { // some member will be able to look
+		return own, false
 	}
 	// What the member does not know itself is lost with its memory, or was removed from the
 	// directory. So it is if its process has ended and had no directory.

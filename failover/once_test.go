@@ -5,7 +5,6 @@ package failover_test
 import (
 	"bufio"
 	"context"
-	"encoding/binary"
 	"errors"
 	"flag"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -26,10 +26,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// The environment of a process that is a member: its directory, and its address.
+// The environment of a process that is a member: its directory, its address, and whether it tells
+// what became of the calls of others.
 const (
 	memberDir     = "FAILOVER_TEST_DIR"
 	memberAddress = "FAILOVER_TEST_ADDRESS"
+	memberTells   = "FAILOVER_TEST_TELLS"
 )
 
 func init() {
@@ -38,26 +40,67 @@ func init() {
 	}
 }
 
-// serveMember serves a till, which notes each call in a file before it answers.
-func serveMember(dir, address string) {
-	file, err := os.OpenFile(filepath.Join(dir, "ledger"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
-		panic(err)
+// book has the calls that took effect, as a table of a database with a unique key would.  Its rows
+// are symbolic links: the system makes each of them as a whole, and none twice.
+type book string
+
+const refused = "refused"
+
+func (b book) insert(id, result string) error {
+	return os.Symlink(result, filepath.Join(string(b), id))
+}
+
+// outcome is for [expose.Options].
+func (b book) outcome(_ context.Context, id string) (result any, ran bool, err error) {
+	if err := b.insert(id, refused); err == nil || !errors.Is(err, os.ErrExist) {
+		return nil, false, err
 	}
+	text, err := os.Readlink(filepath.Join(string(b), id))
+	if err != nil || text == refused {
+		return nil, false, err
+	}
+	call, err := strconv.Atoi(text)
+	return call, true, err
+}
+
+// method returns a method that enters each of its runs in the book.  It is named after its
+// contract.
+func (b book) method(contract expose.Contract) expose.Method {
+	return expose.Method{Name: contract.String(), Params: []expose.Param{{Name: "call"}}, Contract: contract,
+		Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+			call := args.Int()
+			pause := func() {
+				if rand.N(64) == 0 {
+					time.Sleep(rand.N(time.Millisecond)) // so that faults come in the midst of methods
+				}
+			}
+			key := string(core.CallIDFrom(ctx))
+			if contract != expose.Once {
+				key = fmt.Sprint(call, ".", rand.Uint64()) // a second run gets a second row
+			}
+			pause()
+			if err := b.insert(key, strconv.Itoa(call)); err != nil {
+				return err
+			}
+			pause()
+			result.Int(call)
+			return args.Err()
+		}}
+}
+
+// serveMember serves a till, which enters each call in a book.
+func serveMember(dir, address string) {
 	d, err := core.Listen(address, core.DaemonOptions{Answers: core.AnswerOptions{Dir: dir}})
 	if err != nil {
 		panic(err)
 	}
-	pay := expose.Method{Name: "pay", Params: []expose.Param{{Name: "call"}}, Contract: expose.Once,
-		Direct: func(_ context.Context, args *expose.Decoder, result *expose.Encoder) error {
-			call := args.Int()
-			if _, err := file.Write(binary.BigEndian.AppendUint64(nil, uint64(call))); err != nil {
-				return err
-			}
-			result.Int(call)
-			return args.Err()
-		}}
-	if _, err := d.Register("till", &expose.Servant{Class: "Till", Methods: []expose.Method{pay}}, expose.Options{}); err != nil {
+	b := book(filepath.Join(dir, "book"))
+	methods := []expose.Method{b.method(expose.Once), b.method(expose.Plain), b.method(expose.Idempotent)}
+	var opts expose.Options
+	if os.Getenv(memberTells) != "" {
+		opts.Outcome = b.outcome
+	}
+	if _, err := d.Register("till", &expose.Servant{Class: "Till", Methods: methods}, opts); err != nil {
 		panic(err)
 	}
 	fmt.Println(d.Addr())
@@ -68,13 +111,14 @@ func serveMember(dir, address string) {
 type member struct {
 	t       *testing.T
 	dir     string
+	tells   string // not empty: the member tells what became of the calls of others
 	address string
 	cmd     *exec.Cmd
 }
 
-func startMember(t *testing.T, dir string) *member {
+func startMember(t *testing.T, dir, tells string) *member {
 	t.Helper()
-	m := &member{t: t, dir: dir, address: "127.0.0.1:0"}
+	m := &member{t: t, dir: dir, tells: tells, address: "127.0.0.1:0"}
 	m.start()
 	t.Cleanup(m.kill)
 	return m
@@ -83,7 +127,7 @@ func startMember(t *testing.T, dir string) *member {
 func (m *member) start() {
 	m.t.Helper()
 	m.cmd = exec.Command(os.Args[0])
-	m.cmd.Env = append(os.Environ(), memberDir+"="+m.dir, memberAddress+"="+m.address)
+	m.cmd.Env = append(os.Environ(), memberDir+"="+m.dir, memberAddress+"="+m.address, memberTells+"="+m.tells)
 	m.cmd.Stderr = os.Stderr
 	out, err := m.cmd.StdoutPipe()
 	if err != nil {
@@ -112,8 +156,8 @@ func (m *member) uri() python.URI {
 	return uri
 }
 
-// flakyConn breaks in the midst of a message when so many bytes were written. Then it is cut, or what
-// is written is lost and nobody says so.
+// flakyConn breaks in the midst of a message when so many bytes were written. Then it is cut, or
+// what is written is lost and nobody says so.
 type flakyConn struct {
 	net.Conn
 	left   int // writes come one after the other
@@ -139,24 +183,89 @@ func (c *flakyConn) Write(b []byte) (int, error) {
 	return n, syscall.ECONNRESET
 }
 
-// ledgerCalls is how many calls TestOnceWhileMembersDie makes: go test ./failover -run Once -ledger 10000000
-var ledgerCalls = flag.Int64("ledger", 100_000, "calls of TestOnceWhileMembersDie")
+// ledgerCalls is how many calls callWhileMembersDie makes if members tell; otherwise it makes a
+// tenth.  For more:
+//
+//	go test ./failover -run WhileMembersDie -timeout 0 -ledger 10000000
+var ledgerCalls = flag.Int64("ledger", 100_000, "calls of the tests *WhileMembersDie; most make a tenth")
 
-// TestOnceWhileMembersDie calls a group whose members are killed and stopped one after the other, over
-// connections that break.  Each call runs once, and its caller gets the answer.  Only a call that was interrupted in the midst
-// of its method may fail, as nobody knows how far it came.
+// TestOnceWhileMembersDie calls a group whose members are killed and stopped one after the other,
+// over connections that break.  Each call runs once, and its caller gets the answer.  If the
+// members do not tell what became of the calls of others, one that was interrupted in the midst of
+// its method may fail, as nobody knows how far it came.
 func TestOnceWhileMembersDie(t *testing.T) {
 	t.Parallel()
+	for name, tells := range map[string]string{"members tell": "yes", "members do not tell": ""} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			callWhileMembersDie(t, expose.Once, tells, direct)
+		})
+	}
+}
+
+// TestPlainWhileMembersDie has the same faults.  A call may end with an unknown outcome, but none
+// runs twice, and each one that was answered has run.
+func TestPlainWhileMembersDie(t *testing.T) {
+	t.Parallel()
+	callWhileMembersDie(t, expose.Plain, "", direct)
+}
+
+// TestIdempotentWhileMembersDie has the same faults.  A call may run twice, but none fails.
+func TestIdempotentWhileMembersDie(t *testing.T) {
+	t.Parallel()
+	callWhileMembersDie(t, expose.Idempotent, "", direct)
+}
+
+// TestRoutedWhileMembersDie has kills, pauses and cuts behind a router, whose client speaks as
+// Python does.  Each call runs once, and is answered.
+func TestRoutedWhileMembersDie(t *testing.T) {
+	t.Parallel()
+	callWhileMembersDie(t, expose.Once, "yes", routed)
+}
+
+// way is how calls get to the members.
+type way int
+
+const (
+	direct way = iota
+	routed
+)
+
+func callWhileMembersDie(t *testing.T, contract expose.Contract, tells string, by way) {
+	mayBeUnknown := func(err error) bool {
+		return contract == expose.Plain || contract == expose.Once && tells == "" && errors.Is(err, core.ErrInterrupted)
+	}
 	dir := t.TempDir()
+	b := filepath.Join(dir, "book")
+	if err := os.Mkdir(b, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	var members []*member
 	var uris []python.URI
 	for range 3 {
-		m := startMember(t, dir)
+		m := startMember(t, dir, tells)
 		members, uris = append(members, m), append(uris, m.uri())
 	}
-	p := failover.New("till", failover.Static(uris...), failover.Options{
+	opts := failover.Options{
 		CallTimeout: 30 * time.Second, SilenceTimeout: 300 * time.Millisecond, Proxy: core.ProxyOptions{Dial: dialFlaky},
-	})
+	}
+	var p interface {
+		Call(ctx context.Context, method string, out any, args ...any) error
+		Close() error
+	}
+	if by == routed {
+		// A router's connections carry no PING during a call.  The system ends those that lose
+		// their bytes, which it cannot see of a flakyConn.  So they are only cut, and sooner, as
+		// there are many.
+		opts.Proxy.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			nc, err := new(net.Dialer).DialContext(ctx, network, address)
+			return &flakyConn{Conn: nc, left: 5_000 + rand.N(100_000)}, err
+		}
+		router := serveRouter(t, failover.NewRouter(failover.Static(uris...), opts))
+		p = core.NewProxy(router.URI("till"), core.ProxyOptions{Serializer: "serpent", MaxIdle: 16})
+	} else {
+		p = failover.New("till", failover.Static(uris...), opts)
+	}
 	defer p.Close()
 
 	var calls atomic.Int64
@@ -173,8 +282,8 @@ func TestOnceWhileMembersDie(t *testing.T) {
 				default:
 				}
 				call, answer := int(calls.Add(1)), 0
-				switch err := p.Call(t.Context(), "pay", &answer, call); {
-				case core.OutcomeOf(err) == core.CallUnknown && errors.Is(err, core.ErrInterrupted):
+				switch err := p.Call(t.Context(), contract.String(), &answer, call); {
+				case core.OutcomeOf(err) == core.CallUnknown && mayBeUnknown(err):
 					mu.Lock()
 					interrupted[call] = true
 					mu.Unlock()
@@ -189,10 +298,10 @@ func TestOnceWhileMembersDie(t *testing.T) {
 		}
 	}
 	total := *ledgerCalls
-	if testing.Short() {
+	if testing.Short() || tells == "" || by == routed {
 		total /= 10
 	}
-	for i := 0; calls.Load() < total; i++ {
+	for i := 0; i < 4 || calls.Load() < total; i++ { // the fourth fault is the first pause
 		m := members[rand.N(len(members))]
 		more(200 + rand.N(6000))
 		if i%4 == 3 {
@@ -207,20 +316,33 @@ func TestOnceWhileMembersDie(t *testing.T) {
 	close(stop)
 	callers.Wait()
 
-	ledger, err := os.ReadFile(filepath.Join(dir, "ledger"))
+	entries, err := os.ReadDir(b)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ran := make(map[int]int)
-	for ; len(ledger) >= 8; ledger = ledger[8:] {
-		ran[int(binary.BigEndian.Uint64(ledger))]++
+	ran, told := make(map[int]int), 0
+	for _, e := range entries {
+		text, err := os.Readlink(filepath.Join(b, e.Name()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text == refused {
+			told++
+			continue
+		}
+		call, err := strconv.Atoi(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ran[call]++
 	}
 	for call := range int(calls.Load()) {
-		if n := ran[call+1]; n != 1 && !(n == 0 && interrupted[call+1]) {
+		if n := ran[call+1]; n == 0 && !interrupted[call+1] || n > 1 && contract != expose.Idempotent {
 			t.Errorf("call %d ran %d times", call+1, n)
 		}
 	}
-	t.Logf("%d calls, %d of them interrupted", calls.Load(), len(interrupted))
+	t.Logf("%d calls, %d of them interrupted, %d refused afterwards, %d repeated runs",
+		calls.Load(), len(interrupted), told, len(entries)-told-len(ran))
 }
 
 // cutConn is cut when a request was written, as soon as its method has run.
@@ -239,7 +361,8 @@ func (c cutConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// TestOnceByMemory loses an answer of a member that has no directory. The member itself still knows it.
+// TestOnceByMemory loses an answer of a member that has no directory. The member itself still knows
+// it.
 func TestOnceByMemory(t *testing.T) {
 	t.Parallel()
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})

@@ -67,10 +67,10 @@ func (p *Proxy) pick(v *view, tried []*replica, now int64, key keyHash) *replica
 	return first.replica
 }
 
-// keyCapacity returns how many calls a member of weight 1 may have under way before it gives up calls by
-// key to others; 0 if there is no bound.  It is one call at least, and KeyLoad times the average
-// otherwise, counting the call that is to be made (Mirrokni, Thorup and Zadimoghaddam, Consistent
-// hashing with bounded loads).
+// keyCapacity returns how many calls a member of weight 1 may have under way before it gives up
+// calls by key to others; 0 if there is no bound.  It is one call at least, and KeyLoad times the
+// average otherwise, counting the call that is to be made (Mirrokni, Thorup and Zadimoghaddam,
+// Consistent hashing with bounded loads).
 func (p *Proxy) keyCapacity(v *view, key keyHash) float64 {
 	if p.opts.KeyLoad <= 0 || key == anyMember {
 		return 0
@@ -98,12 +98,13 @@ func (p *Proxy) ejectedTier(r *replica, until, now int64, key keyHash) int {
 // yields reports whether a call for which c was drawn goes to other.  One more call costs a
 // member's latency times the calls that share it, in relation to its weight.
 //
-//   - An idle member gets the call of a busy one with the same weight, unless it costs more.  That changes no shares, as both have the
-//     same chance to be the idle one.  With different weights it would: of two callers, one would keep the heavy member busy, and the
-//     light one would get the calls of the other.
-//   - Otherwise c keeps the call while the costs are alike.  Beyond that, its chance falls with the square of their ratio: a member that
-//     is three times as slow keeps 4/9 of its calls, one that is twenty times as slow 1/100, which is enough to notice that it has
-//     recovered.
+//   - An idle member gets the call of a busy one with the same weight, unless it costs more.  That
+//     changes no shares, as both have the same chance to be the idle one.  With different weights
+//     it would: of two callers, one would keep the heavy member busy, and the light one would get
+//     the calls of the other.
+//   - Otherwise c keeps the call while the costs are alike.  Beyond that, its chance falls with the
+//     square of their ratio: a member that is three times as slow keeps 4/9 of its calls, one that
+//     is twenty times as slow 1/100, which is enough to notice that it has recovered.
 func (c *candidate) yields(other *candidate, now int64) bool {
 	calls, otherCalls := c.underWay.Load(), other.underWay.Load()
 	ratio := (1 + float64(calls)/float64(c.weight)) / (1 + float64(otherCalls)/float64(other.weight))
@@ -121,8 +122,8 @@ func (c *candidate) yields(other *candidate, now int64) bool {
 
 // pickBy chooses the replica for an attempt by the caller's policy; nil if all were tried.
 func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *replica {
-	var members []Member
-	var replicas []*replica
+	const few = 8
+	members, replicas := make([]Member, 0, min(len(v.candidates), few)), make([]*replica, 0, few)
 	best := math.MaxInt
 	for i := range v.candidates {
 		if v.isEnough(i, best) {

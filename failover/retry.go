@@ -303,8 +303,8 @@ func (c *call) note(r *replica, start int64, err error) {
 	}
 }
 
-// isCut reports whether the connection ended after the request had been sent, and not because nothing
-// was heard.
+// isCut reports whether the connection ended after the request had been sent, and not because
+// nothing was heard.
 func isCut(err error) bool {
 	e, ok := outermost(err).(*core.TransportError)
 	return ok && e.Written && !errors.Is(e, context.DeadlineExceeded) && !errors.Is(e, core.ErrSilent)
@@ -379,9 +379,9 @@ func (c *call) contract(r *replica) expose.Contract {
 	return agreed(c.req.contract, r.contract(c.req.name))
 }
 
-// forward is send for a client of a [Router].  Nobody knows how long that client waits, nor how long
-// the method may take, unless its contract says so.  So an attempt has no limit, and does not count as
-// time without a member.
+// forward is send for a client of a [Router].  Nobody knows how long that client waits, nor how
+// long the method may take, unless its contract says so.  So an attempt has no limit, and does not
+// count as time without a member.
 func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract, error) {
 	start := time.Now()
 	if r := c.req.forwarded; r != nil {
@@ -414,6 +414,9 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 	}
 	if c.settled != nil {
 		return result, expose.Numbered, err
+	}
+	if core.CallIDOf(err) != "" {
+		return result, expose.Once, err
 	}
 	return result, batchContract(c.req.forwarded.Methods(), c.req.session.contract), err
 }

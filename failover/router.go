@@ -20,11 +20,12 @@ import (
 // Each client has a connection to one member of its own, so sessions and item streams work as
 // without the router.  It stays with that member until a call fails there or the member leaves the
 // group.  Then the next one gets the call, if it did not run or may run twice, and the calls after
-// it.  Otherwise the client gets a ConnectionClosedError, as from a server that dies.
+// it.  Of a method that is [expose.Once] the client gets the answer that was kept.  Otherwise the
+// client gets a ConnectionClosedError, as from a server that dies.
 //
 // A call for which no member can be reached ends after [Options].CallTimeout, by default five
-// seconds.  A method may take as long as it likes: AttemptTimeout does not apply.  The other options
-// mean what they mean for a Proxy.
+// seconds.  A method may take as long as it likes: AttemptTimeout does not apply.  The other
+// options mean what they mean for a Proxy.
 type Router struct {
 	resolver Resolver
 	opts     Options
@@ -125,7 +126,7 @@ type session struct {
 // Forward implements core.Forwarder.
 func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 	if !r.IsBound() {
-		return lost(s.group.do(ctx, request{kind: forward, name: r.Method(), session: s, forwarded: r}))
+		return lost(s.group.do(ctx, request{kind: forward, name: r.Method(), session: s, forwarded: r, out: r}))
 	}
 	if s.proxy == nil {
 		return python.ConnectionClosedError.New("the server has gone")
@@ -138,8 +139,8 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 	return lost(err)
 }
 
-// lost is what a client gets of the error of a call: nil if a server has answered, and otherwise what
-// the client would see of a server that dies.
+// lost is what a client gets of the error of a call: nil if a server has answered, and otherwise
+// what the client would see of a server that dies.
 func lost(err error) error {
 	last := err
 	if call, ok := outermost(err).(*CallError); ok && call.Attempts == 1 {

@@ -3,10 +3,13 @@ package loadtest
 import (
 	"bytes"
 	"context"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -114,6 +117,71 @@ func TestLinkFaults(t *testing.T) {
 		if strings.HasPrefix(p.Name, "during slow") && p.Latency.Max < 20_000 {
 			t.Errorf("%s: at most %v µs, want at least the delay", p.Name, p.Latency.Max)
 		}
+	}
+}
+
+// runFewCalls makes some calls of two replicas over connections from wrap.  Each call must be
+// answered and run once.  A busy machine may take its time: the rate is not judged.
+func runFewCalls(t *testing.T, change func(s *Settings), wrap func(net.Conn) net.Conn) *report.Report {
+	t.Helper()
+	rep, _ := runOf(t, config(t, func(s *Settings) {
+		s.Spawn, s.Callers, s.Rate, s.Warmup, s.Duration = "nodes=1,replicas=2", 1, "100", 0, 500*time.Millisecond
+		s.Timeout, s.Drain, s.Silence = time.Minute, time.Minute, time.Minute
+		s.Objects.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			nc, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return wrap(nc), nil
+		}
+		change(s)
+	}))
+	if l := rep.Ledger; rep.Total.Failed() != 0 || l == nil || !l.Complete || l.Ran != l.Calls || l.Twice != 0 {
+		t.Errorf("errors %v, ledger %+v, want that each call was answered and ran once", rep.Total.Errors, l)
+	}
+	return rep
+}
+
+// TestViaRouter: calls reach the replicas, although the callers connect to none of them.
+func TestViaRouter(t *testing.T) {
+	t.Parallel()
+	var dialled sync.Map
+	// With plain calls the node would give up on a replica that a busy machine holds up for a
+	// second.
+	rep := runFewCalls(t, func(s *Settings) { s.ViaRouter, s.Contract = true, contractOnce }, func(nc net.Conn) net.Conn {
+		dialled.Store("PYRO:"+servant.Object+"@"+nc.RemoteAddr().String(), true)
+		return nc
+	})
+	for _, member := range rep.Target.Members {
+		if _, ok := dialled.Load(member); ok {
+			t.Errorf("a caller connected to %s, want connections to the node only", member)
+		}
+	}
+}
+
+// losingConn breaks in place of the read that brings left to zero, and loses that answer.
+type losingConn struct {
+	net.Conn
+	left *atomic.Int64 // reads, of all connections together
+}
+
+func (c losingConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if n > 0 && c.left.Add(-1) == 0 {
+		c.Close()
+		return 0, syscall.ECONNRESET
+	}
+	return n, err
+}
+
+// TestContractOnce: a call whose answer is lost neither fails nor runs twice.
+func TestContractOnce(t *testing.T) {
+	t.Parallel()
+	var left atomic.Int64
+	left.Store(20) // after the handshakes
+	runFewCalls(t, func(s *Settings) { s.Contract = contractOnce }, func(nc net.Conn) net.Conn { return losingConn{nc, &left} })
+	if n := left.Load(); n > 0 {
+		t.Errorf("no answer was lost: the run ended %d reads before that", n)
 	}
 }
 

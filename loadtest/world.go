@@ -95,6 +95,15 @@ func (w *world) script() string { return filepath.Join(w.dir.Path, "servant.py")
 
 func (w *world) ledgerPath(name string) string { return filepath.Join(w.dir.Path, name+".ledger") }
 
+func (w *world) ledgerPaths() (paths []string) {
+	for _, s := range w.servers {
+		if !s.python {
+			paths = append(paths, w.ledgerPath(s.name))
+		}
+	}
+	return paths
+}
+
 // frontNode puts proxies in front of a node.
 func (w *world) frontNode(i int, clients, nodes string) (frontClients, frontNodes string, err error) {
 	host, _, _ := net.SplitHostPort(clients)
@@ -164,7 +173,7 @@ func (w *world) command(s *server, advertise string) *exec.Cmd {
 	args := []string{"loadtest", "serve", "--group", spawnedGroup, "--member", s.name, "--ns", strings.Join(w.nodes.Addresses(), ","),
 		"--host", "127.0.0.1", "--port", strconv.Itoa(s.port), "--ledger", w.ledgerPath(s.name)}
 	if w.cfg.Contract == contractOnce {
-		args = append(args, "--answers", w.dir.Path)
+		args = append(args, "--answers", w.dir.Path, "--ledgers", strings.Join(w.ledgerPaths(), ","))
 	}
 	if advertise != "" {
 		args = append(args, "--advertise", advertise)

@@ -13,15 +13,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Bounds of one message of [Client.RegisterAll].  The server makes one change of it, which is written
-// to the disks of a majority once.
+// Bounds of one message of [Client.RegisterAll].  The server makes one change of it, which is
+// written to the disks of a majority once.
 const (
 	bulkNames = 1000
 	bulkBytes = maxCommandBytes / 2
 )
 
-// RegisterAll registers many names, many times faster than one call of Register for each.  With safe
-// an existing name is an error ([ErrAlreadyRegistered]), else it is overwritten.
+// RegisterAll registers many names, many times faster than one call of Register for each.  With
+// safe an existing name is an error ([ErrAlreadyRegistered]), else it is overwritten.
 //
 // The names are registered in their order, in steps of up to 1,000 names that are written together.
 // After an error those before the refused one are registered, and those after it are not.  To load
@@ -30,7 +30,7 @@ func (c *Client) RegisterAll(ctx context.Context, entries []Entry, safe bool) er
 	for len(entries) > 0 {
 		n, bytes := 0, 0
 		for n < len(entries) && n < bulkNames && (n == 0 || bytes < bulkBytes) {
-			bytes += size(fsm.Command{Name: entries[n].Name, URI: entries[n].URI.Object, Tags: entries[n].Tags})
+			bytes += entrySize(entries[n].Name, entries[n].URI.Object, entries[n].Tags)
 			n++
 		}
 		err := c.registerAll(ctx, c.names, entries[:n], safe) // not only the leader: reading the names is work
@@ -74,7 +74,8 @@ func (c *Client) registerEach(ctx context.Context, entries []Entry, safe bool) e
 	return nil
 }
 
-// directServant has the methods for clients of this project that read their arguments without boxing.
+// directServant has the methods for clients of this project that read their arguments without
+// boxing.
 type directServant struct{ *Server }
 
 func (s directServant) methods() []expose.Method {
@@ -84,8 +85,8 @@ func (s directServant) methods() []expose.Method {
 	}
 }
 
-// entry is the method entry: lookup for clients of this project, without boxing.  The result is a tuple
-// of the URI as text, the revision, and the tags.
+// entry is the method entry: lookup for clients of this project, without boxing.  The result is a
+// tuple of the URI as text, the revision, and the tags.
 func (s directServant) entry(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	name := args.String()
 	if args.Err() != nil {

@@ -9,11 +9,12 @@ import (
 
 // Guard says who may do what.  Package acl has one, and explains the actions.
 type Guard interface {
-	// Check returns nil if the caller of ctx may do something to a name.  A star in the name stands for
-	// any text.
+	// Check returns nil if the caller of ctx may do something to a name.  A star in the name stands
+	// for any text.
 	Check(ctx context.Context, action, name string) error
-	// Allows is Check for names that are left out of lists.
-	Allows(ctx context.Context, action, name string) bool
+	// Allowed returns to which names the caller of ctx may do something, for lists that leave out
+	// the others. The error is for the caller: it is not known yet who may do what.
+	Allowed(ctx context.Context, action string) (func(name string) bool, error)
 	// Explain says whether the caller may do something, and why.
 	Explain(ctx context.Context, action, name string) (allowed bool, reason string)
 	// CheckRules returns nil if the caller may make the text the rules of the cluster.
@@ -34,7 +35,9 @@ const (
 type openGuard struct{}
 
 func (openGuard) Check(context.Context, string, string) error { return nil }
-func (openGuard) Allows(context.Context, string, string) bool { return true }
+func (openGuard) Allowed(context.Context, string) (func(string) bool, error) {
+	return func(string) bool { return true }, nil
+}
 func (openGuard) Explain(context.Context, string, string) (bool, string) {
 	return true, "this node has no rules"
 }
@@ -45,8 +48,8 @@ func (openGuard) CheckRules(context.Context, string) error {
 // rights asks a guard about what callers want from the name server.
 type rights struct{ Guard }
 
-// checkLookup returns nil if the caller may know about a name.  Everybody may know about the services of
-// the nodes.
+// checkLookup returns nil if the caller may know about a name.  Everybody may know about the
+// services of the nodes.
 func (r rights) checkLookup(ctx context.Context, name string) error {
 	if name == ObjectID || serviceTags[name] != "" {
 		return nil
@@ -55,11 +58,12 @@ func (r rights) checkLookup(ctx context.Context, name string) error {
 }
 
 // seen returns which names the caller may know about; nil means all.
-func (r rights) seen(ctx context.Context) func(name string) bool {
-	if r.Allows(ctx, lookupAction, "*") {
-		return nil
+func (r rights) seen(ctx context.Context) (func(name string) bool, error) {
+	allowed, err := r.Allowed(ctx, lookupAction)
+	if err != nil || allowed("*") {
+		return nil, err
 	}
-	return func(name string) bool { return name == ObjectID || r.Allows(ctx, lookupAction, name) }
+	return func(name string) bool { return name == ObjectID || allowed(name) }, nil
 }
 
 // permit returns nil if the caller may run a command.
@@ -98,7 +102,7 @@ func (r rights) permit(ctx context.Context, c *fsm.Command) error {
 	case fsm.KindPutDocument:
 		return r.Check(ctx, adminAction, "")
 	}
-	return nil // who ends a lease was asked before
+	return nil // the right to end a lease was checked before
 }
 
 // permitRegister is for a name, and for the groups that its tags make it a member of.
@@ -117,12 +121,16 @@ func (r rights) permitRegister(ctx context.Context, name string, tags []string) 
 }
 
 func (r rights) permitTransaction(ctx context.Context, c *fsm.Command) error {
+	mayRegister, err := r.Allowed(ctx, registerAction)
+	if err != nil {
+		return err
+	}
 	for _, condition := range c.Conditions {
 		action := lookupAction
 		switch {
 		case condition.Lock:
 			action = lockAction
-		case r.Allows(ctx, registerAction, condition.Name): // and so find out whether it is there
+		case mayRegister(condition.Name): // and so find out whether it is there
 			continue
 		}
 		if err := r.Check(ctx, action, condition.Name); err != nil {

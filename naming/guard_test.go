@@ -13,12 +13,12 @@ import (
 // fakeGuard allows what it lists, such as "register:bank".
 type fakeGuard []string
 
-func (g *fakeGuard) Allows(_ context.Context, action, name string) bool {
-	return slices.Contains(*g, action+":"+name)
+func (g *fakeGuard) Allowed(_ context.Context, action string) (func(name string) bool, error) {
+	return func(name string) bool { return slices.Contains(*g, action+":"+name) }, nil
 }
 
-func (g *fakeGuard) Check(ctx context.Context, action, name string) error {
-	if g.Allows(ctx, action, name) {
+func (g *fakeGuard) Check(_ context.Context, action, name string) error {
+	if slices.Contains(*g, action+":"+name) {
 		return nil
 	}
 	return python.PermissionError.New("may not %s:%s", action, name)
@@ -44,7 +44,8 @@ func TestRights(t *testing.T) {
 		return []any{group, uri1, nil, "", 1, "", nil, map[string]any{"deposit": promise}}
 	}
 
-	// To join a group with a contract takes no other right, and the contract is not told without it.
+	// To join a group with a contract takes no other right, and the contract is not told without
+	// it.
 	may = fakeGuard{"register:bank"}
 	s.must(t, "join", join("bank", "once")...)
 	may = fakeGuard{"register:other"}
@@ -69,5 +70,27 @@ func TestRights(t *testing.T) {
 	may = fakeGuard{"lock:job", "register:other"}
 	if ended := s.must(t, "revoke", lease); ended != true {
 		t.Errorf("the owner revokes the lease: got %v", ended)
+	}
+}
+
+// strangeGuard does not know the rules yet, as a node that has just joined.
+type strangeGuard struct{ fakeGuard }
+
+func (*strangeGuard) Allowed(context.Context, string) (func(name string) bool, error) {
+	return nil, python.ConnectionClosedError.New("no rules yet")
+}
+
+// TestRulesUnknown: who asks for a list, or for changes, is sent to another node.  An empty answer
+// would mean that there is nothing, and a watch would go on after the changes that it did not get.
+func TestRulesUnknown(t *testing.T) {
+	t.Parallel()
+	s := newSubjectWith(ServerOptions{URI: ownURI, Guard: &strangeGuard{}})
+	s.store.latest(t)
+	for method, args := range map[string][]any{
+		"list": {}, "yplookup": {[]any{"a"}}, "changes": {0}, "list_at": {1}, "groups": {}, "locks": {},
+	} {
+		if got, err := s.call(t, method, args...); !errors.Is(err, python.ConnectionClosedError) {
+			t.Errorf("%s: got %v, %v; want that another node is asked", method, got, err)
+		}
 	}
 }

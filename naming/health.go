@@ -149,8 +149,11 @@ func (s groupServant) groups(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	sees, err := s.guard.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
 	groups := map[string]any{}
-	sees := s.guard.seen(ctx)
 	for g := range v.Groups(prefix) {
 		if sees != nil && !sees(g.Name) {
 			continue

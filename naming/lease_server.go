@@ -92,11 +92,15 @@ func (s leaseServant) revoke(ctx context.Context, args []any) (any, error) {
 	return r.Count > 0, err
 }
 
-// permitChange returns nil if the caller may change all that a lease keeps.  Whoever may have a lock sees the
-// id of its holder's lease, which may keep other things as well.
+// permitChange returns nil if the caller may change all that a lease keeps.  Whoever may have a
+// lock sees the id of its holder's lease, which may keep other things as well.
 func (s leaseServant) permitChange(ctx context.Context, id string) error {
-	if s.guard.Allows(ctx, registerAction, "*") && s.guard.Allows(ctx, lockAction, "*") {
-		return nil
+	mayRegister, err := s.guard.Allowed(ctx, registerAction)
+	if err != nil {
+		return err
+	}
+	if mayLock, err := s.guard.Allowed(ctx, lockAction); err != nil || mayRegister("*") && mayLock("*") {
+		return err
 	}
 	v, err := s.view(ctx)
 	if err != nil {

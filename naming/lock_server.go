@@ -176,9 +176,13 @@ func (s lockServant) locks(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	allowed, err := s.guard.Allowed(ctx, lockAction)
+	if err != nil {
+		return nil, err
+	}
 	list := []any{}
 	for l := range v.Locks(prefix) {
-		if s.guard.Allows(ctx, lockAction, l.Name) { // whoever knows the lease can end it
+		if allowed(l.Name) { // whoever knows the lease can end it
 			list = append(list, lockDict(&l))
 		}
 	}

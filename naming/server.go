@@ -9,17 +9,19 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 	"github.com/pyro-cluster/pyro-cluster/internal/session"
 )
 
 // ObjectID is the id and the name of the name server, AdminID the id of the object that tells about
-// the cluster's nodes, EventsID and BusID the ids and the names of the event server and the message bus
-// that each node has.
+// the cluster's nodes, EventsID and BusID the ids and the names of the event server and the message
+// bus that each node has.
 const (
 	ObjectID = "Pyro.NameServer"
 	AdminID  = "Pyro.Cluster"
@@ -43,8 +45,8 @@ type Store interface {
 	// View returns a state that has every change acknowledged before the call (a linearizable
 	// read).
 	View(ctx context.Context) (*fsm.View, error)
-	// LeaseView, RecentView and ViewAt are for the other kinds of [Consistency].  ViewAt returns the
-	// latest state if there is no such revision yet.
+	// LeaseView, RecentView and ViewAt are for the other kinds of [Consistency].  ViewAt returns
+	// the latest state if there is no such revision yet.
 	LeaseView(ctx context.Context) (*fsm.View, error)
 	RecentView(ctx context.Context, age time.Duration) (*fsm.View, error)
 	ViewAt(ctx context.Context, revision uint64) (*fsm.View, error)
@@ -63,14 +65,14 @@ type ServerOptions struct {
 	Consistency Consistency
 	URI         python.URI // of this node's name server, as others reach it
 	Events      python.URI // of this node's event server; zero if nodes have none
-	// Leader returns the address at which clients reach the node that leads, or "" if this node does.
-	// Clients that are told send their changes there.  Nil tells nobody.
+	// Leader returns the address at which clients reach the node that leads, or "" if this node
+	// does.  Clients that are told send their changes there.  Nil tells nobody.
 	Leader func() string
-	// Guard says who may look up, register and remove which names, who may lock, and who may administer
-	// the cluster.  Nil allows everything.
+	// Guard says who may look up, register and remove which names, who may lock, and who may
+	// administer the cluster.  Nil allows everything.
 	Guard Guard
-	// Route are prefixes of names.  Stock clients that look such a name up are sent to this node, whose
-	// daemon passes their calls on ([failover.Router]).
+	// Route are prefixes of names.  Stock clients that look such a name up are sent to this node,
+	// whose daemon passes their calls on ([failover.Router]).
 	Route  []string
 	Logger *slog.Logger // gets every change with who made it, at level info, and a number in place of the lines of a client that changes much at once; nil discards it
 }
@@ -83,14 +85,15 @@ type ServerOptions struct {
 // of the node that answers, members gives those of all nodes.  It is no entry, so it is not counted
 // or listed, and cannot be removed.
 //
-// Reads and writes are linearizable, unless [Consistency] says otherwise.  When the store cannot answer, the caller gets a
-// ConnectionClosedError, upon which Pyro's clients drop the connection and so can go to another
-// node; a NamingError is always the truth.
+// Reads and writes are linearizable, unless [Consistency] says otherwise.  When the store cannot
+// answer, the caller gets a ConnectionClosedError, upon which Pyro's clients drop the connection
+// and so can go to another node; a NamingError is always the truth.
 type Server struct {
 	store  Store
 	uri    python.URI
 	events python.URI
 	route  routes
+	router atomic.Pointer[python.URI] // at the node that passes calls for these routes on
 	guard  rights
 	log    *slog.Logger
 
@@ -109,10 +112,12 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	if opts.Guard == nil {
 		opts.Guard = openGuard{}
 	}
-	return &Server{
+	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: rights{opts.Guard}, log: log, journal: newJournal(log), consistency: opts.Consistency, leader: opts.Leader,
 		draining: draining, drain: drain,
 	}
+	server.router.Store(&opts.URI)
+	return server
 }
 
 func loggerOr(l *slog.Logger) *slog.Logger {
@@ -144,18 +149,18 @@ func (s *Server) viewBy(ctx context.Context, read func(context.Context) (*fsm.Vi
 	return v, nil
 }
 
-// forStore returns a context that ends after storeTimeout at the latest.  Most callers of this project
-// wait for less, and then it is ctx itself.
+// forStore returns a context that ends after storeTimeout at the latest.  Most callers of this
+// project wait for less, and then it is ctx itself.
 func forStore(ctx context.Context) (context.Context, context.CancelFunc) {
 	if d, ok := ctx.Deadline(); ok && time.Until(d) <= storeTimeout {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, storeTimeout)
+	return patience.Limit(ctx, storeTimeout)
 }
 
 // apply runs a command on behalf of the caller; its error is for the caller.
 func (s *Server) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if n := size(c); n > maxCommandBytes {
+	if n := size(&c); n > maxCommandBytes {
 		return fsm.Result{}, python.ValueError.New("%d bytes of names and tags: want at most %d", n, maxCommandBytes)
 	}
 	if err := s.guard.permit(ctx, &c); err != nil {
@@ -194,19 +199,24 @@ func (s *Server) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 const maxCommandBytes = 256 << 10
 
 // size is about what c takes in the log.
-func size(c fsm.Command) int {
-	n := len(c.Settings)
+func size(c *fsm.Command) int {
+	n := entrySize(c.Name, c.URI, c.Tags) + len(c.Settings) + len(c.Member.ID) + len(c.Member.URI) + len(c.Member.Zone)
 	for _, r := range c.Registrations {
-		n += size(fsm.Command{Name: r.Name, URI: r.URI, Tags: r.Tags})
+		n += entrySize(r.Name, r.URI, r.Tags)
 	}
-	for _, step := range c.Steps {
-		n += size(step)
+	for i := range c.Steps {
+		n += size(&c.Steps[i])
 	}
-	n += len(c.URI) + len(c.Member.ID) + len(c.Member.URI) + len(c.Member.Zone)
-	for _, texts := range [][]string{{c.Name}, c.Names, c.Tags} {
-		for _, text := range texts {
-			n += len(text) + 4
-		}
+	for _, name := range c.Names {
+		n += len(name) + 4
+	}
+	return n
+}
+
+func entrySize(name, uri string, tags []string) int {
+	n := len(name) + 4 + len(uri)
+	for _, tag := range tags {
+		n += len(tag) + 4
 	}
 	return n
 }
@@ -314,8 +324,8 @@ func (s *Server) find(v *fsm.View, name string) (found, bool) {
 // serviceTags are the metadata of what every node has.
 var serviceTags = map[string]string{EventsID: eventsTag, BusID: "class:pyro_cluster.MessageBus"}
 
-// isEvents reports whether name, if it is not registered, is that of the nodes' event servers, or of
-// their message bus.
+// isEvents reports whether name, if it is not registered, is that of the nodes' event servers, or
+// of their message bus.
 func (s *Server) isEvents(name string) bool {
 	return serviceTags[name] != "" && s.events != python.URI{}
 }
@@ -439,7 +449,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 		return nil, asPyroError(err)
 	}
 	if uri.Protocol == python.ProtocolObject && name != ObjectID && !s.isEvents(name) && s.route.takes(ctx, name) {
-		uri = s.uri
+		uri = *s.router.Load()
 		uri.Object = name
 	}
 	switch {
@@ -548,7 +558,11 @@ func (s *Server) listMatching(ctx context.Context, prefix, regex, withTags any) 
 		}
 		from = text
 	}
-	if s.guard.seen(ctx) != nil {
+	sees, err := s.guard.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if sees != nil {
 		return s.listed(ctx, withTags, func(f found) (bool, error) { return strings.HasPrefix(f.name, from), nil })
 	}
 	v, err := s.read(ctx)
@@ -564,8 +578,11 @@ func (s *Server) listed(ctx context.Context, withTags any, accept func(found) (b
 	if err != nil {
 		return nil, err
 	}
+	sees, err := s.guard.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var names []found
-	sees := s.guard.seen(ctx)
 	for f := range s.all(v, "") {
 		if sees != nil && !sees(f.name) {
 			continue
@@ -699,7 +716,7 @@ func (s *Server) registerTogether(ctx context.Context, calls [][]any) (results [
 	}
 	for _, args := range calls {
 		r, err := registration(args)
-		n := size(fsm.Command{Name: r.Name, URI: r.URI, Tags: r.Tags})
+		n := entrySize(r.Name, r.URI, r.Tags)
 		alone := err == nil && args[4] != nil // a lease keeps it
 		if err != nil || r.Name == ObjectID || alone || bytes+n > maxCommandBytes {
 			if refused := flush(); refused != nil {
@@ -985,8 +1002,8 @@ func groupDict(g *fsm.Group) map[string]any {
 	return map[string]any{"name": g.Name, "version": g.Version, "members": list}
 }
 
-// revisionOf returns the revision of the last change of a name, for conditions, or 0 if no condition can
-// be on it.
+// revisionOf returns the revision of the last change of a name, for conditions, or 0 if no
+// condition can be on it.
 func revisionOf(v *fsm.View, name string) uint64 {
 	if e, ok := v.Entry(name); ok {
 		return e.Modified
@@ -995,7 +1012,8 @@ func revisionOf(v *fsm.View, name string) uint64 {
 	return g.Version
 }
 
-// keptBy returns a command that does what c does, and has the lease keep it.  Without a lease it is c.
+// keptBy returns a command that does what c does, and has the lease keep it.  Without a lease it is
+// c.
 func keptBy(lease string, c fsm.Command) fsm.Command {
 	switch {
 	case lease == "":
@@ -1010,8 +1028,8 @@ func keptBy(lease string, c fsm.Command) fsm.Command {
 // formatWindow is for how long awaitFormat waits.
 const formatWindow = 500 * time.Millisecond
 
-// awaitFormat waits until the cluster takes commands of a format, which it does as soon as all nodes
-// can read them.  That may be a moment after a new cluster has begun to serve.
+// awaitFormat waits until the cluster takes commands of a format, which it does as soon as all
+// nodes can read them.  That may be a moment after a new cluster has begun to serve.
 func (s *Server) awaitFormat(ctx context.Context, format uint8) bool {
 	ctx, cancel := context.WithTimeout(ctx, formatWindow)
 	defer cancel()
@@ -1025,14 +1043,18 @@ func (s *Server) awaitFormat(ctx context.Context, format uint8) bool {
 // errDraining ends the calls that wait, when the node is to stop.
 var errDraining = errors.New("the node stops")
 
+// Redirect makes lookups of the names of [ServerOptions].Route lead to another node, whose name
+// server is at that URI.  It is for a node that is about to stop.
+func (s *Server) Redirect(to python.URI) { s.router.Store(&to) }
+
 // Drain makes calls that wait for something end, so that their callers go to another node.
 func (s *Server) Drain() { s.drain(errDraining) }
 
 // maxWait bounds how long a call waits for something.
 const maxWait = 30 * time.Second
 
-// waiting returns a context for a call that waits for something.  It ends after d, at most maxWait, and
-// when the node is to stop.
+// waiting returns a context for a call that waits for something.  It ends after d, at most maxWait,
+// and when the node is to stop.
 func (s *Server) waiting(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, min(d, maxWait))
 	stop := context.AfterFunc(s.draining, cancel)

@@ -17,8 +17,8 @@ import (
 )
 
 // A watch has no state at the server.  The client asks for the changes after a revision, and the
-// server answers when there are any.  So a client that loses its node goes on at another one, and no
-// watcher can make a node keep anything for it.
+// server answers when there are any.  So a client that loses its node goes on at another one, and
+// no watcher can make a node keep anything for it.
 const (
 	// watchWait is how long a node waits for a change before it answers that there is none.
 	watchWait = 2 * time.Second
@@ -66,10 +66,10 @@ func (o *WatchOptions) check() error {
 }
 
 // Watch returns the changes that opts selects as they come, in the order in which they were made.
-// None is left out and none comes twice, also when nodes fail: the watch goes on at another one.  When
-// no node answers any more, it waits until one does, and logs that.  It ends when ctx ends, or with
-// an error.  The error is [ErrForgotten] if changes are missing, and a *failover.CallError if no node
-// answered from the beginning.
+// None is left out and none comes twice, also when nodes fail: the watch goes on at another one.
+// When no node answers any more, it waits until one does, and logs that.  It ends when ctx ends, or
+// with an error.  The error is [ErrForgotten] if changes are missing, and a *failover.CallError if
+// no node answered from the beginning.
 //
 // To follow a set of names, call [Client.Revision] first, read the names, and watch from that
 // revision on.
@@ -320,7 +320,10 @@ func (h historyServant) changes(ctx context.Context, args []any) (any, error) {
 			return nil, python.ValueError.New("changes: %v", err)
 		}
 	}
-	s.sees = h.guard.seen(ctx)
+	var err error
+	if s.sees, err = h.guard.seen(ctx); err != nil {
+		return nil, err
+	}
 	waiting, cancel := h.waiting(ctx, wait)
 	defer cancel()
 	for {
@@ -380,8 +383,8 @@ func (s *selection) wants(c *fsm.Change) bool {
 		(s.tag == "" || hasTag(c.Entry) || hasTag(c.OldEntry))
 }
 
-// ChangeOf returns a change of the registry as callers of [Client.History] see it.  It returns false for
-// changes that are not about a name.
+// ChangeOf returns a change of the registry as callers of [Client.History] see it.  It returns
+// false for changes that are not about a name.
 func ChangeOf(c *fsm.Change) (Change, bool) {
 	r := describe(c)
 	return r.change(), r.Action != ""
@@ -419,8 +422,8 @@ func describe(c *fsm.Change) changeRecord {
 	return d
 }
 
-// membersAfter returns the members of a group like the method members, but waits until its version is
-// later than the given one, for as many seconds as the caller says.
+// membersAfter returns the members of a group like the method members, but waits until its version
+// is later than the given one, for as many seconds as the caller says.
 func (h historyServant) membersAfter(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("group", args[0])
 	if err != nil {
@@ -483,8 +486,11 @@ func (h historyServant) listAt(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, python.ValueError.New("revision %d is still to come: the latest is %d", revision, v.Revision())
 	}
+	sees, err := h.guard.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var names []found
-	sees := h.guard.seen(ctx)
 	for f := range h.all(past, prefix) {
 		if f.name != ObjectID && (sees == nil || sees(f.name)) { // the own name is not in the history
 			names = append(names, f)

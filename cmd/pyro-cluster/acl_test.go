@@ -79,11 +79,12 @@ func TestRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	asAnn := acl.WithCaller(t.Context(), acl.Caller{Name: "ann"})
-	if guard.Allows(asAnn, acl.Call, "bank.deposit") {
-		t.Error("ann may call at once")
+	mayCall, err := guard.Allowed(asAnn, acl.Call)
+	if err != nil || mayCall("bank.deposit") {
+		t.Errorf("ann may call at once, or %v", err)
 	}
 	want(exitOK, "the rules hold", as(joe, "acl", "set", "--default"))
-	eventually(t, "right of ann to call", "true", func() string { return fmt.Sprint(guard.Allows(asAnn, acl.Call, "bank.deposit")) })
+	eventually(t, "right of ann to call", "true", func() string { return fmt.Sprint(mayCall("bank.deposit")) })
 	want(exitOK, "", as(ann, "ns", "remove", "open.x"))
 
 	if r := node.stop(); r.code != exitOK {

@@ -18,12 +18,15 @@ import (
 // looks at it.
 const completionPatience = 700 * time.Millisecond
 
+// completer suggests arguments and values of flags to a shell.
+type completer struct{ g *globals }
+
 // completeArgs makes suggestions for the arguments of a command: a function for each, which is
 // given the arguments before.  Nothing is ever said of errors, since that would end up in the
 // middle of somebody's line.
-func (g *globals) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
+func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) >= len(suggest) || g.settle(cmd) != nil {
+		if len(args) >= len(suggest) || (settler{co.g}).settle(cmd) != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		var matching []string
@@ -38,10 +41,10 @@ func (g *globals) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 }
 
 // ask runs f with a client, for as long as a shell waits.
-func (g *globals) ask(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client)) {
+func (co completer) ask(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client)) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
 	defer cancel()
-	c, err := g.client()
+	c, err := co.g.client()
 	if err != nil {
 		return
 	}
@@ -50,8 +53,8 @@ func (g *globals) ask(cmd *cobra.Command, f func(ctx context.Context, c *naming.
 }
 
 // registeredNames are those of the name server.
-func (g *globals) registeredNames(cmd *cobra.Command, _ []string) (names []string) {
-	g.ask(cmd, func(ctx context.Context, c *naming.Client) {
+func (co completer) registeredNames(cmd *cobra.Command, _ []string) (names []string) {
+	co.ask(cmd, func(ctx context.Context, c *naming.Client) {
 		if entries, err := c.List(ctx, naming.Query{}); err == nil {
 			names = slices.Sorted(maps.Keys(maps.Collect(entries)))
 		}
@@ -60,8 +63,8 @@ func (g *globals) registeredNames(cmd *cobra.Command, _ []string) (names []strin
 }
 
 // lockNames are those of the locks that somebody holds.
-func (g *globals) lockNames(cmd *cobra.Command, _ []string) (names []string) {
-	g.ask(cmd, func(ctx context.Context, c *naming.Client) {
+func (co completer) lockNames(cmd *cobra.Command, _ []string) (names []string) {
+	co.ask(cmd, func(ctx context.Context, c *naming.Client) {
 		locks, _ := c.Locks(ctx, "")
 		for _, l := range locks {
 			names = append(names, l.Name)
@@ -71,8 +74,8 @@ func (g *globals) lockNames(cmd *cobra.Command, _ []string) (names []string) {
 }
 
 // objects are the names as "call" wants them.
-func (g *globals) objects(cmd *cobra.Command, before []string) []string {
-	names := g.registeredNames(cmd, before)
+func (co completer) objects(cmd *cobra.Command, before []string) []string {
+	names := co.registeredNames(cmd, before)
 	for i := range names {
 		names[i] = "PYRONAME:" + names[i]
 	}
@@ -80,14 +83,14 @@ func (g *globals) objects(cmd *cobra.Command, before []string) []string {
 }
 
 // methods are those of the object that the first argument names.
-func (g *globals) methods(cmd *cobra.Command, before []string) []string {
+func (co completer) methods(cmd *cobra.Command, before []string) []string {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
 	defer cancel()
 	ref, err := python.ParseReference(before[0])
 	if err != nil {
 		return nil
 	}
-	d, err := g.describe(ctx, ref, &callFlags{})
+	d, err := co.g.describe(ctx, ref, &callFlags{})
 	if err != nil {
 		return nil
 	}
@@ -95,8 +98,8 @@ func (g *globals) methods(cmd *cobra.Command, before []string) []string {
 }
 
 // nodeNames are the ids and names of the cluster's nodes.
-func (g *globals) nodeNames(cmd *cobra.Command, _ []string) (ids []string) {
-	g.ask(cmd, func(ctx context.Context, c *naming.Client) {
+func (co completer) nodeNames(cmd *cobra.Command, _ []string) (ids []string) {
+	co.ask(cmd, func(ctx context.Context, c *naming.Client) {
 		nodes, err := c.Nodes(ctx)
 		if err != nil {
 			return
@@ -111,47 +114,56 @@ func (g *globals) nodeNames(cmd *cobra.Command, _ []string) (ids []string) {
 	return ids
 }
 
+// contextNames returns the names of the saved contexts.
+func (co completer) contextNames(*cobra.Command, []string) []string {
+	all, err := co.g.contexts().read()
+	if err != nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(all.Contexts))
+}
+
 // suggestions makes those of one argument.
 type suggestions func(cmd *cobra.Command, before []string) []string
 
 // arguments are the suggestions for the arguments of commands.
-func (g *globals) arguments() map[string][]suggestions {
+func (co completer) arguments() map[string][]suggestions {
 	return map[string][]suggestions{
-		"call": {g.objects, g.methods}, "describe": {g.objects}, "contract show": {g.objects}, "contract diff": {g.objects, g.objects},
-		"ns lookup": {g.registeredNames}, "ns remove": {g.registeredNames}, "ns set-metadata": {g.registeredNames},
-		"ns members": {g.registeredNames}, "ns join": {g.registeredNames}, "ns leave": {g.registeredNames},
-		"ns holder": {g.lockNames}, "lock": {g.lockNames}, "elect": {g.lockNames},
-		"cluster remove": {g.nodeNames},
-		"context use":    {g.contextNames}, "context show": {g.contextNames}, "context remove": {g.contextNames},
+		"call": {co.objects, co.methods}, "describe": {co.objects}, "contract show": {co.objects}, "contract diff": {co.objects, co.objects},
+		"ns lookup": {co.registeredNames}, "ns remove": {co.registeredNames}, "ns set-metadata": {co.registeredNames},
+		"ns members": {co.registeredNames}, "ns join": {co.registeredNames}, "ns leave": {co.registeredNames},
+		"ns holder": {co.lockNames}, "lock": {co.lockNames}, "elect": {co.lockNames},
+		"cluster remove": {co.nodeNames},
+		"context use":    {co.contextNames}, "context show": {co.contextNames}, "context remove": {co.contextNames},
 	}
 }
 
 // addCompletion makes shells complete arguments, flags that take one of a few words, and --context
 // and --to.
-func (g *globals) addCompletion(root *cobra.Command) {
-	for path, suggest := range g.arguments() {
+func (co completer) addCompletion(root *cobra.Command) {
+	for path, suggest := range co.arguments() {
 		if cmd, _, err := root.Find(strings.Fields(path)); err == nil {
-			cmd.ValidArgsFunction = g.completeArgs(suggest...)
+			cmd.ValidArgsFunction = co.completeArgs(suggest...)
 		}
 	}
-	if err := g.completeFlags(root); err != nil {
+	if err := co.completeFlags(root); err != nil {
 		panic(err) // a flag that has suggestions twice
 	}
 }
 
-func (g *globals) completeFlags(cmd *cobra.Command) error {
+func (co completer) completeFlags(cmd *cobra.Command) error {
 	var err error
 	add := func(f *pflag.Flag) {
 		switch v := f.Value.(type) {
 		case *enum:
 			err = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(v.allowed, cobra.ShellCompDirectiveNoFileComp))
 		default:
-			suggest := map[string]suggestions{"context": g.contextNames, "to": g.nodeNames}[f.Name]
+			suggest := map[string]suggestions{"context": co.contextNames, "to": co.nodeNames}[f.Name]
 			if suggest == nil {
 				return
 			}
 			err = cmd.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, _ []string, toComplete string) ([]string, cobra.ShellCompDirective) {
-				return g.completeArgs(suggest)(cmd, nil, toComplete)
+				return co.completeArgs(suggest)(cmd, nil, toComplete)
 			})
 		}
 	}
@@ -159,7 +171,7 @@ func (g *globals) completeFlags(cmd *cobra.Command) error {
 	cmd.LocalNonPersistentFlags().VisitAll(add)
 	for _, c := range cmd.Commands() {
 		if err == nil {
-			err = g.completeFlags(c)
+			err = co.completeFlags(c)
 		}
 	}
 	return err

@@ -59,7 +59,7 @@ func newContextAdd(g *globals) *cobra.Command {
 				return err
 			}
 			name := args[0]
-			err = g.changeContexts(func(all *contexts) error {
+			err = g.contexts().update(func(all *contexts) error {
 				if _, ok := all.Contexts[name]; ok && !force {
 					return &failure{exitFailed, fmt.Errorf("there is a context %s already", name), "replace it with --force"}
 				}
@@ -127,7 +127,7 @@ func newContextList(g *globals) *cobra.Command {
 		Example: "  pyro-cluster context list",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := g.readContexts()
+			all, err := g.contexts().read()
 			if err != nil {
 				return err
 			}
@@ -180,7 +180,7 @@ func newContextUse(g *globals) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := strings.Join(args, "")
-			err := g.changeContexts(func(all *contexts) error {
+			err := g.contexts().update(func(all *contexts) error {
 				if _, ok := all.Contexts[name]; !ok && !none {
 					return all.unknown(name)
 				}
@@ -209,7 +209,7 @@ func newContextShow(g *globals) *cobra.Command {
 			return exactly("NAME")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := g.readContexts()
+			all, err := g.contexts().read()
 			if err != nil {
 				return err
 			}
@@ -238,7 +238,7 @@ func newContextRemove(g *globals) *cobra.Command {
 		Example: "  pyro-cluster context remove dev",
 		Args:    exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := g.changeContexts(func(all *contexts) error {
+			err := g.contexts().update(func(all *contexts) error {
 				if _, ok := all.Contexts[args[0]]; !ok {
 					return all.unknown(args[0])
 				}
@@ -261,18 +261,25 @@ func (c *contexts) unknown(name string) error {
 		didYouMean(name, slices.Collect(maps.Keys(c.Contexts)), `see "pyro-cluster context list"`)}
 }
 
-func (g *globals) contextsFile() string { return filepath.Join(g.env.configDir, "contexts.yaml") }
+// contextStore keeps the contexts in a file.
+type contextStore struct {
+	dir string // the configuration directory; empty if there is none
+}
 
-// readContexts returns the contexts; without a file there are none.
-func (g *globals) readContexts() (*contexts, error) {
+func (g *globals) contexts() contextStore { return contextStore{g.env.configDir} }
+
+func (s contextStore) path() string { return filepath.Join(s.dir, "contexts.yaml") }
+
+// read returns the contexts; without a file there are none.
+func (s contextStore) read() (*contexts, error) {
 	all := &contexts{}
-	if g.env.configDir != "" {
-		text, err := os.ReadFile(g.contextsFile())
+	if s.dir != "" {
+		text, err := os.ReadFile(s.path())
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, usageError(err, "make it readable")
 		}
 		if err := yaml.Unmarshal(text, all); err != nil {
-			return nil, &failure{exitDamaged, fmt.Errorf("%s: %s", g.contextsFile(), strings.TrimPrefix(err.Error(), "yaml: ")), "correct or delete it"}
+			return nil, &failure{exitDamaged, fmt.Errorf("%s: %s", s.path(), strings.TrimPrefix(err.Error(), "yaml: ")), "correct or delete it"}
 		}
 	}
 	if all.Contexts == nil {
@@ -281,7 +288,7 @@ func (g *globals) readContexts() (*contexts, error) {
 	for name, saved := range all.Contexts {
 		for flag := range saved {
 			if !slices.Contains(connectionFlags, flag) {
-				return nil, &failure{exitDamaged, fmt.Errorf("%s: context %s: unknown key %q", g.contextsFile(), name, flag),
+				return nil, &failure{exitDamaged, fmt.Errorf("%s: context %s: unknown key %q", s.path(), name, flag),
 					didYouMean(flag, connectionFlags, "a context holds "+strings.Join(connectionFlags, ", "))}
 			}
 		}
@@ -289,12 +296,12 @@ func (g *globals) readContexts() (*contexts, error) {
 	return all, nil
 }
 
-// changeContexts writes the file anew.  Nobody ever reads half of it, and nobody else may read it.
-func (g *globals) changeContexts(change func(*contexts) error) error {
-	if g.env.configDir == "" {
+// update writes the file anew.  Nobody ever reads half of it, and nobody else may read it.
+func (s contextStore) update(change func(*contexts) error) error {
+	if s.dir == "" {
 		return usageError(errors.New("there is no configuration directory"), "set HOME or XDG_CONFIG_HOME")
 	}
-	all, err := g.readContexts()
+	all, err := s.read()
 	if err != nil {
 		return err
 	}
@@ -305,27 +312,19 @@ func (g *globals) changeContexts(change func(*contexts) error) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(g.env.configDir, 0o700); err != nil {
+	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(g.env.configDir, ".contexts.*") // has mode 0600
+	f, err := os.CreateTemp(s.dir, ".contexts.*") // has mode 0600
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(text)
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), g.contextsFile())
+		err = os.Rename(f.Name(), s.path())
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
 	return nil
-}
-
-func (g *globals) contextNames(*cobra.Command, []string) []string {
-	all, err := g.readContexts()
-	if err != nil {
-		return nil
-	}
-	return slices.Sorted(maps.Keys(all.Contexts))
 }

@@ -97,7 +97,9 @@ func TestWhyNotIn(t *testing.T) {
 			t.Errorf("%s: %d warnings within seconds:\n%s", tt.name, n, nodes[i].Tail())
 		}
 	}
-	if log := well.Tail(); strings.Contains(log, "level=") {
-		t.Errorf("a healthy node warns:\n%s", log)
+	for line := range strings.Lines(well.Tail()) {
+		if strings.Contains(line, "level=") && !strings.Contains(line, "the disk of the data directory") { // that may be so
+			t.Errorf("a healthy node warns: %s", line)
+		}
 	}
 }

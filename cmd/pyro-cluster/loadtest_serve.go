@@ -57,6 +57,7 @@ With --http-port it answers /livez, and /readyz, which is well while the server 
 	flags.IntVar(&f.opts.Port, "port", 0, "TCP port; 0 picks one")
 	flags.StringVar(&f.opts.Advertise, "advertise", "", "`host[:port]` under which clients reach it, if not --host")
 	flags.StringVar(&f.opts.Ledger, "ledger", "", "`file` for the ids of calls")
+	flags.StringSliceVar(&f.opts.Ledgers, "ledgers", nil, "`files` of all members of the group, if they run on this machine: with --answers, each tells what became of the others' calls")
 	flags.StringVar(&f.opts.Answers, "answers", "", "`directory` for kept answers, which servers of one machine share: calls run once (loadtest run --contract once)")
 	flags.IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz; 0 turns it off")
 	return without(cmd, "output", "timeout")

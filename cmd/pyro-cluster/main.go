@@ -135,8 +135,8 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	)
 	root.SetHelpCommand(newHelp(root))
 	root.SetUsageFunc(printUsage)
-	g.settleAll(root)
-	g.addCompletion(root)
+	settler{g}.settleAll(root)
+	completer{g}.addCompletion(root)
 	return root
 }
 

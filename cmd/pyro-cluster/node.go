@@ -47,6 +47,7 @@ import (
 
 const (
 	drainTimeout    = 10 * time.Second       // for the calls under way when the node is told to stop
+	farewell        = 500 * time.Millisecond // for clients that were just sent to the node
 	handOverTimeout = 5 * time.Second        // for the transfer of leadership
 	probeTimeout    = time.Second            // for one answer about readiness
 	lookupTimeout   = 10 * time.Second       // for the names of --host and --join when the node starts
@@ -210,7 +211,7 @@ func (n *node) pageOptions() page.Options {
 			return d.meta, d.details, err
 		},
 		Value: jsonable, Stage: &n.stage, Logger: n.cfg.log,
-		Console: console.Options{Who: n.door.Who, SignIn: n.door.SignIn, SignOut: n.door.SignOut, Authorize: n.guard.Check, Allows: n.guard.Allows, Clients: n.clients},
+		Console: console.Options{Who: n.door.Who, SignIn: n.door.SignIn, SignOut: n.door.SignOut, Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients},
 	}
 	if n.saver != nil {
 		opts.BackupEvery, opts.Backup = n.cfg.backupEvery, n.saver.Latest
@@ -299,10 +300,13 @@ func (n *node) stop(cancel context.CancelCauseFunc) error {
 	n.enter("stopping")
 	n.tell(n.cfg.service.Stopping())
 
-	// Subscribers go to other nodes while everything still works.
 	drain, done := context.WithTimeout(context.Background(), drainTimeout)
 	defer done()
+	left := n.sendAway(drain)
+
+	// Subscribers go to other nodes while everything still works.
 	n.events.Drain(drain)
+	<-left
 
 	// Calls that wait for a lock end, and wait at other nodes.
 	n.names.Drain()
@@ -332,12 +336,31 @@ func (n *node) stop(cancel context.CancelCauseFunc) error {
 	return nil
 }
 
-// defaultMaxConnections is how many connections a node takes. Each event stream and each durable subscriber
-// has one, and all of the latter have it to the node that leads.
+// sendAway makes lookups of stock clients lead to another node, if one is ready.  The channel tells
+// when those that were sent here before have connected: if nobody listened, they would see an
+// error.
+func (n *node) sendAway(ctx context.Context) <-chan time.Time {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	raft := n.raft.Load()
+	if len(n.cfg.route) == 0 {
+		return time.After(0) // lookups lead here for the names of --route only
+	}
+	for _, other := range raft.Health(ctx) {
+		if uri, err := python.ParseURI("PYRO:" + naming.ObjectID + "@" + other.PyroAddress); err == nil && other.Ready && other.ID != raft.ID() {
+			n.names.Redirect(uri)
+			return time.After(farewell)
+		}
+	}
+	return time.After(0)
+}
+
+// defaultMaxConnections is how many connections a node takes. Each event stream and each durable
+// subscriber has one, and all of the latter have it to the node that leads.
 const defaultMaxConnections = 30_000
 
-// defaultMaxCalls is how many calls of a client run at once at a node: those of its subscribers wait for
-// events most of the time.
+// defaultMaxCalls is how many calls of a client run at once at a node: those of its subscribers
+// wait for events most of the time.
 const defaultMaxCalls = 2 * defaultMaxConnections
 
 func (n *node) clusterOptions() cluster.Options {
@@ -384,7 +407,8 @@ func (n *node) rules() (text string, revision uint64) {
 	return "", 0
 }
 
-// catchUp returns when the node has applied what was committed before, at least once since its start.
+// catchUp returns when the node has applied what was committed before, at least once since its
+// start.
 func (n *node) catchUp(ctx context.Context) error {
 	raft := n.raft.Load()
 	if raft == nil {
@@ -412,8 +436,8 @@ func (n *node) changed(changes []fsm.Change) {
 	}
 }
 
-// silence is how long a member of a group may answer nothing until the node has its calls go elsewhere;
-// by default a second.
+// silence is how long a member of a group may answer nothing until the node has its calls go
+// elsewhere; by default a second.
 var silence = map[cluster.Profile]time.Duration{cluster.ProfileLAN: 300 * time.Millisecond, cluster.ProfileWAN: 3 * time.Second}
 
 func (n *node) serveClients(ctx context.Context, services *sync.WaitGroup, fail context.CancelCauseFunc) error {
@@ -462,8 +486,8 @@ func (n *node) pagesOptions() gateway.Options {
 	return opts
 }
 
-// servePage answers with the page of the node, unless a page of another site asks that has pointed its own
-// name to this machine.
+// servePage answers with the page of the node, unless a page of another site asks that has pointed
+// its own name to this machine.
 func (n *node) servePage(w http.ResponseWriter, r *http.Request) {
 	if err := n.pagesOptions().CheckHost(r); err != nil {
 		http.Error(w, err.Error(), http.StatusForbidden)
@@ -618,8 +642,8 @@ func (n *node) serveHTTP(services *sync.WaitGroup, fail context.CancelCauseFunc)
 	return server
 }
 
-// handler answers people, probes and scrapes.  Liveness never depends on the other nodes: to restart a node
-// that lost its leader makes it worse.
+// handler answers people, probes and scrapes.  Liveness never depends on the other nodes: to
+// restart a node that lost its leader makes it worse.
 func (n *node) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", n.servePage)
@@ -744,7 +768,7 @@ func (o operator) SignIn(ctx context.Context) (string, error) {
 
 func (o operator) Clients(context.Context) ([]naming.ClientInfo, error) { return o.node.clients(), nil }
 
-// clients returns who is connected.
+// clients returns the connected clients.
 func (n *node) clients() []naming.ClientInfo {
 	clients := n.daemon.Clients()
 	all := make([]naming.ClientInfo, len(clients))

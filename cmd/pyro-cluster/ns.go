@@ -182,7 +182,7 @@ With --lease it goes on until it is stopped, and the name is removed then.  If i
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts := naming.RegisterOptions{Safe: !force, Tags: tags}
 			if cmd.Flags().Changed("from") {
-				return g.registerFrom(cmd, from, opts)
+				return importer{g, opts}.registerFrom(cmd, from)
 			}
 			return g.register(cmd, args[0], args[1], ttl, opts)
 		},
@@ -243,12 +243,12 @@ func newNSRemove(g *globals) *cobra.Command {
 				if err := exactly("NAME")(cmd, args); err != nil {
 					return err
 				}
-				return g.removeName(cmd, args[0])
+				return remover{g, cmd}.removeName(args[0])
 			}
 			if err := exactly()(cmd, args); err != nil {
 				return err
 			}
-			return g.removeMatching(cmd, q, yes)
+			return remover{g, cmd}.removeMatching(q, yes)
 		},
 	}
 	addPatternFlags(cmd, &q)
@@ -256,8 +256,14 @@ func newNSRemove(g *globals) *cobra.Command {
 	return cmd
 }
 
-func (g *globals) removeName(cmd *cobra.Command, name string) error {
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+// remover is one run of "ns remove".
+type remover struct {
+	g   *globals
+	cmd *cobra.Command
+}
+
+func (rm remover) removeName(name string) error {
+	return rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
 		removed, err := c.Remove(ctx, name)
 		if err != nil {
 			return err
@@ -265,37 +271,37 @@ func (g *globals) removeName(cmd *cobra.Command, name string) error {
 		if !removed {
 			return &failure{exitNotFound, fmt.Errorf("unknown name: %s", name), `see "pyro-cluster ns list"`}
 		}
-		return g.printRemoved(cmd, 1)
+		return rm.printRemoved(1)
 	})
 }
 
-func (g *globals) printRemoved(cmd *cobra.Command, n int) error {
+func (rm remover) printRemoved(n int) error {
 	value := struct {
 		Removed int `json:"removed"`
 	}{n}
-	return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", count(n, "name")) })
+	return rm.g.print(rm.cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", count(n, "name")) })
 }
 
-func (g *globals) removeMatching(cmd *cobra.Command, q naming.Query, yes bool) error {
+func (rm remover) removeMatching(q naming.Query, yes bool) error {
 	if !yes {
-		if err := g.confirmRemoval(cmd, q); err != nil {
+		if err := rm.confirmRemoval(q); err != nil {
 			return err
 		}
 	}
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+	return rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
 		n, err := c.RemoveAll(ctx, q)
 		if err != nil {
 			return err
 		}
-		return g.printRemoved(cmd, n)
+		return rm.printRemoved(n)
 	})
 }
 
 // confirmRemoval shows how many names would go and asks.  The time for the answer does not count
 // against --timeout.
-func (g *globals) confirmRemoval(cmd *cobra.Command, q naming.Query) error {
+func (rm remover) confirmRemoval(q naming.Query) error {
 	found := 0
-	err := g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+	err := rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
 		names, err := c.List(ctx, q)
 		if err != nil {
 			return err
@@ -311,10 +317,10 @@ func (g *globals) confirmRemoval(cmd *cobra.Command, q naming.Query) error {
 	if found == 0 {
 		return nil
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "remove %s? [y/N] ", count(found, "name"))
-	answer, err := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
+	fmt.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", count(found, "name"))
+	answer, err := bufio.NewReader(rm.cmd.InOrStdin()).ReadString('\n')
 	if err != nil {
-		fmt.Fprintln(cmd.ErrOrStderr()) // the input has ended, and nobody typed the end of the line; no answer is a no
+		fmt.Fprintln(rm.cmd.ErrOrStderr()) // the input has ended, and nobody typed the end of the line; no answer is a no
 	}
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":

@@ -20,10 +20,16 @@ import (
 // stdinName is the file name that means standard input.
 const stdinName = "-"
 
+// importer registers the names that a file lists, for "ns register --from".
+type importer struct {
+	g    *globals
+	opts naming.RegisterOptions // for every name
+}
+
 // registerFrom registers the names in a file, a line each, and says of each when it is registered.
 // A line that is refused does not keep the others from being registered; without an answer there is
 // no point in going on.
-func (g *globals) registerFrom(cmd *cobra.Command, path string, opts naming.RegisterOptions) error {
+func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 	in := cmd.InOrStdin()
 	if path != stdinName {
 		f, err := os.Open(path)
@@ -33,12 +39,12 @@ func (g *globals) registerFrom(cmd *cobra.Command, path string, opts naming.Regi
 		defer f.Close()
 		in = f
 	}
-	_, cancel, err := g.context(cmd) // each name has one of its own; this one is for a --timeout that is none
+	_, cancel, err := im.g.context(cmd) // each name has one of its own; this one is for a --timeout that is none
 	if err != nil {
 		return err
 	}
 	cancel()
-	c, err := g.client()
+	c, err := im.g.client()
 	if err != nil {
 		return err
 	}
@@ -46,13 +52,13 @@ func (g *globals) registerFrom(cmd *cobra.Command, path string, opts naming.Regi
 	ctx, stop := context.WithCancel(cmd.Context())
 	defer stop()
 	lines := make(chan *fromLine, maxFromLines)
-	go g.registerLines(ctx, c, in, opts, lines) // may be reading when this returns: it ends with its input, or the program
+	go im.registerLines(ctx, c, in, lines) // may be reading when this returns: it ends with its input, or the program
 	refused := 0
 	for l := range lines {
 		<-l.done
 		err := l.err
 		if err == nil && l.row != nil {
-			err = g.printRegistered(cmd.OutOrStdout(), *l.row)
+			err = im.printRegistered(cmd.OutOrStdout(), *l.row)
 		}
 		if err == nil {
 			continue
@@ -86,7 +92,7 @@ type fromLine struct {
 
 // registerLines registers the names in lines as they come, and hands the lines on in their order.
 // Lines that have a name or a group in common are registered one after the other.
-func (g *globals) registerLines(ctx context.Context, c *naming.Client, in io.Reader, opts naming.RegisterOptions, lines chan<- *fromLine) {
+func (im importer) registerLines(ctx context.Context, c *naming.Client, in io.Reader, lines chan<- *fromLine) {
 	defer close(lines)
 	latest := map[string]*fromLine{} // that has a name
 	scanner := bufio.NewScanner(in)
@@ -98,7 +104,7 @@ func (g *globals) registerLines(ctx context.Context, c *naming.Client, in io.Rea
 			}
 			l.last = true
 			close(l.done)
-		} else if l.row, l.err = parseLine(scanner.Text(), opts.Tags); l.err != nil || l.row == nil {
+		} else if l.row, l.err = parseLine(scanner.Text(), im.opts.Tags); l.err != nil || l.row == nil {
 			close(l.done)
 		} else {
 			var before []*fromLine
@@ -113,7 +119,7 @@ func (g *globals) registerLines(ctx context.Context, c *naming.Client, in io.Rea
 				for _, other := range before {
 					<-other.done
 				}
-				l.err = g.registerRow(ctx, c, l.row, opts)
+				l.err = im.registerRow(ctx, c, l.row)
 			}()
 		}
 		select {
@@ -176,23 +182,24 @@ func parseLine(line string, tags []string) (*nameRow, error) {
 	return &nameRow{words[0], uri.String(), append(append([]string{}, words[2:]...), tags...)}, nil
 }
 
-func (g *globals) registerRow(ctx context.Context, c *naming.Client, r *nameRow, opts naming.RegisterOptions) error {
+func (im importer) registerRow(ctx context.Context, c *naming.Client, r *nameRow) error {
+	opts := im.opts
 	uri, err := parseURI(r.URI)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.timeout)
+	ctx, cancel := context.WithTimeout(ctx, im.g.timeout)
 	defer cancel()
 	opts.Tags = r.Tags
 	if err := c.Register(ctx, r.Name, uri, opts); err != nil {
-		return namingError(err, g.nodes)
+		return namingError(err, im.g.nodes)
 	}
 	return nil
 }
 
 // printRegistered prints a line for one name of many.
-func (g *globals) printRegistered(w io.Writer, r nameRow) error {
-	if g.output == "json" {
+func (im importer) printRegistered(w io.Writer, r nameRow) error {
+	if im.g.output == "json" {
 		return json.NewEncoder(w).Encode(r)
 	}
 	_, err := fmt.Fprintf(w, "registered %s\n", r.Name)

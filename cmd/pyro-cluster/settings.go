@@ -117,33 +117,38 @@ func set(flags *pflag.FlagSet, name, value, what, from string) error {
 	return nil
 }
 
+// settler gives values to the flags that were not typed, and shows where each value came from.
+type settler struct{ g *globals }
+
 // settleAll makes each command look for settings before it checks its arguments.  For "config show"
 // that is all it does.
-func (g *globals) settleAll(cmd *cobra.Command) {
+func (st settler) settleAll(cmd *cobra.Command) {
 	if check, run := cmd.Args, cmd.RunE; check != nil && run != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
-			if err := g.settle(cmd); err != nil || g.shows() {
+			if err := st.settle(cmd); err != nil || st.shows() {
 				return err
 			}
 			return check(cmd, args)
 		}
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			if g.shows() {
-				return g.printConfig(cmd)
+			if st.shows() {
+				return st.printConfig(cmd)
 			}
-			return g.traced(cmd, func() error { return run(cmd, args) })
+			return st.g.traced(cmd, func() error { return run(cmd, args) })
 		}
 	}
 	for _, c := range cmd.Commands() {
-		g.settleAll(c)
+		st.settleAll(c)
 	}
 }
 
-func (g *globals) shows() bool { return g.mode == settings.Show || g.mode == settings.ShowOrigins }
+func (st settler) shows() bool {
+	return st.g.mode == settings.Show || st.g.mode == settings.ShowOrigins
+}
 
 // settle looks for the values of flags that were not typed: in variables, then in the configuration
 // file of a server, then in a context.
-func (g *globals) settle(cmd *cobra.Command) error {
+func (st settler) settle(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	typedContext := flags.Changed("context")
 	if typedContext && flags.Changed("ns") {
@@ -152,7 +157,7 @@ func (g *globals) settle(cmd *cobra.Command) error {
 	var err error
 	flags.VisitAll(func(f *pflag.Flag) {
 		name := variable(cmd, f.Name)
-		value := g.env.variables[name]
+		value := st.g.env.variables[name]
 		// A context that was typed stands for the whole connection: variables that are meant for
 		// another cluster must not get into it.
 		if err != nil || f.Changed || value == "" || !settable(cmd, f.Name) || typedContext && slices.Contains(connectionFlags, f.Name) {
@@ -163,20 +168,20 @@ func (g *globals) settle(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := g.settlePyro(cmd); err != nil {
+	if err := st.settlePyro(cmd); err != nil {
 		return err
 	}
-	if err := g.settleFile(cmd); err != nil {
+	if err := st.settleFile(cmd); err != nil {
 		return err
 	}
-	return g.settleContext(cmd)
+	return st.settleContext(cmd)
 }
 
 // settlePyro reads Pyro's own variables: for clients they say where the name server is, for a node
 // its port, as they do for pyro5-ns.
-func (g *globals) settlePyro(cmd *cobra.Command) error {
+func (st settler) settlePyro(cmd *cobra.Command) error {
 	const hostVariable, portVariable = "PYRO_NS_HOST", "PYRO_NS_PORT"
-	host, port := g.env.variables[hostVariable], g.env.variables[portVariable]
+	host, port := st.g.env.variables[hostVariable], st.g.env.variables[portVariable]
 	if n, err := strconv.Atoi(port); port != "" && (err != nil || n < 1 || n > 65535) {
 		return usageError(fmt.Errorf("%s is %q", portVariable, port), "give a port from 1 to 65535, or unset it")
 	}
@@ -196,13 +201,13 @@ func (g *globals) settlePyro(cmd *cobra.Command) error {
 
 // settleFile reads the file that --config names, which only server has.  A server that is not told
 // its --data-dir is this machine's node, and has the settings of that.
-func (g *globals) settleFile(cmd *cobra.Command) error {
+func (st settler) settleFile(cmd *cobra.Command) error {
 	f := cmd.Flags().Lookup("config")
 	if f == nil {
 		return nil
 	}
-	if _, err := os.Stat(g.env.nodeFile); err == nil && !f.Changed && !cmd.Flags().Changed("data-dir") {
-		if err := set(cmd.Flags(), f.Name, g.env.nodeFile, "--config", "this machine"); err != nil {
+	if _, err := os.Stat(st.g.env.nodeFile); err == nil && !f.Changed && !cmd.Flags().Changed("data-dir") {
+		if err := set(cmd.Flags(), f.Name, st.g.env.nodeFile, "--config", "this machine"); err != nil {
 			return err
 		}
 	}
@@ -262,16 +267,16 @@ func setFromYAML(flags *pflag.FlagSet, name string, value *yaml.Node, place stri
 }
 
 // settleContext takes the connection from a context, unless the nodes were named in another way.
-func (g *globals) settleContext(cmd *cobra.Command) error {
+func (st settler) settleContext(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	if !settable(cmd, "ns") || flags.Changed("ns") {
 		return nil
 	}
-	all, err := g.readContexts()
+	all, err := st.g.contexts().read()
 	if err != nil {
 		return err
 	}
-	name := cmp.Or(g.contextName, all.Current)
+	name := cmp.Or(st.g.contextName, all.Current)
 	if name == "" {
 		return nil
 	}
@@ -286,16 +291,16 @@ func (g *globals) settleContext(cmd *cobra.Command) error {
 		}
 		// The flag does not count as given: what a scenario file says, for one, goes first.
 		if err := f.Value.Set(saved[flag]); err != nil {
-			return usageError(fmt.Errorf("context %s: %s is %q: %w", name, flag, saved[flag], err), "correct it in "+g.contextsFile())
+			return usageError(fmt.Errorf("context %s: %s is %q: %w", name, flag, saved[flag], err), "correct it in "+st.g.contexts().path())
 		}
 		setOrigin(f, "context "+name)
 	}
-	g.contextNodes = g.nodes
+	st.g.contextNodes = st.g.nodes
 	return nil
 }
 
-// newConfig returns the commands that look at the settings of others.  They do it in a second tree of
-// commands, so that nothing that was set for them gets into it.
+// newConfig returns the commands that look at the settings of others.  They do it in a second tree
+// of commands, so that nothing that was set for them gets into it.
 func newConfig(g *globals) *cobra.Command {
 	cmd := settings.New(settings.Program{
 		Do: func(cmd *cobra.Command, mode settings.Mode, line []string) error {
@@ -341,9 +346,9 @@ type setting struct {
 }
 
 // printConfig prints the values of all flags of cmd.
-func (g *globals) printConfig(cmd *cobra.Command) error {
+func (st settler) printConfig(cmd *cobra.Command) error {
 	var all []setting
-	withOrigins := g.mode == settings.ShowOrigins
+	withOrigins := st.g.mode == settings.ShowOrigins
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if slices.Contains(unsettable, f.Name) || noted(cmd, foreignNote, f.Name) {
 			return
@@ -354,7 +359,7 @@ func (g *globals) printConfig(cmd *cobra.Command) error {
 		}
 		all = append(all, s)
 	})
-	if err := g.print(cmd.OutOrStdout(), all, func(w io.Writer) {
+	if err := st.g.print(cmd.OutOrStdout(), all, func(w io.Writer) {
 		if !withOrigins {
 			row(w, "FLAG", "VALUE")
 			for _, s := range all {
@@ -369,7 +374,7 @@ func (g *globals) printConfig(cmd *cobra.Command) error {
 	}); err != nil {
 		return err
 	}
-	for _, line := range g.unknownVariables(cmd.Root()) {
+	for _, line := range st.unknownVariables(cmd.Root()) {
 		fmt.Fprintln(cmd.ErrOrStderr(), line)
 	}
 	return nil
@@ -383,13 +388,13 @@ func flagText(f *pflag.Flag) string {
 }
 
 // unknownVariables complains about variables that look like ours and set nothing, a line each.
-func (g *globals) unknownVariables(root *cobra.Command) []string {
+func (st settler) unknownVariables(root *cobra.Command) []string {
 	var known []string
 	for _, name := range variables(root) {
 		known = append(known, strings.TrimPrefix(name, variablePrefix)) // which would make all of them alike
 	}
 	var lines []string
-	for _, name := range slices.Sorted(maps.Keys(g.env.variables)) {
+	for _, name := range slices.Sorted(maps.Keys(st.g.env.variables)) {
 		if own, ok := strings.CutPrefix(name, variablePrefix); ok && !slices.Contains(known, own) {
 			lines = append(lines, fmt.Sprintf("%s sets nothing: %s", name, didYouMean(own, known, "there is no such flag")))
 		}

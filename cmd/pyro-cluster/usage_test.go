@@ -144,7 +144,7 @@ func TestErrors(t *testing.T) {
 		{"gen of two packages", []string{"gen", "--type", "Bank", "a", "b"}, 2, `gen: got 2 arguments, want DIRECTORY: see "pyro-cluster gen --help"`},
 		{"gen with a flag of others", []string{"gen", "--type", "Bank", "--ns", "h:1"}, 2, `gen: --ns means nothing here: see "pyro-cluster gen --help"`},
 		{"gen of an unknown type", []string{"gen", "--type", "Bank", "../../examples/calculator"}, 1, `gen: package calculator has no type Bank`},
-		{"gen of a struct", []string{"gen", "--type", "Entry", "../../examples/calculator"}, 1, `gen: calculator.go:12: Entry is not an interface`},
+		{"gen of a struct", []string{"gen", "--type", "Entry", "../../examples/calculator"}, 1, `gen: calculator.go:13: Entry is not an interface`},
 		{"gen of no package", []string{"gen", "--type", "Bank", dir}, 1, ``},
 		{"gen into another directory", []string{"gen", "--type", "Calculator", "--out", filepath.Join(dir, "x.go"), "../../examples/calculator"}, 1,
 			`gen: ` + filepath.Join(dir, "x.go") + ` is not in the directory of the package, ../../examples/calculator`},

@@ -28,6 +28,18 @@ type Options struct {
 	Oneway []string
 	// Contracts declares what may be repeated and how long calls may take, by exposed name.
 	Contracts map[string]Contract
+	// Outcome makes calls of [Once] methods end with an answer even if their server died in the
+	// midst of the method, hangs, or is cut off.  For that, methods write the ids of their calls
+	// (core.CallIDFrom) where all members of the object's group can look: a database, mostly, in
+	// the transaction that has the effect.  A member that lives is then asked what became of a
+	// call.  It returns true and the result if the id is there.
+	//
+	// If it returns false, the call must never have an effect, although its server may still live,
+	// and go on: write the id there before, so that the late transaction fails.  A method that
+	// raises an exception has written no id, so it may run again.  Oneway calls, and those of
+	// clients that do not number them, have no id.  An error means that nobody can tell now, and
+	// the client asks again.
+	Outcome func(ctx context.Context, call string) (result any, ran bool, err error)
 	// Docs say what methods do, by exposed name, for people who ask (see [Details]).
 	Docs map[string]string
 	// Readable and Writable list fields of a struct that callers see as attributes, by exposed
@@ -52,8 +64,8 @@ type Options struct {
 	Intercept func(ctx context.Context, member string, run func(ctx context.Context) error) error
 	// Force replaces what is registered under the id.
 	Force bool
-	// IdleTimeout unregisters the object when nobody has called it for so long, and no call of it
-	// runs.  Zero means never.
+	// IdleTimeout unregisters the object when nobody has called it for this duration, and no call
+	// of it runs.  Zero means never.
 	IdleTimeout time.Duration
 	// OnIdle is called then.
 	OnIdle func(id string)

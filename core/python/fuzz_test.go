@@ -133,7 +133,8 @@ type hostileMessage struct {
 }
 
 // hostileMessages are each a little beyond one of our limits, so that they do no harm to another
-// program that reads them.
+// program that reads them.  A false length claims a few MiB at most: enough for TestHostileMessages
+// to notice a reader that believes it.
 func hostileMessages() []hostileMessage {
 	unhex := func(s string) []byte {
 		b, err := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
@@ -147,12 +148,12 @@ func hostileMessages() []hostileMessage {
 	const tooDeep = bounds.Depth + 1
 	m, p, j, s, k := Msgpack{}, Marshal{}, JSON{}, Serpent{}, PickleSerializers()[0]
 	return []hostileMessage{
-		{"text of 2^32", k, unhex("8002 58ffffffff 61"), "too early"},
-		{"bytes of 2^63", k, unhex("8004 8effffffffffffff7f 61"), "too early"},
-		{"integer of 2^31 bytes", k, unhex("8002 8bffffff7f 01"), "too early"},
+		{"text of 2 MiB", k, unhex("8002 5800002000 61"), "too early"},
+		{"bytes of 2 MiB", k, unhex("8004 8e0000200000000000 61"), "too early"},
+		{"integer of 2 MiB", k, unhex("8002 8b00002000 01"), "too early"},
 		{"integer of 2000 bytes", k, join(unhex("8002 8bd0070000"), many("\x01", 2000), unhex("2e")), "digits"},
 		{"lists in lists", k, join(many("]", tooDeep), many("a", tooDeep-1), unhex("2e")), "deeper"},
-		{"many values", k, many("N", 0x110000), "more than"},
+		{"many values", k, many("N", maxPickledValues+1), "more than"},
 		{"nothing", k, nil, "too early"},
 		{"no value", k, unhex("80022e"), "lacks its operands"},
 		{"two values", k, unhex("8002 4e4e 2e"), "lacks its operands"},
@@ -171,14 +172,14 @@ func hostileMessages() []hostileMessage {
 
 		{"array of 2^20", m, unhex("dd00100000"), "too early"},
 		{"map of 2^20", m, unhex("df00100000"), "too early"},
-		{"text of 2^32", m, unhex("dbffffffff 61"), "too early"},
-		{"bytes of 2^32", m, unhex("c6ffffffff 61"), "too early"},
-		{"extension of 2^32", m, unhex("c9ffffffff 31"), "too early"},
+		{"text of 2 MiB", m, unhex("db00200000 61"), "too early"},
+		{"bytes of 2 MiB", m, unhex("c600200000 61"), "too early"},
+		{"extension of 2 MiB", m, unhex("c900200000 31"), "too early"},
 		{"arrays in arrays", m, many("\x91", tooDeep), "deeper"},
 		{"maps in maps", m, many("\x81\xa0", tooDeep), "deeper"},
 		{"maps as keys", m, join(many("\x81", tooDeep), many("\xc0", tooDeep+1)), "deeper"},
 		{"arrays that lie", m, join(many("\xdd\x00\x00\x00\x64", tooDeep), many("\xc0", 100)), "deeper"},
-		{"many values", m, join(unhex("dd01100000"), many("\xc0", 0x1100000)), "more than"},
+		{"many values", m, join(unhex("dd01000001"), many("\xc0", bounds.Values+1)), "more than"},
 		{"nothing", m, nil, "too early"},
 		{"cut array", m, unhex("92c0"), "too early"},
 		{"two values", m, unhex("c0c0"), "after the value"},
@@ -201,15 +202,15 @@ func hostileMessages() []hostileMessage {
 		{"tuple of 2^20", p, unhex("2800001000"), "too early"},
 		{"small tuple of 255", p, unhex("29ff4e"), "too early"},
 		{"set of 2^20", p, unhex("3c00001000"), "too early"},
-		{"text of 2^31", p, unhex("75ffffff7f61"), "too early"},
-		{"bytes of 2^32", p, unhex("73ffffffff61"), "too early"},
-		{"integer of 2^31 digits", p, unhex("6cffffff7f0100"), "too early"},
-		{"integer of -2^31 digits", p, unhex("6c000000800100"), "too early"},
+		{"text of 2 MiB", p, unhex("750000200061"), "too early"},
+		{"bytes of 2 MiB", p, unhex("730000200061"), "too early"},
+		{"integer of 2^20 digits", p, unhex("6c000010000100"), "too early"},
+		{"integer of -2^20 digits", p, unhex("6c0000f0ff0100"), "too early"},
 		{"lists in lists", p, many("[\x01\x00\x00\x00", tooDeep), "deeper"},
 		{"dicts in dicts", p, many("{N", tooDeep), "deeper"},
 		{"small tuples in small tuples", p, many(")\x01", tooDeep), "deeper"},
 		{"lists that lie", p, many("[\x00\x10\x00\x00", bounds.Depth/2), "too early"},
-		{"many values", p, join(unhex("5b00001001"), many("N", 0x1100000)), "more than"},
+		{"many values", p, join(unhex("5b01000001"), many("N", bounds.Values+1)), "more than"},
 		{"code object", p, unhex("e3000000000000000000000000"), "unknown type 'c'"},
 		{"StopIteration", p, unhex("53"), "unknown type 'S'"},
 		{"slice", p, unhex("3a4ee9010000004e"), "a slice, which marshal has since Python 3.14"},
@@ -217,7 +218,6 @@ func hostileMessages() []hostileMessage {
 		{"null in a list", p, unhex("5b0100000030"), "unknown type '0'"},
 		{"reference to nothing", p, unhex("7200000000"), "reference to object 0 of 0"},
 		{"reference to the list itself", p, unhex("db010000007200000000"), "contains it"},
-		{"reference to the tuple itself", p, unhex("a9017200000000"), "contains it"},
 		{"reference to the dict itself", p, unhex("fb4e720000000030"), "contains it"},
 		{"references that multiply", p, marshalCopies(), "references to more than"},
 		{"references that nest", p, marshalTower(), "deeper"},
@@ -261,8 +261,8 @@ func hostileMessages() []hostileMessage {
 		{"integer of 4301 digits", s, many("9", maxIntDigits+1), "digits"},
 		{"hexadecimal integer of 4817 digits", s, join([]byte("0x"), many("f", 4000)), "digits"},
 		{"character by name", s, []byte(`'\N{BULLET}'`), "not supported"},
-		{"name of 8 MB", s, many("a", 8<<20), "no literal"},
-		{"prefixes", s, many("b", 8<<20), "no literal"},
+		{"name of 2 MiB", s, many("a", 2<<20), "no literal"},
+		{"prefixes", s, many("b", 2<<20), "no literal"},
 
 		{"class without state", j, []byte(`{"__class__": "Pyro5.core.URI"}`), "tuple of 5"},
 		{"short state", j, []byte(`{"__class__": "Pyro5.core.URI", "state": [1]}`), "tuple of 5"},

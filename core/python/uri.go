@@ -77,12 +77,18 @@ func ParseURI(s string) (URI, error) {
 // it has at least one character.
 func splitURI(s string) (protocol, object, location string, err error) {
 	protocol, rest, ok := strings.Cut(s, ":")
-	if !ok || len(protocol) < 4 || !strings.EqualFold(protocol[:4], ProtocolObject) || strings.IndexFunc(protocol, notLetter) >= 0 {
+	switch {
+	case ok && protocol == ProtocolObject:
+	case ok && len(protocol) >= 4 && strings.EqualFold(protocol[:4], ProtocolObject) && !strings.ContainsFunc(protocol, notLetter):
+		protocol = strings.ToUpper(protocol)
+	default:
 		return "", "", "", PyroError.New("invalid uri")
 	}
-	protocol = strings.ToUpper(protocol)
 	if strings.ContainsRune(rest, '\n') {
 		return "", "", "", PyroError.New("invalid uri")
+	}
+	if at := strings.IndexByte(rest, '@'); at > 0 && at+1 < len(rest) && isGraphicASCII(rest[:at]) {
+		return protocol, rest[:at], rest[at+1:], nil // as nearly all are, and lists have thousands
 	}
 	for i, r := range rest {
 		if r == '@' && i > 0 && i+1 < len(rest) {
@@ -96,6 +102,15 @@ func splitURI(s string) (protocol, object, location string, err error) {
 		return "", "", "", PyroError.New("invalid uri")
 	}
 	return protocol, rest, "", nil
+}
+
+func isGraphicASCII(s string) bool {
+	for i := range len(s) {
+		if s[i] <= ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
 }
 
 func notLetter(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
 )
 
 func FuzzXML(f *testing.F) {
@@ -87,7 +89,7 @@ func TestXMLRefused(t *testing.T) {
 		{"nothing", "", "too early"}, {"cut", "<list><int>", "EOF"}, {"text", "x", "text between"}, {"two values", "<none/><none/>", "after the value"},
 		{"text after", "<none/>x", "after the value"}, {"text in a list", "<list>x</list>", "text between"}, {"other end", "<list></tuple>", "closed by"},
 		{"document type", "<!DOCTYPE a [<!ENTITY b \"c\">]><str>&b;</str>", "document types"}, {"entity", "<str>&b;</str>", "entity"},
-		{"billion laughs", "<!DOCTYPE x [<!ENTITY a \"aa\"><!ENTITY b \"&a;&a;\">]><str>&b;</str>", "document types"},
+		{"entity in an entity", "<!DOCTYPE x [<!ENTITY a \"aa\"><!ENTITY b \"&a;\">]><str>&b;</str>", "document types"},
 		{"document type inside", "<list><!DOCTYPE a></list>", "document types"}, {"document type in text", "<str><!DOCTYPE a></str>", "document types"},
 		{"instruction", "<?xml version=\"1.0\"?><none/>", "instructions"}, {"attribute", `<int x="1">1</int>`, "attributes"},
 		{"other encoding", `<str encoding="hex">00</str>`, "attributes"}, {"encoded int", `<int encoding="base64">AA==</int>`, "attributes"},
@@ -98,9 +100,9 @@ func TestXMLRefused(t *testing.T) {
 		{"no UTF-8 text", `<str encoding="base64">/w==</str>`, "UTF-8"}, {"no UTF-8", "<str>\xff</str>", "UTF-8"}, {"control", "<str>\x01</str>", "illegal character"},
 		{"year 0", "<datetime>0000-01-01T00:00:00Z</datetime>", "no time"}, {"no date", "<date>2024-02-30</date>", "no date"},
 		{"list as key", "<dict><list/><none/></dict>", "unhashable"}, {"list in a set", "<set><list/></set>", "unhashable"},
-		{"key without a value", "<dict><none/></dict>", "without a value"}, {"deep", strings.Repeat("<list>", 1<<18), "deeper"},
-		{"deep keys", strings.Repeat("<dict>", 1<<18), "deeper"}, {"unclosed text", "<str>" + strings.Repeat("<str>", 1<<18), "has text"},
-		{"digits", "<int>" + strings.Repeat("9", 1<<20) + "</int>", "digits"}, {"no state", "<dict><str>__class__</str><str>Pyro5.core.URI</str></dict>", "tuple of 5"},
+		{"key without a value", "<dict><none/></dict>", "without a value"}, {"deep", strings.Repeat("<list>", bounds.Depth+1), "deeper"},
+		{"deep keys", strings.Repeat("<dict>", bounds.Depth+1), "deeper"}, {"unclosed text", "<str><str>", "has text"},
+		{"digits", "<int>" + strings.Repeat("9", maxIntDigits+1) + "</int>", "digits"}, {"no state", "<dict><str>__class__</str><str>Pyro5.core.URI</str></dict>", "tuple of 5"},
 	}
 	for _, tt := range tests {
 		v, err := XML{}.ParseValue([]byte(tt.data))
@@ -108,7 +110,7 @@ func TestXMLRefused(t *testing.T) {
 			t.Errorf("%s: %.80q: got %v, %v, want %q", tt.name, tt.data, v, err, tt.want)
 		}
 	}
-	for _, v := range []any{nestedList(201), make(chan int), "\xff", Set{[]any{}}, new(big.Int).Lsh(big.NewInt(1), 1e6),
+	for _, v := range []any{nestedList(201), make(chan int), "\xff", Set{[]any{}}, new(big.Int).Exp(big.NewInt(10), big.NewInt(maxIntDigits+10), nil),
 		time.Date(0, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2024, 1, 1, 0, 0, 0, 0, time.FixedZone("", 25*3600)), Date{2024, 2, 30}, Dict{{[]any{}, nil}}} {
 		if data, err := (XML{}).AppendValue([]byte("before"), v); err == nil || string(data) != "before" {
 			t.Errorf("%T: got %.100q, %v, want an error", v, data, err)

@@ -24,10 +24,12 @@ class Calculator(Protocol):
         """Add returns the sum of all terms."""
 
     def divide(self, dividend: int, divisor: int) -> tuple[int, int]:
-        """Divide returns how often the divisor is in the dividend, and what remains.  It is a ZeroDivisionError if the divisor is 0."""
+        """Divide returns how often the divisor is in the dividend, and what remains.  It is a
+        ZeroDivisionError if the divisor is 0.
+        """
 
     def history(self, limit: int) -> list[Entry]:
-        """History returns the last calculations, the latest first, at most so many."""
+        """History returns the last calculations, the latest first, up to limit."""
 
     def clear(self) -> None:
         """Clear forgets the history.  Nobody waits for it."""

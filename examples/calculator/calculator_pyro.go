@@ -35,7 +35,8 @@ func (p *CalculatorProxy) Add(ctx context.Context, terms ...float64) (float64, e
 	return result, call.Result.Err()
 }
 
-// Divide returns how often the divisor is in the dividend, and what remains.  It is a ZeroDivisionError if the divisor is 0.
+// Divide returns how often the divisor is in the dividend, and what remains.  It is a
+// ZeroDivisionError if the divisor is 0.
 func (p *CalculatorProxy) Divide(ctx context.Context, dividend, divisor int) (int, int, error) {
 	call := core.NewInvocation("divide")
 	defer call.Free()
@@ -50,7 +51,7 @@ func (p *CalculatorProxy) Divide(ctx context.Context, dividend, divisor int) (in
 	return quotient, remainder, call.Result.Err()
 }
 
-// History returns the last calculations, the latest first, at most so many.
+// History returns the last calculations, the latest first, up to limit.
 func (p *CalculatorProxy) History(ctx context.Context, limit int) ([]Entry, error) {
 	call := core.NewInvocation("history")
 	defer call.Free()
@@ -98,7 +99,7 @@ func CalculatorServant(impl Calculator) *expose.Servant {
 		{
 			Name:      "divide",
 			Signature: "(dividend: int, divisor: int) -> tuple[int, int]",
-			Doc:       "Divide returns how often the divisor is in the dividend, and what remains.  It is a ZeroDivisionError if the divisor is 0.",
+			Doc:       "Divide returns how often the divisor is in the dividend, and what remains.  It is a\nZeroDivisionError if the divisor is 0.",
 			Params:    []expose.Param{{Name: "dividend"}, {Name: "divisor"}},
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 				dividend := args.Int()
@@ -119,7 +120,7 @@ func CalculatorServant(impl Calculator) *expose.Servant {
 		{
 			Name:      "history",
 			Signature: "(limit: int) -> list[Entry]",
-			Doc:       "History returns the last calculations, the latest first, at most so many.",
+			Doc:       "History returns the last calculations, the latest first, up to limit.",
 			Params:    []expose.Param{{Name: "limit"}},
 			Contract:  expose.ReadOnly,
 			Direct: func(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {

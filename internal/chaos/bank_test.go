@@ -76,21 +76,11 @@ func TestBankExample(t *testing.T) {
 func launchBy(t *testing.T, host, port, name string, cmd *exec.Cmd) *spawn.Process {
 	t.Helper()
 	cmd.Env = []string{"PYRO_NS_HOST=" + host, "PYRO_NS_PORT=" + port}
-	p, err := spawn.Start(name, cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("%s:\n%s", name, p.Tail())
-		}
-		p.End(syscall.SIGKILL)
-	})
-	return p
+	return launch(t, name, cmd)
 }
 
-// TestBankIsRestored loses all nodes with their disks.  A backup that was made while money moved has the
-// money.  A server of the bank that runs all the time knows of later calls, and must end.
+// TestBankIsRestored loses all nodes with their disks.  A backup that was made while money moved
+// has the money.  A server of the bank that runs all the time knows of later calls, and must end.
 func TestBankIsRestored(t *testing.T) {
 	t.Parallel()
 	c := start(t, &spawn.Cluster{Program: build(t, "../../cmd/pyro-cluster"), Dir: t.TempDir()})
@@ -138,8 +128,8 @@ func run(t *testing.T, c *spawn.Cluster, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// loseDisks kills all nodes and removes their data.  Then a backup becomes a new cluster at the same
-// addresses.
+// loseDisks kills all nodes and removes their data.  Then a backup becomes a new cluster at the
+// same addresses.
 func loseDisks(t *testing.T, c *spawn.Cluster, backup string) {
 	t.Helper()
 	for i := range c.Size() {

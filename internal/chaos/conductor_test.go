@@ -44,17 +44,7 @@ func (b *replicatedObject) python(t *testing.T, name, script string, args ...str
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := spawn.Start(name, cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("%s:\n%s", name, p.Tail())
-		}
-		p.End(syscall.SIGKILL)
-	})
-	return p, in
+	return launch(t, name, cmd), in
 }
 
 // launch starts a member, which knows nothing.
@@ -319,7 +309,8 @@ func TestReplicatedExample(t *testing.T) {
 	}
 }
 
-// TestReplicatedIsRestored loses the disks of all nodes, and the members, whose state is in the backup.
+// TestReplicatedIsRestored loses the disks of all nodes, and the members, whose state is in the
+// backup.
 func TestReplicatedIsRestored(t *testing.T) {
 	t.Parallel()
 	b, _ := startReplicated(t, "bank", filepath.Join("..", "..", "examples", "replicated", "bank.py"))

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
@@ -77,7 +76,7 @@ func (tr *trial) copyDisk(t *testing.T, node int, dir string, stopped bool) {
 func mustHaveEnded(t *testing.T, p *spawn.Process, dir string) {
 	t.Helper()
 	defer p.End(syscall.SIGKILL)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
 	defer cancel()
 	code, err := p.Exit(ctx)
 	if err != nil {

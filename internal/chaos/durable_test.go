@@ -33,16 +33,23 @@ func connectEvents(t *testing.T, addresses ...string) *events.Client {
 	return c
 }
 
+// newDurables creates the topic, so that the first fault can count on it.
+func newDurables(t *testing.T, addresses []string) *durables {
+	t.Helper()
+	c := connectEvents(t, addresses...)
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	defer cancel()
+	if err := c.CreateTopic(ctx, durableTopic, events.TopicOptions{Keep: durableKeep}); err != nil {
+		t.Fatalf("create a durable topic: %v", err)
+	}
+	return &durables{acked: map[string]uint64{}}
+}
+
 // run appends one new event after the other until ctx ends.
 func (d *durables) run(ctx context.Context, t *testing.T, client int, addresses []string, random *rand.Rand) {
 	c := connectEvents(t, addresses...)
 	defer c.Close()
-	create, cancel := context.WithTimeout(context.WithoutCancel(ctx), chaosPatience)
-	err := c.CreateTopic(create, durableTopic, events.TopicOptions{Keep: durableKeep})
-	if cancel(); err != nil {
-		t.Errorf("create a durable topic: %v", err)
-		return
-	}
 	pace := time.NewTicker(5 * time.Millisecond)
 	defer pace.Stop()
 	last := uint64(0)
@@ -63,15 +70,19 @@ func (d *durables) run(ctx context.Context, t *testing.T, client int, addresses 
 	}
 }
 
+// isEnough reports whether there are enough acknowledged events to judge.
+func (d *durables) isEnough() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.acked) >= 100
+}
+
 // judge checks that all nodes have the same events, and among them once each one that was
 // acknowledged, with the number that its publisher was told.
 func (d *durables) judge(t *testing.T, c *spawn.Cluster) {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.acked) < 100 {
-		t.Errorf("durable: %d events acknowledged: that judges nothing", len(d.acked))
-	}
 	var first map[uint64]string
 	for _, address := range c.Addresses() {
 		got, oldest := readDurables(t, address, durableTopic)

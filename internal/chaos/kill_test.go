@@ -33,6 +33,8 @@ func TestMain(m *testing.M) {
 		run = runReplica
 	case os.Getenv(durableName) != "":
 		run = runDurableSubscriber
+	case os.Getenv(memberNodes) != "":
+		run = runMember
 	case os.Getenv(subscriberNode) == "":
 		goleak.VerifyTestMain(m)
 		return
@@ -62,6 +64,7 @@ func startCluster(t testing.TB) *spawn.Cluster {
 // start starts three nodes of a cluster, which end with the test.
 func start(t testing.TB, c *spawn.Cluster) *spawn.Cluster {
 	t.Helper()
+	c.Logs = t.ArtifactDir()
 	t.Cleanup(func() {
 		for i := range c.Size() {
 			if t.Failed() {
@@ -81,6 +84,22 @@ func start(t testing.TB, c *spawn.Cluster) *spawn.Cluster {
 	return c
 }
 
+// launch starts another program, which ends with the test.
+func launch(t testing.TB, name string, cmd *exec.Cmd) *spawn.Process {
+	t.Helper()
+	p, err := spawn.Start(name, cmd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("%s:\n%s", name, p.Tail())
+		}
+		p.End(syscall.SIGKILL)
+	})
+	return p
+}
+
 func connect(t testing.TB, addresses []string) *naming.Client {
 	t.Helper()
 	ns, err := naming.NewClient(addresses, naming.ClientOptions{Timeout: 20 * time.Second})
@@ -90,7 +109,8 @@ func connect(t testing.TB, addresses []string) *naming.Client {
 	return ns
 }
 
-// leaderIndex asks until a node leads that is not the one of that index.
+// leaderIndex asks until a node leads that is not the one of that index, and has told the
+// others where it is.
 func leaderIndex(t *testing.T, c *spawn.Cluster, ns *naming.Client, not int) int {
 	t.Helper()
 	for {
@@ -99,9 +119,23 @@ func leaderIndex(t *testing.T, c *spawn.Cluster, ns *naming.Client, not int) int
 			t.Fatalf("ask for the leader: %v", err)
 		}
 		for _, n := range nodes {
-			if i := c.Index(n.PyroAddress); n.Role == "leader" && i != not {
+			if i := c.Index(n.PyroAddress); n.Role == "leader" && i >= 0 && i != not {
 				return i
 			}
+		}
+	}
+}
+
+// eventually waits until clients in the background have done what the test counts on.
+func eventually(t *testing.T, what string, isDone func() bool) {
+	t.Helper()
+	tick, late := time.Tick(5*time.Millisecond), time.After(chaosPatience)
+	for !isDone() {
+		select {
+		case <-tick:
+		case <-late:
+			t.Errorf("waited %v for %s", chaosPatience, what)
+			return
 		}
 	}
 }
@@ -232,8 +266,8 @@ func (l *ledger) audit(t *testing.T, c *spawn.Cluster) {
 	}
 }
 
-// trial is a cluster with clients that register, look up, remove, lock, watch and publish, and a judge
-// of what they saw.
+// trial is a cluster with clients that register, look up, remove, lock, watch and publish, and a
+// judge of what they saw.
 type trial struct {
 	*spawn.Cluster
 	ns      *naming.Client
@@ -257,7 +291,7 @@ func startTrial(t *testing.T) *trial {
 // startClients starts the clients of a cluster, which end with the test.
 func startClients(t *testing.T, c *spawn.Cluster, seed uint64) *trial {
 	t.Helper()
-	tr := &trial{Cluster: c, history: history{start: time.Now()}, ledger: ledger{gaps: newGaps(), names: map[string]python.URI{}}, locks: newLocks(), durable: &durables{acked: map[string]uint64{}}}
+	tr := &trial{Cluster: c, history: history{start: time.Now()}, ledger: ledger{gaps: newGaps(), names: map[string]python.URI{}}, locks: newLocks(), durable: newDurables(t, c.Addresses())}
 	tr.ns = connect(t, tr.Addresses())
 	tr.watches = startWatches(t, tr.ns, tr.Addresses())
 	ctx, cancel := context.WithCancel(t.Context())
@@ -303,6 +337,8 @@ func (tr *trial) judge(t *testing.T) {
 	if err := tr.ns.Register(t.Context(), "last", uri, naming.RegisterOptions{}); err != nil {
 		t.Fatalf("register after the last fault: %v", err)
 	}
+	eventually(t, "enough durable events to judge", tr.durable.isEnough)
+	eventually(t, "enough writes under locks to judge", tr.locks.isEnough)
 	tr.cancel()
 	tr.clients.Wait()
 	tr.ledger.audit(t, tr.Cluster)
@@ -411,6 +447,7 @@ func (r *replicas) start(t *testing.T, i int) {
 }
 
 // callJokes calls the replicas all the time, until the test ends, and fails it when a call fails.
+// It returns after an answer, so that the proxy knows the members before the first fault.
 func callJokes(t *testing.T, ns *naming.Client) *gaps {
 	p := failover.New("jokegen", ns, failover.Options{})
 	g := newGaps()
@@ -428,5 +465,10 @@ func callJokes(t *testing.T, ns *naming.Client) *gaps {
 		}
 	}()
 	t.Cleanup(func() { cancel(); <-done; p.Close() })
+	first, stop := context.WithTimeout(ctx, chaosPatience)
+	defer stop()
+	if !g.awaitUntil(first, 1) {
+		t.Fatalf("no joke for %v", chaosPatience)
+	}
 	return g
 }

@@ -108,15 +108,19 @@ func (l *locks) leave(lock string, h *holder, revision uint64, err error) {
 	}
 }
 
+// isEnough reports whether there are enough writes to judge.
+func (l *locks) isEnough() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.writes) >= 10
+}
+
 // judge checks that writes came in the order of the fences.
 func (l *locks) judge(t *testing.T) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t.Logf("locks: taken %d times, %d writes", l.taken, len(l.writes))
-	if len(l.writes) < 10 {
-		t.Errorf("locks: %d writes: that judges nothing", len(l.writes))
-	}
 	for _, err := range l.errs {
 		t.Errorf("locks: %v", err)
 	}

@@ -165,6 +165,11 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 			w.history.keep(t)
 		}
 	})
+	// A first fault that forgets connections needs some to forget.
+	w.goesOn(t, 1)
+	eventually(t, "a call of the object", func() bool {
+		return slices.ContainsFunc(w.objects.counters, func(c *counter) bool { return c.n.Load() > 0 })
+	})
 	return w
 }
 
@@ -322,8 +327,8 @@ func (w *world) emptyDisk(t *testing.T, node int) {
 	}
 }
 
-// eventsLost deletes some files of a node while it is down, and returns when the node has got the events
-// from the others.
+// eventsLost deletes some files of a node while it is down, and returns when the node has got the
+// events from the others.
 func eventsLost(t *testing.T, w *world) {
 	node := w.node()
 	c := connectEvents(t, w.Addresses()[node])

@@ -129,18 +129,11 @@ func startReplica(t testing.TB, nodes []string, name string, opts sharedOptions)
 	}
 	cmd := exec.Command(program)
 	cmd.Env = append(os.Environ(), replicaNodes+"="+strings.Join(nodes, ","), replicaOptions+"="+string(chosen))
-	p, err := spawn.Start(name, cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := launch(t, name, cmd)
 	t.Cleanup(func() {
 		if strings.Contains(p.Tail(), "DATA RACE") {
 			t.Error("a data race in a replica")
 		}
-		if t.Failed() {
-			t.Logf("%s:\n%s", name, p.Tail())
-		}
-		p.End(syscall.SIGKILL)
 	})
 	return p
 }

@@ -41,8 +41,14 @@ type eventLedger struct {
 	newest    map[string]uint64     // number of the latest event, by subscription
 }
 
-func newEventLedger() *eventLedger {
-	return &eventLedger{published: map[string]core.CallOutcome{}, seen: map[string][]delivery{}, newest: map[string]uint64{}}
+// newEventLedger is told the subscriptions, so that awaitNews waits for those that have got nothing
+// yet.
+func newEventLedger(subscriptions ...string) *eventLedger {
+	l := &eventLedger{published: map[string]core.CallOutcome{}, seen: map[string][]delivery{}, newest: map[string]uint64{}}
+	for _, s := range subscriptions {
+		l.newest[s] = 0
+	}
+	return l
 }
 
 func (l *eventLedger) note(subscriber, subscription string, d delivery) {
@@ -57,6 +63,19 @@ func (l *eventLedger) publish(value string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.published[value] = core.OutcomeOf(err)
+}
+
+// isEnough reports whether there are enough acknowledged events to judge.
+func (l *eventLedger) isEnough() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	acked := 0
+	for _, outcome := range l.published {
+		if outcome == core.CallOK {
+			acked++
+		}
+	}
+	return acked >= 200
 }
 
 // awaitNews returns when all subscriptions have got an event that is published from now on.
@@ -88,8 +107,8 @@ func (l *eventLedger) awaitNews(t *testing.T, c *events.Client) {
 	}
 }
 
-// subscribe gets events and acknowledges them until ctx ends, and does so as several subscribers, one
-// after the other.
+// subscribe gets events and acknowledges them until ctx ends, and does so as several subscribers,
+// one after the other.
 func (l *eventLedger) subscribe(ctx context.Context, t *testing.T, c *events.Client, who, name string) {
 	for ctx.Err() == nil {
 		s, err := c.SubscribeDurable(ctx, ackedTopic, name, events.DurableOptions{From: 1, AckWait: 5 * time.Second})
@@ -118,7 +137,8 @@ func (l *eventLedger) subscribe(ctx context.Context, t *testing.T, c *events.Cli
 	}
 }
 
-// runDurableSubscriber is a program that does the same, and writes what it sees to file descriptor 3.
+// runDurableSubscriber is a program that does the same, and writes what it sees to file descriptor
+// 3.
 func runDurableSubscriber(ctx context.Context) error {
 	c, err := events.NewClient([]string{os.Getenv(subscriberNode)}, events.ClientOptions{})
 	if err != nil {
@@ -188,9 +208,9 @@ func (l *eventLedger) start(t *testing.T, who, name string, cmd *exec.Cmd) *spaw
 	return p
 }
 
-// TestDurableSubscriptions has publishers and subscribers of a durable topic while the leader is killed, paused
-// and stopped, and subscribers as well. Nothing that was acknowledged is lost, all see one order, and
-// nothing that was acknowledged comes again.
+// TestDurableSubscriptions has publishers and subscribers of a durable topic while the leader is
+// killed, paused and stopped, and subscribers as well. Nothing that was acknowledged is lost, all
+// see one order, and nothing that was acknowledged comes again.
 func TestDurableSubscriptions(t *testing.T) {
 	t.Parallel()
 	w, publishing, following := startEventWorld(t)
@@ -200,9 +220,12 @@ func TestDurableSubscriptions(t *testing.T) {
 	if err := c.CreateTopic(t.Context(), ackedTopic, events.TopicOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	l := newEventLedger()
+	l := newEventLedger("alone", "group", "callback")
+	var publishers sync.WaitGroup
 	publish := func(name string, f func(ctx context.Context, value string) error) {
+		publishers.Add(1)
 		w.running.Go(func() {
+			defer publishers.Done()
 			for i := 0; publishing.Err() == nil; i++ {
 				value := fmt.Sprint(name, i)
 				ctx, cancel := context.WithTimeout(context.WithoutCancel(publishing), chaosPatience)
@@ -279,7 +302,9 @@ func TestDurableSubscriptions(t *testing.T) {
 			w.restart(t, leader)
 		})
 	}
+	eventually(t, "enough events to judge", l.isEnough)
 	w.stop()
+	publishers.Wait() // or an event could come after the subscribers have ended
 	l.awaitNews(t, c)
 	l.awaitAcked(t, c)
 	w.follow()
@@ -337,9 +362,6 @@ func (l *eventLedger) judge(t *testing.T, c *events.Client, faults int) {
 		}
 	}
 	t.Logf("%d events; publishing: %v", len(topic), outcomes)
-	if outcomes[core.CallOK] < 200 {
-		t.Errorf("%d events acknowledged: that judges nothing", outcomes[core.CallOK])
-	}
 	got := map[string]map[uint64]bool{}
 	for who, deliveries := range l.seen {
 		subscription := who[:min(len(who), 5)]

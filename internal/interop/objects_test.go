@@ -32,6 +32,7 @@ func serve(t testing.TB, opts core.DaemonOptions, objects func(d *core.Daemon) e
 	if opts.Advertise == "" {
 		opts.Advertise = "127.0.0.1"
 	}
+	opts.HandshakeTimeout = time.Minute        // a busy machine takes its time to check a password
 	d, err := core.Listen("localhost:0", opts) // wherever clients look for that name
 	if err != nil {
 		t.Fatal(err)

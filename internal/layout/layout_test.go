@@ -15,18 +15,20 @@ const module = "github.com/pyro-cluster/pyro-cluster/"
 // points down: the object layer knows no name server, the name server no raft, and nothing imports
 // the command line.
 var allowed = map[string][]string{
-	"core": {"core/python", "core/expose", "core/internal/answers", "core/internal/bounds", "core/internal/connect", "core/internal/dial", "core/internal/inside",
-		"core/internal/iterator", "core/internal/itemstream", "core/internal/lifetime", "core/internal/msgpack", "core/internal/relay", "core/internal/share", "core/internal/trace", "core/internal/traceback", "core/internal/watchdog", "core/internal/wire", "internal/listener"},
+	"core": {"core/python", "core/expose", "core/once", "core/internal/answers", "core/internal/bounds", "core/internal/connect", "core/internal/dial", "core/internal/inside",
+		"core/internal/iterator", "core/internal/itemstream", "core/internal/lifetime", "core/internal/methods", "core/internal/msgpack", "core/internal/relay", "core/internal/share", "core/internal/trace", "core/internal/traceback", "core/internal/trust", "core/internal/watchdog", "core/internal/wire", "internal/listener"},
 	"core/expose": {"core/python", "core/internal/bounds", "core/internal/iterator", "core/internal/msgpack", "core/internal/traceback", "core/internal/wire"},
 	"core/python": {"core/internal/bounds", "core/internal/msgpack"},
+	"core/once":   {"core/python"},
 
-	"core/internal/answers":    {},
+	"core/internal/answers":    {"core/internal/wire", "core/python"},
 	"core/internal/watchdog":   {},
 	"core/internal/share":      {},
 	"core/internal/bounds":     {},
 	"core/internal/trace":      {"core/internal/wire"},
 	"core/internal/connect":    {"core/expose", "core/internal/wire", "core/python"},
 	"core/internal/iterator":   {"core/python"},
+	"core/internal/methods":    {"core/internal/msgpack"},
 	"core/internal/msgpack":    {"core/internal/bounds"},
 	"core/internal/dial":       {"core/internal/wire", "core/python"},
 	"core/internal/inside":     {},
@@ -34,6 +36,7 @@ var allowed = map[string][]string{
 	"core/internal/itemstream": {"core/python", "core/internal/iterator", "core/internal/traceback"},
 	"core/internal/relay":      {"core/internal/msgpack", "core/internal/wire", "core/python"},
 	"core/internal/traceback":  {"core/python"},
+	"core/internal/trust":      {"core/internal/wire"},
 	"core/internal/mutate":     {},
 	"core/internal/wire":       {"core/internal/bounds", "core/internal/msgpack", "core/python"},
 
@@ -44,13 +47,13 @@ var allowed = map[string][]string{
 	"core/auth":      {"core", "core/python"},
 	"fsm":            {},
 	"acl":            {"core", "core/auth", "core/python", "events/topic", "naming"},
-	"failover":       {"core", "core/expose", "core/python"},
-	"naming":         {"core", "core/expose", "core/python", "failover", "fsm", "internal/pyre", "internal/session"},
-	"events":         {"core", "core/expose", "core/python", "events/topic", "failover", "fsm", "internal/session"},
+	"failover":       {"core", "core/expose", "core/once", "core/python"},
+	"naming":         {"core", "core/expose", "core/python", "failover", "fsm", "internal/patience", "internal/pyre", "internal/session"},
+	"events":         {"core", "core/expose", "core/python", "events/topic", "failover", "fsm", "internal/patience", "internal/session"},
 	"events/topic":   {"internal/pyre"},
 	"replica":        {"core", "core/expose", "core/python", "events", "failover", "naming"},
 	"agents":         {"acl", "agents/internal/sandbox", "core", "core/expose", "core/python", "events", "failover", "naming"},
-	"cluster":        {"cluster/internal/ballot", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/pipeline", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/snapfile", "cluster/internal/space", "fsm", "internal/flock", "internal/boltcheck", "internal/listener"},
+	"cluster":        {"cluster/internal/ballot", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener"},
 	"tracing":        {"core", "core/python", "failover"},
 	"metrics":        {"core", "core/python", "failover"}, // for programs that use the library: no raft comes with it
 	"metrics/node":   {"cluster", "events", "fsm", "replica/conductor"},
@@ -59,7 +62,6 @@ var allowed = map[string][]string{
 
 	"agents/agent":            {}, // it is compiled into each agent
 	"agents/internal/sandbox": {},
-	"agents/once":             {"core", "core/expose", "core/python", "failover"}, // without the engine for modules
 
 	"cluster/backups":            {"cluster", "cluster/internal/retention", "cluster/internal/space", "fsm"},
 	"cluster/internal/ballot":    {},
@@ -69,18 +71,23 @@ var allowed = map[string][]string{
 	"cluster/internal/journal":   {},
 	"cluster/internal/lessor":    {"fsm"},
 	"cluster/internal/pipeline":  {},
+	"cluster/internal/pledge":    {},
 	"cluster/internal/raftlog":   {},
 	"cluster/internal/retention": {"fsm"},
+	"cluster/internal/rounds":    {},
 	"cluster/internal/seal":      {},
 	"cluster/internal/segments":  {"cluster/internal/durable", "fsm"},
+	"cluster/internal/sessions":  {},
 	"cluster/internal/snapfile":  {"cluster/internal/durable", "fsm"},
 	"cluster/internal/space":     {},
+	"cluster/internal/stopwatch": {},
 
 	"loadtest": {"core", "core/expose", "core/python", "failover", "naming", "internal/spawn",
 		"loadtest/fault", "loadtest/ledger", "loadtest/link", "loadtest/report", "loadtest/servant", "loadtest/traffic"},
 	"loadtest/ledger":            {},
 	"loadtest/fault":             {},
 	"internal/diagnosis":         {"naming"},
+	"internal/patience":          {},
 	"internal/session":           {"core", "failover"},
 	"loadtest/link":              {},
 	"loadtest/traffic":           {"loadtest/ledger"},
@@ -178,7 +185,7 @@ var allowed = map[string][]string{
 	"examples/bank/server":        {"core/expose", "core/python", "naming", "replica"},
 	"examples/bank/client":        {"core/python", "failover", "naming"},
 	"examples/agents/collector":   {"agents/agent"},
-	"examples/agents/stock":       {"agents/once", "core/expose", "core/python", "naming"},
+	"examples/agents/stock":       {"core/expose", "core/python", "naming"},
 	"examples/chat":               {"events"},
 	"examples/locks":              {"naming"},
 	"examples/spreadsheet":        {"core/expose", "core/python"},
@@ -265,10 +272,10 @@ func TestImports(t *testing.T) {
 	for _, line := range list(t, "-f", `{{.ImportPath}} {{join .Imports " "}}`, "work") {
 		name, imports, _ := strings.Cut(line, " ")
 		name = strings.TrimPrefix(name, module)
-		if strings.HasPrefix(name, "internal/") {
+		may, known := allowed[name]
+		if !known && strings.HasPrefix(name, "internal/") {
 			continue // tests of the whole
 		}
-		may, known := allowed[name]
 		if !known {
 			t.Errorf("package %s is not in the list of who may import whom", name)
 		}
@@ -293,8 +300,8 @@ func TestForeignPackages(t *testing.T) {
 }
 
 // TestModuleGraph keeps what only development needs away from those who import the main module or
-// install the program.  They get what its go.mod lists, and not what those modules list (module graph
-// pruning, Go modules reference).
+// install the program.  They get what its go.mod lists, and not what those modules list (module
+// graph pruning, Go modules reference).
 func TestModuleGraph(t *testing.T) {
 	t.Parallel()
 	for _, line := range lines(t, "off", "mod", "graph") {

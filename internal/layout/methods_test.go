@@ -14,12 +14,6 @@ import (
 // its methods can touch the state of all.
 const maxMethods = 40
 
-// oversized lists the types that have more.  A type that has come below the limit must leave the
-// list, so that it cannot grow again.
-var oversized = map[string]bool{
-	"cmd/pyro-cluster.globals": true, // a method for each command
-}
-
 // TestMethodsPerType counts the methods that the source declares for each type, tests aside.
 func TestMethodsPerType(t *testing.T) {
 	t.Parallel()
@@ -28,13 +22,8 @@ func TestMethodsPerType(t *testing.T) {
 		t.Fatal("no type with methods was found")
 	}
 	for name, n := range count {
-		if n > maxMethods && !oversized[name] {
+		if n > maxMethods {
 			t.Errorf("%s has %d methods, want at most %d: give some of its duties to types of their own", name, n, maxMethods)
-		}
-	}
-	for name := range oversized {
-		if n := count[name]; n <= maxMethods {
-			t.Errorf("%s has %d methods: remove it from the list of types with more than %d", name, n, maxMethods)
 		}
 	}
 }

@@ -15,22 +15,14 @@ import (
 	"testing"
 )
 
-// maxLines is how many lines of code a package may have, blank lines, comment lines and tests aside.
+// maxLines is how many lines of code a package may have, blank lines, comment lines and tests
+// aside.
 const maxLines = 7000
 
 // maxBackward is how much of the references between the files of a package may run backward, in
 // percent.  A package is read from its top file down: what a file uses stands in files below it.
 // References back up make circles, whose files can be understood only together.  net/http has 17 %.
 const maxBackward = 20
-
-// moreBackward has the packages that may have more, and why.
-var moreBackward = map[string]int{
-	// All commands are methods of one transaction, which stand beside the types that they change.
-	"fsm": 33,
-	// The proxy holds its connections and faults, each connection knows its faults, and each fault
-	// the connections that it breaks.
-	"loadtest/link": 30,
-}
 
 // fewReferences is how many references backward say nothing: two files that need each other are a
 // large part of a small package.
@@ -74,13 +66,9 @@ func TestReferences(t *testing.T) {
 		uses := references(t, fset, imports, p)
 		order := arrange(uses)
 		back := backward(uses, order)
-		limit := maxBackward
-		if more, ok := moreBackward[p.name]; ok {
-			limit = more
-		}
-		if len(back) > fewReferences && 100*len(back) >= limit*len(uses) {
+		if len(back) > fewReferences && 100*len(back) >= maxBackward*len(uses) {
 			t.Errorf("%s: %d of %d references between files run backward, want less than %d %%\nfiles, from the top: %v\nbackward: %v",
-				p.name, len(back), len(uses), limit, order, back)
+				p.name, len(back), len(uses), maxBackward, order, back)
 		}
 	}
 }
@@ -138,8 +126,8 @@ func references(t *testing.T, fset *token.FileSet, imports types.Importer, p sou
 	return found
 }
 
-// arrange orders files so that few references run backward.  It moves one file at a time, as long as
-// that helps.
+// arrange orders files so that few references run backward.  It moves one file at a time, as long
+// as that helps.
 func arrange(uses []reference) []string {
 	var order []string
 	for _, r := range uses {

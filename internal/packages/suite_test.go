@@ -144,8 +144,8 @@ func route(t *testing.T, server python.URI) python.URI {
 
 // TestSuites runs the test suites of Pyro5 and Pyro4, as far as they test a server or a name server
 // over the network, with an object in Go and a node in the place of theirs (testdata/suite.py and
-// suite4.py).  The tests of a server run once more through a router, where all must be as it is with
-// a direct call.
+// suite4.py).  The tests of a server run once more through a router, where all must be as it is
+// with a direct call.
 //
 // spec: G11
 func TestSuites(t *testing.T) {
@@ -194,7 +194,8 @@ func TestSuites(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		tests := exec.CommandContext(ctx, interpreter, append([]string{"-W", "ignore", "-m", "pytest", "-q", "-p", suite.plugin, "-p", "no:cacheprovider", "--tb=short"}, suite.files...)...)
 		tests.Dir = "../../.cache/packages/" + suite.dir
-		tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node)
+		tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node,
+			"SUITE_ROUTED="+strconv.FormatBool(suite.objects == routed))
 		tests.SysProcAttr = spawn.NoOrphan()
 		tests.WaitDelay = 5 * time.Second
 		if out, err := tests.CombinedOutput(); err != nil {

@@ -78,7 +78,7 @@ func startEcho(t testing.TB) *core.Proxy {
 }
 
 // BenchmarkHop compares a hop of an agent with 1 MiB of module and state with an echo of 1 MiB.
-// They take turns.
+// They take turns.  The agent changes little of its state at each host, or all of it.
 func BenchmarkHop(b *testing.B) {
 	const all, hops = 1 << 20, 200
 	w := startWorld(b, "--max-visits", "100000")
@@ -87,17 +87,18 @@ func BenchmarkHop(b *testing.B) {
 		w.awaitHost(b, fmt.Sprint("site.", i))
 	}
 	proxy := startEcho(b)
-	for _, stateBytes := range []int{512, 64 << 10, 512 << 10, 1000 << 10} {
-		b.Run(fmt.Sprintf("state=%dKiB", stateBytes>>10), func(b *testing.B) {
+	run := func(stateBytes int, what, changes string) {
+		b.Run(fmt.Sprintf("state=%dKiB/changes=%s", stateBytes>>10, what), func(b *testing.B) {
 			module := pad(b, "testdata/shuttle.wasm", all-stateBytes)
 			module, err := agents.Sign(module, w.key)
 			if err != nil {
 				b.Fatal(err)
 			}
 			var hop, back time.Duration
-			w.shuttle(b, module, stateBytes, 20) // both hosts are warm then
+			state := shuttleState(stateBytes, changes)
+			w.shuttle(b, module, state, 20) // both hosts are warm then
 			for b.Loop() {
-				hop += w.shuttle(b, module, stateBytes, hops)
+				hop += w.shuttle(b, module, state, hops)
 				start := time.Now()
 				for range hops {
 					var out []byte
@@ -112,16 +113,26 @@ func BenchmarkHop(b *testing.B) {
 			b.ReportMetric(float64(hop)/float64(back), "hop/echo")
 		})
 	}
+	for _, stateBytes := range []int{512, 64 << 10, 512 << 10, 1000 << 10} {
+		run(stateBytes, "little", ".")
+		run(stateBytes, "all", "*")
+	}
+}
+
+// shuttleState returns a state of so many bytes for testdata/shuttle.c, without the number that it
+// begins with.  changes is the character that says what the agent does with it.
+func shuttleState(size int, changes string) string {
+	state := []byte(changes)
+	for random := rand.New(rand.NewPCG(1, 1)); len(state) < size; {
+		state = fmt.Appendf(state, `{host: site.%d, stock: %d, at: %f}, `, random.IntN(100), random.IntN(1000), random.Float64())
+	}
+	return string(state[:size-8])
 }
 
 // shuttle has an agent make some hops, and returns how long one took.
-func (w *world) shuttle(b *testing.B, module []byte, stateBytes, hops int) time.Duration {
+func (w *world) shuttle(b *testing.B, module []byte, state string, hops int) time.Duration {
 	b.Helper()
-	state := fmt.Appendf(nil, "%08d", hops)
-	for random := rand.New(rand.NewPCG(1, 1)); len(state) < stateBytes; {
-		state = fmt.Appendf(state, `{host: site.%d, stock: %d, at: %f}, `, random.IntN(100), random.IntN(1000), random.Float64())
-	}
-	id, err := w.Send(b.Context(), "site.0", module, string(state[:stateBytes]), "")
+	id, err := w.Send(b.Context(), "site.0", module, fmt.Sprintf("%08d", hops)+state, "")
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -135,7 +146,7 @@ func (w *world) shuttle(b *testing.B, module []byte, stateBytes, hops int) time.
 }
 
 // await waits until an agent has made so many steps.
-func (w *world) await(b *testing.B, id string, steps uint64) agents.Agent {
+func (w *world) await(b testing.TB, id string, steps uint64) agents.Agent {
 	b.Helper()
 	for {
 		a, err := w.Find(b.Context(), id)

@@ -1,15 +1,11 @@
 package roam
 
 import (
-	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/agents"
-	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
 // TestSweep: what agents have stored is purged when no agent needs it any more.  One that waits for
@@ -17,43 +13,11 @@ import (
 func TestSweep(t *testing.T) {
 	t.Parallel()
 	w := startWorld(t)
-	topics, err := events.NewClient(w.Addresses(), events.ClientOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer topics.Close()
 	signers, err := agents.ParseSigners(w.key.Line())
 	if err != nil {
 		t.Fatal(err)
 	}
-	host, err := agents.NewHost("site.0", w.names, topics, agents.Options{Signers: signers, Sweep: 700 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := core.Listen("localhost:0", core.DaemonOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	uri, err := d.Register("site.0", host.Object(), expose.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithCancel(t.Context())
-	served, ran := make(chan error, 1), make(chan error, 1)
-	go func() { served <- d.Serve(context.WithoutCancel(ctx)) }()
-	go func() { ran <- host.Run(ctx, uri) }()
-	defer func() {
-		stop()
-		if err := <-ran; err != nil {
-			t.Error(err)
-		}
-		if err := host.Close(); err != nil {
-			t.Error(err)
-		}
-		d.Close()
-		<-served
-	}()
-	w.awaitHost(t, "site.0")
+	topics := w.serveHost(t, agents.Options{Signers: signers, Sweep: 700 * time.Millisecond}).topics
 
 	module := w.signed(t, "testdata/waiter.wasm")
 	large := strings.Repeat("what it has found out ", 5000)

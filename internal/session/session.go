@@ -22,8 +22,13 @@ const leaderAnnotation = "PCLD"
 
 // Client makes the changes of one client.  The zero value is ready.  It is safe for concurrent use.
 type Client struct {
-	leader  atomic.Pointer[string] // host:port in lower case, as another node said; nil if unknown
+	leader  atomic.Pointer[address] // as another node said; nil if unknown
 	numbers failover.Numbers
+}
+
+type address struct {
+	host string
+	port int
 }
 
 // Change gives the call that f makes a number, and learns from its reply which node leads.
@@ -37,8 +42,10 @@ func (c *Client) Change(ctx context.Context, f func(context.Context) error) erro
 func (c *Client) Follow(ctx context.Context, f func(context.Context) error) error {
 	var reply core.Annotations
 	err := f(core.WithReplyAnnotations(ctx, &reply))
-	if address, ok := reply[leaderAnnotation]; ok {
-		c.leader.Store(new(strings.ToLower(string(address))))
+	if text, ok := reply[leaderAnnotation]; ok {
+		host, digits, _ := net.SplitHostPort(string(text)) // what is no address matches no member
+		port, _ := strconv.Atoi(digits)
+		c.leader.Store(&address{host, port})
 	}
 	return err
 }
@@ -66,7 +73,7 @@ func (c *Client) PickOr(other failover.Picker) failover.Picker {
 func (c *Client) leaderAmong(members []failover.Member) int {
 	leader := c.leader.Load()
 	return slices.IndexFunc(members, func(m failover.Member) bool {
-		return leader != nil && net.JoinHostPort(strings.ToLower(m.URI.Host), strconv.Itoa(m.URI.Port)) == *leader
+		return leader != nil && m.URI.Port == leader.port && strings.EqualFold(m.URI.Host, leader.host)
 	})
 }
 

@@ -23,7 +23,7 @@ func TestPickLeader(t *testing.T) {
 	t.Parallel()
 	var c Client
 	members := []failover.Member{{URI: python.URI{Host: "n1", Port: 9090}}, {URI: python.URI{Host: "N2", Port: 9090}}, {URI: python.URI{Host: "n2", Port: 9091}}}
-	c.leader.Store(new("n2:9090"))
+	c.leader.Store(&address{"n2", 9090})
 	for range 10 {
 		if got := c.Pick(members); got != 1 {
 			t.Fatalf("got %d, want 1, the leader", got)

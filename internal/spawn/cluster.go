@@ -21,6 +21,7 @@ type Cluster struct {
 	Program string // pyro-cluster
 	Dir     string // for the nodes' data directories
 	Profile string // of time-outs; empty means lan
+	Logs    string // a directory for files with all that the nodes print; empty means none
 	// Flags are more flags for the nodes that are launched from now on.
 	Flags []string
 	// Front, if not nil, is told the addresses of node i for clients and for other nodes, and
@@ -117,10 +118,27 @@ func (c *Cluster) launch(name, dir, host string, own front) (*Process, error) {
 		"--http-port", strconv.Itoa(c.port + 3), "--advertise", own.clients, "--raft-advertise", own.nodes,
 		"--expect", strconv.Itoa(len(c.hosts)), "--join", strings.Join(peers, ","), "--profile", profile}
 	args = append(append([]string{c.Program}, args...), c.Flags...)
+	cmd := exec.Command(args[0], args[1:]...)
 	if c.Machines != nil {
-		return Start(name, c.Command(host, args...))
+		cmd = c.Command(host, args...)
 	}
-	return Start(name, exec.Command(args[0], args[1:]...))
+	if c.Logs == "" {
+		return Start(name, cmd)
+	}
+	log, err := os.OpenFile(filepath.Join(c.Logs, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	cmd.Stderr = log
+	p, err := Start(name, cmd)
+	if err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	go func() {
+		<-p.done
+		log.Close()
+	}()
+	return p, nil
 }
 
 // AwaitReady waits until node i says that it is ready.

@@ -26,6 +26,7 @@ const (
 type Process struct {
 	Name string
 	cmd  *exec.Cmd
+	all  io.Writer     // gets the whole output; may be nil
 	done chan struct{} // closed when the child has ended and its output was read
 
 	mu    sync.Mutex    // guards the following
@@ -34,13 +35,13 @@ type Process struct {
 	news  chan struct{} // closed and replaced when lines grows
 }
 
-// Start starts cmd, whose standard output and standard error it reads.  Whoever starts a process
-// must call End.
+// Start starts cmd, whose standard output and standard error it reads.  Both also go to cmd.Stderr,
+// if that is set.  Whoever starts a process must call End.
 func Start(name string, cmd *exec.Cmd) (*Process, error) {
-	p := &Process{Name: name, cmd: cmd, done: make(chan struct{}), news: make(chan struct{})}
+	p := &Process{Name: name, cmd: cmd, done: make(chan struct{}), news: make(chan struct{}), all: cmd.Stderr}
 	cmd.Stderr = p
 	if cmd.Env == nil {
-		// What somebody has set for the commands that he types is not for the processes of a test.
+		// The user's own settings must not reach the processes of a test.
 		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PCLUSTER_") })
 	}
 	cmd.SysProcAttr = NoOrphan()
@@ -78,6 +79,9 @@ func (p *Process) read(out io.Reader) {
 func (p *Process) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.all != nil {
+		p.all.Write(b) // what is missing there is no fault of the child
+	}
 	p.tail = append(p.tail, b...)
 	if len(p.tail) > 2*maxTail {
 		p.tail = append(p.tail[:0], p.tail[len(p.tail)-maxTail:]...)

@@ -11,9 +11,9 @@ import (
 
 const readBytes = 64 << 10
 
-// Read yields the ids in a ledger in their order.  An error ends it: the header is not that of a
-// ledger, the last record is cut short (io.ErrUnexpectedEOF), or r failed.  It can be ranged over
-// once.
+// Read yields the ids in a ledger in their order, but for calls that were refused before they ran.
+// An error ends it: the header is not that of a ledger, the last record is cut short
+// (io.ErrUnexpectedEOF), or r failed.  It can be ranged over once.
 func Read(r io.Reader) iter.Seq2[ID, error] {
 	return func(yield func(ID, error) bool) {
 		in := bufio.NewReaderSize(r, readBytes)
@@ -22,6 +22,7 @@ func Read(r io.Reader) iter.Seq2[ID, error] {
 			yield(ID{}, err)
 			return
 		}
+		refused, isRefused := make(map[uint64]bool), false
 		for {
 			switch _, err := io.ReadFull(in, record[:]); {
 			case err == io.EOF:
@@ -30,6 +31,15 @@ func Read(r io.Reader) iter.Seq2[ID, error] {
 				yield(ID{}, fmt.Errorf("ledger: read record: %w", err))
 				return
 			case record == header: // of a second process that made the file
+			case record.Caller() == noteCaller:
+				switch record.Call() {
+				case noteRefused:
+					refused[record.Run()] = true
+				case noteCall:
+					isRefused = refused[record.Run()]
+				}
+			case isRefused:
+				isRefused = false
 			case !yield(record, nil):
 				return
 			}

@@ -28,6 +28,10 @@ type Writer struct {
 	file   io.WriteCloser // nil once closed
 	record ID             // what is being written: here, so that a call allocates nothing
 	torn   error          // set when a part of a record was written: no more may follow it
+
+	path     string
+	noted    []byte    // the same as record, with notes
+	refusals *refusals // nil before the first call with notes
 }
 
 // Create opens the ledger of that path for appending, and makes it if it does not exist.  A file
@@ -41,7 +45,7 @@ func Create(path string) (*Writer, error) {
 	if err := prepare(f); err != nil {
 		return nil, errors.Join(fmt.Errorf("ledger: %s: %w", path, err), f.Close())
 	}
-	return &Writer{file: f}, nil
+	return &Writer{file: f, path: path}, nil
 }
 
 // prepare makes f end after a header or a record.  Two processes that make the same file at the
@@ -83,14 +87,18 @@ func errNoLedger(begin []byte) error {
 func (w *Writer) Append(id ID) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.record = id
+	return w.writeLocked(w.record[:])
+}
+
+func (w *Writer) writeLocked(records []byte) error {
 	switch {
 	case w.file == nil:
 		return fmt.Errorf("ledger: append: %w", os.ErrClosed)
 	case w.torn != nil:
 		return w.torn
 	}
-	w.record = id
-	n, err := w.file.Write(w.record[:])
+	n, err := w.file.Write(records)
 	if err == nil {
 		return nil
 	}
@@ -108,7 +116,9 @@ func (w *Writer) Close() error {
 	if w.file == nil {
 		return nil
 	}
-	f := w.file
-	w.file = nil
-	return f.Close()
+	err := w.file.Close()
+	if w.file = nil; w.refusals != nil {
+		err = errors.Join(err, w.refusals.close())
+	}
+	return err
 }

@@ -5,7 +5,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // conn is a client's connection and the one to the backend that belongs to it.
@@ -23,54 +22,6 @@ type conn struct {
 	silences int          // faults that make its bytes vanish
 	lost     bool         // bytes, or the end of them, have vanished: it cannot go on after that
 	held     bool         // it came during a partition; the backend is not dialled
-}
-
-// dialTimeout is how long a backend may take to accept a connection.
-const dialTimeout = 10 * time.Second
-
-// run forwards until both directions have ended.
-func (c *conn) run(ctx context.Context, backend string) {
-	defer c.close()
-	if c.held {
-		c.swallow()
-		return
-	}
-	d := net.Dialer{Timeout: dialTimeout}
-	b, err := d.DialContext(ctx, "tcp", backend)
-	if err != nil {
-		c.vanish(ctx)
-		c.reset()
-		return
-	}
-	if !c.attach(b.(*net.TCPConn)) {
-		b.Close()
-		return
-	}
-	up := newDirection(c, c.client, c.backend)
-	down := newDirection(c, c.backend, c.client)
-	if c.p.opts.From != nil {
-		up.who = &caller{}
-	}
-	c.pumps.Go(func() { down.run(ctx) })
-	up.run(ctx)
-	c.pumps.Wait()
-	if up.failed || down.failed {
-		c.reset()
-	}
-	c.close()
-	up.settleCut()
-	down.settleCut()
-}
-
-// swallow reads a connection that is not to get an answer, so that its end is noticed.  Clients
-// that give up and come back would use up the file descriptors otherwise.
-func (c *conn) swallow() {
-	buf := make([]byte, 4<<10)
-	for {
-		if _, err := c.client.Read(buf); err != nil {
-			return
-		}
-	}
 }
 
 // attach notes the connection to the backend, unless c has ended.
@@ -140,4 +91,54 @@ func hangUp(t *net.TCPConn, rst bool) {
 		t.SetLinger(0)
 	}
 	t.Close()
+}
+
+// identified notes who dialled, which may be one that a partition is about.
+func (p *Proxy) identified(c *conn, name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.from = name
+	if c.ended {
+		return
+	}
+	for s := range p.partitions {
+		if s.from != "" && s.from == name {
+			s.addLocked(c)
+		}
+	}
+}
+
+// silence is a fault that makes the bytes of connections vanish.
+type silence struct {
+	p     *Proxy
+	from  string             // of a partition: whose connections; empty for all
+	conns map[*conn]struct{} // protected by p.mu
+}
+
+func (s *silence) addLocked(c *conn) {
+	s.conns[c] = struct{}{}
+	c.silences++
+	c.silent.Store(true)
+}
+
+// heal lets bytes pass again, and resets the connections in which some are missing, unless another
+// fault keeps them silent.
+func (s *silence) heal() {
+	var broken []*conn
+	s.p.mu.Lock()
+	delete(s.p.partitions, s)
+	for c := range s.conns {
+		c.silences--
+		switch {
+		case c.silences > 0:
+		case c.lost || c.held:
+			broken = append(broken, c)
+		default:
+			c.silent.Store(false)
+		}
+	}
+	s.p.mu.Unlock()
+	for _, c := range broken {
+		c.reset()
+	}
 }

@@ -11,15 +11,11 @@
 package link
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 // Options set up a [Proxy].
@@ -58,20 +54,6 @@ type Proxy struct {
 	conns      map[*conn]struct{}
 	partitions map[*silence]struct{}
 	cuts       []*cut
-}
-
-// Listen starts a proxy.  The caller closes it.
-func Listen(opts Options) (*Proxy, error) {
-	ln, err := net.Listen("tcp", opts.Listen)
-	if err != nil {
-		return nil, fmt.Errorf("link: %w", err)
-	}
-	p := &Proxy{
-		opts: opts, ln: ln, done: make(chan struct{}), backend: opts.Backend,
-		conns: map[*conn]struct{}{}, partitions: map[*silence]struct{}{},
-	}
-	p.active.Go(p.accept)
-	return p, nil
 }
 
 // Addr is the address to dial, host:port.
@@ -116,49 +98,4 @@ func (p *Proxy) open() []*conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Collect(maps.Keys(p.conns))
-}
-
-// acceptPause is how long to wait when a connection cannot be accepted, for lack of file
-// descriptors mostly.
-const acceptPause = 20 * time.Millisecond
-
-func (p *Proxy) accept() {
-	for {
-		client, err := p.ln.Accept()
-		switch {
-		case err == nil:
-			p.serve(client.(*net.TCPConn))
-		case errors.Is(err, net.ErrClosed):
-			return
-		default:
-			select {
-			case <-time.After(acceptPause):
-			case <-p.done:
-				return
-			}
-		}
-	}
-}
-
-// serve starts what forwards a new connection.
-func (p *Proxy) serve(client *net.TCPConn) {
-	ctx, cancel := context.WithCancel(context.Background()) // a connection lives until it ends or Close, whoever started the proxy
-	c := &conn{p: p, client: client, cancel: cancel}
-	p.mu.Lock()
-	if p.closed {
-		p.mu.Unlock()
-		cancel()
-		client.Close()
-		return
-	}
-	p.conns[c] = struct{}{}
-	for s := range p.partitions {
-		if s.from == "" {
-			s.addLocked(c)
-			c.held = true
-		}
-	}
-	backend := p.backend
-	p.mu.Unlock()
-	p.active.Go(func() { c.run(ctx, backend) })
 }

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"net"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -11,6 +12,9 @@ import (
 
 // PyroObject is the id of the object that the server of [Pyro] serves.
 const PyroObject = "bench"
+
+// pollTime is how long both ends poll before they sleep, as nodes do by default.
+const pollTime = 50 * time.Microsecond
 
 // Pyro is this project's object layer: package core at both ends with a generated proxy and
 // skeleton, msgpack, many calls at once on one connection; or, as its Dynamic, calls by name of an
@@ -39,7 +43,7 @@ func serveDynamic(ctx context.Context, ln net.Listener, s *Service) error {
 }
 
 func servePyro(ctx context.Context, ln net.Listener, obj any, opts expose.Options) error {
-	d, err := core.NewDaemon(ln, core.DaemonOptions{})
+	d, err := core.NewDaemon(ln, core.DaemonOptions{PollTime: pollTime})
 	if err != nil {
 		return err
 	}
@@ -55,7 +59,7 @@ func dialPyro(address string, plain bool) (*core.Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	return core.NewProxy(uri, core.ProxyOptions{Serializer: "msgpack", Plain: plain}), nil
+	return core.NewProxy(uri, core.ProxyOptions{Serializer: "msgpack", Plain: plain, PollTime: pollTime}), nil
 }
 
 func dialTyped(_ context.Context, address string) (Conn, error) { return dialProxy(address, false) }

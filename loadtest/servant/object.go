@@ -40,7 +40,9 @@ func NotRun(err error) bool {
 type object struct {
 	member string
 	append func(ledger.ID) error // adds a call to the ledger; nil without one
-	file   io.ReaderAt           // the ledger's; nil without one
+	noted  func(id ledger.ID, call string, result []byte) error
+	peers  []string    // the ledgers of all members of the group, if each of them tells what became of the others' calls
+	file   io.ReaderAt // the ledger's; nil without one
 	close  func() error
 }
 
@@ -60,6 +62,7 @@ func newObject(member, path string) (*object, error) {
 	return &object{
 		member: member,
 		append: w.Append,
+		noted:  w.AppendNoted,
 		file:   file,
 		close:  func() error { return errors.Join(w.Close(), unlock(file)) },
 	}, nil
@@ -107,6 +110,9 @@ func (o *object) servant() *expose.Servant {
 // work is a method that is in the ledger before it runs.
 func (o *object) work(name string, params []expose.Param, run func(args []any) (any, error)) expose.Method {
 	return expose.Method{Name: name, Params: params, Func: func(ctx context.Context, args []any) (any, error) {
+		if o.peers != nil {
+			return o.runNoted(ctx, args, run)
+		}
 		if o.append != nil {
 			if err := o.append(core.CallInfoFrom(ctx).CorrelationID); err != nil {
 				return nil, errNotRun.New("%s%v", notRunPrefix, err)
@@ -114,6 +120,35 @@ func (o *object) work(name string, params []expose.Param, run func(args []any) (
 		}
 		return run(args)
 	}}
+}
+
+// runNoted is work when others may ask for the call.  Its effect is that it is in the ledger, so
+// the result is written together with it.
+func (o *object) runNoted(ctx context.Context, args []any, run func(args []any) (any, error)) (any, error) {
+	result, failed := run(args)
+	b, err := python.Msgpack{}.AppendValue(nil, result)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.noted(core.CallInfoFrom(ctx).CorrelationID, string(core.CallIDFrom(ctx)), b); err != nil {
+		return nil, errNotRun.New("%s%v", notRunPrefix, err)
+	}
+	return result, failed
+}
+
+// outcome tells what became of a call of any member, for [expose.Options].
+func (o *object) outcome(_ context.Context, call string) (result any, ran bool, err error) {
+	for _, path := range o.peers {
+		b, ran, err := ledger.Refuse(path, call)
+		if err != nil {
+			return nil, false, err
+		}
+		if ran {
+			result, err := python.Msgpack{}.ParseValue(b)
+			return result, true, err
+		}
+	}
+	return nil, false, nil
 }
 
 // add is Python's a + b for numbers.

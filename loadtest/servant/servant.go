@@ -42,6 +42,7 @@ type Options struct {
 	Port      int      // 0 picks one
 	Advertise string   // host:port under which clients reach it, if not that
 	Ledger    string   // file to which the ids of calls are written before they run; empty: none
+	Ledgers   []string // those of all members of the group, if they are on this machine: each member tells what became of the others' calls
 	Answers   string   // directory for the answers of add and echo, which are declared as once; empty: they are plain
 
 	TLS   *tls.Config       // of the servant; nil means plain connections
@@ -74,12 +75,16 @@ func Serve(ctx context.Context, opts Options, ready func(python.URI)) (err error
 	}
 	defer d.Close()
 	described := o.servant()
+	exposed := expose.Options{Intercept: opts.Intercept}
 	if opts.Answers != "" {
 		for i := range 2 { // add and echo
 			described.Methods[i].Contract = expose.Once
 		}
+		if opts.Ledger != "" && len(opts.Ledgers) > 0 {
+			o.peers, exposed.Outcome = opts.Ledgers, o.outcome
+		}
 	}
-	uri, err := d.Register(Object, described, expose.Options{Intercept: opts.Intercept})
+	uri, err := d.Register(Object, described, exposed)
 	if err != nil {
 		return err
 	}

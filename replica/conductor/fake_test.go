@@ -197,16 +197,15 @@ type world struct {
 // fakeGuard refuses what a test says, such as "register:bank".
 type fakeGuard struct{ refused sync.Map }
 
-func (g *fakeGuard) Check(ctx context.Context, action, name string) error {
-	if !g.Allows(ctx, action, name) {
+func (g *fakeGuard) Check(_ context.Context, action, name string) error {
+	if _, refused := g.refused.Load(action + ":" + name); refused {
 		return python.PermissionError.New("you may not %s:%s", action, name)
 	}
 	return nil
 }
 
-func (g *fakeGuard) Allows(_ context.Context, action, name string) bool {
-	_, refused := g.refused.Load(action + ":" + name)
-	return !refused
+func (g *fakeGuard) Allowed(ctx context.Context, action string) (func(name string) bool, error) {
+	return func(name string) bool { return g.Check(ctx, action, name) == nil }, nil
 }
 
 // node is one node with its service and its clients' port.

@@ -148,8 +148,8 @@ func (s *Service) try(ctx context.Context, d *Definition) error {
 	return nil
 }
 
-// awaitStep returns the status of an object when it has the members of a definition, and one of them
-// is in step.
+// awaitStep returns the status of an object when it has the members of a definition, and one of
+// them is in step.
 func (s *Service) awaitStep(ctx context.Context, name string, d *Definition) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, BeginTimeout)
 	defer cancel()
@@ -213,9 +213,13 @@ func (s *Service) callList(ctx context.Context, _ []any) (any, error) {
 	if err != nil {
 		return nil, closed(err)
 	}
+	allowed, err := s.opts.Guard.Allowed(ctx, lookupAction)
+	if err != nil {
+		return nil, err
+	}
 	names := []string{}
 	for t := range view.Topics(topicOf("")) {
-		if name := objectOf(&t); s.opts.Guard.Allows(ctx, lookupAction, name) {
+		if name := objectOf(&t); allowed(name) {
 			names = append(names, name)
 		}
 	}

@@ -32,8 +32,8 @@ type Cluster interface {
 type Options struct {
 	// Proxy is for the connections to members.  Of it counts what [pipeline.Dial] uses.
 	Proxy core.ProxyOptions
-	// Guard says who may make and end which objects; nil allows everything.  Calls of the objects are
-	// guarded by what passes them on to [Service.Forward].
+	// Guard says who may make and end which objects; nil allows everything.  Calls of the objects
+	// are guarded by what passes them on to [Service.Forward].
 	Guard Guard
 	// Logger gets what happens to members; nil discards it.
 	Logger *slog.Logger
@@ -43,15 +43,18 @@ type Options struct {
 type Guard interface {
 	// Check returns nil if the caller of ctx may do something to an object.
 	Check(ctx context.Context, action, name string) error
-	// Allows is Check for objects that are left out of lists.
-	Allows(ctx context.Context, action, name string) bool
+	// Allowed returns to which objects the caller of ctx may do something, for lists that leave out
+	// the others. The error is for the caller: it is not known yet who may do what.
+	Allowed(ctx context.Context, action string) (func(name string) bool, error)
 }
 
 // openGuard allows everything.
 type openGuard struct{}
 
 func (openGuard) Check(context.Context, string, string) error { return nil }
-func (openGuard) Allows(context.Context, string, string) bool { return true }
+func (openGuard) Allowed(context.Context, string) (func(string) bool, error) {
+	return func(string) bool { return true }, nil
+}
 
 // Service takes the calls of replicated objects at one node, and conducts them while the node
 // leads. Its methods are safe for concurrent use.

@@ -144,8 +144,8 @@ func (t *file) isDead() bool {
 	return true
 }
 
-// patience is for how long clients ask in vain for a call whose owner lives, until it is taken for one
-// that hangs: they do not reach it.
+// patience is for how long clients ask in vain for a call whose owner lives, until it is taken for
+// one that hangs: they do not reach it.
 const patience = time.Second
 
 // answersFor reports whether this process has to answer for the owner.
@@ -161,8 +161,8 @@ func (t *file) answersFor() bool {
 	return now.UnixNano()-t.header().beat.Load() > int64(hangsAfter) || now.Sub(t.asked) > patience
 }
 
-// ask is [Store.Ask] for a call of another process. If that one hangs, it runs no more calls of this
-// table from now on. If it lives, it may still run the call.
+// ask is [Store.Ask] for a call of another process. If that process hangs, it runs no more calls of
+// this table from now on, but for those that have begun. If it lives, it may still run the call.
 func (t *file) ask(id ID) Answer {
 	if !t.answersFor() {
 		if a := t.look(id); a.State != NeverRuns {
@@ -171,7 +171,11 @@ func (t *file) ask(id ID) Answer {
 		return Answer{State: Running}
 	}
 	t.header().fence.Store(1)
-	return t.look(id)
+	a := t.look(id)
+	if a.State == Running {
+		a.State = Suspended
+	}
+	return a
 }
 
 func (t *file) look(id ID) Answer {

@@ -181,7 +181,7 @@ func TestStopped(t *testing.T) {
 	for store.Ask(ID{o.token, late}).State == Running {
 		time.Sleep(time.Millisecond) // until it counts as one that hangs
 	}
-	wantState(t, store, ID{o.token, running}, Running)
+	wantState(t, store, ID{o.token, running}, Suspended)
 	wantState(t, store, ID{o.token, late}, NeverRuns)
 
 	o.signal(syscall.SIGCONT)

@@ -31,6 +31,14 @@ type Session struct {
 	blocks [maxBlocks]atomic.Pointer[record] // the first record of each; nil if there is none yet
 }
 
+// Name returns what the client asks by for a call, and nothing for 0.
+func (s *Session) Name(call uint64) string {
+	if call == 0 {
+		return ""
+	}
+	return ID{s.Token, call}.String()
+}
+
 // Begin marks a call as running. The call must not run if there is an error.
 func (s *Session) Begin(call uint64) (Call, error) {
 	place, number := splitCall(call)
@@ -124,11 +132,21 @@ func (s *Session) room(r *record, n int) []byte {
 	return b
 }
 
+// Confirm is called when the client has said that it will ask for no answer.
+func (s *Session) Confirm() {
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	s.keep = 0
+}
+
 // End is called when the connection has ended, and none of its calls runs any more.
 func (s *Session) End() {
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
 	s.until = time.Now().Add(s.keep)
+	if s.keep == 0 && !s.store.closed {
+		s.table.forgetLocked(s)
+	}
 }
 
 // ask returns what became of a call, and makes sure that one that has not begun never does.

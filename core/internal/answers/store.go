@@ -11,7 +11,8 @@ import (
 
 // Options set up a [Store].
 type Options struct {
-	// Dir is the directory for the table; empty means that it is in the memory of the process alone.
+	// Dir is the directory for the table; empty means that it is in the memory of the process
+	// alone.
 	Dir string
 	// MaxBytes bounds the memory for the answers of one table; zero means 64 MiB.
 	MaxBytes int
@@ -61,7 +62,7 @@ type table struct {
 	fresh    uint64   // places from here on were never used
 }
 
-// Open begins a session, whose answers are kept for so long after its end.
+// Open begins a session.  keep is how long its answers are kept after its end.
 func (s *Store) Open(keep time.Duration) (*Session, error) {
 	keep = min(max(keep, 0), maxKeep)
 	s.mu.Lock()
@@ -90,7 +91,7 @@ func (s *Store) Open(keep time.Duration) (*Session, error) {
 		t.fresh++
 	}
 	id += maxSessions // the place stays, and the session is another one
-	session := &Session{Token: Token{t.id, id, t.file != nil}, store: s, table: t, entry: t.entry(id), keep: keep}
+	session := &Session{Token: Token{table: t.id, session: id, shared: t.file != nil}, store: s, table: t, entry: t.entry(id), keep: keep}
 	t.sessions[id] = session
 	session.entry.session.Store(id)
 	h := t.header()

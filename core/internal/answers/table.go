@@ -70,7 +70,8 @@ const (
 
 func word(number uint64, state uint64) uint64 { return number<<stateBits | state }
 
-// memory is a table, of this process or another one. It stays mapped as long as somebody refers to it.
+// memory is a table, of this process or another one. It stays mapped as long as somebody refers to
+// it.
 type memory struct {
 	data []byte
 }
@@ -164,6 +165,8 @@ const (
 	Lost      State = "the method ran, and its answer was too large to be kept"
 	// Interrupted is the state of a call whose process died while it ran.
 	Interrupted State = "the server died while the method ran"
+	// Suspended is the state of a call whose process hangs while it runs.
+	Suspended State = "the server hangs while the method runs"
 	// Forgotten is the state of a call whose client went on, or came too late.
 	Forgotten State = "the answer is not kept any more"
 	// Elsewhere says that this store has nothing to do with the call.

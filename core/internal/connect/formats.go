@@ -1,10 +1,17 @@
 package connect
 
-import "github.com/pyro-cluster/pyro-cluster/core/python"
+import (
+	"fmt"
+	"slices"
 
-// Formats returns the serializers that a server takes, by their ids: those for Pyro5, and those for Pyro4.
-func Formats(r python.Replacer, xml, pickle bool) (formats, formats4 map[uint8]python.Serializer) {
-	all, all4 := python.Serializers(), python.Pyro4Serializers()
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// Formats returns the serializers that a server takes, by their ids: those for Pyro5, and those for
+// Pyro4.
+func Formats(r python.Replacer, xml, pickle bool, more []python.Serializer) (formats, formats4 map[uint8]python.Serializer) {
+	all, all4 := append(python.Serializers(), more...), python.Pyro4Serializers()
 	if xml {
 		all = append(all, python.XML{})
 	}
@@ -19,4 +26,45 @@ func Formats(r python.Replacer, xml, pickle bool) (formats, formats4 map[uint8]p
 		return m
 	}
 	return byID(all), byID(all4)
+}
+
+// CheckFormats returns an error if a serializer of a program could be taken for another one.
+func CheckFormats(formats []python.Serializer) error {
+	known := append(python.Serializers(), python.XML{})
+	for i, s := range formats {
+		if s == nil || s.ID() == 0 || s.Name() == "" {
+			return fmt.Errorf("core: format %d: want a serializer with a name, and an id above 0", i+1)
+		}
+		for _, other := range known {
+			if s.ID() == other.ID() || s.Name() == other.Name() {
+				return fmt.Errorf("core: format %q with id %d: there is already %q with id %d", s.Name(), s.ID(), other.Name(), other.ID())
+			}
+		}
+		known = append(known, s)
+	}
+	return nil
+}
+
+// Format returns the serializer with a name, as a version of the protocol has it.  more are the
+// serializers of the program.
+func Format(version int, name string, more []python.Serializer) (python.Serializer, error) {
+	find := python.SerializerByName
+	switch version {
+	case wire.ProtocolVersion:
+		if err := CheckFormats(more); err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(more, func(s python.Serializer) bool { return s.Name() == name }); i >= 0 {
+			return more[i], nil
+		}
+	case wire.Version48:
+		find = python.Pyro4SerializerByName
+	default:
+		return nil, fmt.Errorf("core: unknown protocol %d, want %d or %d", version, wire.ProtocolVersion, wire.Version48)
+	}
+	s, ok := find(name)
+	if !ok {
+		return nil, fmt.Errorf("core: unknown serializer %q", name)
+	}
+	return s, nil
 }

@@ -2,6 +2,11 @@ package msgpack
 
 import "encoding/binary"
 
+// AppendTarget appends the start of a request, which says what is called.
+func AppendTarget(b []byte, object, method string) []byte {
+	return AppendText(AppendText(append(b, 0x94), object), method)
+}
+
 // ScanTarget reads the object and the method of a request, which take n bytes; 0 if it is none.
 func ScanTarget(b []byte) (object, method []byte, n int) {
 	if len(b) == 0 || b[0] != 0x94 {
@@ -18,9 +23,21 @@ func ScanTarget(b []byte) (object, method []byte, n int) {
 	return object, method, 1 + first + second
 }
 
-// ScanArguments returns the arguments in what follows the method in a request, still encoded; false if
-// there are keyword arguments, or it is no request.
-func ScanArguments(b []byte) (args []byte, count int, ok bool) {
+// Arguments are those of a request without keyword arguments, still encoded. They point into the
+// message.
+type Arguments struct {
+	B []byte // values one after the other, whose structure was checked
+	N int
+}
+
+// Scan makes a the arguments in what follows the method in a request; false if there are keyword
+// arguments, or it is no request.
+func (a *Arguments) Scan(b []byte) (ok bool) {
+	a.B, a.N, ok = scanArguments(b)
+	return ok
+}
+
+func scanArguments(b []byte) (args []byte, count int, ok bool) {
 	switch {
 	case len(b) > 0 && b[0]&0xf0 == 0x90:
 		count, b = int(b[0]&0x0f), b[1:]

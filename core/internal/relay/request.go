@@ -1,5 +1,5 @@
-// Package relay copies requests and replies between two connections, for servers that pass calls on.
-// It reads no arguments and no results.
+// Package relay copies requests and replies between two connections, for servers that pass calls
+// on. It reads no arguments and no results.
 package relay
 
 import (
@@ -58,9 +58,9 @@ func (r *Request) Methods() []string {
 	return methods
 }
 
-// Rewrite makes the request one that every server reads as this program has read it.  Parsers differ about odd
-// ones, such as JSON that names two methods.  Requests that look as Pyro writes them stay as they are, but for
-// batches, whose methods are anywhere in them.
+// Rewrite makes the request one that every server reads as this program has read it.  Parsers
+// differ about odd ones, such as JSON that names two methods.  Requests that look as Pyro writes
+// them stay as they are, but for batches, whose methods are anywhere in them.
 func (r *Request) Rewrite() error {
 	if r.isBlob() || !r.target.odd && r.Flags&wire.FlagBatch == 0 {
 		return nil
@@ -133,6 +133,21 @@ func (r *Request) AppendReply(dst []byte, m wire.Message, native bool) ([]byte, 
 	h.Seq, h.AnnotationsLen = r.Seq, uint32(len(dst)-start-wire.HeaderBytes)
 	dst = append(dst, m.Payload...)
 	return dst, wire.FinishMessage(dst[start:], &h)
+}
+
+// Transcode makes the payload of a reply one in the client's format.  It is in msgpack if the reply
+// was made of what an object has noted of its calls.
+func (r *Request) Transcode(m *wire.Message) error {
+	if m.Serializer == r.Format.ID() {
+		return nil
+	}
+	value, err := python.InOrder(python.Msgpack{}).ParseValue(m.Payload)
+	if err != nil {
+		return err
+	}
+	m.Serializer = r.Format.ID()
+	m.Payload, err = r.Format.AppendValue(nil, value)
+	return err
 }
 
 func appendForeign(dst, annotations []byte) []byte {

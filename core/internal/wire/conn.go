@@ -25,8 +25,8 @@ type Conn struct {
 	Out    []byte // kept for the next message to write
 	Pyro4  *Pyro4 // nil if it speaks protocol 502
 
-	// Memory, if not nil, is asked for room before a large message is read, and told when Trim gives that
-	// back.
+	// Memory, if not nil, is asked for room before a large message is read, and told when Trim
+	// gives that back.
 	Memory Memory
 	Taken  int // of Memory for the message in Body; who takes over Body takes it over, too
 
@@ -36,6 +36,8 @@ type Conn struct {
 	StepTimeout  time.Duration
 	ReadBounded  bool    // a read deadline is set
 	writeBounded Instant // the write deadline; 0 if none was set
+
+	pusher *pusher // nil before the first write
 }
 
 // Memory is the memory for messages that somebody may have.
@@ -255,6 +257,11 @@ func (w *Conn) Write(b []byte) (n int, err error) {
 		if err := w.boundWrite(); err != nil {
 			return n, err
 		}
+		if n == 0 {
+			if n = w.Push(b); n == len(b) {
+				return n, nil
+			}
+		}
 		step, err := w.Socket.Write(b[n:min(len(b), n+writeStepBytes)])
 		n += step
 		if err != nil || n == len(b) {
@@ -273,6 +280,10 @@ func Scatters(nc net.Conn) bool {
 	return false
 }
 
+// sliceBytes is how much of a large value goes into one system call.  Echoes of 1 MiB were an
+// eighth faster with it than with one call for all, and slower with half of it.
+const sliceBytes = writeStepBytes / 4
+
 // WriteLarge sends b with large in it at cut, if that is not nil.
 func (w *Conn) WriteLarge(b, large []byte, cut int) error {
 	if large == nil || !Scatters(w.Socket) {
@@ -282,17 +293,23 @@ func (w *Conn) WriteLarge(b, large []byte, cut int) error {
 		_, err := w.Write(b)
 		return err
 	}
-	for {
-		if err := w.boundWrite(); err != nil {
-			return err
+	var v struct { // one allocation for all slices
+		parts net.Buffers
+		room  [3][]byte
+	}
+	for sent := 0; ; sent += sliceBytes {
+		if sent%writeStepBytes == 0 {
+			if err := w.boundWrite(); err != nil {
+				return err
+			}
 		}
-		step := min(len(large), writeStepBytes)
-		parts := net.Buffers{b[:cut], large[:step]}
+		step := min(len(large), sliceBytes)
+		v.parts = append(v.room[:0], b[:cut], large[:step])
 		large, b, cut = large[step:], b[cut:], 0
 		if len(large) == 0 {
-			parts = append(parts, b)
+			v.parts = append(v.parts, b)
 		}
-		if _, err := parts.WriteTo(w.Socket); err != nil || len(large) == 0 {
+		if _, err := v.parts.WriteTo(w.Socket); err != nil || len(large) == 0 {
 			return err
 		}
 	}
@@ -373,6 +390,6 @@ func IsDeadlineAlone(b []byte) bool {
 	return len(b) == 12 && string(b[:8]) == AnnotationDeadline+"\x00\x00\x00\x04"
 }
 
-// LargeBytes is the length from which bytes are sent from, or received into, the memory of who has
-// them.
+// LargeBytes is the length from which bytes are sent from, or received into, the memory of their
+// owner, without a copy.
 const LargeBytes = 32 << 10

@@ -30,17 +30,8 @@ type Asker struct {
 
 // NewAsker returns nil for connections without a file descriptor, and those with TLS.
 func NewAsker(nc net.Conn) *Asker {
-	var sc syscall.Conn
-	switch c := nc.(type) {
-	case *net.TCPConn:
-		sc = c
-	case *net.UnixConn:
-		sc = c
-	default:
-		return nil
-	}
-	conn, err := sc.SyscallConn()
-	if err != nil {
+	conn := rawConn(nc)
+	if conn == nil {
 		return nil
 	}
 	a := &Asker{conn: conn}
@@ -61,7 +52,7 @@ func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) {
 // next reports whether there is nothing to wait for.
 func (a *Asker) next(fd uintptr) bool {
 	if a.looked {
-		n, err := syscall.Read(int(fd), a.in)
+		n, err := syscall.Read(int(fd), a.in) // follows a wait, see readNow
 		a.got = max(n, 0)
 		return err != syscall.EAGAIN // other errors are found again by who reads on
 	}
@@ -69,7 +60,63 @@ func (a *Asker) next(fd uintptr) bool {
 	if a.stale = !isQuiet(fd); a.stale {
 		return true
 	}
-	n, err := syscall.Write(int(fd), a.out)
+	n, err := writeNow(fd, a.out)
 	a.sent = max(n, 0)
 	return err != nil || n < len(a.out)
+}
+
+// rawConn returns nil for connections without a file descriptor, and those with TLS.
+func rawConn(nc net.Conn) syscall.RawConn {
+	var sc syscall.Conn
+	switch c := nc.(type) {
+	case *net.TCPConn:
+		sc = c
+	case *net.UnixConn:
+		sc = c
+	default:
+		return nil
+	}
+	conn, err := sc.SyscallConn()
+	if err != nil {
+		return nil
+	}
+	return conn
+}
+
+// maxPush is how many bytes Push writes at most, so that it takes no more than a moment.
+const maxPush = 128 << 10
+
+// pusher is the state of [Conn.Push].
+type pusher struct {
+	socket net.Conn // the connection may get another one
+	conn   syscall.RawConn
+	write  func(fd uintptr) bool // kept, so that it is not allocated anew
+	out    []byte
+	sent   int
+}
+
+// Push writes as much of b as the socket takes at once, and never waits for the peer.  It returns
+// how many bytes that were: none if the connection has TLS or no file descriptor.  The rest is for
+// Write, which also finds out about errors.
+func (w *Conn) Push(b []byte) int {
+	if !Scatters(w.Socket) {
+		return 0
+	}
+	if w.pusher == nil || w.pusher.socket != w.Socket {
+		w.pusher = &pusher{socket: w.Socket, conn: rawConn(w.Socket)}
+		w.pusher.write = w.pusher.once
+	}
+	p := w.pusher
+	if p.conn == nil {
+		return 0
+	}
+	p.out, p.sent = b[:min(len(b), maxPush)], 0
+	p.conn.Write(p.write)
+	p.out = nil
+	return max(p.sent, 0)
+}
+
+func (p *pusher) once(fd uintptr) (done bool) {
+	p.sent, _ = writeNow(fd, p.out)
+	return true
 }

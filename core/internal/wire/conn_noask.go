@@ -12,3 +12,8 @@ type Asker struct{}
 func NewAsker(net.Conn) *Asker { return nil }
 
 func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) { return 0, 0, false }
+
+type pusher struct{}
+
+// Push writes nothing on this system.
+func (w *Conn) Push([]byte) int { return 0 }

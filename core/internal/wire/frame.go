@@ -60,13 +60,17 @@ const (
 
 // The annotations that core uses.  STRM and BLBI are Pyro's.  Those of this project:
 //
-//   - PCAB, in CONNECT: the client is of this project, see mux.go.  The others go to such clients alone.
-//   - PCCT, in CONNECTOK: the contracts of the methods, see expose.AppendContracts.  A server of this project always sends it.
+//   - PCAB, in CONNECT: the client is of this project, see mux.go.  The others go to such clients
+//     alone.
+//   - PCCT, in CONNECTOK: the contracts of the methods, see expose.AppendContracts.  A server of
+//     this project always sends it.
 //   - PCNX, in a RESULT with an exception: the server did not run the method.  No data.
-//   - PCKA, in CONNECT: for how many milliseconds after the end of the connection the client wants answers of calls kept, as a
-//     number of 4 bytes.  In CONNECTOK: they are, see package answers; without data: there is no room for them.
+//   - PCKA, in CONNECT: for how many milliseconds after the end of the connection the client wants
+//     answers of calls kept, as a number of 4 bytes.  In CONNECTOK: they are, see package answers;
+//     without data: there is no room for them.
 //   - PCID, in INVOKE: the call's number in the session that PCKA of the CONNECTOK names, 8 bytes.
-//   - PCMX, in CONNECTOK: how many bytes a message to the server may have behind its header, inflated, as a number of 4 bytes.
+//   - PCMX, in CONNECTOK: how many bytes a message to the server may have behind its header,
+//     inflated, as a number of 4 bytes.
 const (
 	AnnotationStream      = "STRM"
 	AnnotationDeadline    = "PCDL"
@@ -236,6 +240,12 @@ func (m Message) Annotation(id string) (data []byte, ok bool) {
 	return data, ok
 }
 
+// HasAnnotation reports whether the message has an annotation with that id.
+func (m Message) HasAnnotation(id string) bool {
+	_, ok := m.Annotation(id)
+	return ok
+}
+
 // AnnotationMap copies the annotations of m; nil if there are none.
 func (m Message) AnnotationMap() map[string][]byte {
 	if len(m.Annotations) == 0 {
@@ -297,7 +307,7 @@ func AnnotationsBytes(a map[string][]byte) (n int) {
 // bytes are annotations.
 func FinishMessage(b []byte, h *Header) error { return FinishMessageParts(b, 0, h) }
 
-// FinishMessageParts is FinishMessage for one of which so many bytes of the payload are not in b.
+// FinishMessageParts is FinishMessage for a message whose payload is only partly in b.
 func FinishMessageParts(b []byte, apart int, h *Header) error {
 	body := len(b) - HeaderBytes + apart
 	if body > MaxSendBytes {

@@ -162,16 +162,16 @@ func TestBadFrames(t *testing.T) {
 		{"version 503", change(ping, 4, 0x01, 0xf7), "invalid protocol version: 503"},
 		{"protocol 48", change(ping, 4, 0x00, 0x30), "invalid protocol version: 48"},
 		{"magic", change(ping, 38, 0), "invalid message or protocol version"},
-		{"payload of 4 GiB", change(ping, 12, 0xff, 0xff, 0xff, 0xff), "message too large (4294967295, max=1000)"},
-		{"annotations of 4 GiB", change(ping, 16, 0xff, 0xff, 0xff, 0xff), "message too large (4294967299, max=1000)"},
+		{"payload a byte too large", change(ping, 12, 0, 0, 0x03, 0xe9), "message too large (1001, max=1000)"},
+		{"sum of the lengths beyond 32 bits", change(ping, 16, 0xff, 0xff, 0xff, 0xff), "message too large (4294967299, max=1000)"},
 		{"both too large together", change(change(ping, 12, 0, 0, 2), 16, 0, 0, 2), "message too large (1028, max=1000)"},
 		{"chunk longer than the annotations", change(annotated, 47, 4), "annotation chunk length exceeds remaining data"},
-		{"chunk of 4 GiB", change(annotated, 44, 0xff, 0xff, 0xff, 0xff), "annotation chunk length exceeds remaining data"},
+		{"end of a chunk beyond 32 bits", change(annotated, 44, 0xff, 0xff, 0xff, 0xff), "annotation chunk length exceeds remaining data"},
 		{"chunk shorter than the annotations", change(annotated, 47, 2), "annotation chunk length exceeds remaining data"},
 		{"annotation id", change(annotated, 40, 0xff), `annotation id "\xffBCD" is not ascii`},
 		{"no zlib", compressed([]byte("plain")), "compressed payload: zlib: invalid header"},
 		{"zlib cut", compressed([]byte{0x78, 0x5e, 0x4b}), "compressed payload: unexpected EOF"},
-		{"zip bomb", compressed(deflate(t, 100<<10)), "message too large (inflated, max=1000)"},
+		{"too large when inflated", compressed(deflate(t, 1001)), "message too large (inflated, max=1000)"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -218,24 +218,25 @@ func allocated(f func()) uint64 {
 func TestMemoryOfLies(t *testing.T) {
 	t.Run("lengths", func(t *testing.T) {
 		frame := fromHex(t, golden[2].frame)
-		copy(frame[12:], []byte{0x3f, 0xff, 0xff, 0xff}) // 1 GiB
+		copy(frame[12:], []byte{0, 0x20, 0, 0}) // 2 MiB
 		var err error
 		n := allocated(func() {
-			_, err = New(readOnlyConn{Reader: bytes.NewReader(frame)}, 1<<30).ReadMessage()
+			_, err = New(readOnlyConn{Reader: bytes.NewReader(frame)}, 4<<20).ReadMessage()
 		})
 		if err != io.ErrUnexpectedEOF || n > 1<<20 {
-			t.Errorf("1 GiB claimed, 4 bytes sent: got %v and %d bytes allocated, want %v and less than 1 MiB", err, n, io.ErrUnexpectedEOF)
+			t.Errorf("2 MiB claimed, 4 bytes sent: got %v and %d bytes allocated, want %v and less than 1 MiB", err, n, io.ErrUnexpectedEOF)
 		}
 	})
-	t.Run("zip bomb", func(t *testing.T) {
-		bomb := deflate(t, 32<<20)
-		frame, err := AppendMessage(nil, Header{Type: MsgInvoke, Flags: FlagCompressed}, nil, bomb)
+	t.Run("inflating stops at the limit", func(t *testing.T) {
+		// A parser that inflated everything before it checked the size would report the checksum.
+		packed := deflate(t, 1100)
+		packed[len(packed)-1]++
+		frame, err := AppendMessage(nil, Header{Type: MsgInvoke, Flags: FlagCompressed}, nil, packed)
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := allocated(func() { _, _, err = ParseMessage(frame, 1<<20) })
-		if !errors.Is(err, python.ProtocolError) || n > 12<<20 {
-			t.Errorf("32 MiB in %d bytes: got %v and %d bytes allocated, want an error and less than 12 MiB", len(bomb), err, n)
+		if _, _, err := ParseMessage(frame, 1000); !errors.Is(err, python.MessageTooLargeError) {
+			t.Errorf("1100 bytes with a limit of 1000: got %v, want %v", err, python.MessageTooLargeError)
 		}
 	})
 }

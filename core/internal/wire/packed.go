@@ -11,17 +11,18 @@ import (
 // making and reading it takes longer than the call. Both ends agree on it with flag 4 of annotation
 // PCAB.
 //
-// A packed message is an INVOKE or a RESULT with FlagPacked. The payload of the former is a sequence
-// of calls:
+// A packed message is an INVOKE or a RESULT with FlagPacked. The payload of the former is a
+// sequence of calls:
 //
 //	 0       2       4       6       8
 //	+-------+-------+-------+-------+-------------+-----------+
 //	|  seq  | method| annot.| args  | annotations | arguments |
 //	+-------+-------+-------+-------+-------------+-----------+
 //
-// The method is its place in the sorted list of the object's methods. The arguments are what follows
-// the names in the payload of an ordinary request: an array, and a dict of keyword arguments. A call
-// of number 65,535 is oneway. The payload of a packed RESULT is a sequence of values:
+// The method is its place in the sorted list of the object's methods. The arguments are what
+// follows the names in the payload of an ordinary request: an array, and a dict of keyword
+// arguments. A call of number 65,535 is oneway. The payload of a packed RESULT is a sequence of
+// values:
 //
 //	 0       2       4
 //	+-------+-------+-------+
@@ -50,17 +51,22 @@ const (
 		"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" + "\x00\x00\x4d\xc5"
 )
 
-// Packer knows where the packed message at the end of a buffer is. The zero value says that there is
-// none.
+// Packer knows where the packed message at the end of a buffer is. The zero value says that there
+// is none.
 type Packer struct{ start, End int }
 
 // Begin returns b with all that has to stand before the next part of a packed message, and where
 // that message starts: it is the one at the end of b, if there is room in it.
 func (p *Packer) Begin(b []byte, header string) (_ []byte, start int) {
-	if n := len(b); p.End != n || n == 0 || n-p.start >= fullPacked {
-		return append(b, header...), n
+	if !p.hasRoom(b) {
+		return append(b, header...), len(b)
 	}
 	return b, p.start
+}
+
+// hasRoom reports whether b ends with a packed message that takes another part.
+func (p *Packer) hasRoom(b []byte) bool {
+	return p.End == len(b) && p.End > 0 && p.End-p.start < fullPacked
 }
 
 // Seal writes the length of the packed message at the end of b, if there is one.
@@ -73,19 +79,31 @@ func (p *Packer) Seal(b []byte) {
 // SealPacked writes the length of the packed message that b is.
 func SealPacked(b []byte) { binary.BigEndian.PutUint32(b[12:], uint32(len(b)-HeaderBytes)) }
 
-// Call appends a call to b, in the packed message at its end or in a new one. It returns how many bytes
-// the call has, without what it shares with others.
+// Call appends a call to b, in the packed message at its end or in a new one. It returns how many
+// bytes the call has, without what it shares with others.
 func (p *Packer) Call(b []byte, seq uint16, method, n int, args []byte, patience int64, id uint64) (_ []byte, size int) {
-	b, start := p.Begin(b, PackedInvoke)
 	head := len(b)
+	size = PackedCallBytes + len(args) + 2
+	if p.hasRoom(b) && id == 0 && patience == 0 && n < 16 && cap(b)-head >= size { // as most calls are
+		b = b[:head+size]
+		call := b[head:]
+		binary.BigEndian.PutUint64(call, uint64(seq)<<48|uint64(method)<<32|uint64(len(args)+2))
+		call[PackedCallBytes], call[size-1] = 0x90|byte(n), 0x80
+		p.End = len(b)
+		SealPacked(b[p.start:])
+		copy(call[PackedCallBytes+1:], args)
+		return b, size
+	}
+	b, start := p.Begin(b, PackedInvoke)
+	head = len(b)
 	b = AppendCall(b, seq, method, n, args, patience, id)
 	*p = Packer{start, len(b)}
 	p.Seal(b)
 	return b, len(b) - head
 }
 
-// Value makes what is in b from value on a part of the packed message that begins at start. Its head
-// has room before it. The length of the message is left to Seal.
+// Value makes what is in b from value on a part of the packed message that begins at start. Its
+// head has room before it. The length of the message is left to Seal.
 func (p *Packer) Value(b []byte, seq uint16, start, value int) {
 	binary.BigEndian.PutUint32(b[value-PackedValueBytes:], uint32(seq)<<16|uint32(len(b)-value))
 	*p = Packer{start, len(b)}
@@ -104,12 +122,13 @@ func (p *Packer) Alone(b []byte, start int) []byte {
 	return reply
 }
 
-// AppendCall appends a call to the payload of a packed message: one of n arguments, whose values are
-// args, for whose reply the caller waits so many milliseconds, or 0 for no end. The id is that of a
-// call whose answer the server keeps, or 0.
+// AppendCall appends a call to the payload of a packed message: one of n arguments, whose values
+// are args, for whose reply the caller waits patience milliseconds, or 0 for no end. The id is that
+// of a call whose answer the server keeps, or 0.
 func AppendCall(b []byte, seq uint16, method, n int, args []byte, patience int64, id uint64) []byte {
+	first := uint64(seq)<<48 | uint64(method)<<32
 	head := len(b)
-	b = binary.BigEndian.AppendUint64(b, uint64(seq)<<48|uint64(method)<<32)
+	b = binary.BigEndian.AppendUint64(b, first)
 	if id != 0 {
 		b = AppendCallID(b, id)
 	}
@@ -120,6 +139,14 @@ func AppendCall(b []byte, seq uint16, method, n int, args []byte, patience int64
 	b = append(append(msgpack.AppendArrayHeader(b, n), args...), 0x80)
 	binary.BigEndian.PutUint32(b[head+4:], uint32(start-head-PackedCallBytes)<<16|uint32(len(b)-start))
 	return b
+}
+
+// CheckPacked returns an error if the payload of a packed message is too long.
+func CheckPacked(payload []byte) error {
+	if n := HeaderBytes + len(payload); n > MaxPacked {
+		return Errorf("packed message of %d bytes, want at most %d", n, MaxPacked)
+	}
+	return nil
 }
 
 // CutCall makes m the first call of b, which is the payload of a packed message or the rest of it.
@@ -145,6 +172,36 @@ func CutCall(b []byte, m *Message) (method int, rest []byte, err error) {
 	return int(head >> 32 & 0xffff), b[size:], err
 }
 
+// OnewayMethod returns the method of the first call of b if that is oneway, or else -1.
+func OnewayMethod(b []byte) int {
+	if len(b) < PackedCallBytes || b[0]&b[1] != 0xff {
+		return -1
+	}
+	return int(binary.BigEndian.Uint16(b[2:]))
+}
+
+// CutOneway is CutCall for a oneway call of this method without annotations. It returns nil if the
+// first call of b is another one.
+func CutOneway(b []byte, method int) (args, rest []byte) {
+	if len(b) < PackedCallBytes {
+		return nil, nil
+	}
+	head := binary.BigEndian.Uint64(b)
+	size := PackedCallBytes + int(head&0xffff)
+	if head>>16 != PackedOneway<<32|uint64(method)<<16 || size > len(b) {
+		return nil, nil
+	}
+	return b[PackedCallBytes:size:size], b[size:]
+}
+
+// SkipOneway returns what follows the first n calls of b, which CutOneway has returned before.
+func SkipOneway(b []byte, n uint64) []byte {
+	for range n {
+		b = b[PackedCallBytes+int(binary.BigEndian.Uint16(b[6:])):]
+	}
+	return b
+}
+
 // CutValue returns the first result of b, which is the payload of a packed message or the rest of
 // it.
 func CutValue(b []byte) (seq uint16, value, rest []byte, err error) {
@@ -159,8 +216,8 @@ func CutValue(b []byte) (seq uint16, value, rest []byte, err error) {
 	return uint16(head >> 16), b[PackedValueBytes:size], b[size:], nil
 }
 
-// Last returns the value that was appended to b last, if that came into a packed message, and all of
-// it is in b from start on.
+// Last returns the value that was appended to b last, if that came into a packed message, and all
+// of it is in b from start on.
 func (p *Packer) Last(b []byte, start int) (value []byte, ok bool) {
 	if p.End != len(b) || len(b) == start {
 		return nil, false
@@ -171,8 +228,8 @@ func (p *Packer) Last(b []byte, start int) (value []byte, ok bool) {
 	return b[start+PackedValueBytes:], true
 }
 
-// ResultHeader returns the header of a RESULT in msgpack with a payload of n bytes, as a value has that
-// came in a packed message.
+// ResultHeader returns the header of a RESULT in msgpack with a payload of n bytes, as a value has
+// that came in a packed message.
 func ResultHeader(n int) (h [HeaderBytes]byte) {
 	copy(h[:], PackedResult)
 	h[9] = 0 // the flags
@@ -190,8 +247,8 @@ func AppendCallID(b []byte, id uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, id)
 }
 
-// CutCallID returns what annotation PCID says, and the annotations without it if it is the first; 0 if
-// there is none.
+// CutCallID returns what annotation PCID says, and the annotations without it if it is the first; 0
+// if there is none.
 func CutCallID(annotations []byte) (id uint64, rest []byte) {
 	if len(annotations) >= CallIDBytes && string(annotations[:8]) == AnnotationCallID+"\x00\x00\x00\x08" {
 		return binary.BigEndian.Uint64(annotations[8:]), annotations[CallIDBytes:]

@@ -13,10 +13,15 @@ const (
 	longYield  = 5 * time.Microsecond // a yield that takes longer let somebody else run
 	longYields = 8                    // so many in a row are no chance
 	maxPollGap = 10                   // waits that are not polled after that many in vain, as a power of two
+	fewWaits   = 8                    // of all connections, from one wait of a connection to its next
+	fewInRow   = 4                    // so often there have to be few
 )
 
 // pollers is how many goroutines poll: not more than there are processors to spare.
 var pollers atomic.Int32
+
+// waits counts how often any connection of the process was about to wait.
+var waits atomic.Uint32
 
 // Poller waits for bytes by asking again and again, for a moment. Where two programs call each
 // other one call at a time, sleeping and waking takes longer than anything else: up to 40 µs on a
@@ -36,22 +41,16 @@ type Poller struct {
 	long int // polls whose one yield was long, one after the other
 	vain int // polls in vain, one after the other
 	skip int // waits that are not polled
+
+	last  uint32 // waits, as of this connection's last one
+	crowd int    // waits that are not polled, since many other connections have waited
 }
 
 // NewPoller returns nil for connections that cannot be polled: those with TLS, or without a file
 // descriptor.
 func NewPoller(nc net.Conn) *Poller {
-	var sc syscall.Conn
-	switch c := nc.(type) {
-	case *net.TCPConn:
-		sc = c
-	case *net.UnixConn:
-		sc = c
-	default:
-		return nil
-	}
-	conn, err := sc.SyscallConn()
-	if err != nil {
+	conn := rawConn(nc)
+	if conn == nil {
 		return nil
 	}
 	p := &Poller{conn: conn}
@@ -64,6 +63,8 @@ func NewPoller(nc net.Conn) *Poller {
 func (p *Poller) wait(b []byte, d time.Duration) int {
 	switch {
 	case p == nil:
+		return 0
+	case !p.isAmongFew():
 		return 0
 	case p.skip > 0:
 		p.skip--
@@ -87,11 +88,22 @@ func (p *Poller) wait(b []byte, d time.Duration) int {
 	return p.n
 }
 
+// isAmongFew counts a wait, and reports whether few other connections have waited lately.  Where
+// many are busy, their goroutines need the processor that polling would take.
+func (p *Poller) isAmongFew() bool {
+	now := waits.Add(1)
+	if p.crowd = max(p.crowd-1, 0); p.last != 0 && now-p.last > fewWaits {
+		p.crowd = fewInRow
+	}
+	p.last = now
+	return p.crowd == 0
+}
+
 // poll always reports that it is done: the connection is not to be waited for here.
 func (p *Poller) poll(fd uintptr) bool {
 	start := time.Now()
 	for i := 1; ; i++ {
-		n, err := syscall.Read(int(fd), p.buf)
+		n, err := readNow(fd, p.buf)
 		if err == nil {
 			p.n = n
 			switch {

@@ -212,7 +212,7 @@ func TestBad48Frames(t *testing.T) {
 		{name: "serializer", frame: frame48(MsgPing, 0, 0x101, nil, nil), want: "invalid serializer 257"},
 		{name: "serializer that would be another", frame: frame48(MsgPing, 0, python.Pyro4Only|1, nil, nil), want: "invalid serializer 129"},
 		{name: "negative payload", frame: frame48(MsgPing, 0, 1, nil, nil, put(12, 0xffffffff)), want: "invalid message size (outside range 0..2Gb)"},
-		{name: "large payload", frame: frame48(MsgPing, 0, 1, nil, nil, put(12, 0x7fffffff)), want: "message too large (2147483647, max=1000)"},
+		{name: "large payload", frame: frame48(MsgPing, 0, 1, nil, nil, put(12, 1001)), want: "message too large (1001, max=1000)"},
 		{name: "large together", frame: frame48(MsgPing, 0, 1, nil, nil, put(12, 600), func(b []byte) { binary.BigEndian.PutUint16(b[18:], 500) }),
 			want: "message too large (1100, max=1000)"},
 		{name: "chunk header", frame: frame48(MsgPing, 0, 1, []byte("ABCD\x00"), nil), want: "annotation chunk length exceeds remaining data"},
@@ -221,7 +221,7 @@ func TestBad48Frames(t *testing.T) {
 		{name: "annotation id", frame: frame48(MsgPing, 0, 1, []byte("\xffBCD\x00\x00"), nil), want: `annotation id "\xffBCD" is not ascii`},
 		{name: "correlation id", frame: frame48(MsgPing, 0, 1, []byte("CORR\x00\x01x"), nil), want: "correlation id has 1 bytes, want 16"},
 		{name: "no zlib", frame: frame48(MsgPing, FlagCompressed, 1, nil, []byte("plain")), want: "compressed payload: zlib: invalid header"},
-		{name: "zip bomb", frame: frame48(MsgPing, FlagCompressed, 1, nil, deflate(t, 100<<10)), want: "message too large (inflated, max=1000)"},
+		{name: "too large when inflated", frame: frame48(MsgPing, FlagCompressed, 1, nil, deflate(t, 1001)), want: "message too large (inflated, max=1000)"},
 
 		{name: "signed", frame: signed("key", "ABCD\x00\x01x", "ping"), key: "key"},
 		{name: "another key", frame: signed("other", "", "ping"), key: "key", want: "message hmac mismatch", class: python.SecurityError},
@@ -309,15 +309,15 @@ func TestTranslate(t *testing.T) {
 
 // TestMemoryOf48Lies reads a message that claims to be long and is not.
 func TestMemoryOf48Lies(t *testing.T) {
-	frame := frame48(MsgPing, 0, 1, nil, nil, func(b []byte) { b[12] = 0x3f })
+	frame := frame48(MsgPing, 0, 1, nil, nil, func(b []byte) { b[13] = 0x20 })
 	var err error
 	n := allocated(func() {
-		w := New(readOnlyConn{Reader: bytes.NewReader(frame)}, 1<<30)
+		w := New(readOnlyConn{Reader: bytes.NewReader(frame)}, 4<<20)
 		w.Pyro4 = new(Pyro4)
 		_, err = w.ReadMessage()
 	})
 	if err != io.ErrUnexpectedEOF || n > 1<<20 {
-		t.Errorf("1 GiB claimed, nothing sent: got %v and %d bytes allocated, want %v and less than 1 MiB", err, n, io.ErrUnexpectedEOF)
+		t.Errorf("2 MiB claimed, nothing sent: got %v and %d bytes allocated, want %v and less than 1 MiB", err, n, io.ErrUnexpectedEOF)
 	}
 }
 

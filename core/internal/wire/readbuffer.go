@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"cmp"
 	"io"
 	"sync"
 	"time"
@@ -23,9 +22,9 @@ type Buffer struct {
 
 	PollTime time.Duration // see DaemonOptions.PollTime
 
-	// Turn, if not nil, is called after each read.  It returns when the connection may go on with what
-	// was read.  It is told Calls: how many calls were served since the last time, by those who serve
-	// them.
+	// Turn, if not nil, is called after each read.  It returns when the connection may go on with
+	// what was read.  It is told Calls: how many calls were served since the last time, by those
+	// who serve them.
 	Turn  func(calls int)
 	Calls int
 }
@@ -85,15 +84,12 @@ func (rb *Buffer) Fill(n int) error {
 	return io.ErrNoProgress
 }
 
-// defaultPollTime is about what it takes to sleep and to be woken where that is dear.
-const defaultPollTime = 50 * time.Microsecond
-
 // Poll reads what comes soon, if nothing was read ahead.
 func (rb *Buffer) Poll(p *Poller) {
-	if p == nil || rb.PollTime < 0 || rb.Buffered() > 0 {
+	if p == nil || rb.PollTime <= 0 || rb.Buffered() > 0 {
 		return
 	}
-	rb.Add(p.wait(rb.Room(), cmp.Or(rb.PollTime, defaultPollTime)))
+	rb.Add(p.wait(rb.Room(), rb.PollTime))
 }
 
 // Room is where bytes can be read to, by others who then add them.
@@ -180,6 +176,19 @@ func KeepLarge(b []byte) []byte {
 	}
 	putLarge(b)
 	return nil
+}
+
+// keepSmallBytes is the size past which KeepSmall keeps nothing: a little more than most messages
+// have.
+const keepSmallBytes = 2 << 10
+
+// KeepSmall is KeepLarge for an owner of which there may be thousands, such as calls that wait for
+// an event.  It has nothing instead of a buffer that grew.
+func KeepSmall(b []byte) []byte {
+	if b = KeepLarge(b); cap(b) > keepSmallBytes {
+		return nil
+	}
+	return b
 }
 
 // putLarge is a function of its own, so that the memory for its pointer is not allocated for small

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/agents/once"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -46,7 +45,7 @@ func main() {
 	for _, site := range os.Args[1:] {
 		// An agent that goes on elsewhere after a failure may ask again for what it was given.  It
 		// gets the same thing.
-		stock, err := once.Object(&Stock{site: site}, expose.Options{Contracts: map[string]expose.Contract{"take": expose.Once}})
+		stock, err := expose.Describe(&Stock{site: site}, expose.Options{Contracts: map[string]expose.Contract{"take": expose.Once}})
 		if err != nil {
 			log.Fatal(err)
 		}

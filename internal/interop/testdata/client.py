@@ -617,8 +617,8 @@ def compression():
         for size in (99, 100, 101, 1000, 1 << 20):
             text = "ab" * (size // 2)
             equal(thing.echo(text), text)
-        bomb = "x" * (64 << 20)  # small on the wire, too big unpacked
-        raises(Pyro5.errors.MessageTooLargeError, None, thing.echo, bomb)
+        too_big = "x" * ((16 << 20) + 1)  # just beyond the daemon's limit, once it is unpacked
+        raises(Pyro5.errors.MessageTooLargeError, None, thing.echo, too_big)
         equal(thing.echo("still there"), "still there")
     finally:
         Pyro5.config.COMPRESSION = False

@@ -1,0 +1,31 @@
+package methods
+
+import "testing"
+
+// Names that share a place in the list of recent ones are told apart, however often they are looked
+// for.
+func TestFind(t *testing.T) {
+	t.Parallel()
+	names := []string{"", "ab", "add", "cb", "ping"} // "ab" and "cb" have one place
+	if place("ab") != place("cb") {
+		t.Fatal("the test needs names that share a place")
+	}
+	var table Table
+	if m := table.Find("add"); m != nil {
+		t.Errorf("an empty table has %v", m)
+	}
+	table.Set("object", names, []string{"ping"})
+	for range 2 {
+		for number, name := range names {
+			if m := table.Find(name); m == nil || m.Name != name || m.Number != number || m.Oneway != (name == "ping") {
+				t.Errorf("%q: got %+v, want number %d", name, m, number)
+			}
+		}
+		if m := table.Find("eb"); m != nil {
+			t.Errorf("eb: got %+v, want none", m)
+		}
+	}
+	if got, want := string(table.Find("add").Target), "\x94\xa6object\xa3add"; got != want {
+		t.Errorf("target: got %q, want %q", got, want)
+	}
+}

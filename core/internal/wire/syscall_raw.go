@@ -1,0 +1,25 @@
+//go:build linux && !race
+
+package wire
+
+import (
+	"syscall"
+	"unsafe"
+)
+
+// readNow and writeNow are system calls on a socket that does not block, made without telling the
+// Go runtime.  When the runtime sees a goroutine in a system call for 20 µs, which a write to a
+// socket may well take, it hands the processor to another thread, and goes on looking every 20 µs.
+//
+// Reads that follow a wait have to be ordinary ones.  They wake the runtime's monitor thread after
+// an idle time, and without it no goroutine is preempted.
+func readNow(fd uintptr, b []byte) (int, error)  { return transfer(syscall.SYS_READ, fd, b) }
+func writeNow(fd uintptr, b []byte) (int, error) { return transfer(syscall.SYS_WRITE, fd, b) }
+
+func transfer(call, fd uintptr, b []byte) (int, error) {
+	n, _, errno := syscall.RawSyscall(call, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), nil
+}

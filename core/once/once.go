@@ -1,0 +1,181 @@
+// Package once remembers the results of calls that have numbers, so that each runs once.  Every
+// [core.Daemon] does it for methods with the contract [expose.Once].
+//
+// An agent whose host has died begins again at another one, and makes calls again that it has made
+// already.  These have the numbers that they had.  A call that comes again gets the first result.
+// One that the agent has left behind is refused: it comes from a host that has lost the agent.
+package once
+
+import (
+	"container/list"
+	"context"
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// Bounds of what is remembered.
+const (
+	idle        = time.Hour // after the last call of a session
+	maxSessions = 100_000   // an agent has one for each method that it calls
+	maxBytes    = 64 << 20  // of results
+)
+
+// Annotation is the id of the annotation that has the number of a call: session, sequence number
+// and floor, big-endian.
+const Annotation = "PCSQ"
+
+// Number is what tells a call from all others, and is the same each time that the call is sent.
+type Number struct {
+	Session  [16]byte // random
+	Sequence uint64   // in the session, from 1
+	Floor    uint64   // nobody sends calls of the session again whose numbers are less
+}
+
+const numberBytes = len(Number{}.Session) + 8 + 8
+
+// Parse reads an annotation.
+func Parse(data []byte) (n Number, err error) {
+	if len(data) != numberBytes {
+		return n, python.ProtocolError.New("annotation %s has %d bytes, want %d", Annotation, len(data), numberBytes)
+	}
+	rest := data[copy(n.Session[:], data):]
+	n.Sequence, n.Floor = binary.BigEndian.Uint64(rest), binary.BigEndian.Uint64(rest[8:])
+	return n, nil
+}
+
+// Memory has the results of the numbered calls of an object.  The zero value is ready, and safe for
+// concurrent use.
+type Memory struct {
+	mu       sync.Mutex // guards what follows
+	sessions map[[16]byte]*list.Element
+	order    list.List // of *session, the least recently used one first
+	bytes    int       // of the results of all sessions
+}
+
+type session struct {
+	id    [16]byte
+	used  time.Time
+	floor uint64 // calls with lower numbers are refused
+	calls map[uint64]*result
+	bytes int // of their results
+}
+
+// result is what a call came to.  done is closed when value and err are there.
+type result struct {
+	done  chan struct{}
+	value []byte // encoded, since the object may change what it has returned
+	err   error
+	bytes int // of value, as far as they are counted; guarded by Memory.mu
+}
+
+// Run returns what a call came to, whose number is in an annotation.  It runs the method if the
+// call is new.
+func (m *Memory) Run(ctx context.Context, number []byte, method func(context.Context) (any, error)) (any, error) {
+	n, err := Parse(number)
+	if err != nil {
+		return nil, err
+	}
+	r, isNew, err := m.begin(n, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	if isNew {
+		r.finish(ctx, method)
+		m.count(n, r)
+	}
+	select {
+	case <-r.done:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if r.err != nil {
+		return nil, r.err
+	}
+	return python.Msgpack{}.ParseValue(r.value)
+}
+
+// finish runs the method.  It may panic, which is a result like any other: the daemon tells it to
+// the first caller.
+func (r *result) finish(ctx context.Context, method func(context.Context) (any, error)) {
+	r.err = python.RuntimeError.New("the method has panicked")
+	defer close(r.done)
+	value, err := method(context.WithoutCancel(ctx)) // its caller may die, and ask again from elsewhere
+	if err == nil {
+		r.value, err = python.Msgpack{}.AppendValue(nil, value)
+	}
+	r.err = err
+}
+
+// begin returns the result of a call, which is still to come if the call is new.
+func (m *Memory) begin(n Number, now time.Time) (r *result, isNew bool, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.sessionLocked(n.Session, now)
+	if n.Floor > s.floor {
+		s.floor = n.Floor
+		for sequence, old := range s.calls {
+			if sequence < s.floor {
+				delete(s.calls, sequence)
+				s.bytes, m.bytes = s.bytes-old.bytes, m.bytes-old.bytes
+			}
+		}
+	}
+	r = s.calls[n.Sequence]
+	switch {
+	case n.Sequence < s.floor:
+		return nil, false, python.RuntimeError.New("the agent has moved on since this call")
+	case r != nil:
+		return r, false, nil
+	case s.bytes > maxBytes:
+		return nil, false, python.RuntimeError.New("the results of the agent's calls have more than %d MiB since it saved its state", maxBytes>>20)
+	}
+	r = &result{done: make(chan struct{})}
+	s.calls[n.Sequence] = r
+	return r, true, nil
+}
+
+// sessionLocked returns a session, which is the latest one then.
+func (m *Memory) sessionLocked(id [16]byte, now time.Time) *session {
+	e := m.sessions[id]
+	if e == nil {
+		if m.sessions == nil {
+			m.sessions = make(map[[16]byte]*list.Element)
+		}
+		e = m.order.PushBack(&session{id: id, calls: make(map[uint64]*result)})
+		m.sessions[id] = e
+	}
+	m.order.MoveToBack(e)
+	s := e.Value.(*session)
+	s.used = now
+	m.forgetLocked(now)
+	return s
+}
+
+// forgetLocked ends sessions that are old, or too many.  The latest one stays.
+func (m *Memory) forgetLocked(now time.Time) {
+	for first := m.order.Front(); first != m.order.Back(); first = m.order.Front() {
+		s := first.Value.(*session)
+		if len(m.sessions) <= maxSessions && m.bytes <= maxBytes && now.Sub(s.used) < idle {
+			return
+		}
+		m.order.Remove(first)
+		delete(m.sessions, s.id)
+		m.bytes -= s.bytes
+	}
+}
+
+// count counts the bytes of a result, unless it is forgotten already.
+func (m *Memory) count(n Number, r *result) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if e := m.sessions[n.Session]; e != nil {
+		if s := e.Value.(*session); s.calls[n.Sequence] == r {
+			r.bytes = len(r.value)
+			s.bytes, m.bytes = s.bytes+r.bytes, m.bytes+r.bytes
+			m.forgetLocked(s.used)
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package failover_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+)
+
+// stockKinds are the ways in which stock programs speak.
+var stockKinds = map[string]core.ProxyOptions{
+	"serpent":    {Serializer: "serpent"},
+	"json":       {Serializer: "json"},
+	"marshal":    {Serializer: "marshal"},
+	"msgpack":    {Serializer: "msgpack", Plain: true},
+	"Pyro4":      {Protocol: 48},
+	"Pyro4 json": {Protocol: 48, Serializer: "json"},
+}
+
+// serveOnce serves an object whose method "pay" must run once.
+func serveOnce(t *testing.T, opts expose.Options, pay func(context.Context, *core.Daemon) (any, error)) python.URI {
+	t.Helper()
+	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{Answers: core.AnswerOptions{MaxBytes: 1 << 20}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	uri, err := d.Register("till", &expose.Servant{Class: "Till", Methods: []expose.Method{
+		{Name: "pay", Contract: expose.Once, Func: func(ctx context.Context, _ []any) (any, error) { return pay(ctx, d) }},
+	}}, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var served sync.WaitGroup
+	served.Go(func() { d.Serve(context.Background()) })
+	t.Cleanup(func() {
+		d.Close()
+		served.Wait()
+	})
+	return uri
+}
+
+// routePatiently is route for a router that takes no member for silent, and connects by proxy.
+func routePatiently(t *testing.T, proxy core.ProxyOptions, members ...python.URI) python.URI {
+	t.Helper()
+	opts := failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute, Proxy: proxy}
+	return serveRouter(t, failover.NewRouter(failover.Static(members...), opts)).URI("tills")
+}
+
+// The router's connection breaks during each call.  The client gets the result, or the exception,
+// that the member has kept.
+func TestRouterGetsKeptAnswer(t *testing.T) {
+	t.Parallel()
+	for name, kind := range stockKinds {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var conns sync.Map // of the router, by their local addresses
+			dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+				nc, err := new(net.Dialer).DialContext(ctx, network, address)
+				if err == nil {
+					conns.Store(nc.LocalAddr().String(), nc)
+				}
+				return nc, err
+			}
+			var ran atomic.Int64
+			member := serveOnce(t, expose.Options{}, func(ctx context.Context, _ *core.Daemon) (any, error) {
+				nc, _ := conns.Load(core.CallInfoFrom(ctx).Peer.String())
+				nc.(net.Conn).Close()
+				if ran.Add(1) == 2 {
+					return nil, python.ValueError.New("no money")
+				}
+				return "paid", nil
+			})
+			p := core.NewProxy(routePatiently(t, core.ProxyOptions{Dial: dial}, member), kind)
+			defer p.Close()
+			var got string
+			if err := p.Call(t.Context(), "pay", &got); err != nil || got != "paid" {
+				t.Errorf("first call: got %q, %v, want paid", got, err)
+			}
+			if err := p.Call(t.Context(), "pay", nil); !errors.Is(err, python.ValueError) || ran.Load() != 2 {
+				t.Errorf("second call: got %v after %d runs, want a ValueError after 2", err, ran.Load())
+			}
+		})
+	}
+}
+
+// A member ends in the midst of a call.  Another one finds the result in what the object has noted,
+// or runs the call if it had no effect.
+func TestRouterAsksOtherMember(t *testing.T) {
+	t.Parallel()
+	for name, kind := range stockKinds {
+		for when, takesEffect := range map[string]bool{"before the effect": false, "after the effect": true} {
+			t.Run(name+", "+when, func(t *testing.T) {
+				t.Parallel()
+				var noted sync.Map
+				var ended atomic.Bool
+				var effects atomic.Int64
+				opts := expose.Options{Outcome: func(_ context.Context, id string) (any, bool, error) {
+					result, ran := noted.Load(id)
+					return result, ran, nil
+				}}
+				pay := func(ctx context.Context, d *core.Daemon) (any, error) {
+					ends := !ended.Swap(true)
+					if !ends || takesEffect {
+						effects.Add(1)
+						noted.Store(string(core.CallIDFrom(ctx)), "paid")
+					}
+					if ends {
+						d.Close()
+					}
+					return "paid", nil
+				}
+				p := core.NewProxy(routePatiently(t, core.ProxyOptions{}, serveOnce(t, opts, pay), serveOnce(t, opts, pay)), kind)
+				defer p.Close()
+				var got string
+				if err := p.Call(t.Context(), "pay", &got); err != nil || got != "paid" || effects.Load() != 1 {
+					t.Errorf("got %q, %v after %d effects, want paid after 1", got, err, effects.Load())
+				}
+			})
+		}
+	}
+}
+
+// Clients that connect for each call do not fill the member's table, which has room for 256 of
+// them.
+func TestRouterConfirmsAnswers(t *testing.T) {
+	t.Parallel()
+	member := serveOnce(t, expose.Options{}, func(context.Context, *core.Daemon) (any, error) { return nil, nil })
+	uri := routePatiently(t, core.ProxyOptions{}, member)
+	for n := range 400 {
+		p := core.NewProxy(uri, stockKinds["serpent"])
+		err := p.Call(t.Context(), "pay", nil)
+		if p.Close(); err != nil {
+			t.Fatalf("client %d: %v", n, err)
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package ledger
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+)
+
+// Noted calls
+//
+// Servants on one machine can tell what became of each other's calls. For that, the id of a call
+// has notes before it, written by the same write(2): what the client knows the call by, and the
+// result. Each note is a record, so that a kill may cut the notes off at any of them; then the id
+// is missing, and the call did not run.
+//
+// A servant may also be stopped before that write. So whoever does not find a call writes a refusal
+// to the ledger of its servant. The order in the file decides: an id behind a refusal does not
+// count. The servant has to notice before it answers, and without a system call for each call:
+// refusals are announced first, see [refusals].
+
+// noteCaller is the number of a caller that no run has. A record with it is a note: what it says is
+// in place of the run, and its kind in that of the call.
+const noteCaller = 1<<32 - 1
+
+const (
+	noteCall    = iota // a hash of the call's name
+	noteRefused        // the same, of one that must not run any more
+	noteResult         // up to 8 bytes of the result; the kind is noteResult and their number
+)
+
+const noteBytes = 8
+
+// hash is FNV-1a.
+func hash(call string) uint64 {
+	h := uint64(0xcbf29ce484222325)
+	for i := range len(call) {
+		h = (h ^ uint64(call[i])) * 0x100000001b3
+	}
+	return h
+}
+
+func appendNote(b []byte, text uint64, kind uint32) []byte {
+	id := NewID(text, noteCaller, kind)
+	return append(b, id[:]...)
+}
+
+// ErrRefused says that a call was refused before it ran.
+var ErrRefused = errors.New("ledger: another servant has told the client that the call does not run")
+
+// AppendNoted adds a call that others may ask for by name, with its result. After an error it must
+// not have an effect, as with Append.
+func (w *Writer) AppendNoted(id ID, call string, result []byte) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.refusals == nil {
+		var err error
+		if w.refusals, err = openRefusals(w.path); err != nil {
+			return err
+		}
+	}
+	name := hash(call)
+	w.noted = appendNote(w.noted[:0], name, noteCall)
+	for ; len(result) > 0; result = result[min(noteBytes, len(result)):] {
+		var part [noteBytes]byte
+		n := copy(part[:], result)
+		w.noted = appendNote(w.noted, binary.BigEndian.Uint64(part[:]), noteResult+uint32(n))
+	}
+	w.noted = append(w.noted, id[:]...)
+	if err := w.writeLocked(w.noted); err != nil {
+		return err
+	}
+	switch mayBe, err := w.refusals.has(name); {
+	case err != nil:
+		return err
+	case !mayBe:
+		return nil
+	}
+	switch _, ran, err := find(w.path, name); {
+	case err != nil:
+		return err
+	case !ran:
+		return ErrRefused
+	}
+	return nil
+}
+
+// Refuse finds out whether a call ran that the servant of the ledger at path may have had, and
+// makes sure that it does not run later.
+func Refuse(path, call string) (result []byte, ran bool, err error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return nil, false, fmt.Errorf("ledger: %w", err)
+	}
+	defer f.Close()
+	r, err := openRefusals(path)
+	if err != nil {
+		return nil, false, err
+	}
+	defer r.close()
+	name := hash(call)
+	if err := r.add(name); err != nil {
+		return nil, false, err
+	}
+	if _, err := f.Write(appendNote(nil, name, noteRefused)); err != nil {
+		return nil, false, fmt.Errorf("ledger: refuse: %w", err)
+	}
+	return find(path, name)
+}
+
+// find searches a call that ran or was refused.
+func find(path string, name uint64) (result []byte, ran bool, err error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, false, fmt.Errorf("ledger: %w", err)
+	}
+	defer f.Close()
+	s := search{name: name}
+	chunk := make([]byte, 1<<20)
+	for offset := int64(0); !s.ended; {
+		n, err := f.ReadAt(chunk, offset)
+		if n -= n % int(recordBytes); n == 0 {
+			return nil, false, fmt.Errorf("ledger: %s: search a call: %w", path, err)
+		}
+		s.read(chunk[:n])
+		offset += int64(n)
+	}
+	return s.result, s.ran, nil
+}
+
+// search looks for a call with notes, or for its refusal, whichever comes first.
+type search struct {
+	name   uint64
+	within bool // the notes that were read last are those of the call
+	result []byte
+	ran    bool
+	ended  bool
+}
+
+func (s *search) read(records []byte) {
+	for ; len(records) > 0 && !s.ended; records = records[recordBytes:] {
+		id := ID(records)
+		isNote, kind := id.Caller() == noteCaller, id.Call()
+		switch {
+		case isNote && kind == noteCall:
+			s.within, s.result = id.Run() == s.name, nil
+		case isNote && kind == noteRefused:
+			s.ended = id.Run() == s.name
+		case !s.within:
+		case isNote:
+			s.result = append(s.result, id[:min(kind-noteResult, noteBytes)]...)
+		default:
+			s.ran, s.ended = true, true
+		}
+	}
+}
