@@ -142,7 +142,8 @@ type DaemonOptions struct {
 	// PollTime is how long the daemon polls a socket for the next request of a busy client before
 	// it sleeps, on Linux and without TLS. That spares it being woken, which takes up to 40 µs on a
 	// virtual machine, and takes a part of a processor meanwhile. At most half of the processors
-	// poll at a time. Zero means not at all; 50 µs is a good choice.
+	// poll at a time. A few waits in a row may be polled for four times as long, so that one delay
+	// does not end polling. Zero means not at all; 50 µs is a good choice.
 	PollTime time.Duration
 }
 

@@ -29,7 +29,6 @@ type muxServer struct {
 	*serverConn
 	out    wire.Combiner
 	calls  sync.WaitGroup // goroutines that lead or run methods
-	poller *wire.Poller   // belongs to the leader
 	next   wire.PollNext  // belongs to the leader
 	beside atomic.Int32   // calls beside the leading goroutine, also those that it left
 	room   chan struct{}  // gets a token when beside is maxCallsConn again
@@ -48,7 +47,7 @@ type muxServer struct {
 }
 
 func newMuxServer(c *serverConn) *muxServer {
-	s := &muxServer{serverConn: c, room: make(chan struct{}, 1), ended: make(chan struct{}), poller: wire.NewPoller(c.Socket)}
+	s := &muxServer{serverConn: c, room: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.out.Init(c.Conn)
 	s.TakeOver = s.takeOver
 	return s
@@ -225,7 +224,7 @@ func (s *muxServer) flush(t *turn, served int) bool {
 	}
 	t.large, t.pack = nil, wire.Packer{}
 	if s.pollsAfter(served) && len(s.packed) == 0 && !s.d.draining.Load() {
-		s.In.Poll(s.poller) // the next request may come soon
+		s.In.Poll() // the next request may come soon
 	}
 	return true
 }

@@ -41,12 +41,11 @@ func TestPollTime(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.Discard(r.Buffered())
-			poller := wire.NewPoller(nc)
 			if c.want {
-				eventually(t, func() bool { r.Poll(poller); return r.Buffered() > 0 }) // others may poll, too
+				eventually(t, func() bool { r.Poll(); return r.Buffered() > 0 }) // others may poll, too
 				return
 			}
-			if r.Poll(poller); r.Buffered() > 0 {
+			if r.Poll(); r.Buffered() > 0 {
 				t.Error("polling read something")
 			}
 		})

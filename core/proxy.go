@@ -118,8 +118,9 @@ type ProxyOptions struct {
 	Intercept func(ctx context.Context, to python.URI, method string, run func(ctx context.Context) error) error
 	// PollTime is how long a caller polls the socket for its reply before it sleeps, on Linux,
 	// without TLS, and while it is the only one on a shared connection. That spares it being woken,
-	// which takes up to 40 µs on a virtual machine, and takes a part of a processor meanwhile. Zero
-	// means not at all; 50 µs is a good choice.
+	// which takes up to 40 µs on a virtual machine, and takes a part of a processor meanwhile. A
+	// few calls in a row may poll for four times as long, so that one delay does not end polling.
+	// Zero means not at all; 50 µs is a good choice.
 	PollTime time.Duration
 }
 

@@ -149,11 +149,11 @@ const aloneCalls = 256
 // answerAll answers requests, one with each call of next, until the connection ends or must not go
 // on.
 func (c *serverConn) answerAll(next func() (goesOn bool)) {
-	poller := wire.NewPoller(c.Socket)
-	alone := false // no other connection has made aloneCalls meanwhile
+	defer c.In.EndPolling() // the caller of ServeConn may go on reading
+	alone := false          // no other connection has made aloneCalls meanwhile
 	for calls := 1; ; calls++ {
 		if alone && !c.d.draining.Load() {
-			c.In.Poll(poller) // the next call may come soon, and nobody else waits
+			c.In.Poll() // the next call may come soon, and nobody else waits
 		}
 		if c.In.Buffered() == 0 && c.wait() != nil || !next() {
 			return

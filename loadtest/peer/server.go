@@ -7,7 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
-	"runtime/metrics"
+	"runtime"
 	"sync"
 )
 
@@ -68,9 +68,10 @@ func answerCounts(ctx context.Context, ln net.Listener) {
 	}
 }
 
-// heapObjects is how many heap objects this process has allocated.
+// heapObjects is how many heap objects this process has allocated.  Package runtime/metrics would
+// not stop the program, but it counts some thousand objects only at the next collection.
 func heapObjects() uint64 {
-	samples := []metrics.Sample{{Name: "/gc/heap/allocs:objects"}, {Name: "/gc/heap/tiny/allocs:objects"}}
-	metrics.Read(samples)
-	return samples[0].Value.Uint64() + samples[1].Value.Uint64()
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return stats.Mallocs
 }

@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"cmp"
+	"io"
 	"net"
 	"runtime"
 	"sync/atomic"
@@ -9,12 +11,14 @@ import (
 )
 
 const (
-	pollBatch  = 8                    // polls between two looks at the clock
-	longYield  = 5 * time.Microsecond // a yield that takes longer let somebody else run
-	longYields = 8                    // so many in a row are no chance
-	maxPollGap = 10                   // waits that are not polled after that many in vain, as a power of two
-	fewWaits   = 8                    // of all connections, from one wait of a connection to its next
-	fewInRow   = 4                    // so often there have to be few
+	patience   = 4  // a wait is polled for up to so many times PollTime
+	slowInRow  = 4  // so many waits in a row that take longer than PollTime end polling for a while
+	maxPollGap = 10 // that while is at most so many waits, as a power of two
+	fewWaits   = 8  // of all connections, from one wait of a connection to its next
+	fewInRow   = 4  // so often there have to be few
+
+	muteAfter  = 2        // waits in a row that ended without sleeping
+	mutedBytes = 16 << 10 // more than small messages have, and little enough to leave the socket's buffer alone
 )
 
 // pollers is how many goroutines poll: not more than there are processors to spare.
@@ -23,46 +27,55 @@ var pollers atomic.Int32
 // waits counts how often any connection of the process was about to wait.
 var waits atomic.Uint32
 
-// Poller waits for bytes by asking again and again, for a moment. Where two programs call each
+// poller waits for bytes by asking again and again, for a moment. Where two programs call each
 // other one call at a time, sleeping and waking takes longer than anything else: up to 40 µs on a
 // virtual machine. Between two polls it yields the processor, as the other program may need this
 // very one.
 //
-// It gives up for longer and longer when nothing comes in time, or when a yield lets somebody else
-// run. Where the other program has the same processor, sleeping costs no more than yielding, and
-// the runtime does not have to be woken as well.
-type Poller struct {
-	conn syscall.RawConn
+// It gives up for longer and longer when messages do not come in time.  A few may come late,
+// though: after any delay the other program has gone to sleep, and needs longer for one answer.
+// If this one went to sleep then as well, each would find the other too slow from there on.
+//
+// While polling works, the socket is muted.  Each message would otherwise wake the thread of the Go
+// runtime that waits for the network, for nothing, and that thread takes the processor from one of
+// the two programs.  A muted socket has a high low-water mark (SO_RCVLOWAT, see socket(7)): it
+// wakes nobody for a small message, yet a read that does not wait gets it.  So no goroutine may
+// wait for a socket before unmute was called.
+type poller struct {
+	conn syscall.RawConn // nil if the connection cannot be polled
 	buf  []byte
 	n    int
-	time time.Duration         // how long wait polls
+	time time.Duration         // within which a message is in time
 	read func(fd uintptr) bool // kept, so that it is not allocated anew
 
-	long int // polls whose one yield was long, one after the other
-	vain int // polls in vain, one after the other
+	slow int // waits in a row that took longer than time
+	gap  int // how often in a row polling was given up
 	skip int // waits that are not polled
+
+	tcp   bool // the socket can be muted
+	muted bool
+	hits  int // polls that got something, since the last read that could wait
 
 	last  uint32 // waits, as of this connection's last one
 	crowd int    // waits that are not polled, since many other connections have waited
 }
 
-// NewPoller returns nil for connections that cannot be polled: those with TLS, or without a file
+// newPoller returns a poller that does nothing if src cannot be polled: it has TLS, or no file
 // descriptor.
-func NewPoller(nc net.Conn) *Poller {
-	conn := rawConn(nc)
-	if conn == nil {
-		return nil
+func newPoller(src io.Reader) *poller {
+	p := &poller{}
+	if nc, ok := src.(net.Conn); ok {
+		p.conn, p.read = rawConn(nc), p.poll
+		_, p.tcp = nc.(*net.TCPConn)
 	}
-	p := &Poller{conn: conn}
-	p.read = p.poll
 	return p
 }
 
 // wait polls for d and reads what comes into b. It returns 0 if nothing does, or if there is an
 // error, which the next ordinary read finds.
-func (p *Poller) wait(b []byte, d time.Duration) int {
+func (p *poller) wait(b []byte, d time.Duration) int {
 	switch {
-	case p == nil:
+	case p.conn == nil:
 		return 0
 	case !p.isAmongFew():
 		return 0
@@ -79,18 +92,34 @@ func (p *Poller) wait(b []byte, d time.Duration) int {
 		return 0
 	}
 	p.buf = nil
-	if p.n == 0 || p.long >= longYields {
-		p.vain = min(p.vain+1, maxPollGap)
-		p.skip = 1 << p.vain
-	} else {
-		p.vain = 0
+	if p.slow >= slowInRow {
+		p.gap = min(p.gap+1, maxPollGap)
+		p.slow, p.skip = 0, 1<<p.gap
+	}
+	if p.hits++; p.hits == muteAfter && p.tcp && p.n > 0 {
+		p.muted = p.setLowWater(mutedBytes) == nil
 	}
 	return p.n
 }
 
+// unmute is called before a read that may wait.
+func (p *poller) unmute() {
+	if p.hits = 0; p.muted {
+		p.muted = p.setLowWater(1) != nil // it fails if the socket is closed, and so will the read
+	}
+}
+
+// setLowWater says how many bytes must be there before the kernel calls the socket readable.
+func (p *poller) setLowWater(bytes int) (err error) {
+	failed := p.conn.Control(func(fd uintptr) {
+		err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVLOWAT, bytes)
+	})
+	return cmp.Or(failed, err)
+}
+
 // isAmongFew counts a wait, and reports whether few other connections have waited lately.  Where
 // many are busy, their goroutines need the processor that polling would take.
-func (p *Poller) isAmongFew() bool {
+func (p *poller) isAmongFew() bool {
 	now := waits.Add(1)
 	if p.crowd = max(p.crowd-1, 0); p.last != 0 && now-p.last > fewWaits {
 		p.crowd = fewInRow
@@ -100,21 +129,17 @@ func (p *Poller) isAmongFew() bool {
 }
 
 // poll always reports that it is done: the connection is not to be waited for here.
-func (p *Poller) poll(fd uintptr) bool {
+func (p *poller) poll(fd uintptr) bool {
 	start := time.Now()
 	for i := 1; ; i++ {
 		n, err := readNow(fd, p.buf)
-		if err == nil {
-			p.n = n
-			switch {
-			case i == 2 && time.Since(start) > longYield:
-				p.long++
-			case i > 1:
-				p.long = 0
-			}
+		if err == nil && (i == 1 || time.Since(start) <= p.time) {
+			p.n, p.slow, p.gap = n, 0, 0
 			return true
 		}
-		if err != syscall.EAGAIN || i%pollBatch == 0 && time.Since(start) > p.time {
+		if err != syscall.EAGAIN || time.Since(start) > patience*p.time {
+			p.n = n
+			p.slow++
 			return true
 		}
 		syscall.Syscall(syscall.SYS_SCHED_YIELD, 0, 0, 0)

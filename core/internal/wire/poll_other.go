@@ -3,13 +3,15 @@
 package wire
 
 import (
-	"net"
+	"io"
 	"time"
 )
 
-// Poller is for Linux alone.
-type Poller struct{}
+// poller is for Linux alone.
+type poller struct{}
 
-func NewPoller(net.Conn) *Poller { return nil }
+func newPoller(io.Reader) *poller { return &poller{} }
 
-func (p *Poller) wait([]byte, time.Duration) int { return 0 }
+func (p *poller) wait([]byte, time.Duration) int { return 0 }
+
+func (p *poller) unmute() {}

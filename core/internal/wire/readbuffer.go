@@ -21,6 +21,7 @@ type Buffer struct {
 	calm int // reads since one that needed a large buffer
 
 	PollTime time.Duration // see DaemonOptions.PollTime
+	poller   *poller       // nil before the first Poll
 
 	// Turn, if not nil, is called after each read.  It returns when the connection may go on with
 	// what was read.  It is told Calls: how many calls were served since the last time, by those
@@ -54,7 +55,7 @@ func (rb *Buffer) Discard(n int) { rb.r += n }
 // Read implements io.Reader.
 func (rb *Buffer) Read(p []byte) (int, error) {
 	if rb.r == rb.w && len(p) >= len(rb.b) {
-		return rb.src.Read(p)
+		return rb.read(p)
 	}
 	if rb.r == rb.w {
 		if err := rb.Fill(1); err != nil {
@@ -70,7 +71,7 @@ func (rb *Buffer) Read(p []byte) (int, error) {
 func (rb *Buffer) Fill(n int) error {
 	rb.makeRoom(n)
 	for range 100 {
-		read, err := rb.src.Read(rb.b[rb.w:])
+		read, err := rb.read(rb.b[rb.w:])
 		rb.w += read
 		switch {
 		case read > 0:
@@ -85,11 +86,28 @@ func (rb *Buffer) Fill(n int) error {
 }
 
 // Poll reads what comes soon, if nothing was read ahead.
-func (rb *Buffer) Poll(p *Poller) {
-	if p == nil || rb.PollTime <= 0 || rb.Buffered() > 0 {
+func (rb *Buffer) Poll() {
+	if rb.PollTime <= 0 || rb.Buffered() > 0 {
 		return
 	}
-	rb.Add(p.wait(rb.Room(), rb.PollTime))
+	if rb.poller == nil {
+		rb.poller = newPoller(rb.src)
+	}
+	rb.Add(rb.poller.wait(rb.Room(), rb.PollTime))
+}
+
+// EndPolling makes the socket an ordinary one again.  The buffer does that before each read that
+// may wait; call it before somebody else reads from a socket that was polled.
+func (rb *Buffer) EndPolling() {
+	if rb.poller != nil {
+		rb.poller.unmute()
+	}
+}
+
+// read waits until src has something.
+func (rb *Buffer) read(p []byte) (int, error) {
+	rb.EndPolling()
+	return rb.src.Read(p)
 }
 
 // Room is where bytes can be read to, by others who then add them.
@@ -217,7 +235,7 @@ func Grown(b []byte, n int) []byte {
 
 // Split returns a buffer with what was read ahead; the old one keeps its memory.
 func (rb *Buffer) Split() *Buffer {
-	next := &Buffer{src: rb.src, b: make([]byte, len(rb.b)), PollTime: rb.PollTime, Turn: rb.Turn, Calls: rb.Calls}
+	next := &Buffer{src: rb.src, b: make([]byte, len(rb.b)), PollTime: rb.PollTime, poller: rb.poller, Turn: rb.Turn, Calls: rb.Calls}
 	next.w = copy(next.b, rb.b[rb.r:rb.w])
 	return next
 }

@@ -30,18 +30,17 @@ type ReplyReader struct {
 	// Heard grows whenever bytes have come.  Any goroutine may look at it.
 	Heard atomic.Uint64
 
-	conn   *Conn
-	calls  Calls
-	packs  bool // the server may send packed messages
-	poller *Poller
-	large  *Reply // is being read straight into its memory, or skipped
-	skip   int64  // bytes of large that are not wanted and still to come
+	conn  *Conn
+	calls Calls
+	packs bool   // the server may send packed messages
+	large *Reply // is being read straight into its memory, or skipped
+	skip  int64  // bytes of large that are not wanted and still to come
 }
 
 // NewReplyReader returns a reader of conn.  packs says that both ends have agreed on packed
 // messages.
 func NewReplyReader(conn *Conn, calls Calls, packs bool) *ReplyReader {
-	return &ReplyReader{conn: conn, calls: calls, packs: packs, poller: NewPoller(conn.Socket)}
+	return &ReplyReader{conn: conn, calls: calls, packs: packs}
 }
 
 // IsPacked reports whether a reply is a packed message, or came in one.
@@ -73,7 +72,7 @@ func (r *ReplyReader) stepSmall(poll bool) (int, error) {
 	}
 	in := r.conn.In
 	if poll {
-		in.Poll(r.poller)
+		in.Poll()
 	}
 	if in.Buffered() < size {
 		if err := in.Fill(size); err != nil && in.Buffered() > 0 {

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"syscall"
 	"testing"
+	"time"
 )
 
 // socketPair returns the two ends of a connection over loopback.
@@ -56,7 +58,7 @@ func TestPushRespectsLayers(t *testing.T) {
 // A connection is polled among a few, such as those of a router or a group, and not among many.
 func TestPollsAmongFew(t *testing.T) { // not parallel: the count of waits is that of the process
 	for conns, want := range map[int]bool{1: true, fewWaits: true, fewWaits + 1: false} {
-		pollers, got := make([]Poller, conns), false
+		pollers, got := make([]poller, conns), false
 		for range fewInRow + 1 {
 			for i := range pollers {
 				got = pollers[i].isAmongFew()
@@ -64,6 +66,66 @@ func TestPollsAmongFew(t *testing.T) { // not parallel: the count of waits is th
 		}
 		if got != want {
 			t.Errorf("%d connections wait in turn: polled: got %t, want %t", conns, got, want)
+		}
+	}
+}
+
+func lowWater(t *testing.T, nc net.Conn) (bytes int) {
+	t.Helper()
+	var err error
+	failed := rawConn(nc).Control(func(fd uintptr) {
+		bytes, err = syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVLOWAT)
+	})
+	if failed != nil || err != nil {
+		t.Fatal(failed, err)
+	}
+	return bytes
+}
+
+// A socket is muted while polling works.  It is an ordinary one again before anything waits for it,
+// since a small message would never end that wait.
+func TestPollingMutes(t *testing.T) { // not parallel: the count of waits is that of the process
+	for name, read := range map[string]func(in *Buffer){
+		"peek":              func(in *Buffer) { in.Peek(1) },
+		"large read":        func(in *Buffer) { in.Read(make([]byte, MaxReadBuffer)) },
+		"after a take-over": func(in *Buffer) { in.Split().Peek(1) },
+		"handed back":       (*Buffer).EndPolling,
+	} {
+		near, far := socketPair(t)
+		in := NewBuffer(near)
+		in.PollTime = time.Minute
+		for range muteAfter + 1 {
+			far.Write([]byte("x"))
+			if in.Poll(); in.Buffered() != 1 {
+				t.Fatalf("%s: polled %d bytes, want 1", name, in.Buffered())
+			}
+			in.Discard(1)
+		}
+		polled := lowWater(t, near)
+		far.Close()
+		read(in)
+		if after := lowWater(t, near); polled != mutedBytes || after != 1 {
+			t.Errorf("%s: low-water mark %d while polled and %d afterwards, want %d and 1", name, polled, after, mutedBytes)
+		}
+	}
+}
+
+// Polling goes on after a few waits in vain.  After more it pauses, for twice as long each time.
+func TestPollingGivesUp(t *testing.T) { // not parallel, as above
+	near, _ := socketPair(t)
+	p := newPoller(near)
+	for _, pause := range []int{2, 4, 8} {
+		for i := range slowInRow {
+			if p.skip != 0 {
+				t.Fatalf("a pause of %d waits after %d in vain, want none", p.skip, i)
+			}
+			p.wait(make([]byte, 1), time.Microsecond)
+		}
+		if p.skip != pause || p.muted {
+			t.Fatalf("a pause of %d waits, muted: %t; want %d, false", p.skip, p.muted, pause)
+		}
+		for range pause {
+			p.wait(make([]byte, 1), time.Microsecond)
 		}
 	}
 }
