@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -147,4 +148,71 @@ func TestRoutedKills(t *testing.T) {
 	if result := caller.expect(t, "made "); !strings.HasSuffix(result, "calls, failed 0") {
 		t.Errorf("the client made %s", result)
 	}
+}
+
+// TestRoutedOnce has stock clients that pay, while one member after the other dies in the midst of
+// a payment: before it took effect, or after.  Each payment is answered, and is made once.
+func TestRoutedOnce(t *testing.T) {
+	t.Parallel()
+	const payments, program = 100, `
+import sys, %s as Pyro
+p = Pyro.Proxy("PYRONAME:routed.till@" + sys.argv[1])
+print([i for i in range(%d) if p.pay(i) != i])`
+	for _, pyro := range []string{"Pyro5.api", "Pyro4"} {
+		t.Run(pyro, func(t *testing.T) {
+			t.Parallel()
+			n := startNode(t)
+			names, err := naming.NewClient([]string{n.address()}, naming.ClientOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer names.Close()
+			b := new(books)
+			for range payments/20 + 1 {
+				d := serve(t, core.DaemonOptions{}, func(d *core.Daemon) error {
+					_, err := d.Register("till", &till{b, d}, expose.Options{Contracts: map[string]expose.Contract{"pay": expose.Once}, Outcome: b.outcome})
+					return err
+				})
+				if _, err := names.Join(patient(t), "routed.till", d.URI("till"), naming.JoinOptions{}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			stdout, stderr, _ := run(t, pyro4Env, "", "-c", fmt.Sprintf(program, pyro, payments), n.address())
+			if stdout != "[]\n" || b.paid.Load() != payments {
+				t.Errorf("wrong answers: %q, and %d payments, want none and %d, stderr:\n%s", stdout, b.paid.Load(), payments, stderr)
+			}
+		})
+	}
+}
+
+// books are the database that the members of a group of tills share.
+type books struct {
+	paid  atomic.Int64
+	calls sync.Map // the results, by the ids of the calls
+	tried sync.Map // numbers of the payments that a member has begun
+}
+
+func (b *books) outcome(_ context.Context, id string) (result any, ran bool, err error) {
+	result, ran = b.calls.Load(id)
+	return result, ran, nil
+}
+
+// till is a member that dies during each twentieth payment.
+type till struct {
+	books  *books
+	daemon *core.Daemon
+}
+
+// Pay returns i.
+func (m *till) Pay(ctx context.Context, i int) int {
+	_, again := m.books.tried.LoadOrStore(i, true)
+	dies := i%20 == 19 && !again
+	if !dies || i%40 == 39 {
+		m.books.paid.Add(1)
+		m.books.calls.Store(string(core.CallIDFrom(ctx)), i)
+	}
+	if dies {
+		m.daemon.Close()
+	}
+	return i
 }
