@@ -53,10 +53,10 @@ func TestChange(t *testing.T) {
 			x.shot(page + "-" + name)
 		}
 		x.visit("/change?do=remove-node&node=n3")
-		x.press("guess", kb.Enter) // the field has the focus
+		x.signIn("guess")
 		x.await(patience, "[role=alert]", "not the secret")
 		check("sign-in")
-		x.press("sesame", kb.Enter)
+		x.signIn("sesame")
 		x.await(patience, "h1", "Remove node3 from the cluster?")
 		x.await(patience, "p.danger", "One more failure stops writes.")
 		check("change")
@@ -70,7 +70,7 @@ func TestChange(t *testing.T) {
 
 	x := open(t, browser, server.URL, desk)
 	x.visit("/sign-in?next=/name?name=clock")
-	x.press("sesame", kb.Enter)
+	x.signIn("sesame")
 	x.await(patience, "h1", "clock")
 	x.do("open the question", focusOn(`a[href^="/change"]`))
 	x.press(kb.Enter)
@@ -86,4 +86,12 @@ func TestChange(t *testing.T) {
 		t.Errorf("the cluster was changed: %v", got)
 	}
 	x.clean()
+}
+
+// signIn types a secret into the field that the page has given the focus.  A browser does that
+// when it draws the page, which may be after the page has loaded.
+func (x *tab) signIn(secret string) {
+	x.t.Helper()
+	x.await(patience, "input[autofocus]:focus", "")
+	x.press(secret, kb.Enter)
 }
