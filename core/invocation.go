@@ -128,7 +128,8 @@ func (v *Invocation) Free() {
 	if v.flags == 0 || v.Result.Name != "" || v.Result.Failed != nil { // or else it is untouched, and large
 		v.Result = expose.Decoder{}
 	}
-	v.Args, v.invoked = expose.Encoder{}, invoked{}
+	v.Args = expose.Encoder{}
+	v.invoked = invoked{} // not in one assignment with Args, for which both would be made and copied
 	v.Args.B, v.reply = args, reply
 	invocations.Put(v)
 }

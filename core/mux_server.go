@@ -211,7 +211,7 @@ func (s *muxServer) begin(t *turn, m *method, number uint64) {
 func (s *muxServer) flush(t *turn, served int) bool {
 	s.In.Calls += served
 	if s.next.Requests += served; s.next.Requests >= aloneCalls {
-		s.next = wire.PollNext{Busy: true, Alone: s.isAlone(), Only: s.isOnly(), InRow: s.next.InRow}
+		s.next = wire.PollNext{Busy: true, Alone: s.isAlone(), InRow: s.next.InRow}
 	}
 	if len(t.out) == 0 {
 		return true

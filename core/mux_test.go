@@ -681,7 +681,7 @@ func TestPollsAfter(t *testing.T) {
 	d := &Daemon{conns: make(map[*serverConn]struct{})}
 	s := &muxServer{serverConn: &serverConn{d: d}}
 	polls := func(replies int) (n int) {
-		for range 18 {
+		for range 130 {
 			if s.pollsAfter(replies) {
 				n++
 			}
@@ -691,29 +691,26 @@ func TestPollsAfter(t *testing.T) {
 	for _, c := range []struct {
 		name          string
 		busy          bool
-		alone, only   bool
+		alone         bool
 		beside        int32
 		single, burst int
 	}{
-		{"few calls so far", false, false, true, 0, 0, 0},
-		{"others call", true, false, false, 0, 18, 0},
-		{"others are idle", true, true, false, 0, 18, 9},
-		{"there are no others", true, true, true, 0, 18, 16},
-		{"calls run beside", true, true, true, 1, 18, 0},
+		{"few calls so far", false, false, 0, 0, 0},
+		{"others call", true, false, 0, 130, 0},
+		{"others are idle", true, true, 0, 130, 128},
+		{"calls run beside", true, true, 1, 130, 0},
 	} {
-		s.next = wire.PollNext{Busy: c.busy, Alone: c.alone, Only: c.only}
+		s.next = wire.PollNext{Busy: c.busy, Alone: c.alone}
 		s.beside.Store(c.beside)
 		if single, burst := polls(1), polls(20); single != c.single || burst != c.burst {
-			t.Errorf("%s: polls %d times of 18 after one reply, %d after many, want %d, %d", c.name, single, burst, c.single, c.burst)
+			t.Errorf("%s: polls %d times of 130 after one reply, %d after many, want %d, %d", c.name, single, burst, c.single, c.burst)
 		}
 	}
 	other := &serverConn{d: d}
-	d.conns[s.serverConn] = struct{}{}
-	if s.isAlone() || !s.isAlone() || !s.isOnly() {
+	if s.isAlone() || !s.isAlone() {
 		t.Error("the only connection is not alone when it has called twice")
 	}
-	d.conns[other] = struct{}{}
-	if other.isAlone() || s.isAlone() || s.isOnly() {
+	if other.isAlone() || s.isAlone() {
 		t.Error("one of two connections is alone")
 	}
 }

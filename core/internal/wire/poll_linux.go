@@ -17,8 +17,8 @@ const (
 	fewWaits   = 8  // of all connections, from one wait of a connection to its next
 	fewInRow   = 4  // so often there have to be few
 
-	muteAfter  = 2        // waits in a row that ended without sleeping
-	mutedBytes = 16 << 10 // more than small messages have, and little enough to leave the socket's buffer alone
+	muteAfter  = 2       // waits in a row that ended without sleeping
+	mutedBytes = 1 << 20 // more than most messages have; the kernel lets the socket hold that much
 )
 
 // pollers is how many goroutines poll: not more than there are processors to spare.
@@ -98,6 +98,10 @@ func (p *poller) wait(b []byte, d time.Duration) int {
 	}
 	if p.hits++; p.hits == muteAfter && p.tcp && p.n > 0 {
 		p.muted = p.setLowWater(mutedBytes) == nil
+		// This thread may be the one that has waited for the network, and it will not do so for a
+		// while.  Yielding makes the runtime wake another one, or else the other connections would
+		// be looked at only every 10 ms.
+		runtime.Gosched()
 	}
 	return p.n
 }
@@ -121,7 +125,10 @@ func (p *poller) setLowWater(bytes int) (err error) {
 // many are busy, their goroutines need the processor that polling would take.
 func (p *poller) isAmongFew() bool {
 	now := waits.Add(1)
-	if p.crowd = max(p.crowd-1, 0); p.last != 0 && now-p.last > fewWaits {
+	switch p.crowd = max(p.crowd-1, 0); {
+	case p.last == 0:
+		p.crowd = 1 // nothing is known at the first wait, and many connections have no second one
+	case now-p.last > fewWaits:
 		p.crowd = fewInRow
 	}
 	p.last = now

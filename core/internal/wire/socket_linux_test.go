@@ -94,6 +94,7 @@ func TestPollingMutes(t *testing.T) { // not parallel: the count of waits is tha
 		near, far := socketPair(t)
 		in := NewBuffer(near)
 		in.PollTime = time.Minute
+		in.Poll() // the first wait is never polled
 		for range muteAfter + 1 {
 			far.Write([]byte("x"))
 			if in.Poll(); in.Buffered() != 1 {
@@ -114,6 +115,7 @@ func TestPollingMutes(t *testing.T) { // not parallel: the count of waits is tha
 func TestPollingGivesUp(t *testing.T) { // not parallel, as above
 	near, _ := socketPair(t)
 	p := newPoller(near)
+	p.isAmongFew() // the first wait is never polled
 	for _, pause := range []int{2, 4, 8} {
 		for i := range slowInRow {
 			if p.skip != 0 {
