@@ -522,31 +522,16 @@ func (b *Broker) callTopics(ctx context.Context, _ []any) (any, error) {
 
 // textList takes one string, or several in a list, tuple or set.
 func textList(what string, v any) ([]string, error) {
-	var items []any
-	switch v := v.(type) {
-	case string:
-		return []string{v}, nil
-	case []any:
-		items = v
-	case python.Tuple:
-		items = v
-	case python.Set:
-		items = v
-	case python.FrozenSet:
-		items = v
-	default:
-		return nil, python.TypeError.New("%s: want a string or a list of strings", what)
+	if text, ok := v.(string); ok {
+		return []string{text}, nil
 	}
+	items, isList := python.Sequence(v)
 	if len(items) > maxSubjects {
 		return nil, python.ValueError.New("%d %s: want at most %d", len(items), what, maxSubjects)
 	}
-	list := make([]string, len(items))
-	for i, item := range items {
-		s, ok := item.(string)
-		if !ok {
-			return nil, python.TypeError.New("%s: want a string or a list of strings", what)
-		}
-		list[i] = s
+	list, ok := python.Texts(items)
+	if !isList || !ok {
+		return nil, python.TypeError.New("%s: want a string or a list of strings", what)
 	}
 	return list, nil
 }

@@ -1,9 +1,7 @@
 package naming
 
 import (
-	"math/big"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -11,61 +9,6 @@ import (
 
 // Arguments come from programs of another language, so they are judged as Python would: by truth
 // value where Pyro's name server writes "if x", and with the exceptions that Python raises there.
-
-// truthy is Python's bool(v).
-func truthy(v any) bool {
-	switch v := v.(type) {
-	case nil:
-		return false
-	case bool:
-		return v
-	case int64:
-		return v != 0
-	case int:
-		return v != 0
-	case float64:
-		return v != 0
-	case complex128:
-		return v != 0
-	case *big.Int:
-		return v.Sign() != 0
-	case string:
-		return v != ""
-	case []byte:
-		return len(v) > 0
-	}
-	if n, ok := length(v); ok {
-		return n > 0
-	}
-	return true
-}
-
-func length(v any) (int, bool) {
-	switch v := v.(type) {
-	case []any:
-		return len(v), true
-	case python.Tuple:
-		return len(v), true
-	case python.Set:
-		return len(v), true
-	case python.FrozenSet:
-		return len(v), true
-	case map[string]any:
-		return len(v), true
-	case python.Dict:
-		return len(v), true
-	}
-	return 0, false
-}
-
-// pythonType is the name of v's type in Python's error texts, without its module.
-func pythonType(v any) string {
-	if v == nil {
-		return "NoneType"
-	}
-	name := python.TypeName(v)
-	return name[strings.LastIndexByte(name, '.')+1:]
-}
 
 func typeError(format string, args ...any) error { return python.TypeError.New(format, args...) }
 
@@ -109,7 +52,7 @@ func tagsArg(v any) ([]string, error) {
 	if _, ok := v.(string); ok {
 		return nil, typeError("metadata should not be a str, but another iterable (set, list, etc)")
 	}
-	items, err := members(v)
+	items, err := python.Members(v)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +60,7 @@ func tagsArg(v any) ([]string, error) {
 	for _, item := range items {
 		tag, ok := item.(string)
 		if !ok {
-			return nil, typeError("metadata must be strings, not %s", pythonType(item))
+			return nil, typeError("metadata must be strings, not %s", python.ClassName(item))
 		}
 		tags = append(tags, tag)
 	}
@@ -131,7 +74,7 @@ func searchArg(what string, v any) (tags []string, others int, err error) {
 	if _, ok := v.(string); ok {
 		return nil, 0, typeError("%s should not be a str, but another iterable (set, list, etc)", what)
 	}
-	items, err := members(v)
+	items, err := python.Members(v)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -144,50 +87,6 @@ func searchArg(what string, v any) (tags []string, others int, err error) {
 	}
 	slices.Sort(tags)
 	return slices.Compact(tags), others, nil
-}
-
-// members is Python's set(v): the members of a collection, the keys of a dict.
-func members(v any) ([]any, error) {
-	var items []any
-	switch v := v.(type) {
-	case []any:
-		items = v
-	case python.Tuple:
-		items = v
-	case python.Set:
-		return v, nil
-	case python.FrozenSet:
-		return v, nil
-	case []byte:
-		for _, b := range v {
-			items = append(items, int64(b))
-		}
-	case map[string]any:
-		for key := range v {
-			items = append(items, key)
-		}
-	case python.Dict:
-		for _, pair := range v {
-			items = append(items, pair.Key)
-		}
-	default:
-		return nil, typeError("'%s' object is not iterable", pythonType(v))
-	}
-	for _, item := range items {
-		if err := hashable(item); err != nil {
-			return nil, err
-		}
-	}
-	return items, nil
-}
-
-// hashable is the error of Python's hash(v), which its dicts ask for.
-func hashable(v any) error {
-	switch v.(type) {
-	case []any, python.Set, map[string]any, python.Dict:
-		return typeError("unhashable type: '%s'", pythonType(v))
-	}
-	return nil
 }
 
 // optionalText is a str or None.
@@ -258,5 +157,5 @@ func listArg(what string, v any) ([]any, error) {
 	case python.Tuple:
 		return v, nil
 	}
-	return nil, typeError("%s must be a list, not %s", what, pythonType(v))
+	return nil, typeError("%s must be a list, not %s", what, python.ClassName(v))
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 const (
@@ -19,7 +20,7 @@ const (
 func (s adminServant) backup(ctx context.Context, args []any) (any, error) {
 	reading, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	b, err := s.admin.Backup(reading, truthy(args[0]))
+	b, err := s.admin.Backup(reading, python.Truth(args[0]))
 	if err != nil {
 		return nil, unavailable(err)
 	}

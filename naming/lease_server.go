@@ -55,7 +55,7 @@ func (s leaseServant) renew(ctx context.Context, args []any) (any, error) {
 	items := []any{args[0]}
 	if _, one := args[0].(string); !one {
 		var err error
-		if items, err = members(args[0]); err != nil {
+		if items, err = python.Members(args[0]); err != nil {
 			return nil, err
 		}
 	}

@@ -64,7 +64,7 @@ func (s lockServant) lock(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 	}
-	return s.awaitLock(ctx, v, &c, wait, truthy(args[4]))
+	return s.awaitLock(ctx, v, &c, wait, python.Truth(args[4]))
 }
 
 // awaitLock waits until a claim holds its lock.

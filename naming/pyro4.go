@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // Pyro4's name server has the calls of Pyro5's, but for these: list has filters by metadata in
@@ -55,7 +56,7 @@ func (s *Server) list4(ctx context.Context, args []any) (any, error) {
 	if filters > 1 {
 		return nil, errFilters()
 	}
-	if all, some := args[2], args[3]; truthy(all) || truthy(some) {
+	if all, some := args[2], args[3]; python.Truth(all) || python.Truth(some) {
 		return s.listTagged(ctx, all, some, args[4])
 	}
 	return s.listMatching(ctx, args[0], args[1], args[4])

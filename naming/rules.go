@@ -95,7 +95,7 @@ func (s rulesServant) rules(ctx context.Context, _ []any) (any, error) {
 func (s rulesServant) setRules(ctx context.Context, args []any) (any, error) {
 	text, ok := args[0].(string)
 	if !ok {
-		return nil, typeError("text must be str, not %s", pythonType(args[0]))
+		return nil, typeError("text must be str, not %s", python.ClassName(args[0]))
 	}
 	var revision uint64
 	if err := python.Convert(&revision, args[1]); err != nil {

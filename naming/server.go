@@ -422,14 +422,14 @@ func totalWeight(members []fsm.Member, counts func(fsm.Member) bool) int {
 func weight(m fsm.Member) int { return min(max(m.Weight, 1), maxWeight) }
 
 func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
-	if err := hashable(args[0]); err != nil {
+	if err := python.CheckHashable(args[0]); err != nil {
 		return nil, err
 	}
 	name, ok := args[0].(string)
 	if !ok {
-		return nil, typeError("can only concatenate str (not \"%s\") to str", pythonType(args[0]))
+		return nil, typeError("can only concatenate str (not \"%s\") to str", python.ClassName(args[0]))
 	}
-	withTags := truthy(args[1])
+	withTags := python.Truth(args[1])
 	if info := core.CallInfoFrom(ctx); withTags && info != nil && info.Serializer == "marshal" {
 		return nil, python.ValueError.New("unmarshallable object: marshal cannot send a URI inside of a tuple; use another serializer")
 	}
@@ -532,7 +532,7 @@ func (s *Server) list(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if truthy(args[0]) && truthy(args[1]) {
+	if python.Truth(args[0]) && python.Truth(args[1]) {
 		return nil, errFilters()
 	}
 	return s.listMatching(ctx, args[0], args[1], withTags)
@@ -542,7 +542,7 @@ func errFilters() error { return python.ValueError.New("you can only filter on o
 
 // listMatching returns the names that one of the filters selects, or all.
 func (s *Server) listMatching(ctx context.Context, prefix, regex, withTags any) (any, error) {
-	if !truthy(prefix) && truthy(regex) {
+	if !python.Truth(prefix) && python.Truth(regex) {
 		p, err := regexArg(regex)
 		if err != nil {
 			return nil, err
@@ -551,7 +551,7 @@ func (s *Server) listMatching(ctx context.Context, prefix, regex, withTags any) 
 		return s.listed(ctx, withTags, func(f found) (bool, error) { return accept(f.name) })
 	}
 	from := ""
-	if truthy(prefix) {
+	if python.Truth(prefix) {
 		text, err := prefixArg(prefix)
 		if err != nil {
 			return nil, err
@@ -569,7 +569,7 @@ func (s *Server) listMatching(ctx context.Context, prefix, regex, withTags any) 
 	if err != nil {
 		return nil, err
 	}
-	return &listing{names: s.all(v, from), withTags: truthy(withTags), pyro4: isPyro4(ctx)}, nil
+	return &listing{names: s.all(v, from), withTags: python.Truth(withTags), pyro4: isPyro4(ctx)}, nil
 }
 
 // listed returns the names that are accepted.
@@ -595,19 +595,19 @@ func (s *Server) listed(ctx context.Context, withTags any, accept func(found) (b
 			names = append(names, f)
 		}
 	}
-	return &listing{names: slices.Values(names), withTags: truthy(withTags), pyro4: isPyro4(ctx)}, nil
+	return &listing{names: slices.Values(names), withTags: python.Truth(withTags), pyro4: isPyro4(ctx)}, nil
 }
 
 func prefixArg(v any) (string, error) {
 	prefix, ok := v.(string)
 	if !ok {
-		return "", typeError("startswith first arg must be str or a tuple of str, not %s", pythonType(v))
+		return "", typeError("startswith first arg must be str or a tuple of str, not %s", python.ClassName(v))
 	}
 	return prefix, nil
 }
 
 func regexArg(v any) (pattern, error) {
-	if err := hashable(v); err != nil {
+	if err := python.CheckHashable(v); err != nil {
 		return pattern{}, err
 	}
 	expr, ok := v.(string)
@@ -619,7 +619,7 @@ func regexArg(v any) (pattern, error) {
 
 func (s *Server) yplookup(ctx context.Context, args []any) (any, error) {
 	all, some := args[0], args[1]
-	if truthy(all) && truthy(some) {
+	if python.Truth(all) && python.Truth(some) {
 		return nil, python.ValueError.New("you can't use meta_all or meta_any at the same time")
 	}
 	return s.listTagged(ctx, all, some, args[2])
@@ -628,13 +628,13 @@ func (s *Server) yplookup(ctx context.Context, args []any) (any, error) {
 // listTagged returns the names that have all of some tags, or any of some.
 func (s *Server) listTagged(ctx context.Context, all, some, withTags any) (any, error) {
 	switch {
-	case truthy(all):
+	case python.Truth(all):
 		tags, others, err := searchArg("metadata_all", all)
 		if err != nil {
 			return nil, err
 		}
 		return s.listed(ctx, withTags, func(f found) (bool, error) { return others == 0 && common(tags, f.tags) == len(tags), nil })
-	case truthy(some):
+	case python.Truth(some):
 		tags, _, err := searchArg("metadata_any", some)
 		if err != nil {
 			return nil, err
@@ -687,7 +687,7 @@ func registration(args []any) (r fsm.Registration, err error) {
 	if r.Tags, err = tagsArg(args[3]); err != nil {
 		return r, err
 	}
-	r.Safe = truthy(args[2])
+	r.Safe = python.Truth(args[2])
 	if r.Name == ObjectID && r.Safe {
 		return r, alreadyRegistered(r.Name)
 	}
@@ -800,19 +800,19 @@ func (s *Server) remove(ctx context.Context, args []any) (any, error) {
 	name, prefix, regex := args[0], args[1], args[2]
 	var c fsm.Command
 	switch {
-	case truthy(name) && name != any(ObjectID):
+	case python.Truth(name) && name != any(ObjectID):
 		text, ok := name.(string)
 		if !ok { // no such key in Pyro's dict
-			return 0, hashable(name)
+			return 0, python.CheckHashable(name)
 		}
 		c = fsm.Command{Kind: fsm.KindRemove, Names: []string{text}}
-	case truthy(prefix):
+	case python.Truth(prefix):
 		text, err := prefixArg(prefix)
 		if err != nil {
 			return nil, err
 		}
 		c = fsm.Command{Kind: fsm.KindRemovePrefix, Name: text}
-	case truthy(regex):
+	case python.Truth(regex):
 		if _, err := regexArg(regex); err != nil {
 			return nil, err
 		}
@@ -860,7 +860,7 @@ func (s groupServant) join(ctx context.Context, args []any) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c, err = agree(v, c, contract, truthy(args[8])); err != nil {
+		if c, err = agree(v, c, contract, python.Truth(args[8])); err != nil {
 			return nil, err
 		}
 	}

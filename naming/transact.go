@@ -138,7 +138,7 @@ func stepArg(v any) (fsm.Command, error) {
 		return fsm.Command{}, err
 	}
 	want := map[any]int{"register": 4, "remove": 2, "set_metadata": 3}
-	if len(parts) == 0 || hashable(parts[0]) != nil || len(parts) != want[parts[0]] {
+	if len(parts) == 0 || python.CheckHashable(parts[0]) != nil || len(parts) != want[parts[0]] {
 		return fsm.Command{}, python.ValueError.New(
 			"a step is %v, want register with a name, a URI and metadata, remove with a name, or set_metadata with a name and metadata", v)
 	}

@@ -14,7 +14,7 @@ func TestPythonType(t *testing.T) {
 		"NoneType": nil, "int": big.NewInt(1), "str": "", "dict": python.Dict{}, "tuple": python.Tuple{},
 		"URI": python.URI{}, "Proxy": python.ProxyState{}, "Order": python.ClassDict{Class: "shop.Order"},
 	} {
-		if got := pythonType(v); got != want {
+		if got := python.ClassName(v); got != want {
 			t.Errorf("%T: got %q, want %q", v, got, want)
 		}
 	}
