@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/memory"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
+	"github.com/pyro-cluster/pyro-cluster/internal/memory"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -150,7 +150,6 @@ func TestErrors(t *testing.T) {
 			`gen: ` + filepath.Join(dir, "x.go") + ` is not in the directory of the package, ../../examples/calculator`},
 		{"gen of a stub that is none", []string{"gen", "--type", "Calculator", "--pyi", "x.py", "../../examples/calculator"}, 1,
 			`gen: x.py: want the name of a Python module and .pyi, such as calculator.pyi`},
-		{"peer without a command", []string{"loadtest", "peer"}, 2, `loadtest peer: got no command: start with server or client, or see -h`},
 
 		{"nothing reachable", []string{"ns", "list", "--ns", nobody, "--timeout", "300ms"}, 3, `ns list: no answer from ` + nobody + refused},
 		{"nothing reachable, lookup", []string{"ns", "lookup", "x", "--ns", nobody, "--timeout", "300ms"}, 3, `ns lookup: no answer from ` + nobody + refused},

@@ -6,6 +6,7 @@
 //
 // Package [github.com/pyro-cluster/pyro-cluster/loadtest/peer] says what the works are and how they
 // are measured.  The processes are this program again, as "bench peer NAME server|client".
+// Other drivers can start them, too: pyro-cluster.json describes those of this project.
 package main
 
 import (
@@ -22,6 +23,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/memory"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
 )
 
@@ -81,6 +83,9 @@ func runPeer(ctx context.Context, args []string, stdout io.Writer) error {
 	s, err := systemsNamed(args[0])
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
+	}
+	if s[0].name == ours {
+		memory.SpareCollector() // as the program pyro-cluster does
 	}
 	return peer.Main(ctx, s[0].peer, args[1:], stdout)
 }
