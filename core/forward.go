@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
@@ -116,21 +117,49 @@ func (c *serverConn) join(v *Visitor) {
 // them.
 func (v *Visitor) Contracts() map[string]expose.Contract { return v.meta.Contracts }
 
+// visitor returns a client whose CONNECT is m as a visitor, or nil if its calls may not be passed
+// on.
+func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any) *Visitor {
+	if m.HasAnnotation(annotationForwarded) || c.d.opts.Forward == nil {
+		return nil
+	}
+	return &Visitor{conn: c, serializer: s, handshake: handshake,
+		shares: c.Pyro4 == nil && m.Serializer == msgpackID && hasMux(m) && hasAbility(m, abilityPacked) && abilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)[0]&abilityPacked != 0}
+}
+
 // receive finds who passes on the calls of a client whose object is not here, and returns what the
 // client is told of the object.
-func (c *serverConn) receive(call *servedCall, m wire.Message, s python.Serializer, handshake any) (*object, any, error) {
-	if _, again := m.Annotation(annotationForwarded); again || c.d.opts.Forward == nil {
+func (c *serverConn) receive(call *servedCall, v *Visitor) (*object, any, error) {
+	if v == nil {
 		return nil, nil, errors.New("unknown object")
 	}
-	v := &Visitor{Object: call.info.Object, conn: c, serializer: s, handshake: handshake,
-		shares: c.Pyro4 == nil && m.Serializer == msgpackID && hasMux(m) && hasAbility(m, abilityPacked) && abilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)[0]&abilityPacked != 0}
+	v.Object = call.info.Object
 	forwarder, err := c.d.opts.Forward(call, v)
 	if err != nil {
 		return nil, nil, err
 	}
-	c.forwarder, c.forwards = forwarder, v
-	meta := v.meta
-	return &object{meta: meta, contracts: expose.AppendContracts(nil, meta.Contracts)}, v.response, nil
+	c.forwarder, c.forwards, c.stray = forwarder, v, nil
+	return &object{meta: v.meta, contracts: expose.AppendContracts(nil, v.meta.Contracts)}, v.response, nil
+}
+
+// receiveStray is receive for a client whose CONNECT named no object, as that of Pyro4 with
+// METADATA = False.  Its request m tells the object.  If nobody has that, the daemon answers as for
+// any unknown object.
+func (c *turn) receiveStray(m wire.Message) {
+	s, ok := c.serializer(m.Serializer)
+	if !ok || c.refuses() {
+		return
+	}
+	request, err := relay.Read(m, s, time.Time{})
+	if err != nil || c.d.object(request.Object()) != nil {
+		return
+	}
+	call := c.newCall(c.ctx, m, s)
+	defer call.end()
+	call.info.Object = request.Object()
+	if _, _, err := c.receive(call, c.stray); err != nil {
+		c.logRefused(call, call.info.Object, err)
+	}
 }
 
 // Forwarded is a request that is passed on as it came.
@@ -247,10 +276,10 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	return err
 }
 
-// forwardNext is answerNext for a client whose object is elsewhere.
-func (c *turn) forwardNext() (goesOn bool) {
+// forwardNext is the rest of answerNext for a client whose object is elsewhere.  err is that of
+// reading m.
+func (c *turn) forwardNext(m wire.Message, err error) (goesOn bool) {
 	defer c.Trim()
-	m, err := c.ReadStarted()
 	switch {
 	case err != nil:
 		c.logBad(err)

@@ -141,11 +141,12 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	}
 	_, c.ours = m.Annotation(annotationAbilities)
 	if !withMeta {
+		c.stray = c.visitor(m, s, handshake)
 		return response, call.takeReply(), nil
 	}
 	o := c.d.object(call.info.Object)
 	if o == nil {
-		if o, response, err = c.receive(call, m, s, handshake); err != nil {
+		if o, response, err = c.receive(call, c.visitor(m, s, handshake)); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -44,6 +44,7 @@ type serverConn struct {
 	outcome    answers.Outcome                           // of the object that the client has asked for when it connected
 	forwarder  Forwarder                                 // passes its calls on; nil if its object is here
 	forwards   *Visitor                                  // for forwarder
+	stray      *Visitor                                  // see receiveStray; nil for other clients, and once the client has a forwarder
 	tell       atomic.Pointer[func(notice []byte) error] // nil until the handshake is done, and if the client makes one call after the other
 }
 
@@ -135,27 +136,21 @@ func (c *serverConn) serve(ctx context.Context) {
 		c.join(c.forwards)
 		return
 	}
-	t := c.newTurn()
-	answer := t.answerNext
-	if c.forwarder != nil {
-		answer = t.forwardNext
-	}
-	c.answerAll(answer)
+	c.newTurn().answerAll()
 }
 
 // aloneCalls is how many calls it takes to find out whether others call, too.
 const aloneCalls = 256
 
-// answerAll answers requests, one with each call of next, until the connection ends or must not go
-// on.
-func (c *serverConn) answerAll(next func() (goesOn bool)) {
+// answerAll answers one request after the other, until the connection ends or must not go on.
+func (c *turn) answerAll() {
 	defer c.In.EndPolling() // the caller of ServeConn may go on reading
 	alone := false          // no other connection has made aloneCalls meanwhile
 	for calls := 1; ; calls++ {
 		if alone && !c.d.draining.Load() {
 			c.In.Poll() // the next call may come soon, and nobody else waits
 		}
-		if c.In.Buffered() == 0 && c.wait() != nil || !next() {
+		if c.In.Buffered() == 0 && c.wait() != nil || !c.answerNext() {
 			return
 		}
 		c.In.Calls++
@@ -179,6 +174,12 @@ func (c *serverConn) isAlone() bool {
 // connection is to be closed.
 func (c *turn) answerNext() (goesOn bool) {
 	m, err := c.ReadStarted()
+	if err == nil && c.stray != nil && m.Type == wire.MsgInvoke {
+		c.receiveStray(m)
+	}
+	if c.forwarder != nil {
+		return c.forwardNext(m, err)
+	}
 	if err != nil {
 		c.logBad(err)
 		if !c.answerUnread(err) {
@@ -289,7 +290,7 @@ func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
 	}()
 	d.inside(func() {
 		d.observeConn(ConnOpened)
-		c.answerAll(c.newTurn().answerNext)
+		c.newTurn().answerAll()
 		d.observeConn(ConnClosed)
 		d.ended(c, false)
 	})

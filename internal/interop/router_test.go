@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -69,6 +71,29 @@ func TestPyro4ClientRouted(t *testing.T) {
 			router := routerTo(t, d, opts)
 			runChecks(t, append([]string{"ROUTED=1", "PYRO_SERIALIZERS_ACCEPTED=" + serializer}, pyro4Env...), "pyro4_client.py", serializer, router.URI("thing").String(), n.host, n.port)
 		})
+	}
+}
+
+// TestPyro4RoutedWithoutMetadata has a client whose handshake names no object.
+func TestPyro4RoutedWithoutMetadata(t *testing.T) {
+	t.Parallel()
+	const program = `
+import sys, Pyro4
+Pyro4.config.METADATA = False
+p = Pyro4.Proxy("PYRO:counter@" + sys.argv[1])
+print(p.next(1), p.next(2), Pyro4.Proxy("PYRO:Pyro.Daemon@" + sys.argv[1]).registered())
+try:
+    Pyro4.Proxy("PYRO:nope@" + sys.argv[1]).next(1)
+except Pyro4.errors.DaemonError as e:
+    print(e)`
+	d := serve(t, core.DaemonOptions{}, func(d *core.Daemon) error {
+		_, err := d.Register("counter", &mortal{deaths: new(sync.Map)}, expose.Options{})
+		return err
+	})
+	router := routerTo(t, d, core.DaemonOptions{}).URI("counter")
+	stdout, stderr, _ := run(t, pyro4Env, "", "-c", program, net.JoinHostPort(router.Host, strconv.Itoa(router.Port)))
+	if want := "1 2 ['Pyro.Daemon']\nunknown object\n"; stdout != want {
+		t.Errorf("got %q, want %q, stderr:\n%s", stdout, want, stderr)
 	}
 }
 

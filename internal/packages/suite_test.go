@@ -194,8 +194,7 @@ func TestSuites(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		tests := exec.CommandContext(ctx, interpreter, append([]string{"-W", "ignore", "-m", "pytest", "-q", "-p", suite.plugin, "-p", "no:cacheprovider", "--tb=short"}, suite.files...)...)
 		tests.Dir = "../../.cache/packages/" + suite.dir
-		tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node,
-			"SUITE_ROUTED="+strconv.FormatBool(suite.objects == routed))
+		tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node)
 		tests.SysProcAttr = spawn.NoOrphan()
 		tests.WaitDelay = 5 * time.Second
 		if out, err := tests.CombinedOutput(); err != nil {

@@ -19,9 +19,6 @@ LEFT_OUT = {
     "testGeneratorNoLinger": "changes the server's configuration",
     "testOnewayDelayed": "changes the server's configuration",
 }
-if os.environ["SUITE_ROUTED"] == "true":
-    for name in "testMetaOffAttrs", "testOnewayMetaOff", "testOnewayWithProxySubclass":
-        LEFT_OUT[name] = "sets METADATA = False, so that its handshake names no object for the router"
 
 
 class Stub:
