@@ -131,7 +131,6 @@ func TestScanMsgpackArray(t *testing.T) {
 		{"two bytes", []byte{0xdc, 1, 2}, 258, 3},
 		{"four bytes", []byte{0xdd, 0, 1, 0, 0}, 65536, 5},
 		{"cut off", []byte{0xdc, 1}, 0, 0},
-		{"more than an int can be", []byte{0xdd, 0xff, 0xff, 0xff, 0xff}, 1<<31 - 1, 5},
 		{"a map", []byte{0x82}, 0, 0},
 	}
 	for _, tc := range tests {

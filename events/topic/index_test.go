@@ -368,9 +368,11 @@ func BenchmarkIndexMatch(b *testing.B) {
 	})
 }
 
-// The longest that an expression can take.
+// BenchmarkSlowExpression measures about the longest that a match can take.  The expression has
+// nearly maxInstructions, and the match visits each of them at nearly every byte of the topic.  The
+// group can match a text in only one way, so a matcher that backtracks is quick with it, too.
 func BenchmarkSlowExpression(b *testing.B) {
-	p := parse(b, `r:(?:.*.*){120}[xy]`)
+	p := parse(b, `r:.*(?:ab?c?d?e?f?g?h?i?j?){25}[xy]`)
 	topic := strings.Repeat("a", MaxBytes)
 	for b.Loop() {
 		p.Match(topic)

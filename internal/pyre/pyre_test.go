@@ -183,7 +183,7 @@ func TestBadPattern(t *testing.T) {
 		{`a{1001}`, "invalid repeat count"},
 		{`a{2,1}`, "invalid repeat count"},
 		{`a{99999999999}`, "invalid repeat count"},
-		{`((a{1000}){1000}){1000}`, "invalid repeat count"},
+		{`((a{7}){11}){13}`, "invalid repeat count"}, // 1001 in all
 		{`(?=a)`, "look-around"}, {`(?!a)`, "look-around"}, {`(?<=a)`, "look-around"}, {`(?<!a)`, "look-around"},
 		{`(a)\1`, "back-references"}, {`(?P<n>a)(?P=n)`, "back-references"}, {`(a)(?(1)b|c)`, "conditional"},
 		{`(?>a)`, "atomic"},

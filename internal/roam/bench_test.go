@@ -179,22 +179,24 @@ func pad(b *testing.B, file string, size int) []byte {
 	return append(module, body...)
 }
 
-// endless is a module that loops for ever.
-const endless = "\x00asm\x01\x00\x00\x00" + // magic, version
+// busy is a module that counts until an i32 wraps around to 0, and then returns.  In a host, which
+// checks the context at each step, that takes longer than any test waits.
+const busy = "\x00asm\x01\x00\x00\x00" + // magic, version
 	"\x01\x04\x01\x60\x00\x00" + // a type: no parameters and no results
 	"\x03\x02\x01\x00" + // a function of it
 	"\x05\x03\x01\x00\x01" + // a memory
 	"\x07\x13\x02\x06memory\x02\x00\x06_start\x00\x00" + // their names
-	"\x0a\x09\x01\x07\x00\x03\x40\x0c\x00\x0b\x0b" // loop, br 0, end
+	"\x0a\x12\x01\x10\x01\x01\x7f" + // its code, with a local i32
+	"\x03\x40\x20\x00\x41\x01\x6a\x22\x00\x0d\x00\x0b\x0b" // loop, add 1 to the local, br_if 0, end
 
-// BenchmarkOtherWork compares the calls that a host answers beside an agent that loops for ever
+// BenchmarkOtherWork compares the calls that a host answers beside an agent that only computes
 // with those that it answers alone.  They take turns.
 func BenchmarkOtherWork(b *testing.B) {
 	const callers, turn = 16, 300 * time.Millisecond
 	w := startWorld(b, "--max-time", "1h")
 	w.startHost(b, "site.0")
 	w.awaitHost(b, "site.0")
-	module, err := agents.Sign([]byte(endless), w.key)
+	module, err := agents.Sign([]byte(busy), w.key)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -361,8 +361,8 @@ func TestReasons(t *testing.T) {
 		may    []string
 		reason string
 	}{
-		{"loops for ever", []byte(endless), nil, "it computed for more than 300ms"},
-		{"wants much memory", []byte(strings.Replace(endless, "\x05\x03\x01\x00\x01", "\x05\x03\x01\x00\x20", 1)), nil, "it wants 2 MiB of memory, and may have 1 MiB"},
+		{"computes too long", []byte(busy), nil, "it computed for more than 300ms"},
+		{"wants much memory", []byte(strings.Replace(busy, "\x05\x03\x01\x00\x01", "\x05\x03\x01\x00\x20", 1)), nil, "it wants 2 MiB of memory, and may have 1 MiB"},
 		{"its signer forbids it", hopper, []string{"call:stock.*"}, `it called ledger.note(), and its signer joe allows only ["call:stock.*"]`},
 		{"the object does not exist", hopper, []string{"call:ledger.note"}, `it ended with exit code 1: failover: call note of ledger`},
 		{"the host forbids it", []byte(strings.Replace(string(hopper), "ledger\x00", "Ledger\x00", 1)), []string{"call:*"}, "it called Ledger.note(), which the host site.0 does not allow"},
@@ -408,7 +408,7 @@ func TestReasons(t *testing.T) {
 // agent.  The host must not write its own view over that when the visit ends.
 func (w *world) checkTaken(t *testing.T) {
 	t.Helper()
-	module, err := agents.Sign([]byte(endless), w.key)
+	module, err := agents.Sign([]byte(busy), w.key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -446,7 +446,7 @@ func (w *world) checkTaken(t *testing.T) {
 // checkTakenBack ends an agent that computes, and asks for its state again.
 func (w *world) checkTakenBack(t *testing.T) {
 	t.Helper()
-	module, err := agents.Sign([]byte(endless), w.key)
+	module, err := agents.Sign([]byte(busy), w.key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -652,7 +652,7 @@ func TestAllHostsDie(t *testing.T) {
 	w := startWorld(t, "--ttl", "1s", "--max-time", "1h")
 	w.startHost(t, "site.0")
 	w.awaitHost(t, "site.0")
-	module, err := agents.Sign([]byte(endless), w.key)
+	module, err := agents.Sign([]byte(busy), w.key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -115,9 +115,9 @@ func TestRun(t *testing.T) {
 	say := []imported{{"wasi_snapshot_preview1", "fd_write", 4, true}}
 	exit := []imported{{"wasi_snapshot_preview1", "proc_exit", 1, false}}
 	var (
-		ask     = []imported{function("call", 3)}
-		callOK  = concat(i32(0), i32(2), i32(2), i32(1), i32(3), i32(2), call(0))
-		forever = []byte{0x03, 0x40, 0x0c, 0, 0x0b} // loop, br 0, end
+		ask    = []imported{function("call", 3)}
+		callOK = concat(i32(0), i32(2), i32(2), i32(1), i32(3), i32(2), call(0))
+		trap   = []byte{0x00} // unreachable: fails a module that runs on after its end
 	)
 	for _, tt := range []struct {
 		name    string
@@ -127,9 +127,9 @@ func TestRun(t *testing.T) {
 		reason  string // the beginning of it
 	}{
 		{"returns", assemble(nil, ""), Outcome{State: []byte("before")}, nil, ""},
-		{"ends", assemble([]imported{function("end", 1)}, "after", i32(0), i32(5), call(0), drop(), forever), Outcome{State: []byte("after")}, nil, ""},
+		{"ends", assemble([]imported{function("end", 1)}, "after", i32(0), i32(5), call(0), drop(), trap), Outcome{State: []byte("after")}, nil, ""},
 		{
-			"goes on", assemble([]imported{function("go_to", 2)}, "site after", i32(0), i32(4), i32(5), i32(5), call(0), drop(), forever),
+			"goes on", assemble([]imported{function("go_to", 2)}, "site after", i32(0), i32(4), i32(5), i32(5), call(0), drop(), trap),
 			Outcome{Then: Go, Site: "site", State: []byte("after")}, nil, "",
 		},
 		{
@@ -168,7 +168,7 @@ func TestRun(t *testing.T) {
 			Outcome{State: []byte("before")}, nil, "",
 		},
 
-		{"loops for ever", assemble(nil, "", forever), Outcome{}, nil, "it computed for more than 200ms"},
+		{"computes too long", assemble(nil, "", compute()), Outcome{}, nil, "it computed for more than 200ms"},
 		{
 			"wants much memory", assemble(nil, "", i32(100), []byte{0x40, 0, 0x45, 0x45, 0x04, 0x40, 0x00, 0x0b}), // memory.grow, eqz, eqz, if, unreachable, end
 			Outcome{}, nil, "it wanted 7 MiB of memory, and may have 1 MiB",
@@ -216,7 +216,7 @@ func TestCancel(t *testing.T) {
 	errEnough := errors.New("enough")
 	for where, r := range runners(t) {
 		for name, module := range map[string][]byte{
-			"computes": assemble([]imported{function("save", 1)}, "", i32(0), i32(0), call(0), drop(), []byte{0x03, 0x40, 0x0c, 0, 0x0b}),
+			"computes": assemble([]imported{function("save", 1)}, "", i32(0), i32(0), call(0), drop(), compute()),
 			"waits":    assemble([]imported{function("save", 1), function("call", 3)}, "slow", i32(0), i32(0), call(0), drop(), i32(0), i32(4), i32(0), i32(1), i32(0), i32(0), call(1), drop()),
 		} {
 			t.Run(name+" in "+where, func(t *testing.T) {

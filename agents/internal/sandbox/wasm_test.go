@@ -22,6 +22,17 @@ func call(function int) []byte { return append([]byte{0x10}, unsigned(function).
 
 func drop() []byte { return []byte{0x1a} }
 
+// compute counts at address 1024 until the i32 wraps around to 0.  That takes seconds at least,
+// longer than the tests allow.  A module that nobody stops goes on without an error.
+func compute() []byte {
+	counter := slices.Concat(i32(1024), []byte{0x28, 2, 0}) // i32.load
+	return slices.Concat(
+		[]byte{0x03, 0x40},                                   // loop
+		i32(1024), counter, i32(1), []byte{0x6a, 0x36, 2, 0}, // i32.add, i32.store
+		counter, []byte{0x0d, 0, 0x0b}, // br_if 0, end
+	)
+}
+
 func unsigned(n int) []byte { return binary.AppendUvarint(nil, uint64(n)) }
 
 func signed(n int) (b []byte) {

@@ -72,3 +72,15 @@ func TestIntegers(t *testing.T) {
 		t.Errorf("% x: got an int64", data)
 	}
 }
+
+// TestCountFitsInt checks that the count of an array or a map fits into an int of 32 bits.  It
+// gives scanCount the number as an integer, because the head of an array of that length would make
+// a reader that believes it allocate gigabytes.
+func TestCountFitsInt(t *testing.T) {
+	t.Parallel()
+	for _, n := range []uint64{math.MaxInt32, math.MaxInt32 + 1, math.MaxUint32} {
+		if count, size := scanCount(AppendUint(nil, n), IsInt); count != math.MaxInt32 || size != 5 {
+			t.Errorf("%d: got %d, %d, want %d, 5", n, count, size, math.MaxInt32)
+		}
+	}
+}
