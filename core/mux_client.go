@@ -423,7 +423,7 @@ const keepSharedBytes = 1 << 20
 const (
 	// postBytes is how much is left to another goroutine to write before the one that posts writes
 	// itself.
-	postBytes = 64 << 10
+	postBytes = 192 << 10
 	// maxPosted is how much may wait while another goroutine writes. More would not fit into the
 	// caches of a processor.
 	maxPosted = 256 << 10

@@ -280,10 +280,6 @@ func Scatters(nc net.Conn) bool {
 	return false
 }
 
-// sliceBytes is how much of a large value goes into one system call.  Echoes of 1 MiB were an
-// eighth faster with it than with one call for all, and slower with half of it.
-const sliceBytes = writeStepBytes / 4
-
 // WriteLarge sends b with large in it at cut, if that is not nil.
 func (w *Conn) WriteLarge(b, large []byte, cut int) error {
 	if large == nil || !Scatters(w.Socket) {
@@ -293,17 +289,15 @@ func (w *Conn) WriteLarge(b, large []byte, cut int) error {
 		_, err := w.Write(b)
 		return err
 	}
-	var v struct { // one allocation for all slices
+	var v struct { // one allocation for all steps
 		parts net.Buffers
 		room  [3][]byte
 	}
-	for sent := 0; ; sent += sliceBytes {
-		if sent%writeStepBytes == 0 {
-			if err := w.boundWrite(); err != nil {
-				return err
-			}
+	for {
+		if err := w.boundWrite(); err != nil {
+			return err
 		}
-		step := min(len(large), sliceBytes)
+		step := min(len(large), writeStepBytes)
 		v.parts = append(v.room[:0], b[:cut], large[:step])
 		large, b, cut = large[step:], b[cut:], 0
 		if len(large) == 0 {
