@@ -56,7 +56,7 @@ func (c *serverConn) noticeEnd(ended func()) (stop func()) {
 	looked := make(chan struct{})
 	timer := time.AfterFunc(noticeAfter, func() {
 		defer close(looked)
-		if _, err := c.In.Peek(1); err != nil && !isTimeout(err) {
+		if _, err := c.In.Peek(1); err != nil && !wire.IsTimeout(err) {
 			ended()
 		}
 	})
@@ -64,7 +64,7 @@ func (c *serverConn) noticeEnd(ended func()) (stop func()) {
 		if timer.Stop() {
 			return
 		}
-		c.Socket.SetReadDeadline(longAgo)
+		c.Socket.SetReadDeadline(wire.LongAgo)
 		<-looked
 		c.Socket.SetReadDeadline(time.Time{}) // wait sets that of Shutdown again
 	}

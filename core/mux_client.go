@@ -34,22 +34,23 @@ const maxSlots = 4096
 type muxConn struct {
 	c *clientConn // only the goroutine that has set leading may read from it
 
-	mu      sync.Mutex // guards what follows
-	out     []byte     // requests that are to be written
-	spare   []byte
-	pack    wire.Packer // of out
-	free    []*slot
-	queued  uint64 // bytes that were ever put into out
-	handed  uint64 // of those, bytes that were given to a write, which may have sent them though it has not returned
-	written uint64 // of those, bytes that were surely written
-	retired bool   // takes no more calls
-	err     error  // ended everything
-	reading bool   // the reading goroutine was started
-	room    sync.Cond
-	last    *methods.Method // of the last oneway call; nil if there was none
-	posts   int             // oneway calls that postAgain has put into out
-	linger  *time.Timer     // see lingerLocked; nil before the first time
-	lingers bool            // that timer runs
+	mu         sync.Mutex // guards what follows
+	out        []byte     // requests that are to be written
+	spare      []byte
+	pack       wire.Packer // of out
+	free       []*slot
+	queued     uint64 // bytes that were ever put into out
+	handed     uint64 // of those, bytes that were given to a write, which may have sent them though it has not returned
+	written    uint64 // of those, bytes that were surely written
+	retired    bool   // takes no more calls
+	err        error  // ended everything
+	reading    bool   // the reading goroutine was started
+	room       sync.Cond
+	last       string      // the method of the last oneway call, or empty
+	lastNumber int         // of that method in packed messages
+	posts      int         // oneway calls that postAgain has put into out
+	linger     *time.Timer // see lingerLocked; nil before the first time
+	lingers    bool        // that timer runs
 
 	flushing atomic.Bool             // somebody writes; changes under mu
 	slots    atomic.Pointer[[]*slot] // by sequence number; replaced as a whole when one is added
@@ -350,7 +351,7 @@ func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	n, err := m.writeParts(ctx, &parts)
 	m.mu.Lock()
 	m.written += uint64(n)
-	if err != nil && ctx.Err() != nil && isTimeout(err) {
+	if err != nil && ctx.Err() != nil && wire.IsTimeout(err) {
 		m.putBackLocked(parts...)
 		go m.writeRest()
 		return
@@ -364,7 +365,7 @@ func (m *muxConn) writeParts(ctx context.Context, parts *net.Buffers) (int64, er
 	if ctx.Done() != nil {
 		cut := make(chan struct{})
 		stop := context.AfterFunc(ctx, func() {
-			m.c.Socket.SetWriteDeadline(longAgo)
+			m.c.Socket.SetWriteDeadline(wire.LongAgo)
 			close(cut)
 		})
 		defer func() {

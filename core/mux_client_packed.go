@@ -61,7 +61,7 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 	v.sent += size
 	if oneway {
 		if m.watch.posted = true; patience == 0 { // or else the method may have a deadline of its own
-			m.last = method
+			m.last, m.lastNumber = v.method, method.Number
 		}
 		*err = m.postLocked()
 		m.mu.Unlock()
@@ -95,11 +95,11 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 func (m *muxConn) postAgain(v *Invocation) bool {
 	m.mu.Lock()
 	before := len(m.out)
-	if !m.lingers && !m.flushing.Load() || before >= postBytes || m.last == nil || m.last.Name != v.method || m.retired || !m.watch.awake {
+	if !m.lingers && !m.flushing.Load() || before >= postBytes || m.last != v.method || v.method == "" || m.retired || !m.watch.awake {
 		m.mu.Unlock()
 		return false
 	}
-	out, size := m.pack.Call(m.out, wire.PackedOneway, m.last.Number, v.Args.N, v.Args.B, 0, 0)
+	out, size := m.pack.Call(m.out, wire.PackedOneway, m.lastNumber, v.Args.N, v.Args.B, 0, 0)
 	m.out = out
 	m.queued += uint64(len(out) - before)
 	m.posts++

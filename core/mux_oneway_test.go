@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -153,6 +154,36 @@ func TestOnewayOrder(t *testing.T) {
 	for n, v := range conn.noted {
 		if v != int64(n) {
 			t.Fatalf("call %d was written as number %d", v, n)
+		}
+	}
+}
+
+// Free has a short way for oneway calls.  It leaves nothing that the next call would take for its
+// own.
+func TestFreeOfOnewayCall(t *testing.T) { // not parallel: it looks at what it has freed
+	for name, use := range map[string]func(v *Invocation){
+		"small":        func(v *Invocation) { v.sent = 9 },
+		"no keywords":  func(v *Invocation) { v.Kwargs(python.Kwargs{}) },
+		"keywords":     func(v *Invocation) { v.Kwargs(python.Kwargs{"a": 1}) },
+		"large":        func(v *Invocation) { v.Args.Bytes(make([]byte, wire.LargeBytes)) },
+		"not encoded":  func(v *Invocation) { v.Args.Value(func() {}) },
+		"a replacer":   func(v *Invocation) { v.Args.Replacer = autoproxy{} },
+		"by name":      func(v *Invocation) { v.named, v.args = true, []any{1} },
+		"a result":     func(v *Invocation) { v.setValue(nil) },
+		"read in vain": func(v *Invocation) { v.Result.Int() },
+	} {
+		v := NewInvocation("note")
+		v.Oneway()
+		v.Args.Int(1)
+		use(v)
+		v.Free()
+		got := *v
+		got.method, got.Result.Fault = "", nil // NewInvocation sets these
+		if len(got.Args.B)+len(got.reply) == 0 {
+			got.Args.B, got.reply = nil, nil
+		}
+		if !reflect.DeepEqual(got, Invocation{}) {
+			t.Errorf("%s: got %+v after Free, want nothing", name, got)
 		}
 	}
 }

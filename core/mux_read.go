@@ -65,7 +65,7 @@ func (r *replyReader) leadUntil(ctx context.Context, s *slot) {
 	if ctx.Done() != nil {
 		cut := make(chan struct{})
 		stop := context.AfterFunc(ctx, func() {
-			m.c.Socket.SetReadDeadline(longAgo)
+			m.c.Socket.SetReadDeadline(wire.LongAgo)
 			close(cut)
 		})
 		defer func() {
@@ -77,7 +77,7 @@ func (r *replyReader) leadUntil(ctx context.Context, s *slot) {
 	}
 	for !s.own && s.state.Load() == slotWaiting {
 		if _, err := r.step(s); err != nil {
-			if ctx.Err() != nil && isTimeout(err) {
+			if ctx.Err() != nil && wire.IsTimeout(err) {
 				return
 			}
 			m.fail(err)
@@ -155,7 +155,7 @@ func (r *replyReader) isQuiet() bool {
 	defer m.c.Socket.SetReadDeadline(time.Time{})
 	for m.inflight.Load() == 0 && !m.c.isQuiet() { // or else a call was made meanwhile, and its leader reads
 		if _, err := r.step(nil); err != nil {
-			return isTimeout(err) && m.inflight.Load() != 0
+			return wire.IsTimeout(err) && m.inflight.Load() != 0
 		}
 	}
 	return true

@@ -248,7 +248,7 @@ func (s *muxServer) crowd() {
 // isWaitedFor reports whether an error is that of a client which is idle because it waits for its
 // calls.
 func (s *muxServer) isWaitedFor(err error) bool {
-	return isTimeout(err) && s.beside.Load() > 0 && s.In.Buffered() == 0 && !s.d.draining.Load()
+	return wire.IsTimeout(err) && s.beside.Load() > 0 && s.In.Buffered() == 0 && !s.d.draining.Load()
 }
 
 // finish sends the reply of a call beside the leading goroutine.

@@ -60,7 +60,7 @@ func newClientConn(p *Proxy, nc net.Conn, endpoint, object string, s python.Seri
 	c.Conn = wire.New(nc, p.opts.MaxMessageBytes)
 	_, isTLS := nc.(*tls.Conn) // may have sent a part of a record
 	c.exact = !isTLS
-	c.cut = func() { nc.SetDeadline(longAgo) }
+	c.cut = func() { nc.SetDeadline(wire.LongAgo) }
 	return c
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -104,4 +105,4 @@ func unwritten(err error) error {
 // keptConn is a connection that belongs to somebody else: Close ends only what waits for it.
 type keptConn struct{ net.Conn }
 
-func (c keptConn) Close() error { return c.SetDeadline(longAgo) }
+func (c keptConn) Close() error { return c.SetDeadline(wire.LongAgo) }

@@ -285,7 +285,7 @@ func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
 		case <-d.stopped: // which closes nc
 			cancel()
 		case <-c.ctx.Done():
-			nc.SetDeadline(longAgo)
+			nc.SetDeadline(wire.LongAgo)
 		}
 	}()
 	d.inside(func() {

@@ -153,7 +153,7 @@ func TestQuietCheck(t *testing.T) {
 			if quiet == nil {
 				t.Fatal("no check for TCP connections on this system")
 			}
-			if err := a.SetDeadline(longAgo); err != nil {
+			if err := a.SetDeadline(LongAgo); err != nil {
 				t.Fatal(err)
 			}
 			if err := test.do(b); err != nil {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"net"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -39,4 +40,13 @@ func IsConnError(err error) bool {
 // AppendMaxBytes appends the data of annotation PCMX.
 func AppendMaxBytes(b []byte, limit int) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(min(uint64(limit), math.MaxUint32)))
+}
+
+// LongAgo is a deadline that has passed.
+var LongAgo = time.Unix(1, 0)
+
+// IsTimeout reports whether a read or a write has failed because its deadline had passed.
+func IsTimeout(err error) bool {
+	e, ok := errors.AsType[net.Error](err)
+	return ok && e.Timeout()
 }
