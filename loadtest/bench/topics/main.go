@@ -220,7 +220,7 @@ func (s *settings) latency(ctx context.Context, sys system) (string, error) {
 	mu.Lock()
 	defer mu.Unlock()
 	if len(took) < n || err != nil {
-		return "", fmt.Errorf("%d of %d events came: %w", len(took), n, err)
+		return "", errors.Join(fmt.Errorf("%d of %d events came", len(took), n), err)
 	}
 	slices.Sort(took)
 	return fmt.Sprintf("%.2f/%.2fms", ms(took[n/2]), ms(took[n*99/100])), nil
