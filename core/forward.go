@@ -143,23 +143,24 @@ func (c *serverConn) receive(call *servedCall, v *Visitor) (*object, any, error)
 }
 
 // receiveStray is receive for a client whose CONNECT named no object, as that of Pyro4 with
-// METADATA = False.  Its request m tells the object.  If nobody has that, the daemon answers as for
-// any unknown object.
-func (c *turn) receiveStray(m wire.Message) {
+// METADATA = False.  Its request m tells the object.  If the client is refused, the reason is the
+// answer to m.
+func (c *turn) receiveStray(m wire.Message) (answered bool) {
 	s, ok := c.serializer(m.Serializer)
-	if !ok || c.refuses() {
-		return
+	if !ok || m.Type != wire.MsgInvoke || c.refuses() {
+		return false
 	}
 	request, err := relay.Read(m, s, time.Time{})
 	if err != nil || c.d.object(request.Object()) != nil {
-		return
+		return false
 	}
 	call := c.newCall(c.ctx, m, s)
 	defer call.end()
 	call.info.Object = request.Object()
-	if _, _, err := c.receive(call, c.stray); err != nil {
-		c.logRefused(call, call.info.Object, err)
+	if _, _, err = c.receive(call, c.stray); err != nil {
+		c.replyError(call, m, s, python.DaemonError.New("%v", err), notExecuted)
 	}
+	return err != nil
 }
 
 // Forwarded is a request that is passed on as it came.

@@ -174,19 +174,18 @@ func (c *serverConn) isAlone() bool {
 // connection is to be closed.
 func (c *turn) answerNext() (goesOn bool) {
 	m, err := c.ReadStarted()
-	if err == nil && c.stray != nil && m.Type == wire.MsgInvoke {
-		c.receiveStray(m)
-	}
-	if c.forwarder != nil {
+	switch {
+	case err == nil && c.stray != nil && c.receiveStray(m):
+		goesOn = true
+	case c.forwarder != nil:
 		return c.forwardNext(m, err)
-	}
-	if err != nil {
+	case err != nil:
 		c.logBad(err)
 		if !c.answerUnread(err) {
 			return false
 		}
 		goesOn = true
-	} else {
+	default:
 		r := incoming{Message: m}
 		if c.find(&r); r.Flags&wire.FlagOneway != 0 {
 			r.direct = false // it runs beside the connection
@@ -199,7 +198,8 @@ func (c *turn) answerNext() (goesOn bool) {
 			c.Body = nil
 		}
 	}
-	if len(c.out) > 0 && (!goesOn || c.large != nil || !c.HasRequest() || len(c.out) >= wire.FlushBytes) {
+	// No reply waits if the next request may be passed on: forwardNext begins with an empty buffer.
+	if len(c.out) > 0 && (!goesOn || c.large != nil || c.stray != nil || !c.HasRequest() || len(c.out) >= wire.FlushBytes) {
 		if c.WriteLarge(c.out, c.large, c.cut) != nil {
 			return false
 		}

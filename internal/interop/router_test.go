@@ -82,18 +82,19 @@ import sys, Pyro4
 Pyro4.config.METADATA = False
 p = Pyro4.Proxy("PYRO:counter@" + sys.argv[1])
 print(p.next(1), p.next(2), Pyro4.Proxy("PYRO:Pyro.Daemon@" + sys.argv[1]).registered())
-try:
-    Pyro4.Proxy("PYRO:nope@" + sys.argv[1]).next(1)
-except Pyro4.errors.DaemonError as e:
-    print(e)`
+for name in "nope", "gone":
+    try:
+        Pyro4.Proxy("PYRO:%s@%s" % (name, sys.argv[1])).next(1)
+    except Pyro4.errors.DaemonError as e:
+        print(e)`
 	d := serve(t, core.DaemonOptions{}, func(d *core.Daemon) error {
 		_, err := d.Register("counter", &mortal{deaths: new(sync.Map)}, expose.Options{})
 		return err
 	})
 	router := routerTo(t, d, core.DaemonOptions{}).URI("counter")
 	stdout, stderr, _ := run(t, pyro4Env, "", "-c", program, net.JoinHostPort(router.Host, strconv.Itoa(router.Port)))
-	if want := "1 2 ['Pyro.Daemon']\nunknown object\n"; stdout != want {
-		t.Errorf("got %q, want %q, stderr:\n%s", stdout, want, stderr)
+	if want := "1 2 ['Pyro.Daemon']\nunknown object\n"; !strings.HasPrefix(stdout, want) || !strings.Contains(stdout, "rejected") {
+		t.Errorf("got %q, want %q and that the member has rejected the client, stderr:\n%s", stdout, want, stderr)
 	}
 }
 
