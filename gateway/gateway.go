@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/pyre"
+	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -19,7 +19,7 @@ import (
 type Gateway struct {
 	names   naming.Registry
 	opts    Options
-	exposed *pyre.Pattern
+	exposed *re.Pattern
 	pages   pages
 	objects *objects
 
@@ -37,7 +37,7 @@ type Gateway struct {
 // The error is that of opts.Expose or opts.Origins.  [Gateway.Shutdown] releases the connections.
 func New(names naming.Registry, opts Options) (*Gateway, error) {
 	opts = opts.withDefaults()
-	exposed, err := pyre.Compile(opts.Expose)
+	exposed, err := re.Compile(opts.Expose)
 	if err != nil {
 		return nil, fmt.Errorf("gateway: expose %q: %w", opts.Expose, err)
 	}

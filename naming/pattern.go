@@ -4,17 +4,17 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/pyre"
+	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 )
 
 const maxMatchTime = 5 * time.Second
 
 // pattern is a regular expression of Python that names are filtered by.
-type pattern struct{ *pyre.Pattern }
+type pattern struct{ *re.Pattern }
 
 // compile returns the NamingError that Pyro's name server raises for a bad expression.
 func compile(expr string) (pattern, error) {
-	p, err := pyre.Compile(expr)
+	p, err := re.Compile(expr)
 	if err != nil {
 		return pattern{}, python.NamingError.New("invalid regex: %v", err)
 	}

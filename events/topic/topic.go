@@ -21,7 +21,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/pyre"
+	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 )
 
 // For wildcards a topic is taken apart at the dots into tokens, each of which may be empty.
@@ -155,7 +155,7 @@ const (
 type Pattern struct {
 	_    [0]func() // one expression may be compiled twice, so == would lie
 	text string    // as String returns it
-	expr *pyre.Pattern
+	expr *re.Pattern
 }
 
 // Parse returns the pattern for a topic, or for topics by wildcards: in "prices.*.eur" the
@@ -201,7 +201,7 @@ func ParseExpression(s string) (Pattern, error) {
 	if len(s) > MaxBytes {
 		return Pattern{}, fmt.Errorf("expression %s: %d bytes, want at most %d", Quote(s), len(s), MaxBytes)
 	}
-	expr, err := pyre.Options{IgnoreCase: true, MaxInstructions: maxInstructions}.Compile(s)
+	expr, err := re.Options{IgnoreCase: true, MaxInstructions: maxInstructions}.Compile(s)
 	if err != nil {
 		return Pattern{}, fmt.Errorf("expression %s: %w", Quote(s), err)
 	}

@@ -62,16 +62,17 @@ func (w *Conn) ReadMessage() (Message, error) {
 	return w.ReadStarted()
 }
 
-// ReadStarted is readMessage once the first byte is there.
-func (w *Conn) ReadStarted() (Message, error) {
-	if w.Pyro4 != nil {
-		return w.readStarted48()
-	}
-	var m Message
-	if w.TakeAhead(&m) {
+// ReadStarted is ReadMessage once the first byte is there.
+func (w *Conn) ReadStarted() (m Message, err error) {
+	var h Header
+	switch {
+	case w.Pyro4 != nil:
+		h, err = w.readHeader48()
+	case w.TakeAhead(&m):
 		return m, nil
+	default:
+		h, err = w.readHeader()
 	}
-	h, err := w.readHeader()
 	if err != nil {
 		return Message{}, Torn(err)
 	}
@@ -83,9 +84,14 @@ func (w *Conn) ReadStarted() (Message, error) {
 	if err := w.endSteps(); err != nil {
 		return Message{}, err
 	}
-	m, err = ParseBody(h, body, w.Limit)
+	if w.Pyro4 != nil {
+		m, err = w.Pyro4.parseBody(h, body, w.Limit)
+		m.Size = header48Bytes + len(body)
+	} else {
+		m, err = ParseBody(h, body, w.Limit)
+		m.Size = HeaderBytes + len(body)
+	}
 	w.keepMemory(len(body), &m)
-	m.Size = HeaderBytes + len(body)
 	if err != nil {
 		err = unread(h, 0, err)
 	}

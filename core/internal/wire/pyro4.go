@@ -76,26 +76,6 @@ func IsVersion48(prefix []byte) bool {
 	return string(prefix[:4]) == HeaderTag && binary.BigEndian.Uint16(prefix[4:]) == Version48
 }
 
-// readStarted48 is readStarted.
-func (w *Conn) readStarted48() (Message, error) {
-	h, err := w.readHeader48()
-	if err != nil {
-		return Message{}, Torn(err)
-	}
-	w.takeMemory(h)
-	body, err := w.readBody(int(h.BodyLen()))
-	if err != nil {
-		return Message{}, Torn(err)
-	}
-	if err := w.endSteps(); err != nil {
-		return Message{}, err
-	}
-	m, err := w.Pyro4.parseBody(h, body, w.Limit)
-	w.keepMemory(len(body), &m)
-	m.Size = header48Bytes + len(body)
-	return m, unread(h, 0, err)
-}
-
 // readHeader48 judges the first bytes alone: those of protocol 502 may come from a server that does
 // not know this one.
 func (w *Conn) readHeader48() (Header, error) {

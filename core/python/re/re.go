@@ -1,10 +1,10 @@
-// Package pyre matches regular expressions as Python's module re writes them.
+// Package re matches regular expressions as Python's module re writes them.
 //
 // They are translated for Go's engine, whose time is linear in the text: no expression can stop a
 // server that takes it from strangers.  The price is the constructs that need more than that,
 // look-around and back-references above all, which are refused.  Of the rest only \b and \B differ,
 // which see letters of ASCII only.
-package pyre
+package re
 
 import (
 	"errors"

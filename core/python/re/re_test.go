@@ -1,4 +1,4 @@
-package pyre
+package re
 
 import (
 	"regexp"

@@ -17,3 +17,7 @@ type pusher struct{}
 
 // Push writes nothing on this system.
 func (w *Conn) Push([]byte) int { return 0 }
+
+// QuietCheck is not available: a connection that the server closed is noticed by the write that
+// fails.
+func QuietCheck(net.Conn) func() bool { return nil }
