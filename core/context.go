@@ -171,7 +171,7 @@ func SetPrincipal(ctx context.Context, name string) {
 // isReserved reports whether an annotation is one that core itself sends.
 func isReserved(id string) bool {
 	switch id {
-	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, annotationAbilities, annotationDrain, wire.AnnotationDeadline,
+	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities, wire.AnnotationDrain, wire.AnnotationDeadline,
 		annotationForwarded, trace.AnnotationParent, trace.AnnotationState:
 		return true
 	}

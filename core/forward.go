@@ -124,7 +124,7 @@ func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any)
 		return nil
 	}
 	return &Visitor{conn: c, serializer: s, handshake: handshake,
-		shares: c.Pyro4 == nil && m.Serializer == msgpackID && hasMux(m) && hasAbility(m, abilityPacked) && abilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)[0]&abilityPacked != 0}
+		shares: c.Pyro4 == nil && m.Serializer == msgpackID && m.HasAbility(wire.AbilityMux) && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)[0]&wire.AbilityPacked != 0}
 }
 
 // receive finds who passes on the calls of a client whose object is not here, and returns what the

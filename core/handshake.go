@@ -139,7 +139,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		c.d.observeConn(ConnRefused)
 		return nil, nil, errors.New(connect.ReasonFull)
 	}
-	_, c.ours = m.Annotation(annotationAbilities)
+	_, c.ours = m.Annotation(wire.AnnotationAbilities)
 	if !withMeta {
 		c.stray = c.visitor(m, s, handshake)
 		return response, call.takeReply(), nil
@@ -170,11 +170,11 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	a[wire.AnnotationMaxBytes] = wire.AppendMaxBytes(nil, c.d.opts.MaxMessageBytes)
 	switch {
 	case c.forwarder != nil && c.forwards.shared != nil:
-		a[annotationAbilities] = packedAbilities
-	case hasMux(m) && m.Serializer == msgpackID && c.Pyro4 == nil && c.forwarder == nil:
-		a[annotationAbilities] = abilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)
-		c.wantsMux, c.wantsSigns = true, hasAbility(m, abilitySign)
-		c.packs = hasAbility(m, abilityPacked) && a[annotationAbilities][0]&abilityPacked != 0
+		a[wire.AnnotationAbilities] = wire.PackedAbilities
+	case m.HasAbility(wire.AbilityMux) && m.Serializer == msgpackID && c.Pyro4 == nil && c.forwarder == nil:
+		a[wire.AnnotationAbilities] = wire.AbilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)
+		c.wantsMux, c.wantsSigns = true, m.HasAbility(wire.AbilitySign)
+		c.packs = m.HasAbility(wire.AbilityPacked) && a[wire.AnnotationAbilities][0]&wire.AbilityPacked != 0
 		c.offeredBy, c.offered = call.info.Object, o.meta.Methods
 	}
 	return reply, a, nil

@@ -126,7 +126,7 @@ func TestMutatedMessages(t *testing.T) {
 	same := func(b []byte) []byte { return b }
 	pack := python.Msgpack{}
 	hello := as(wire.MsgConnect, pack)(must(pack.AppendValue(nil, connect)))
-	mux := must(wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: pack.ID()}, Annotations{annotationAbilities: muxAbilities}, must(pack.AppendValue(nil, connect))))
+	mux := must(wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: pack.ID()}, Annotations{wire.AnnotationAbilities: wire.MuxAbilities}, must(pack.AppendValue(nil, connect))))
 	var frames [][]byte
 	for _, flags := range []uint16{0, wire.FlagOneway, wire.FlagCompressed, wire.FlagBatch, wire.FlagKeepSerialized, 0xffff} {
 		for _, c := range calls {

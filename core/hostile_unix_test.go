@@ -49,7 +49,7 @@ func TestIdleConnections(t *testing.T) {
 		bytes      int64 // both ends: a buffer of 4 KiB, stacks of 2 to 8
 	}{
 		{"plain", hello(nil), 1, 12 << 10},
-		{"many calls at once", hello(Annotations{annotationAbilities: muxAbilities}), 2, 17 << 10},
+		{"many calls at once", hello(Annotations{wire.AnnotationAbilities: wire.MuxAbilities}), 2, 17 << 10},
 	} {
 		t.Run(tt.name, func(t *testing.T) { holdIdle(t, tt.hello, tt.goroutines, tt.bytes) })
 	}

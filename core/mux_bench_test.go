@@ -129,7 +129,7 @@ func (c *answeringConn) answer(m wire.Message) (err error) {
 		payload, err = python.Msgpack{}.AppendValue(nil, map[string]any{"handshake": "hello",
 			"meta": map[string]any{"methods": []any{"add"}, "oneway": []any{}, "attrs": []any{}}})
 		if err == nil {
-			c.answers, err = wire.AppendMessage(c.answers, h, Annotations{annotationAbilities: packedAbilities}, payload)
+			c.answers, err = wire.AppendMessage(c.answers, h, Annotations{wire.AnnotationAbilities: wire.PackedAbilities}, payload)
 		}
 	case m.Flags&wire.FlagPacked != 0:
 		for calls := m.Payload; len(calls) > 0 && err == nil; {

@@ -25,11 +25,11 @@ type packedClient struct {
 func connectPacked(t testing.TB, d *Daemon, object string) *packedClient {
 	t.Helper()
 	c := dialRaw(t, d)
-	c.send(wire.Header{Type: wire.MsgConnect, Serializer: msgpackID}, Annotations{annotationAbilities: packedAbilities},
+	c.send(wire.Header{Type: wire.MsgConnect, Serializer: msgpackID}, Annotations{wire.AnnotationAbilities: wire.PackedAbilities},
 		c.value(msgpackID, map[string]any{"handshake": "hello", "object": object}))
 	m := c.receive()
-	if data, _ := m.Annotation(annotationAbilities); !bytes.Equal(data, packedAbilities) {
-		t.Fatalf("handshake: got type %d and abilities %x, want %x", m.Type, data, packedAbilities)
+	if data, _ := m.Annotation(wire.AnnotationAbilities); !bytes.Equal(data, wire.PackedAbilities) {
+		t.Fatalf("handshake: got type %d and abilities %x, want %x", m.Type, data, wire.PackedAbilities)
 	}
 	meta := c.parse(m).(map[string]any)["meta"].(map[string]any)
 	items, _ := python.Sequence(meta["methods"])
@@ -186,7 +186,7 @@ func TestPackedBadReplies(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			uri := fakeServer(t, func(c *rawClient) {
-				if !c.welcomeWith(packedAbilities) {
+				if !c.welcomeWith(wire.PackedAbilities) {
 					return
 				}
 				if _, err := c.ReadMessage(); err == nil {
@@ -290,7 +290,7 @@ func TestPackedDrain(t *testing.T) {
 	c.sendBytes(packed(wire.PackedInvoke, c.call(1, "add", 1, 1)))
 	c.answers(1) // a connection that is not ready yet gets no notice
 	down := start(func() error { return d.Shutdown(context.Background()) })
-	if m := c.receive(); m.Seq != drainSeq {
+	if m := c.receive(); m.Seq != wire.NoticeSeq {
 		t.Fatalf("got reply %d, want the notice that the server shuts down", m.Seq)
 	}
 	c.sendBytes(packed(wire.PackedInvoke, c.call(2, "add", 1, 1)))

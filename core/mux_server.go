@@ -408,7 +408,7 @@ func (s *muxServer) tell(notice []byte) error { return s.out.Send(notice, nil, 0
 
 // announceDrain tells the client that the daemon shuts down.
 func (c *serverConn) announceDrain() {
-	notice, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgResult, Serializer: msgpackID, Seq: drainSeq}, Annotations{annotationDrain: nil}, nil)
+	notice, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgResult, Serializer: msgpackID, Seq: wire.NoticeSeq}, Annotations{wire.AnnotationDrain: nil}, nil)
 	if err == nil {
 		(*c.tell.Load())(notice) // a client that is gone need not know
 	}

@@ -178,15 +178,15 @@ func TestMuxContextEnds(t *testing.T) {
 }
 
 // welcomeMux is welcome by a server that takes many calls at once.
-func (c *rawClient) welcomeMux() bool { return c.welcomeWith(muxAbilities) }
+func (c *rawClient) welcomeMux() bool { return c.welcomeWith(wire.MuxAbilities) }
 
 func (c *rawClient) welcomeWith(abilities []byte) bool {
 	m, err := c.ReadMessage()
-	if err != nil || m.Type != wire.MsgConnect || !hasMux(m) {
+	if err != nil || m.Type != wire.MsgConnect || !m.HasAbility(wire.AbilityMux) {
 		return false
 	}
 	meta := map[string]any{"methods": python.Set{"m", "ow"}, "oneway": python.Set{"ow"}, "attrs": python.Set{"a"}}
-	c.send(wire.Header{Type: wire.MsgConnectOK, Serializer: m.Serializer, Seq: m.Seq}, Annotations{annotationAbilities: abilities, wire.AnnotationContracts: nil},
+	c.send(wire.Header{Type: wire.MsgConnectOK, Serializer: m.Serializer, Seq: m.Seq}, Annotations{wire.AnnotationAbilities: abilities, wire.AnnotationContracts: nil},
 		c.value(m.Serializer, map[string]any{"handshake": "hello", "meta": meta}))
 	return true
 }

@@ -152,7 +152,7 @@ func (m *muxConn) pingLocked(state int32) *slot {
 
 var (
 	pingMessage = wire.NewPing(0, "ping")
-	signOfLife  = wire.NewPing(drainSeq, "pong") // from a server that reads nothing for now
+	signOfLife  = wire.NewPing(wire.NoticeSeq, "pong") // from a server that reads nothing for now
 )
 
 // look finds out whether the connection was heard since the last look.

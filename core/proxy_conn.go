@@ -91,9 +91,9 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 		a.annotations = make(Annotations, 1)
 	}
 	maps.Copy(a.annotations, c.proxy.opts.ConnectAnnotations)
-	a.annotations[annotationAbilities] = noAbilities
+	a.annotations[wire.AnnotationAbilities] = wire.NoAbilities
 	if c.offersMux() {
-		a.annotations[annotationAbilities] = abilitiesOf(c.Limit, c.proxy.opts.Compress)
+		a.annotations[wire.AnnotationAbilities] = wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)
 	}
 	if v := c.proxy.visitor; v != nil {
 		a.annotations[annotationForwarded] = []byte(v.conn.peer.String())
@@ -155,11 +155,11 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 		c.members.declare(expose.ParseContracts(contracts))
 		c.readKept(m)
 	}
-	c.mux, c.peerLimit = c.offersMux() && hasMux(m), m.MaxBytes()
+	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
 	if v := c.proxy.visitor; v != nil {
 		_, v.answersPing = m.Annotation(wire.AnnotationMaxBytes)
 	}
-	c.packs = c.mux && hasAbility(m, abilityPacked) && abilitiesOf(c.Limit, c.proxy.opts.Compress)[0]&abilityPacked != 0
+	c.packs = c.mux && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)[0]&wire.AbilityPacked != 0
 	if c.members.isEmpty() {
 		return c.errNothingExposed()
 	}

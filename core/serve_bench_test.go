@@ -52,7 +52,7 @@ func BenchmarkServe(b *testing.B) {
 				b.Fatal(err)
 			}
 			b.ReportAllocs()
-			newServerConn(d, newReplayConn(b, bench.r.Object, muxAbilities, replayed, message)).serve(context.Background())
+			newServerConn(d, newReplayConn(b, bench.r.Object, wire.MuxAbilities, replayed, message)).serve(context.Background())
 		})
 	}
 }
@@ -86,7 +86,7 @@ func BenchmarkServePacked(b *testing.B) {
 			}
 			wire.SealPacked(message)
 			b.ReportAllocs()
-			newServerConn(d, newReplayConn(b, uri.Object, packedAbilities, calls, message)).serve(context.Background())
+			newServerConn(d, newReplayConn(b, uri.Object, wire.PackedAbilities, calls, message)).serve(context.Background())
 		})
 	}
 }
@@ -112,11 +112,11 @@ func newReplayConn(b *testing.B, object string, abilities []byte, calls int, mes
 	if err != nil {
 		b.Fatal(err)
 	}
-	connect, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, Annotations{annotationAbilities: abilities}, payload)
+	connect, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, Annotations{wire.AnnotationAbilities: abilities}, payload)
 	if err != nil {
 		b.Fatal(err)
 	}
-	if abilities[0]&abilityPacked == 0 {
+	if abilities[0]&wire.AbilityPacked == 0 {
 		message = bytes.Repeat(message, calls)
 	}
 	return &replayConn{b: b, rest: connect, batch: message, calls: calls, left: b.N}

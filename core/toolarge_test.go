@@ -150,7 +150,7 @@ func TestSpoiltRequestAmongOthers(t *testing.T) {
 	a, d, _ := serveAccount(t, DaemonOptions{}, ProxyOptions{})
 	defer close(a.release)
 	c := dialRaw(t, d)
-	c.send(wire.Header{Type: wire.MsgConnect, Serializer: 4}, Annotations{annotationAbilities: muxAbilities},
+	c.send(wire.Header{Type: wire.MsgConnect, Serializer: 4}, Annotations{wire.AnnotationAbilities: wire.MuxAbilities},
 		c.value(4, map[string]any{"handshake": "hello", "object": "account"}))
 	c.receive()
 	c.send(wire.Header{Type: wire.MsgInvoke, Serializer: 4, Seq: 1}, nil, c.request(python.Request{Object: "account", Method: "block", Args: []any{"x"}, Kwargs: noKwargs}))

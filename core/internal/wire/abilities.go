@@ -1,6 +1,4 @@
-package core
-
-import "github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+package wire
 
 // A client of this project says so with annotation PCAB in CONNECT.  Others get no annotations of
 // ours: Java's Pyrolite reads the length of one as signed bytes, so that it fails at 128 bytes.
@@ -20,38 +18,34 @@ import "github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 //
 // Python's programs ignore annotations that they do not know (Pyro5 docs, "Annotations").
 const (
-	annotationAbilities = "PCAB"
-	annotationDrain     = "PCDR"
+	AnnotationAbilities = "PCAB"
+	AnnotationDrain     = "PCDR"
 
-	abilityMux  = 1 << 0 // all of the above
-	abilitySign = 1 << 1 // a PING of number 65,535 from the server needs no answer: it lives, but reads nothing for now
+	AbilityMux  = 1 << 0 // all of the above
+	AbilitySign = 1 << 1 // a PING of number 65,535 from the server needs no answer: it lives, but reads nothing for now
 
-	abilityPacked = 1 << 2 // small calls, and their results, travel in packed messages
-
-	drainSeq = wire.NoticeSeq
+	AbilityPacked = 1 << 2 // small calls, and their results, travel in packed messages
 )
 
 // The values of annotation PCAB that this program sends. The last one is that of a connection for
 // one call at a time.
 var (
-	packedAbilities = []byte{abilityMux | abilitySign | abilityPacked}
-	muxAbilities    = []byte{abilityMux | abilitySign}
-	noAbilities     = []byte{0}
+	PackedAbilities = []byte{AbilityMux | AbilitySign | AbilityPacked}
+	MuxAbilities    = []byte{AbilityMux | AbilitySign}
+	NoAbilities     = []byte{0}
 )
 
-// hasMux reports whether annotation PCAB says that many calls at once would do.
-func hasMux(m wire.Message) bool { return hasAbility(m, abilityMux) }
-
-func hasAbility(m wire.Message, ability byte) bool {
-	data, ok := m.Annotation(annotationAbilities)
+// HasAbility reports whether annotation PCAB of the message has an ability.
+func (m Message) HasAbility(ability byte) bool {
+	data, ok := m.Annotation(AnnotationAbilities)
 	return ok && len(data) > 0 && data[0]&ability != 0
 }
 
-// abilitiesOf is annotation PCAB of an end that takes messages of up to maxMessageBytes, and
+// AbilitiesOf is annotation PCAB of an end that takes messages of up to maxMessageBytes, and
 // compresses its own or not.
-func abilitiesOf(maxMessageBytes int, compresses bool) []byte {
-	if maxMessageBytes < wire.MaxPacked || compresses {
-		return muxAbilities
+func AbilitiesOf(maxMessageBytes int, compresses bool) []byte {
+	if maxMessageBytes < MaxPacked || compresses {
+		return MuxAbilities
 	}
-	return packedAbilities
+	return PackedAbilities
 }
