@@ -388,3 +388,46 @@ func TestCrowdIsNotSilence(t *testing.T) {
 		}
 	})
 }
+
+// Calls that came after the server fell silent wait for a new connection.  They end together with
+// those that were sent, and not one ConnectTimeout after the other.
+func TestSilenceEndsConnects(t *testing.T) {
+	const silence = 300 * time.Millisecond
+	behindWall(t, ProxyOptions{SilenceTimeout: silence, ConnectTimeout: time.Second}, func(t *testing.T, w *wall, _ *account, p *Proxy) {
+		sum := func() error { return p.Call(t.Context(), "sum", nil, 1, 2) }
+		if err := sum(); err != nil {
+			t.Fatal(err)
+		}
+		w.forget()
+		began, sent := time.Now(), start(sum)
+		time.Sleep(silence/2 + time.Millisecond) // after the look that leaves the connection
+		w.stop(time.Minute)
+		defer time.Sleep(time.Minute)
+		for _, late := range []<-chan error{start(sum), start(sum), start(sum)} {
+			if err := <-late; !errors.Is(err, ErrSilent) || OutcomeOf(err) != CallNotExecuted {
+				t.Errorf("a later call: got %v, want that it was not sent to a silent server", err)
+			}
+		}
+		if err := <-sent; !errors.Is(err, ErrSilent) || time.Since(began) >= silence {
+			t.Errorf("got %v after %v, want ErrSilent within %v", err, time.Since(began), silence)
+		}
+	})
+}
+
+// Calls that wait for the same connection share its ConnectTimeout.
+func TestConnectTimeoutIsShared(t *testing.T) {
+	behindWall(t, ProxyOptions{ConnectTimeout: time.Second}, func(t *testing.T, w *wall, _ *account, p *Proxy) {
+		sum := func() error { return p.Call(t.Context(), "sum", nil, 1, 2) }
+		w.stop(time.Minute)
+		began := time.Now()
+		for _, call := range []<-chan error{start(sum), start(sum), start(sum)} {
+			if err := <-call; !errors.Is(err, python.TimeoutError) || time.Since(began) != time.Second {
+				t.Errorf("got %v after %v, want a time-out after a second", err, time.Since(began))
+			}
+		}
+		time.Sleep(time.Minute)
+		if err := sum(); err != nil {
+			t.Errorf("when the server goes on: %v", err)
+		}
+	})
+}

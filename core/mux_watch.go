@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/trust"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
@@ -19,15 +20,17 @@ import (
 // whatever their methods do.  When there is no answer until the next look, new calls go over
 // another connection, while the calls under way go on waiting, as the server may only have been
 // stopped for a moment.  If the connection is heard again it is used again, unless another one has
-// taken its place; if it is not for SilenceTimeout, it ends, and with it the calls that wait.
+// taken its place.  Otherwise it ends, and with it the calls that wait: when PING has had half of
+// SilenceTimeout, and a look before all of it is over, which leaves time to call another server.
 //
 // Silence is counted in looks, by the time that each was meant to take: when this process itself
 // was stopped, the server had no chance to be heard, and the first look afterwards says little.
 //
 // A call pays for this with one comparison: the first request after a rest starts the looks again.
 const (
-	watchEvery = 250 * time.Millisecond // or a quarter of SilenceTimeout, if that is less
-	restEvery  = 10 * time.Second       // at most, between looks at a connection on which nothing was sent since it answered PING
+	watchEvery = 250 * time.Millisecond // or SilenceTimeout divided by minLooks, if that is less
+	minLooks   = 6
+	restEvery  = 10 * time.Second // at most, between looks at a connection on which nothing was sent since it answered PING
 
 	// maxSilent is how many silent connections a proxy leaves for others: a server that hangs must
 	// not be met with ever more of them.
@@ -57,7 +60,7 @@ type muxWatch struct {
 }
 
 func (w *muxWatch) init(m *muxConn) {
-	w.m, w.alive, w.every = m, time.Now(), min(watchEvery, m.c.proxy.opts.SilenceTimeout/4)
+	w.m, w.alive, w.every = m, time.Now(), min(watchEvery, m.c.proxy.opts.SilenceTimeout/minLooks)
 }
 
 // wakeLocked has the connection looked at again, and asked before if it was idle for long.  An
@@ -165,6 +168,9 @@ func (w *muxWatch) look() {
 	switch {
 	case ended:
 		m.fail(ErrSilent)
+		if m.c.proxy.mux.Load() == nil { // the connection in its place is not answered either
+			m.c.proxy.endConnects(ErrSilent)
+		}
 	case recovered:
 		w.recover()
 	case asked && m.leading.CompareAndSwap(false, true):
@@ -185,10 +191,10 @@ func (w *muxWatch) lookLocked() (ended, recovered bool) {
 		w.heard, w.alive, w.quiet, w.waits = heard, time.Now(), 0, false
 		recovered, w.silent = w.silent, false
 	case w.waits:
-		taken, left := wire.Sending(beneathTLS(m.c.Socket))
+		taken, left := wire.Sending(dial.BeneathTLS(m.c.Socket))
 		if taken != w.taken && left >= uploadBytes { // PING is on its way, behind the rest
 			w.quiet = 0
-		} else if w.quiet+w.every >= limit && (taken > 0 || !m.flushing.Load()) {
+		} else if w.quiet+3*w.every > limit && (taken > 0 || !m.flushing.Load()) {
 			return true, false
 		} else {
 			w.leaveSilentLocked()
@@ -197,11 +203,11 @@ func (w *muxWatch) lookLocked() (ended, recovered bool) {
 	case !waits:
 		w.awake = false // until the next request
 		return false, false
-	case w.asked != m.queued || !w.awake || limit <= 4*w.every:
+	case w.asked != m.queued || !w.awake || limit < (minLooks+1)*w.every:
 		w.waits, w.awake = m.pingLocked(slotAbandoned) != nil, true
 	default: // methods take long, and nothing was lost
 		w.awake = false
-		w.next = min(restEvery, limit/2-w.every)
+		w.next = min(restEvery, limit/2-3*w.every)
 	}
 	w.timer.Reset(w.next)
 	return false, recovered

@@ -147,9 +147,9 @@ const (
 // One that was idle for 30 s is asked with PING first, as a firewall may have forgotten it.
 //
 // When a server of this project answers neither calls nor PING on a shared connection for half a
-// second, or half of SilenceTimeout if that is less, new calls use another connection.  Calls under
-// way go on waiting until their contexts end, but no longer than SilenceTimeout.  Python's servers
-// do not answer PING during a call, so that a lost call ends with its context alone.
+// second, or a third of SilenceTimeout if that is less, new calls use another connection.  Calls
+// under way go on waiting until their contexts end, but no longer than SilenceTimeout.  Python's
+// servers do not answer PING during a call, so that a lost call ends with its context alone.
 type Proxy struct {
 	uri       python.URI
 	opts      ProxyOptions
@@ -157,6 +157,7 @@ type Proxy struct {
 	silent    atomic.Int32                            // connections that do not answer, and were left for others
 	plain     atomic.Bool                             // the server takes one call at a time
 	first     chan struct{}                           // a lock: one caller connects first and finds out what the server takes
+	unheard   atomic.Pointer[error]                   // of the last such connect that the server did not answer
 	known     atomic.Pointer[members]                 // of the connection made last
 	bound     atomic.Pointer[python.URI]              // in place of uri; nil before Bind
 	visitor   *Visitor                                // whose calls it passes on; mostly nil
@@ -405,14 +406,6 @@ func isUnwritten(err error) bool {
 	return ok && !e.Written
 }
 
-// connecting is a connect under way.
-type connecting struct{ cancel context.CancelCauseFunc }
-
-func (c *connecting) Close() error {
-	c.cancel(ErrClosed)
-	return nil
-}
-
 // connect makes a connection that is ready for calls.
 func (p *Proxy) connect(ctx context.Context) (*clientConn, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -460,6 +453,7 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	if p.plain.Load() {
 		return nil, nil
 	}
+	before := p.unheard.Load()
 	select {
 	case p.first <- struct{}{}:
 		defer func() { <-p.first }()
@@ -469,11 +463,17 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	if m := p.mux.Load(); m != nil || p.plain.Load() {
 		return m, nil
 	}
+	if unheard := p.unheard.Load(); unheard != before {
+		return nil, *unheard // or else each caller would wait for all before it to fail
+	}
 	if err := p.takeSlot(ctx); err != nil {
 		return nil, err
 	}
 	c, err := p.connect(ctx)
 	if err != nil {
+		if errors.Is(err, errConnectTimeout) || errors.Is(err, ErrSilent) {
+			p.unheard.Store(new(err))
+		}
 		p.freeSlot()
 		return nil, err
 	}

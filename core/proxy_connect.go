@@ -28,12 +28,17 @@ func (d *connector) connectTo(ctx context.Context, uri python.URI) (*clientConn,
 	if !ok {
 		timeout = d.proxy.opts.ConnectTimeout
 	}
-	if timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, timeout, errConnectTimeout)
-		defer cancel()
+	if timeout <= 0 {
+		return d.connectVersion(ctx, uri)
 	}
-	return d.connectVersion(ctx, uri)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errConnectTimeout)
+	defer cancel()
+	c, err := d.connectVersion(ctx, uri)
+	if e, ok := errors.AsType[*TransportError](err); ok && e.Op == opHandshake && e.Err == context.DeadlineExceeded {
+		<-ctx.Done() // the socket's timer was faster, and only ctx knows whose time is over
+		e.Err = contextError(ctx)
+	}
+	return c, err
 }
 
 // connectVersion makes a connection of the protocol that the options say, or else of the one that

@@ -149,3 +149,22 @@ func (p *pool) isClosed() bool {
 	defer p.mu.Unlock()
 	return p.closed
 }
+
+// connecting is a connect under way.
+type connecting struct{ cancel context.CancelCauseFunc }
+
+func (c *connecting) Close() error {
+	c.cancel(ErrClosed)
+	return nil
+}
+
+// endConnects ends the connects under way, for a reason.
+func (p *pool) endConnects(reason error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.open {
+		if c, ok := c.(*connecting); ok {
+			c.cancel(reason)
+		}
+	}
+}

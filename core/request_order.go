@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -15,7 +16,7 @@ func (o *object) needsOrder(r *python.Request, flags uint16) bool {
 	case flags&wire.FlagBatch != 0:
 		return slices.ContainsFunc(r.Args, o.callNeedsOrder)
 	case r.Method == "__setattr__":
-		name, err := attributeName(r.Args, 2)
+		name, err := methods.AttributeName(r.Args, 2)
 		a := o.attributes[name]
 		return err == nil && a != nil && a.Ordered
 	}

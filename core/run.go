@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
@@ -255,7 +256,7 @@ func (m *method) run(call *servedCall, args []any, kwargs map[string]any) (any, 
 }
 
 func (o *object) readAttribute(call *servedCall, args []any) (any, error) {
-	name, err := attributeName(args, 1)
+	name, err := methods.AttributeName(args, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +268,7 @@ func (o *object) readAttribute(call *servedCall, args []any) (any, error) {
 }
 
 func (o *object) writeAttribute(call *servedCall, args []any) error {
-	name, err := attributeName(args, 2)
+	name, err := methods.AttributeName(args, 2)
 	if err != nil {
 		return err
 	}
@@ -279,16 +280,4 @@ func (o *object) writeAttribute(call *servedCall, args []any) error {
 		return errUnexposed(name)
 	}
 	return a.Write(call, args[1])
-}
-
-// attributeName returns the first of at least n arguments of a pseudo method.
-func attributeName(args []any, n int) (string, error) {
-	if len(args) < n {
-		return "", python.ExceptionClass("builtins.IndexError").New("tuple index out of range")
-	}
-	name, ok := args[0].(string)
-	if !ok {
-		return "", python.TypeError.New("attribute name must be string, not '%s'", python.TypeName(args[0]))
-	}
-	return name, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/itemstream"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/share"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
@@ -100,7 +101,7 @@ func (c *turn) given() bool { return c.memory != nil && c.args.Memory == nil }
 func newServerConn(d *Daemon, nc net.Conn) *serverConn {
 	w := wire.New(d.serverTLS(nc), d.opts.MaxMessageBytes)
 	w.StepTimeout, w.In.PollTime = messageTimeout, d.opts.PollTime
-	return &serverConn{Conn: w, d: d, raw: beneathTLS(nc), peer: nc.RemoteAddr(), share: d.clients.Join(nc.RemoteAddr())}
+	return &serverConn{Conn: w, d: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), share: d.clients.Join(nc.RemoteAddr())}
 }
 
 // serve does the handshake and then one request after the other, until the connection ends or must
@@ -264,7 +265,7 @@ func (c *serverConn) detectVersion() {
 // was closed or shut down.  It does not close nc.  The daemon need not be served; its limits and
 // hooks hold, those of handshakes and TLS aside.
 func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
-	c := &serverConn{Conn: wire.New(nc, d.opts.MaxMessageBytes), d: d, raw: beneathTLS(nc), peer: nc.RemoteAddr(), welcome: true, ours: true, share: d.clients.Add(nc.RemoteAddr())}
+	c := &serverConn{Conn: wire.New(nc, d.opts.MaxMessageBytes), d: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), welcome: true, ours: true, share: d.clients.Add(nc.RemoteAddr())}
 	c.StepTimeout, c.In.PollTime, c.Memory = messageTimeout, d.opts.PollTime, c
 	defer c.recoverBug(ctx)
 	d.mu.Lock()

@@ -18,14 +18,6 @@ func (d *Daemon) serverTLS(nc net.Conn) net.Conn {
 	return tls.Server(nc, d.opts.TLS)
 }
 
-// beneathTLS returns the connection that one by TLS goes over, and any other as it is.
-func beneathTLS(nc net.Conn) net.Conn {
-	if tc, ok := nc.(*tls.Conn); ok {
-		return tc.NetConn()
-	}
-	return nc
-}
-
 // PeerCertificate is the certificate that the client showed and that was verified; nil without one.
 func (i *CallInfo) PeerCertificate() *x509.Certificate {
 	if i == nil || i.TLS == nil || len(i.TLS.VerifiedChains) == 0 {

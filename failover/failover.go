@@ -29,12 +29,12 @@ type Options struct {
 	ConnectTimeout time.Duration
 	// SilenceTimeout is how long a member may answer neither calls nor PING while calls wait for
 	// it, in place of Proxy.SilenceTimeout; zero or less means a second.  New calls avoid the
-	// member after 200 ms, or half of that time if it is less.  When all of it has passed the calls
-	// under way end: those that may run twice are sent to another member, and the callers of the
-	// others learn that nobody knows whether they ran ([core.ErrSilent]).  A server that is paused
-	// for less, by its garbage collector or a busy machine, loses no call.  Between machines of one
-	// network 300 ms will do.  Stock Python servers answer no PING during a call, which waits for
-	// its context there.
+	// member after 200 ms, or half of that time if it is less.  Before all of it has passed the
+	// calls under way end: those that may run twice are sent to another member, and the callers of
+	// the others learn that nobody knows whether they ran ([core.ErrSilent]).  A server that is
+	// paused for less than half of it, by its garbage collector or a busy machine, loses no call.
+	// Between machines of one network 300 ms will do.  Stock Python servers answer no PING during a
+	// call, which waits for its context there.
 	SilenceTimeout time.Duration
 	// CallTimeout bounds a whole call whose context has no deadline; zero means 10 s, negative no
 	// bound.  A call may take a thirtieth more, since it shares a timer with others.

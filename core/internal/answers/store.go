@@ -228,8 +228,9 @@ const (
 	runEvery = 10 * time.Second
 	// beatEvery is how often a process with a file shows that it lives.
 	beatEvery = 50 * time.Millisecond
-	// hangsAfter is how long it may fail to do so until others answer for it.
-	hangsAfter = 250 * time.Millisecond
+	// hangsAfter is how long it may fail to do so until others answer for it.  Clients with a
+	// short SilenceTimeout ask after 200 ms.
+	hangsAfter = 150 * time.Millisecond
 )
 
 // Run removes such answers, and shows that the process lives, until ctx ends.

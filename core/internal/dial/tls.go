@@ -115,3 +115,11 @@ func ModernTLS(c *tls.Config) *tls.Config {
 	c.MinVersion = tls.VersionTLS12
 	return c
 }
+
+// BeneathTLS returns the connection that one by TLS goes over, and any other as it is.
+func BeneathTLS(nc net.Conn) net.Conn {
+	if tc, ok := nc.(*tls.Conn); ok {
+		return tc.NetConn()
+	}
+	return nc
+}

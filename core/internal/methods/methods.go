@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // Method is one of them.
@@ -56,4 +57,16 @@ func (t *Table) Find(name string) *Method {
 		place.CompareAndSwap(nil, found)
 	}
 	return found
+}
+
+// AttributeName returns the first of at least n arguments of __getattr__ or __setattr__.
+func AttributeName(args []any, n int) (string, error) {
+	if len(args) < n {
+		return "", python.ExceptionClass("builtins.IndexError").New("tuple index out of range")
+	}
+	name, ok := args[0].(string)
+	if !ok {
+		return "", python.TypeError.New("attribute name must be string, not '%s'", python.TypeName(args[0]))
+	}
+	return name, nil
 }

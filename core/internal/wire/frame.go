@@ -60,8 +60,8 @@ const (
 
 // The annotations that core uses.  STRM and BLBI are Pyro's.  Those of this project:
 //
-//   - PCAB, in CONNECT: the client is of this project, see mux.go.  The others go to such clients
-//     alone.
+//   - PCAB, in CONNECT: the client is of this project, see abilities.go.  The others go to such
+//     clients alone.
 //   - PCCT, in CONNECTOK: the contracts of the methods, see expose.AppendContracts.  A server of
 //     this project always sends it.
 //   - PCNX, in a RESULT with an exception: the server did not run the method.  No data.
