@@ -11,15 +11,20 @@ import (
 type CallID string
 
 // IsShared reports whether other servers may know the call as well: those of the same machine
-// ([AnswerOptions].Dir), or all members of the group ([expose.Options].Outcome).
-func (id CallID) IsShared() bool { return id.token().IsShared() }
+// ([AnswerOptions].Dir), all members of the group ([expose.Options].Outcome), or other routers if
+// the call went through one.
+func (id CallID) IsShared() bool {
+	_, _, routed := answers.SplitName(string(id))
+	return routed || id.token().IsShared()
+}
 
 // IsNoted reports whether the object notes its calls, so that each member of its group can tell
 // what became of them ([expose.Options].Outcome).
 func (id CallID) IsNoted() bool { return id.token().Noted }
 
 func (id CallID) token() answers.Token {
-	parsed, _, _ := answers.ParseName(string(id)) // zero if it is none
+	text, _, _ := answers.SplitName(string(id))
+	parsed, _ := answers.ParseID(text) // zero if it is none
 	return parsed.Token
 }
 

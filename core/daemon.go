@@ -674,14 +674,14 @@ func (d *Daemon) servant() *expose.Servant {
 			}
 			return meta, nil
 		}},
-		{Name: "resolve_call", Params: []expose.Param{{Name: "callId"}}, Contract: expose.Idempotent, Func: func(ctx context.Context, args []any) (any, error) {
+		{Name: answers.Method, Params: []expose.Param{{Name: "callId"}}, Contract: expose.Idempotent, Func: func(ctx context.Context, args []any) (any, error) {
 			name, _ := args[0].(string)
 			var noted answers.Outcome
 			if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok {
 				noted = call.conn.outcome // of the object that the client has asked for when it connected
 			}
 			a, err := d.answers.Resolve(ctx, name, noted)
-			return []any{string(a.State), a.Data}, err
+			return a.Result(), err
 		}},
 		{Name: "get_next_stream_item", Params: stream, Func: func(ctx context.Context, args []any) (any, error) {
 			id, _ := args[0].(string)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -23,6 +24,7 @@ import (
 //
 // When the client and the server both make many calls at once, their connections are joined by a
 // [relay.Pipe], which knows no calls.  Nothing is repeated then: such a client does that itself.
+// It also numbers its calls itself, in the session that the server has opened for the daemon.
 
 // Forwarder passes on the calls of one client.
 type Forwarder interface {
@@ -207,6 +209,10 @@ func (r *Forwarded) Annotate(id string, data []byte) (err error) {
 // it asks for an item of a stream.
 func (r *Forwarded) IsBound() bool { return r.request.Object() != r.visitor.Object }
 
+// IsQuestion reports whether the request is that of [Proxy.Resolve], for a call that any member may
+// have got.
+func (r *Forwarded) IsQuestion() bool { return r.Object() == daemonID && r.Method() == answers.Method }
+
 // Message returns the request as it came, for programs that pass it on by package pipeline.
 func (r *Forwarded) Message() ([]byte, error) { return r.request.Append(nil, r.request.Object()) }
 
@@ -229,7 +235,7 @@ func (r *Forwarded) answer(m wire.Message) (err error) {
 // Forward returns then.  The proxy has to be one of [Visitor.Connect].
 //
 // If the error has a [CallID], [Proxy.Resolve] with r in place of out makes the kept answer the
-// reply.
+// reply.  The error is [ErrUnknownCall] if r [Forwarded.IsQuestion] and that is the reply.
 func (p *Proxy) Forward(ctx context.Context, r *Forwarded) error {
 	r.reply = r.reply[:0]
 	return p.with(ctx, true, func(c conn) error { return c.(*clientConn).forward(ctx, r) })
@@ -268,6 +274,9 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	}
 	r.raised = m.Flags&(wire.FlagException|wire.FlagItemStream) == wire.FlagException
 	if !r.raised {
+		if r.IsQuestion() && answers.IsElsewhere(r.request.Format, m.Payload) {
+			return ErrUnknownCall
+		}
 		return nil
 	}
 	err = c.exception(m, r.request.Format)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
@@ -71,13 +70,13 @@ var (
 func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation) error {
 	pause := time.Millisecond
 	for {
-		state, answer, err := p.ask(ctx, id)
+		a, err := p.ask(ctx, id)
 		if err != nil {
 			return &ResolveError{Outcome: CallUnknown, Err: err}
 		}
-		switch state {
+		switch a.State {
 		case answers.Answered:
-			return v.setAnswer(answer, &p.opts)
+			return v.setAnswer(a.Data, &p.opts)
 		case answers.NeverRuns:
 			return &ResolveError{Outcome: CallNotExecuted, Final: true, Err: errNeverRuns}
 		case answers.Elsewhere:
@@ -86,7 +85,7 @@ func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation)
 			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: ErrInterrupted}
 		case answers.Running:
 		default:
-			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: errors.New(string(state))}
+			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: errors.New(string(a.State))}
 		}
 		timer := time.NewTimer(pause)
 		select {
@@ -105,40 +104,45 @@ var errNeverRuns = errors.New("the method did not run, and never will")
 const keeperAfter = 100 * time.Millisecond
 
 // ask asks the server what became of a call, and then its keeper if there is one.
-func (p *Proxy) ask(ctx context.Context, id CallID) (answers.State, []byte, error) {
-	name, keeper, _ := strings.Cut(string(id), "@")
+func (p *Proxy) ask(ctx context.Context, id CallID) (answers.Answer, error) {
+	name, keeper, routed := answers.SplitName(string(id))
 	if keeper == "" {
-		return p.askServer(ctx, name)
+		return p.askServer(ctx, name, routed)
 	}
 	short, cancel := context.WithTimeout(ctx, keeperAfter)
-	state, answer, err := p.askServer(short, name)
+	a, err := p.askServer(short, name, routed)
 	cancel()
-	if err == nil || ctx.Err() != nil {
-		return state, answer, err
+	if ctx.Err() != nil || err == nil && (!routed || a.State != answers.Elsewhere) {
+		return a, err
 	}
 	uri, err := python.ParseURI("PYRO:" + daemonID + "@" + keeper)
 	if err != nil {
-		return "", nil, err
+		return a, err
 	}
 	k := NewProxy(uri, p.opts)
 	defer k.Close()
-	return k.askServer(ctx, name)
+	return k.askServer(ctx, name, false)
 }
 
-func (p *Proxy) askServer(ctx context.Context, id string) (state answers.State, answer []byte, err error) {
-	var reply []any
-	v := newCall("resolve_call", &reply, []any{id})
+// askServer asks over the proxy's connection.  Behind a router that leads to one member.  If that
+// knows nothing, a plain connection is made: there the router reads the question, and asks all.
+func (p *Proxy) askServer(ctx context.Context, id string, routed bool) (answers.Answer, error) {
+	var result any
+	v := newCall(answers.Method, &result, []any{id})
 	defer v.Free()
 	v.kind, v.object = ofDaemon, daemonID
-	if err = p.send(ctx, v); err != nil {
-		return "", nil, err
+	if err := p.send(ctx, v); err != nil {
+		return answers.Answer{}, err
 	}
-	if len(reply) != 2 {
-		return "", nil, wire.Errorf("answer of resolve_call() has %d parts, want 2", len(reply))
+	a, err := answers.ParseResult(result)
+	if !routed || a.State != answers.Elsewhere {
+		return a, err
 	}
-	text, _ := reply[0].(string)
-	err = python.Convert(&answer, reply[1])
-	return answers.State(text), answer, err
+	opts := p.opts
+	opts.Plain = true
+	plain := NewProxy(p.URI(), opts)
+	defer plain.Close()
+	return plain.askServer(ctx, id, false)
 }
 
 // setAnswer makes an answer that was kept the result of v, or returns the exception in it.

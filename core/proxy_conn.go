@@ -98,9 +98,7 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	if v := c.proxy.visitor; v != nil {
 		a.annotations[annotationForwarded] = []byte(v.conn.peer.String())
 	}
-	if c.proxy.visitor == nil || !c.offersMux() { // a relay.Pipe knows no calls
-		a.annotations[wire.AnnotationKept] = keepAnswersFor
-	}
+	a.annotations[wire.AnnotationKept] = keepAnswersFor
 	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {
 		return c.serializer.AppendValue(dst, request)
 	}); err != nil {

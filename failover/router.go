@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -125,6 +126,9 @@ type session struct {
 
 // Forward implements core.Forwarder.
 func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
+	if r.IsQuestion() {
+		return lost(s.ask(ctx, r))
+	}
 	if !r.IsBound() {
 		return lost(s.group.do(ctx, request{kind: forward, name: r.Method(), session: s, forwarded: r, out: r}))
 	}
@@ -137,6 +141,35 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 		s.group.observeCall(start, err)
 	}
 	return lost(err)
+}
+
+// ask passes on the question what became of a call, to one member after the other until one knows
+// it.  The client learns that nobody does only if each has said so, or has ended.
+func (s *session) ask(ctx context.Context, r *core.Forwarded) (unheard error) {
+	v := s.group.view.Load()
+	if v == nil {
+		return core.ErrClosed
+	}
+	question := session{group: s.group, visitor: s.visitor} // the client stays with its member
+	defer question.disconnect()
+	answered := false
+	for _, member := range v.candidates {
+		short, cancel := context.WithTimeout(ctx, s.group.opts.ConnectTimeout)
+		err := question.send(short, member.replica, r, s.group.opts.ConnectTimeout)
+		cancel()
+		switch {
+		case lost(err) == nil:
+			return nil
+		case errors.Is(err, core.ErrUnknownCall):
+			answered = true // r has that reply
+		case question.proxy != nil || !errors.Is(err, syscall.ECONNREFUSED):
+			unheard = err
+		}
+	}
+	if unheard == nil && !answered {
+		return ErrUnreachable
+	}
+	return unheard
 }
 
 // lost is what a client gets of the error of a call: nil if a server has answered, and otherwise

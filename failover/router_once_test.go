@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,7 +35,7 @@ func serveOnce(t *testing.T, opts expose.Options, pay func(context.Context, *cor
 		t.Fatal(err)
 	}
 	uri, err := d.Register("till", &expose.Servant{Class: "Till", Methods: []expose.Method{
-		{Name: "pay", Contract: expose.Once, Func: func(ctx context.Context, _ []any) (any, error) { return pay(ctx, d) }},
+		{Name: "pay", Params: []expose.Param{{Name: "note", Optional: true}}, Contract: expose.Once, Func: func(ctx context.Context, _ []any) (any, error) { return pay(ctx, d) }},
 	}}, opts)
 	if err != nil {
 		t.Fatal(err)
@@ -140,5 +142,54 @@ func TestRouterConfirmsAnswers(t *testing.T) {
 		if p.Close(); err != nil {
 			t.Fatalf("client %d: %v", n, err)
 		}
+	}
+}
+
+// A client in Go numbers its calls itself, also through a router.  That router ends during a call.
+// The client asks another one, which finds the one member of three that knows the call.
+func TestOnceSurvivesRouter(t *testing.T) {
+	t.Parallel()
+	for name, note := range map[string]string{"packed": "", "large": strings.Repeat("x", 100_000)} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var routers [2]*core.Daemon
+			var ran atomic.Int64
+			pay := func(context.Context, *core.Daemon) (any, error) {
+				ran.Add(1)
+				routers[0].Close()
+				return "paid" + note, nil
+			}
+			members := []python.URI{serveOnce(t, expose.Options{}, pay), serveOnce(t, expose.Options{}, pay), serveOnce(t, expose.Options{}, pay)}
+			for i := range routers {
+				opts := failover.Options{Pick: failover.PickInOrder, CallTimeout: time.Minute, SilenceTimeout: time.Minute}
+				routers[i] = serveRouter(t, failover.NewRouter(failover.Static(slices.Clone(members)...), opts))
+				slices.Reverse(members) // the second router connects the client to another member
+			}
+			p := failover.New("tills", failover.Static(routers[0].URI("tills"), routers[1].URI("tills")),
+				failover.Options{Pick: failover.PickInOrder, CallTimeout: time.Minute, SilenceTimeout: time.Minute})
+			defer p.Close()
+			var got string
+			if err := p.Call(t.Context(), "pay", &got, note); err != nil || got != "paid"+note || ran.Load() != 1 {
+				t.Errorf("got %.10q, %v after %d runs, want paid after 1", got, err, ran.Load())
+			}
+		})
+	}
+}
+
+// The member ends during a call and takes the answer with it.  The client learns that nobody knows
+// what became of the call, which does not run again.
+func TestOnceThroughRouterIsLost(t *testing.T) {
+	t.Parallel()
+	var ran atomic.Int64
+	pay := func(_ context.Context, d *core.Daemon) (any, error) {
+		ran.Add(1)
+		return nil, d.Close()
+	}
+	uri := routePatiently(t, core.ProxyOptions{}, serveOnce(t, expose.Options{}, pay), serveOnce(t, expose.Options{}, pay))
+	p := failover.New("tills", failover.Static(uri), failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute})
+	defer p.Close()
+	err := p.Call(t.Context(), "pay", nil)
+	if core.OutcomeOf(err) != core.CallUnknown || !errors.Is(err, core.ErrUnknownCall) || ran.Load() != 1 {
+		t.Errorf("got %v after %d runs, want that nobody knows the call, after 1", err, ran.Load())
 	}
 }

@@ -5,10 +5,11 @@ import "strings"
 // Caller numbers the calls that a client makes on one connection. It belongs to one goroutine at a
 // time.
 type Caller struct {
-	Kept bool // the server has room for answers; if not, calls that need it are not to be made
+	Keeps bool // the object has methods whose answers are to be kept
+	Kept  bool // the server has room for answers; if not, calls that need it are not to be made
 
 	session Token
-	keeper  string // address of another process that may know the answers; mostly empty
+	keeper  string // address of another process that may know the answers, or routed; mostly empty
 	calls   uint64
 	places  uint16   // that were used
 	left    []uint16 // places with answers that somebody may still ask for; they are used again when there are no others
@@ -17,6 +18,7 @@ type Caller struct {
 // NewCaller reads what the server says about the answers that it keeps: a token and the address of
 // a keeper, or nothing.
 func NewCaller(data []byte) (c Caller) {
+	c.Keeps = true
 	if len(data) >= TokenBytes {
 		c.session, c.Kept = ParseToken(data[:TokenBytes])
 		c.keeper = string(data[TokenBytes:])
@@ -66,9 +68,23 @@ func (c *Caller) Name(call uint64) string {
 	return ID{c.session, call}.String() + "@" + c.keeper
 }
 
-// ParseName reads what Name has returned.
-func ParseName(name string) (id ID, keeper string, err error) {
-	name, keeper, _ = strings.Cut(name, "@")
-	id, err = ParseID(name)
-	return id, keeper, err
+// routed stands before the address of a keeper, which may be empty, if the client reaches the
+// server through a router.
+const routed = "*"
+
+// Routed returns what the client of a router is told, whose calls pass as they are on the
+// connection of c.
+func (c *Caller) Routed() []byte {
+	if !c.Kept {
+		return []byte{}
+	}
+	return append(c.session.Append(nil), routed+c.keeper...)
+}
+
+// SplitName returns the parts of what Name has returned: the text of the [ID], the address of a
+// keeper or nothing, and whether the call went through a router.
+func SplitName(name string) (id, keeper string, isRouted bool) {
+	id, keeper, _ = strings.Cut(name, "@")
+	keeper, isRouted = strings.CutPrefix(keeper, routed)
+	return id, keeper, isRouted
 }

@@ -88,3 +88,29 @@ func Parse(m wire.Message, pyro4 bool, more []python.Serializer) (s python.Seria
 	_, raised.NotExecuted = m.Annotation(wire.AnnotationNotExecuted)
 	return s, nil, raised, nil
 }
+
+// Method is that of Pyro.Daemon by which clients call [Store.Resolve].
+const Method = "resolve_call"
+
+// Result returns a as the result of Method.
+func (a Answer) Result() []any { return []any{string(a.State), a.Data} }
+
+// ParseResult reads the result of Method.
+func ParseResult(result any) (a Answer, err error) {
+	parts, _ := python.Sequence(result)
+	if len(parts) != 2 {
+		return a, wire.Errorf("answer of %s() has %d parts, want 2", Method, len(parts))
+	}
+	text, _ := parts[0].(string)
+	a.State = State(text)
+	err = python.Convert(&a.Data, parts[1])
+	return a, err
+}
+
+// IsElsewhere reports whether the result of Method, in a serializer, says that the server knows
+// nothing of the call.
+func IsElsewhere(s python.Serializer, result []byte) bool {
+	v, _ := s.ParseValue(result) // what cannot be read says nothing
+	a, _ := ParseResult(v)
+	return a.State == Elsewhere
+}
