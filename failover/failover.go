@@ -39,6 +39,9 @@ type Options struct {
 	// CallTimeout bounds a whole call whose context has no deadline; zero means 10 s, negative no
 	// bound.  A call may take a thirtieth more, since it shares a timer with others.
 	CallTimeout time.Duration
+	// KeepReceipt keeps the receipt of the last call for [Proxy.LastCall].  It costs each call some
+	// allocations.
+	KeepReceipt bool
 	// ReachTimeout ends a call earlier that no member has received so far ([ErrUnreachable]).  It
 	// is for callers who give methods much time, but want to hear soon that no server runs.  Zero
 	// means that a call looks for a member until its time is over.
@@ -136,6 +139,7 @@ type Proxy struct {
 	due     atomic.Int64                     // when calls begin the next one
 	paces   atomic.Pointer[map[string]*pace] // by method; replaced as a whole
 	hedges  sync.Pool                        // of *hedge
+	last    atomic.Pointer[Receipt]          // see LastCall
 	watched atomic.Int64                     // when somebody last looked for members that are silent
 
 	mu      sync.Mutex // guards what follows

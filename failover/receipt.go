@@ -12,8 +12,8 @@ import (
 )
 
 // Receipt tells how a call to a group went: which members were tried, what happened to each, and
-// how long it took.  [WithReceipt] asks for one.  As a [slog.LogValuer] it is an attribute for
-// logs, and its String is for people.
+// how long it took.  [WithReceipt] asks for one, and so does [Proxy.LastCall].  As a
+// [slog.LogValuer] it is an attribute for logs, and its String is for people.
 type Receipt struct {
 	Group   string
 	Method  string
@@ -43,8 +43,6 @@ type receiptKey struct{}
 
 // WithReceipt returns a context whose calls of a [Proxy] store in r how they went, when they end.
 // It is for one call at a time: the next one replaces what the last one stored.
-//
-// There is no such thing as the last call of a proxy, since many goroutines share it.
 func WithReceipt(ctx context.Context, r *Receipt) context.Context {
 	return context.WithValue(ctx, receiptKey{}, r)
 }
@@ -54,6 +52,10 @@ func ReceiptFrom(ctx context.Context) *Receipt {
 	r, _ := ctx.Value(receiptKey{}).(*Receipt)
 	return r
 }
+
+// LastCall returns the receipt of the call that has ended last, whichever goroutine made it.  It is
+// nil before the first, and without [Options].KeepReceipt.  The caller must not change it.
+func (p *Proxy) LastCall() *Receipt { return p.last.Load() }
 
 // String returns a line for the call, and one for each attempt.
 func (r *Receipt) String() string {

@@ -74,3 +74,24 @@ func TestReceiptIsBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestLastCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newFakeGroup("a").proxy(t, Options{KeepReceipt: true})
+		if r := p.LastCall(); r != nil {
+			t.Errorf("before the first call: got %v", r)
+		}
+		mustCall(t, p, "first")
+		first := p.LastCall()
+		var own Receipt
+		if err := p.Call(WithReceipt(t.Context(), &own), "second", nil); err != nil {
+			t.Fatal(err)
+		}
+		own = Receipt{} // as its next call would
+		second := p.LastCall()
+		if first.Method != "first" || second.Method != "second" || len(second.Tries) != 1 || second.Tries[0].Member != uriOf("a") {
+			t.Errorf("got %v and %v, want one attempt of each call at a", first, second)
+		}
+	})
+}

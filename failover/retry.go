@@ -110,6 +110,9 @@ func (p *Proxy) do(ctx context.Context, req request) error {
 		return intercepted(ctx, p, req) // a function of its own, which moves its copy of req to the heap
 	}
 	req.receipt = ReceiptFrom(ctx)
+	if req.receipt == nil && p.opts.KeepReceipt {
+		req.receipt = new(Receipt)
+	}
 	if p.observer == nil && req.receipt == nil {
 		return p.try(ctx, req)
 	}
@@ -123,6 +126,9 @@ func (p *Proxy) do(ctx context.Context, req request) error {
 	err := p.try(ctx, req)
 	if r := req.receipt; r != nil {
 		r.Took, r.Outcome = time.Duration(p.now()-start), core.OutcomeOf(err)
+		if p.opts.KeepReceipt {
+			p.last.Store(new(*r)) // r may be the caller's, for its next call too
+		}
 	}
 	connects := req.kind == forward && req.forwarded == nil // a client of a router that has called nothing yet
 	if p.observer != nil && (err != nil || !connects) {
