@@ -84,7 +84,13 @@ type link struct {
 	out    *gob.Encoder
 }
 
+// linkBytes is how much a process can write without waiting for the other one: most states.
+const linkBytes = 2 << 20
+
 func newLink(c net.Conn) *link {
+	if c, ok := c.(*net.UnixConn); ok {
+		_ = c.SetWriteBuffer(linkBytes) // with less, the processes take more turns
+	}
 	l := &link{Conn: c, reader: bufio.NewReader(c), writer: bufio.NewWriter(c)}
 	l.in, l.out = gob.NewDecoder(l.reader), gob.NewEncoder(l.writer)
 	return l

@@ -27,6 +27,7 @@ type Sandbox struct {
 	// yields says that a module which computes for long leaves the processors to others.  It is for
 	// a process that does nothing else: the garbage collector waits for such a module, too.
 	yields bool
+	spare  spareMemory
 
 	mu      sync.Mutex
 	modules map[[32]byte]*module
@@ -56,7 +57,7 @@ func New(ctx context.Context, dir string) (*Sandbox, error) {
 	// The checks that end a module when its context ends also let the garbage collector and other
 	// goroutines in between: compiled code cannot be interrupted elsewhere.
 	config := wazero.NewRuntimeConfig().WithCompilationCache(cache).WithCloseOnContextDone(true)
-	s := &Sandbox{runtime: wazero.NewRuntimeWithConfig(ctx, config), cache: cache, modules: make(map[[32]byte]*module)}
+	s := &Sandbox{runtime: wazero.NewRuntimeWithConfig(ctx, config), cache: cache, spare: make(spareMemory, maxSpare), modules: make(map[[32]byte]*module)}
 	_, err := wasi_snapshot_preview1.Instantiate(ctx, s.runtime)
 	if err == nil {
 		err = exportWorld(ctx, s.runtime)
@@ -69,6 +70,7 @@ func New(ctx context.Context, dir string) (*Sandbox, error) {
 
 // Close ends all modules.
 func (s *Sandbox) Close() error {
+	defer s.spare.empty()
 	return errors.Join(s.runtime.Close(context.Background()), s.cache.Close(context.Background()))
 }
 
@@ -146,7 +148,7 @@ type visit struct {
 	outcome Outcome
 	stop    *Stop // why the module was ended
 	lines   lineWriter
-	wanted  int // bytes of memory that it did not get
+	memory  linearMemory
 }
 
 type visitKey struct{}
@@ -192,7 +194,9 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 		}
 	}()
 	limited = context.WithValue(limited, visitKey{}, running)
-	limited = experimental.WithMemoryAllocator(limited, running)
+	running.memory.region = s.spare.take(v.Limits.Memory)
+	defer func() { s.spare.giveBack(running.memory.region, running.memory.used) }()
+	limited = experimental.WithMemoryAllocator(limited, &running.memory)
 	config := wazero.NewModuleConfig().WithName("").WithStdout(&running.lines).WithStderr(&running.lines).
 		WithRandSource(rand.Reader).WithSysWalltime().WithSysNanotime().
 		WithNanosleep(func(ns int64) { running.sleep(limited, time.Duration(ns)) })
@@ -217,8 +221,8 @@ func (v *visit) judge(ctx, limited context.Context, err error) error {
 		return context.Cause(ctx)
 	case cause != nil:
 		return cause
-	case v.wanted > 0:
-		return stopf("it wanted %s of memory, and may have %s", size(v.wanted), size(v.Limits.Memory))
+	case v.memory.wanted > 0:
+		return stopf("it wanted %s of memory, and may have %s", size(v.memory.wanted), size(v.Limits.Memory))
 	case exited:
 		return stopf("it ended with exit code %d%s", exit.ExitCode(), v.lines.last())
 	}
@@ -236,33 +240,6 @@ func (v *visit) sleep(ctx context.Context, d time.Duration) {
 	case <-ctx.Done():
 	}
 }
-
-const pageBytes = 1 << 16
-
-// Allocate implements [experimental.MemoryAllocator].
-func (v *visit) Allocate(_, _ uint64) experimental.LinearMemory {
-	memory, free := newMemory(v.Limits.Memory)
-	return &linearMemory{v, memory, free}
-}
-
-// linearMemory is that of a module.
-type linearMemory struct {
-	visit  *visit
-	memory []byte
-	free   func()
-}
-
-// Reallocate implements [experimental.LinearMemory].
-func (m *linearMemory) Reallocate(size uint64) []byte {
-	if size > uint64(len(m.memory)) {
-		m.visit.wanted = int(size)
-		return nil
-	}
-	return m.memory[:size]
-}
-
-// Free implements [experimental.LinearMemory].
-func (m *linearMemory) Free() { m.free() }
 
 // size returns a number of bytes for people.
 func size(n int) string {

@@ -266,3 +266,24 @@ type killingWorld struct {
 }
 
 func (w *killingWorld) Save(context.Context, []byte) error { return w.process.child.cmd.Process.Kill() }
+
+// A module gets the memory of the one before, and finds nothing of that one in it.
+func TestMemoryIsCleared(t *testing.T) {
+	t.Parallel()
+	const lastPage = 3 * pageBytes
+	grow := concat(i32(3), []byte{0x40, 0}, drop()) // memory.grow
+	functions := []imported{function("state", 0), {Module, "take", 1, false}, function("end", 1)}
+	writes := assemble(functions, "", grow, call(0), drop(), i32(lastPage), call(1), i32(lastPage), i32(6), call(2), drop())
+	reads := assemble(functions, "", grow, i32(lastPage), i32(6), call(2), drop())
+	for name, r := range runners(t) {
+		for _, step := range []struct {
+			module []byte
+			want   string
+		}{{writes, "before"}, {reads, "\x00\x00\x00\x00\x00\x00"}} {
+			outcome, err := r.Run(t.Context(), visitOf(step.module), &fakeWorld{module: step.module})
+			if err != nil || string(outcome.State) != step.want {
+				t.Errorf("in %s: got %q, %v, want %q", name, outcome.State, err, step.want)
+			}
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package sandbox
+
+import "github.com/tetratelabs/wazero/experimental"
+
+const pageBytes = 1 << 16
+
+// The memory of a module that has ended is cleared and kept for the next one, unless it is large.
+// New pages from the system cost many times as much.
+const (
+	maxSpare      = 4
+	maxSpareBytes = 8 << 20 // that the module has had
+)
+
+// region is as much memory as a module may have.
+type region struct {
+	bytes []byte
+	free  func()
+}
+
+// spareMemory has regions that are all zeros.
+type spareMemory chan region
+
+// take returns n bytes of zeros.
+func (s spareMemory) take(n int) region {
+	select {
+	case r := <-s:
+		if len(r.bytes) == n {
+			return r
+		}
+		r.free()
+	default:
+	}
+	bytes, free := newMemory(n)
+	return region{bytes, free}
+}
+
+// giveBack takes a region of which the first bytes were used.
+func (s spareMemory) giveBack(r region, used int) {
+	if used <= maxSpareBytes {
+		clear(r.bytes[:used])
+		select {
+		case s <- r:
+			return
+		default:
+		}
+	}
+	r.free()
+}
+
+// empty frees all regions.
+func (s spareMemory) empty() {
+	for {
+		select {
+		case r := <-s:
+			r.free()
+		default:
+			return
+		}
+	}
+}
+
+// linearMemory is that of a module, which has at most one.
+type linearMemory struct {
+	region
+	used   int // bytes that the module could reach
+	wanted int // bytes that it did not get
+}
+
+// Allocate implements [experimental.MemoryAllocator].
+func (m *linearMemory) Allocate(_, _ uint64) experimental.LinearMemory { return m }
+
+// Reallocate implements [experimental.LinearMemory].
+func (m *linearMemory) Reallocate(size uint64) []byte {
+	if size > uint64(len(m.bytes)) {
+		m.wanted = int(size)
+		return nil
+	}
+	m.used = max(m.used, int(size))
+	return m.bytes[:size]
+}
+
+// Free implements [experimental.LinearMemory].  It does nothing: the engine may call it while the
+// module still runs, and the next module must not get the region before that has ended.
+func (*linearMemory) Free() {}
