@@ -13,29 +13,32 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/boltcheck"
 )
 
-// Few entries with much in them are a reason for a snapshot, too.
+// Few entries with much in them are a reason for a snapshot, too, and fewer if no more follow.
 func TestSnapshotByBytes(t *testing.T) {
 	t.Parallel()
-	taken := make(chan error, 100)
-	n := newCluster(t, 1, func(_ int, o *Options) {
-		o.Observer.Snapshot = func(_ time.Duration, _ int64, err error) { taken <- err }
-	})[0]
-	value := strings.Repeat("x", 400<<10)
-	for i := range 2 * snapshotBytes / len(value) {
-		c := fsm.Command{Kind: fsm.KindRegister, Name: fmt.Sprint("name", i%2), URI: value}
-		if _, err := n.Apply(t.Context(), c); err != nil {
+	for _, bytes := range []int{2 * compact.SnapshotBytes, compact.SnapshotBytes / 4} {
+		taken := make(chan error, 100)
+		n := newCluster(t, 1, func(_ int, o *Options) {
+			o.Observer.Snapshot = func(_ time.Duration, _ int64, err error) { taken <- err }
+		})[0]
+		value := strings.Repeat("x", 400<<10)
+		for i := range bytes / len(value) {
+			c := fsm.Command{Kind: fsm.KindRegister, Name: fmt.Sprint("name", i%2), URI: value}
+			if _, err := n.Apply(t.Context(), c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := <-taken; err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := <-taken; err != nil {
-		t.Fatal(err)
-	}
-	if n.disk.snapshots.end().index == 0 {
-		t.Error("no snapshot")
+		if n.disk.snapshots.end().index == 0 {
+			t.Errorf("no snapshot after %d bytes", bytes)
+		}
 	}
 }
 
@@ -50,18 +53,18 @@ func TestSnapshotWithEvents(t *testing.T) {
 			publish(t, n, "t", text)
 		}
 	}
-	write(2 * snapshotBytes)
-	if end := n.disk.snapshots.end(); n.compactor.isDue() || end.index > 0 {
-		t.Errorf("after %d bytes of events: got a snapshot, or one is due; its last entry is %d", 2*snapshotBytes, end.index)
+	write(2 * compact.SnapshotBytes)
+	if end := n.disk.snapshots.end(); end.index > 0 {
+		t.Errorf("after %d bytes of events: got a snapshot; its last entry is %d", 2*compact.SnapshotBytes, end.index)
 	}
-	write(largeLog - 2*snapshotBytes)
+	write(compact.LargeLog - 2*compact.SnapshotBytes)
 	eventually(t, "a snapshot", func() error {
 		if n.disk.snapshots.end().index == 0 {
 			return errors.New("none")
 		}
 		return nil
 	})
-	if got := n.machine.eventBytes(); got > largeLog/2 {
+	if got := n.machine.eventBytes(); got > compact.LargeLog/2 {
 		t.Errorf("bytes of events after the snapshot: got %d, want those since then", got)
 	}
 }

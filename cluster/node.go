@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
@@ -39,7 +40,7 @@ type Node struct {
 	copies    *links // for events that this node lacks
 	transport *namedTransport
 	raft      *raft.Raft
-	compactor *compactor
+	compactor *compact.Compactor
 
 	arbiter    *arbiter
 	members    *members
@@ -184,8 +185,10 @@ func (n *Node) startRaft() (err error) {
 	n.members.run(n.raft)
 	fail := n.fail
 	n.disk.store.fail.Store(&fail)
-	n.compactor = newCompactor(n.raft, n.disk, n.machine)
-	n.wg.Go(func() { n.compactor.run(n.ctx) })
+	n.compactor = compact.New(n.raft, &n.disk.store.meter, func() compact.Snapshot {
+		return compact.Snapshot{Index: n.disk.snapshots.end().index, StateBytes: n.machine.stateBytes.Load(), EventBytes: n.machine.eventBytes()}
+	}, n.disk.logger)
+	n.wg.Go(func() { n.compactor.Run(n.ctx) })
 	n.wg.Go(func() { n.leadership.run(n.ctx, led) })
 	n.wg.Go(func() { n.watch.follow(n.ctx, n.raft) })
 	n.wg.Go(func() { n.detector.run(n.ctx) })
@@ -384,7 +387,7 @@ func (n *Node) releaseAll() {
 		}
 	}
 	if n.compactor != nil {
-		n.compactor.snapshot.Wait()
+		n.compactor.Wait()
 	}
 	if n.transport != nil {
 		n.transport.CloseStreams()

@@ -3,7 +3,10 @@ package fsm
 import "slices"
 
 func (t *txn) register(c *Command) Code {
-	tags := normalTags(c.Tags)
+	tags := c.Tags
+	if len(tags) != 1 {
+		tags = normalTags(tags)
+	}
 	groups := groupsOf(tags)
 	asMember := slices.Contains(groups, c.Name)
 	old, isEntry := t.entries.get(c.Name)

@@ -157,6 +157,7 @@ type decoder struct {
 	r    *bytes.Reader // over data
 	dec  *msgpack.Decoder
 	err  error
+	last string // of a list: most entries have the tag of the one before
 }
 
 func newDecoder(data []byte) *decoder {
@@ -191,7 +192,12 @@ func (d *decoder) finish() {
 	}
 }
 
-func (d *decoder) str(s *string) { *s = string(d.raw("string")) }
+// str allocates nothing if *s has that text already.
+func (d *decoder) str(s *string) {
+	if text := d.raw("string"); string(text) != *s {
+		*s = string(text)
+	}
+}
 
 // bytes does not copy: *b is a part of what is read.
 func (d *decoder) bytes(b *[]byte) { *b = d.raw("bytes") }
@@ -243,7 +249,17 @@ func (d *decoder) fields(want int) {
 
 func (d *decoder) list(_, minBytes int) int { return d.array(minBytes) }
 
-func (d *decoder) strs(list *[]string) { codeList(d, list, 1, coder.str) }
+func (d *decoder) strs(list *[]string) {
+	if n := d.array(1); n != len(*list) {
+		*list = make([]string, n)
+	}
+	for i := range *list {
+		if text := d.raw("string"); string(text) != d.last {
+			d.last = string(text)
+		}
+		(*list)[i] = d.last
+	}
+}
 
 func (d *decoder) uint(n *uint64) { decodeTo(d, n, d.dec.DecodeUint64) }
 func (d *decoder) int(n *int64)   { decodeTo(d, n, d.dec.DecodeInt64) }

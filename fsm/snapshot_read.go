@@ -167,15 +167,16 @@ func (sr *snapshotReader) extras(v *View) {
 	var h historyRecord
 	get(sr, codeHistory, &h)
 	v.history.floor = h.floor
+	var c Change
 	for range h.count {
-		var c Change
+		c = Change{Actor: c.Actor, Reason: c.Reason} // which many changes in a row share
 		if get(sr, codeChange, &c); sr.err != nil {
 			return
 		}
 		if now, ok := v.entries.get(c.Name); ok && c.Entry != nil && now.equals(c.Entry) {
-			c.Entry = now // most changes made what is there now
+			c.Name, c.Entry = now.Name, now // most changes made what is there now
 		}
-		v.history.changes = append(v.history.changes, c)
+		v.history.add(c)
 	}
 }
 
@@ -249,19 +250,21 @@ func (sr *snapshotReader) index(s *sessions) {
 
 // readTree reads n records in the order of their keys.
 func readTree[K cmp.Ordered, V any](sr *snapshotReader, n uint64, read func() (K, V)) tree[K, V] {
-	var pairs []pair[K, V]
-	for range n {
+	var b treeBuilder[K, V]
+	var last K
+	for i := range n {
 		key, value := read()
 		if sr.err != nil {
 			break
 		}
-		if len(pairs) > 0 && pairs[len(pairs)-1].key >= key {
-			sr.corrupt("key %#v after %#v", key, pairs[len(pairs)-1].key)
+		if i > 0 && last >= key {
+			sr.corrupt("key %#v after %#v", key, last)
 			break
 		}
-		pairs = append(pairs, pair[K, V]{key, value})
+		b.add(key, value, n-i)
+		last = key
 	}
-	return treeOf(pairs)
+	return b.tree()
 }
 
 // readStart returns the snapshot's version.

@@ -12,7 +12,8 @@ import (
 // Persist writes a snapshot, record by record.  The bytes are a function of the state alone.
 // Persist is safe for concurrent use.
 func (v *View) Persist(w io.Writer) error {
-	sw := &snapshotWriter{w: bufio.NewWriter(w), sum: crc32.New(castagnoli), enc: newEncoder()}
+	sum := crc32.New(castagnoli)
+	sw := &snapshotWriter{w: bufio.NewWriterSize(io.MultiWriter(sum, w), 64<<10), sum: sum, enc: newEncoder()}
 	sw.write([]byte(snapshotMagic))
 	version, entry, member, result, subscriber, cursor := byte(snapshotVersion), codeEntry, codeMember, codeResult, codeSubscriber, codeCursor
 	if v.format < 3 {
@@ -85,15 +86,20 @@ func (v *View) persistExtras(sw *snapshotWriter) {
 // snapshotWriter does nothing after its first error.
 type snapshotWriter struct {
 	w   *bufio.Writer
-	sum hash.Hash32
+	sum hash.Hash32 // of what w has flushed
 	enc *encoder
 	err error
 }
 
 func (sw *snapshotWriter) write(p []byte) {
 	if sw.err == nil {
-		sw.sum.Write(p)
 		_, sw.err = sw.w.Write(p)
+	}
+}
+
+func (sw *snapshotWriter) flush() {
+	if sw.err == nil {
+		sw.err = sw.w.Flush()
 	}
 }
 
@@ -105,17 +111,15 @@ func put[T any](sw *snapshotWriter, code func(coder, *T), record *T) {
 	sw.enc.buf.Reset()
 	code(sw.enc, record)
 	if sw.err = sw.enc.err; sw.err == nil {
-		var length [binary.MaxVarintLen64]byte
-		sw.write(length[:binary.PutUvarint(length[:], uint64(sw.enc.buf.Len()))])
+		sw.write(binary.AppendUvarint(sw.w.AvailableBuffer(), uint64(sw.enc.buf.Len())))
 		sw.write(sw.enc.buf.Bytes())
 	}
 }
 
 func (sw *snapshotWriter) finish() error {
+	sw.flush()
 	sw.write(sw.sum.Sum(nil))
-	if sw.err == nil {
-		sw.err = sw.w.Flush()
-	}
+	sw.flush()
 	if sw.err != nil {
 		return fmt.Errorf("fsm: write snapshot: %w", sw.err)
 	}

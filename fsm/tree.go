@@ -298,16 +298,34 @@ type pair[K cmp.Ordered, V any] struct {
 // are larger.
 const editBuild = 1
 
-// treeOf builds a tree from pairs in the order of their keys, from the leaves up.
+// treeOf builds a tree from pairs in the order of their keys.
 func treeOf[K cmp.Ordered, V any](pairs []pair[K, V]) tree[K, V] {
-	var level []*treeNode[K, V]
-	for chunk := range slices.Chunk(pairs, maxKeys) {
-		leaf := &treeNode[K, V]{edit: editBuild, keys: make([]K, len(chunk)), values: make([]V, len(chunk))}
-		for i, p := range chunk {
-			leaf.keys[i], leaf.values[i] = p.key, p.value
-		}
-		level = append(level, leaf)
+	var b treeBuilder[K, V]
+	for i, p := range pairs {
+		b.add(p.key, p.value, uint64(len(pairs)-i))
 	}
+	return b.tree()
+}
+
+// treeBuilder builds a tree from the leaves up.
+type treeBuilder[K cmp.Ordered, V any] struct {
+	leaves []*treeNode[K, V]
+	count  int
+}
+
+// add adds a key that is larger than those before.  left is how many are still to come, with it.
+func (b *treeBuilder[K, V]) add(key K, value V, left uint64) {
+	if b.count%maxKeys == 0 {
+		room := min(left, maxKeys)
+		b.leaves = append(b.leaves, &treeNode[K, V]{edit: editBuild, keys: make([]K, 0, room), values: make([]V, 0, room)})
+	}
+	leaf := b.leaves[len(b.leaves)-1]
+	leaf.keys, leaf.values = append(leaf.keys, key), append(leaf.values, value)
+	b.count++
+}
+
+func (b *treeBuilder[K, V]) tree() tree[K, V] {
+	level := b.leaves
 	for len(level) > 1 {
 		var above []*treeNode[K, V]
 		for chunk := range slices.Chunk(level, maxKeys) {
@@ -319,7 +337,7 @@ func treeOf[K cmp.Ordered, V any](pairs []pair[K, V]) tree[K, V] {
 		}
 		level = above
 	}
-	t := tree[K, V]{count: len(pairs)}
+	t := tree[K, V]{count: b.count}
 	if len(level) > 0 {
 		t.root = level[0]
 	}

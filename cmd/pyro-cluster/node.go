@@ -254,7 +254,9 @@ func (n *node) run(ctx context.Context) error {
 	server := n.serveHTTP(&services, fail)
 	defer server.Close()
 
+	loaded := memory.Loading()
 	raft, err := cluster.Open(ctx, n.clusterOptions())
+	loaded()
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil // told to stop before it had started

@@ -1,7 +1,6 @@
 package snapfile
 
 import (
-	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -24,6 +23,9 @@ const (
 	stateMagic = "pyrosnp\x01"
 	// HeaderBytes is how long the header of a state is.
 	HeaderBytes = 20
+	// windowBytes is how far back the compression looks.  Names are in order, so what is alike is
+	// near, and a small window stays in the processor's cache.
+	windowBytes = 256 << 10
 )
 
 // ErrDamaged means that a state has other bytes than were written.
@@ -40,13 +42,12 @@ func WriteState(w io.Writer, v *fsm.View, index uint64) (bytes int64, err error)
 		return 0, err
 	}
 	z, err := zstd.NewWriter(w, zstd.WithEncoderCRC(true), zstd.WithEncoderConcurrency(1),
-		zstd.WithEncoderLevel(zstd.SpeedFastest))
+		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes))
 	if err != nil {
 		return 0, err
 	}
 	counted := &counter{writer: z}
-	b := bufio.NewWriterSize(counted, 64<<10)
-	err = errors.Join(v.Persist(b), b.Flush(), z.Close())
+	err = errors.Join(v.Persist(counted), z.Close())
 	return counted.bytes, err
 }
 
@@ -65,7 +66,7 @@ func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error)
 	}
 	defer z.Close()
 	counted := &counter{reader: z}
-	if err := s.Restore(bufio.NewReaderSize(counted, 64<<10)); err != nil {
+	if err := s.Restore(counted); err != nil {
 		return 0, 0, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return binary.BigEndian.Uint64(h[8:]), counted.bytes, nil

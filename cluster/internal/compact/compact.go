@@ -1,0 +1,129 @@
+// Package compact keeps raft's log short.
+//
+// Raft takes snapshots, and keeps log entries before them, by the number of entries.  An entry may
+// hold one command or thousands, so this package counts bytes as well.
+package compact
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/journal"
+)
+
+const (
+	// SnapshotBytes is how many bytes of entries there are after a snapshot at least before the
+	// next one is taken.  A node that starts applies them within a fraction of a second.  With a
+	// large state there are more: as many as the state has.  So snapshots cost no more than the
+	// log.
+	SnapshotBytes = 16 << 20
+	// Bytes of events do not count for SnapshotBytes, since to apply them is to copy them.  Else a
+	// node with many events would write its whole state all the time.  They count for LargeLog: the
+	// log's file does not get much larger than that.
+	LargeLog = 64 << 20
+	// trailingBytes is how many bytes of entries stay in the log before a snapshot, for followers
+	// that are behind.  While there are many events, up to trailingEvents stay beside that: a
+	// follower that is started again needs more then.
+	trailingBytes  = 8 << 20
+	trailingEvents = 24 << 20
+)
+
+// A node that has little to write has time for a snapshot, which makes its next start shorter.  So
+// fewer bytes of entries are enough then: calmBytes, and a calmPart of the state.
+const (
+	calmAfter = 500 * time.Millisecond // without another mark of the meter
+	calmBytes = 1 << 20
+	calmPart  = 8
+)
+
+// Snapshot is what is known of the latest one.
+type Snapshot struct {
+	Index      uint64 // of its last entry
+	StateBytes int64  // before compression
+	EventBytes int64  // that were written since
+}
+
+// Compactor takes snapshots by bytes, and has raft keep log entries by bytes.
+type Compactor struct {
+	raft     *raft.Raft
+	meter    *journal.Meter
+	latest   func() Snapshot
+	logger   *slog.Logger
+	trailing uint64 // the most entries to keep before a snapshot
+
+	snapshot sync.WaitGroup // waits for one that is being taken
+}
+
+// New returns a compactor for the log that meter counts.
+func New(r *raft.Raft, meter *journal.Meter, latest func() Snapshot, logger *slog.Logger) *Compactor {
+	return &Compactor{raft: r, meter: meter, latest: latest, logger: logger, trailing: r.ReloadableConfig().TrailingLogs}
+}
+
+// Run works until ctx ends.
+func (c *Compactor) Run(ctx context.Context) {
+	calm := time.NewTimer(calmAfter)
+	defer calm.Stop()
+	for {
+		isCalm := false
+		select {
+		case <-c.meter.Grown:
+			calm.Reset(calmAfter)
+		case <-calm.C:
+			isCalm = true
+		case <-ctx.Done():
+			return
+		}
+		latest := c.latest()
+		err := c.keep(latest)
+		if err == nil && latest.isOld(c.meter.Since(latest.Index), isCalm) {
+			err = c.takeSnapshot(ctx)
+		}
+		if err != nil && ctx.Err() == nil {
+			c.logger.Warn("cluster: the log stays long, since there is no new snapshot", "err", err)
+			select {
+			case <-time.After(10 * time.Second):
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// Wait returns when no snapshot is being taken.  Raft ends one at the latest when it shuts down.
+func (c *Compactor) Wait() { c.snapshot.Wait() }
+
+// isOld reports whether the next snapshot is due, with so many bytes of entries after this one.
+func (s Snapshot) isOld(entries int64, isCalm bool) bool {
+	least := max(SnapshotBytes, s.StateBytes)
+	if isCalm {
+		least = max(calmBytes, s.StateBytes/calmPart)
+	}
+	return entries-s.EventBytes >= least || entries >= max(LargeLog, s.StateBytes)
+}
+
+// keep tells raft how many entries to keep before the next snapshot, which it may take by itself.
+func (c *Compactor) keep(latest Snapshot) error {
+	config := c.raft.ReloadableConfig()
+	config.TrailingLogs = c.meter.Trailing(trailingBytes+min(latest.EventBytes, trailingEvents), c.trailing)
+	return c.raft.ReloadConfig(config)
+}
+
+// takeSnapshot returns when ctx has ended, even without a snapshot: an error of the disk may have
+// ended the goroutine of raft that the snapshot needs.
+func (c *Compactor) takeSnapshot(ctx context.Context) error {
+	done := make(chan error, 1)
+	c.snapshot.Go(func() { done <- c.raft.Snapshot().Error() })
+	select {
+	case err := <-done:
+		if errors.Is(err, raft.ErrNothingNewToSnapshot) {
+			return nil
+		}
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
