@@ -25,6 +25,8 @@ const (
 	// askTimeout is how long one member may take to say what became of a call, while others may
 	// know it as well.  It doubles with each round.
 	askTimeout = 100 * time.Millisecond
+	// glanceTimeout is the same for the one that is asked before the member that was called.
+	glanceTimeout = 5 * time.Millisecond
 	// maxAsked bounds the other members that are asked in one round.
 	maxAsked = 16
 )
@@ -70,6 +72,13 @@ func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeou
 	hangs := errors.Is(c.last, core.ErrSilent)
 	if hangs { // it would only cost time to ask it
 		if err := c.askOthers(ctx, r, id, timeout); isFinal(err) {
+			return err, true
+		}
+	}
+	// A connection that ends mostly does so with its process.  Another member knows more at once,
+	// while each caller would try to connect to this one, one after the other.
+	if others := c.others(r); isCut(c.last) && id.IsShared() && len(others) > 0 {
+		if err := c.ask(ctx, others[0], id, glanceTimeout); isFinal(err) {
 			return err, true
 		}
 	}
