@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/singleflight"
+
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -25,6 +27,7 @@ const (
 type durable struct {
 	*host
 	arrivals arrivals
+	reads    singleflight.Group // see readTogether
 }
 
 // apply runs the command that a call asks for. Its number is that of the call, so that it happens
@@ -113,9 +116,9 @@ func (d *durable) catchUp(ctx context.Context) error {
 	return err
 }
 
-// read returns events of a topic from a number on. If there are none it waits, and then returns
-// none.
-func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]fsm.Event, error) {
+// read returns events of a topic from a number on, as [appendKept] encodes them. If there are none
+// it waits, and then returns none. Other callers may get the same bytes.
+func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]byte, error) {
 	if !d.isRunning() {
 		return nil, errNotRunning()
 	}
@@ -125,7 +128,7 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 	defer over.Stop()
 	for sure := false; ; {
 		more := d.arrivals.next(topic)
-		events, err := d.cluster.ReadEvents(ctx, topic, from, maxBytes)
+		events, err := d.readTogether(ctx, topic, from, maxBytes)
 		if err != nil {
 			return nil, unavailable(err)
 		}
@@ -153,6 +156,22 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 		}
 		sure = true
 	}
+}
+
+// readTogether reads once for all who ask for the same events at the same time, as those do who
+// have waited for them.
+func (d *durable) readTogether(ctx context.Context, topic string, from uint64, maxBytes int) ([]byte, error) {
+	own := false
+	read := func() (any, error) {
+		own = true
+		events, err := d.cluster.ReadEvents(ctx, topic, from, maxBytes)
+		return appendKept(nil, events), err
+	}
+	encoded, err, _ := d.reads.Do(fmt.Sprint(from, " ", maxBytes, " ", topic), read)
+	if !own && len(encoded.([]byte)) == 0 {
+		encoded, err = read() // the other one may have looked too early, or given up
+	}
+	return encoded.([]byte), err
 }
 
 // codeAttribute and numberAttribute of an exception have the code and the number of the

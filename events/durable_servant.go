@@ -206,7 +206,7 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	if err != nil {
 		return err
 	}
-	result.Bytes(appendKept(nil, events))
+	result.Bytes(events)
 	return nil
 }
 

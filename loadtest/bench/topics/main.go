@@ -12,7 +12,7 @@
 //	L              one publisher makes 1,000 events per second for one durable subscriber, which
 //	               acknowledges each: time from the publisher to the subscriber, median and 99th percentile
 //	F              one publisher makes events of 1 MiB for ten subscribers without acknowledgements:
-//	               bytes per second that arrive, over all subscribers
+//	               bytes per second that arrive, over all subscribers; also by raw TCP
 package main
 
 import (
@@ -76,7 +76,7 @@ func run(ctx context.Context, args []string) error {
 	fs.DurationVar(&s.duration, "duration", 3*time.Second, "time measured")
 	fs.StringVar(&s.program, "program", filepath.Join("bin", "pyro-cluster"), "the program pyro-cluster")
 	works := fs.String("work", "P1,P64,P256,L,F", "`works` to do")
-	names := fs.String("systems", "pyro-cluster,jetstream", "`systems` to compare")
+	names := fs.String("systems", "pyro-cluster,jetstream,rawtcp", "`systems` to compare")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func run(ctx context.Context, args []string) error {
 
 // measure starts a system, lets it do all works, and adds a column of results.
 func (s *settings) measure(ctx context.Context, name string, works []string, results map[string][]string) error {
-	systems := map[string]system{"pyro-cluster": &pyroCluster{program: s.program}, "jetstream": &jetStream{}}
+	systems := map[string]system{"pyro-cluster": &pyroCluster{program: s.program}, "jetstream": &jetStream{}, "rawtcp": &rawTCP{}}
 	sys, ok := systems[name]
 	if !ok {
 		return errors.New("no such system")
@@ -124,6 +124,9 @@ func (s *settings) measure(ctx context.Context, name string, works []string, res
 		}[work]
 		if !ok {
 			return fmt.Errorf("no such work: %s", work)
+		}
+		if name == "rawtcp" && work != "F" {
+			continue
 		}
 		result, err := f(ctx, sys)
 		if err != nil {
