@@ -76,7 +76,7 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 		return nil
 	}
 	m.used = max(m.used, int(size))
-	return m.bytes[:size]
+	return m.bytes[:size:size]
 }
 
 // Free implements [experimental.LinearMemory].  It does nothing: the engine may call it while the

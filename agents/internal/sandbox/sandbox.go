@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 	"github.com/tetratelabs/wazero/sys"
@@ -200,12 +201,23 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	config := wazero.NewModuleConfig().WithName("").WithStdout(&running.lines).WithStderr(&running.lines).
 		WithRandSource(rand.Reader).WithSysWalltime().WithSysNanotime().
 		WithNanosleep(func(ns int64) { running.sleep(limited, time.Duration(ns)) })
-	instance, err := s.runtime.InstantiateModule(limited, m.compiled, config)
+	instance, err := s.instantiate(limited, m.compiled, config)
 	if instance != nil {
 		_ = instance.Close(context.WithoutCancel(ctx)) // it only frees memory
 	}
 	running.lines.end()
 	return running.outcome, running.judge(ctx, limited, err)
+}
+
+// instantiate runs a module.  The engine cannot go on without the memory that a module begins with,
+// and only exported memories tell their size before.
+func (s *Sandbox) instantiate(ctx context.Context, m wazero.CompiledModule, config wazero.ModuleConfig) (_ api.Module, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("it could not be started: %v", r)
+		}
+	}()
+	return s.runtime.InstantiateModule(ctx, m, config)
 }
 
 // judge returns why a module has ended, or nil if it has done so by itself.

@@ -287,3 +287,15 @@ func TestMemoryIsCleared(t *testing.T) {
 		}
 	}
 }
+
+// The limit holds for a memory that is not exported, too.
+func TestPrivateMemoryIsLimited(t *testing.T) {
+	t.Parallel()
+	module := concat([]byte("\x00asm\x01\x00\x00\x00"), section(5, []byte{0, 32})) // 2 MiB
+	for name, r := range runners(t) {
+		_, err := r.Run(t.Context(), visitOf(module), &fakeWorld{module: module})
+		if stop, _ := errors.AsType[*Stop](err); stop == nil || stop.Reason != "it wanted 2 MiB of memory, and may have 1 MiB" {
+			t.Errorf("in %s: got %v, want it stopped for its memory", name, err)
+		}
+	}
+}
