@@ -33,10 +33,10 @@ const (
 	trailingEvents = 24 << 20
 )
 
-// A node that has little to write has time for a snapshot, which makes its next start shorter.  So
+// A node that has nothing to write has time for a snapshot, which makes its next start shorter.  So
 // fewer bytes of entries are enough then: calmBytes, and a calmPart of the state.
 const (
-	calmAfter = 500 * time.Millisecond // without another mark of the meter
+	calmAfter = 500 * time.Millisecond // without another entry
 	calmBytes = 1 << 20
 	calmPart  = 8
 )
@@ -68,13 +68,12 @@ func New(r *raft.Raft, meter *journal.Meter, latest func() Snapshot, logger *slo
 func (c *Compactor) Run(ctx context.Context) {
 	calm := time.NewTimer(calmAfter)
 	defer calm.Stop()
-	for {
+	for written := c.meter.Since(0); ; {
 		isCalm := false
 		select {
 		case <-c.meter.Grown:
-			calm.Reset(calmAfter)
 		case <-calm.C:
-			isCalm = true
+			isCalm = c.meter.Since(0) == written
 		case <-ctx.Done():
 			return
 		}
@@ -89,6 +88,10 @@ func (c *Compactor) Run(ctx context.Context) {
 			case <-time.After(10 * time.Second):
 			case <-ctx.Done():
 			}
+		}
+		if !isCalm {
+			written = c.meter.Since(0)
+			calm.Reset(calmAfter)
 		}
 	}
 }
