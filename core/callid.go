@@ -22,6 +22,10 @@ func (id CallID) IsShared() bool {
 // what became of them ([expose.Options].Outcome).
 func (id CallID) IsNoted() bool { return id.token().Noted }
 
+// WithoutNotes returns an id by which a server tells only what it has itself, or finds in its
+// directory.  It does not ask the object then, which would keep a call from taking effect.
+func (id CallID) WithoutNotes() CallID { return CallID(answers.WithoutNotes(string(id))) }
+
 func (id CallID) token() answers.Token {
 	text, _, _ := answers.SplitName(string(id))
 	parsed, _ := answers.ParseID(text) // zero if it is none

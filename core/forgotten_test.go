@@ -431,3 +431,18 @@ func TestConnectTimeoutIsShared(t *testing.T) {
 		}
 	})
 }
+
+// A caller with less patience than the others does not end their wait.
+func TestOwnConnectTimeoutIsNotShared(t *testing.T) {
+	behindWall(t, ProxyOptions{}, func(t *testing.T, w *wall, _ *account, p *Proxy) {
+		w.stop(time.Second)
+		hasty := start(func() error { return p.Call(WithConnectTimeout(t.Context(), time.Millisecond), "sum", nil, 1, 2) })
+		synctest.Wait()
+		if err := p.Call(t.Context(), "sum", nil, 1, 2); err != nil {
+			t.Errorf("the patient caller: %v", err)
+		}
+		if err := <-hasty; !errors.Is(err, python.TimeoutError) {
+			t.Errorf("the hasty caller: got %v, want a time-out", err)
+		}
+	})
+}

@@ -110,9 +110,9 @@ func (p *Proxy) ask(ctx context.Context, id CallID) (answers.Answer, error) {
 		return p.askServer(ctx, name, routed)
 	}
 	short, cancel := context.WithTimeout(ctx, keeperAfter)
-	a, err := p.askServer(short, name, routed)
+	a, err := p.askServer(short, name, false)
 	cancel()
-	if ctx.Err() != nil || err == nil && (!routed || a.State != answers.Elsewhere) {
+	if err == nil || ctx.Err() != nil {
 		return a, err
 	}
 	uri, err := python.ParseURI("PYRO:" + daemonID + "@" + keeper)

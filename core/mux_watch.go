@@ -20,8 +20,9 @@ import (
 // whatever their methods do.  When there is no answer until the next look, new calls go over
 // another connection, while the calls under way go on waiting, as the server may only have been
 // stopped for a moment.  If the connection is heard again it is used again, unless another one has
-// taken its place.  Otherwise it ends, and with it the calls that wait: when PING has had half of
-// SilenceTimeout, and a look before all of it is over, which leaves time to call another server.
+// taken its place.  Otherwise it ends, and with it the calls that wait: when PING has had about
+// half of SilenceTimeout, and a look before all of it is over, which leaves time to call another
+// server.
 //
 // Silence is counted in looks, by the time that each was meant to take: when this process itself
 // was stopped, the server had no chance to be heard, and the first look afterwards says little.
@@ -167,10 +168,10 @@ func (w *muxWatch) look() {
 	m.mu.Unlock()
 	switch {
 	case ended:
-		m.fail(ErrSilent)
 		if m.c.proxy.mux.Load() == nil { // the connection in its place is not answered either
 			m.c.proxy.endConnects(ErrSilent)
 		}
+		m.fail(ErrSilent) // afterwards, since its callers may connect at once
 	case recovered:
 		w.recover()
 	case asked && m.leading.CompareAndSwap(false, true):

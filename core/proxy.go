@@ -463,7 +463,8 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	if m := p.mux.Load(); m != nil || p.plain.Load() {
 		return m, nil
 	}
-	if unheard := p.unheard.Load(); unheard != before {
+	alike := ctx.Value(connectTimeoutKey{}) == nil // it is as patient as the other callers
+	if unheard := p.unheard.Load(); unheard != before && alike {
 		return nil, *unheard // or else each caller would wait for all before it to fail
 	}
 	if err := p.takeSlot(ctx); err != nil {
@@ -471,7 +472,7 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	}
 	c, err := p.connect(ctx)
 	if err != nil {
-		if errors.Is(err, errConnectTimeout) || errors.Is(err, ErrSilent) {
+		if alike && errors.Is(err, errConnectTimeout) || errors.Is(err, ErrSilent) {
 			p.unheard.Store(new(err))
 		}
 		p.freeSlot()

@@ -451,7 +451,7 @@ func contextError(ctx context.Context) error {
 	switch {
 	case errors.Is(cause, ErrClosed):
 		return ErrClosed
-	case errors.Is(cause, err):
+	case errors.Is(cause, err) || cause == ErrSilent:
 		return cause
 	}
 	return fmt.Errorf("%w: %w", err, cause)

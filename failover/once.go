@@ -40,12 +40,15 @@ func (c *call) settle(ctx context.Context, r *replica, id core.CallID) (done boo
 		ctx, cancel = context.WithDeadline(ctx, c.deadline)
 		defer cancel()
 	}
+	err, known := c.glance(ctx, r, id)
 	for timeout := askTimeout; ; timeout = min(2*timeout, 10*askTimeout) {
-		if ended := c.ended(ctx); ended != nil {
+		if ended := c.ended(ctx); ended != nil && !known {
 			c.maybe = true
 			return true, c.fail(join(ended, lost))
 		}
-		err, known := c.askAround(ctx, r, id, timeout)
+		if !known {
+			err, known = c.askAround(ctx, r, id, timeout)
+		}
 		switch {
 		case known && core.OutcomeOf(err) == core.CallNotExecuted:
 			c.tried = append(c.tried, r)
@@ -66,19 +69,26 @@ func (c *call) settle(ctx context.Context, r *replica, id core.CallID) (done boo
 	}
 }
 
+// glance asks another member for a moment when the connection to r has ended, as it mostly does
+// with its process.  That one finds the call in the directory at once, while the callers would try
+// to connect to r one after the other.  Only a result counts, or that the call never runs: r may
+// live, and know more.
+func (c *call) glance(ctx context.Context, r *replica, id core.CallID) (err error, known bool) {
+	id, others := id.WithoutNotes(), c.others(r)
+	if !isCut(c.last) || !id.IsShared() || len(others) == 0 {
+		return nil, false
+	}
+	err = c.ask(ctx, others[0], id, glanceTimeout)
+	e, _ := errors.AsType[*core.ResolveError](err)
+	return err, err == nil || e != nil && e.Outcome == core.CallNotExecuted
+}
+
 // askAround asks the member that was called, and the others if the call may be known to them.
 // Known means that nobody will ever know more.
 func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeout time.Duration) (err error, known bool) {
 	hangs := errors.Is(c.last, core.ErrSilent)
 	if hangs { // it would only cost time to ask it
 		if err := c.askOthers(ctx, r, id, timeout); isFinal(err) {
-			return err, true
-		}
-	}
-	// A connection that ends mostly does so with its process.  Another member knows more at once,
-	// while each caller would try to connect to this one, one after the other.
-	if others := c.others(r); isCut(c.last) && id.IsShared() && len(others) > 0 {
-		if err := c.ask(ctx, others[0], id, glanceTimeout); isFinal(err) {
 			return err, true
 		}
 	}

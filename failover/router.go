@@ -144,25 +144,33 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 }
 
 // ask passes on the question what became of a call, to one member after the other until one knows
-// it.  The client learns that nobody does only if each has said so, or has ended.
+// it.  The client learns that nobody does only if each has said so, or has ended.  It has a
+// connection for such questions, so no session is lost.
 func (s *session) ask(ctx context.Context, r *core.Forwarded) (unheard error) {
 	v := s.group.view.Load()
 	if v == nil {
 		return core.ErrClosed
 	}
-	question := session{group: s.group, visitor: s.visitor} // the client stays with its member
-	defer question.disconnect()
-	answered := false
-	for _, member := range v.candidates {
+	var members, doubted []*replica // those that may hang come last
+	for _, c := range v.candidates {
+		if c.ejected.Load() == 0 {
+			members = append(members, c.replica)
+		} else {
+			doubted = append(doubted, c.replica)
+		}
+	}
+	answered := false // r has a reply
+	for _, member := range append(members, doubted...) {
 		short, cancel := context.WithTimeout(ctx, s.group.opts.ConnectTimeout)
-		err := question.send(short, member.replica, r, s.group.opts.ConnectTimeout)
+		err := s.send(short, member, r, s.group.opts.ConnectTimeout)
 		cancel()
 		switch {
-		case lost(err) == nil:
+		case err == nil:
 			return nil
-		case errors.Is(err, core.ErrUnknownCall):
-			answered = true // r has that reply
-		case question.proxy != nil || !errors.Is(err, syscall.ECONNREFUSED):
+		case errors.Is(err, core.ErrUnknownCall) || lost(err) == nil: // a stock server raises an exception
+			answered = true
+		case s.proxy != nil || !errors.Is(err, syscall.ECONNREFUSED):
+			s.group.suspect(member)
 			unheard = err
 		}
 	}

@@ -193,3 +193,33 @@ func TestOnceThroughRouterIsLost(t *testing.T) {
 		t.Errorf("got %v after %d runs, want that nobody knows the call, after 1", err, ran.Load())
 	}
 }
+
+// The connection to a member breaks while it runs a call.  Its object is not asked about the call,
+// by the other member either: that would keep the call from taking effect.
+func TestBrokenConnectionSparesNotedCall(t *testing.T) {
+	t.Parallel()
+	var conns sync.Map // by their local addresses
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		nc, err := new(net.Dialer).DialContext(ctx, network, address)
+		if err == nil {
+			conns.Store(nc.LocalAddr().String(), nc)
+		}
+		return nc, err
+	}
+	var ran, asked atomic.Int64
+	opts := expose.Options{Outcome: func(context.Context, string) (any, bool, error) {
+		asked.Add(1)
+		return nil, false, nil
+	}}
+	pay := func(ctx context.Context, _ *core.Daemon) (any, error) {
+		ran.Add(1)
+		nc, _ := conns.Load(core.CallInfoFrom(ctx).Peer.String())
+		return "paid", nc.(net.Conn).Close()
+	}
+	p := failover.New("tills", failover.Static(serveOnce(t, opts, pay), serveOnce(t, opts, pay)),
+		failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute, Proxy: core.ProxyOptions{Dial: dial}})
+	defer p.Close()
+	if err := p.Call(t.Context(), "pay", nil); err != nil || ran.Load() != 1 {
+		t.Errorf("got %v after %d runs and %d questions to the object, want one run", err, ran.Load(), asked.Load())
+	}
+}

@@ -68,8 +68,8 @@ func (c *Caller) Name(call uint64) string {
 	return ID{c.session, call}.String() + "@" + c.keeper
 }
 
-// routed stands before the address of a keeper, which may be empty, if the client reaches the
-// server through a router.
+// routed stands in place of the address of a keeper if the client reaches the server through a
+// router.
 const routed = "*"
 
 // Routed returns what the client of a router is told, whose calls pass as they are on the
@@ -78,13 +78,26 @@ func (c *Caller) Routed() []byte {
 	if !c.Kept {
 		return []byte{}
 	}
-	return append(c.session.Append(nil), routed+c.keeper...)
+	return append(c.session.Append(nil), routed...)
 }
 
 // SplitName returns the parts of what Name has returned: the text of the [ID], the address of a
 // keeper or nothing, and whether the call went through a router.
 func SplitName(name string) (id, keeper string, isRouted bool) {
 	id, keeper, _ = strings.Cut(name, "@")
-	keeper, isRouted = strings.CutPrefix(keeper, routed)
-	return id, keeper, isRouted
+	if keeper == routed {
+		return id, "", true
+	}
+	return id, keeper, false
+}
+
+// WithoutNotes returns the name of the same call, as if its object noted nothing.
+func WithoutNotes(name string) string {
+	text, _, _ := SplitName(name)
+	id, err := ParseID(text)
+	if err != nil {
+		return name
+	}
+	id.Noted = false
+	return id.String() + name[len(text):]
 }
