@@ -27,7 +27,7 @@ func BoundSilence(nc net.Conn, limit time.Duration) {
 }
 
 // Sending tells how far the system of the other side has taken what was sent: the bytes that it
-// ever acknowledged, and about how many are still to come.  Zeros mean that nobody knows.
+// ever acknowledged, and how many are still to come.  Zeros mean that nobody knows.
 func Sending(nc net.Conn) (acknowledged uint64, left int) {
 	t, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -39,8 +39,9 @@ func Sending(nc net.Conn) (acknowledged uint64, left int) {
 	}
 	raw.Control(func(fd uintptr) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			acknowledged, left = info.Bytes_acked, int(info.Notsent_bytes+info.Unacked*info.Snd_mss)
+			acknowledged = info.Bytes_acked
 		}
+		left, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) // TCP_INFO counts what is under way in packets
 	})
 	return acknowledged, left
 }

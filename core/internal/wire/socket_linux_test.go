@@ -131,3 +131,17 @@ func TestPollingGivesUp(t *testing.T) { // not parallel, as above
 		}
 	}
 }
+
+// Small messages whose acknowledgements are delayed are not taken for a large one on its way.
+func TestSendingCountsBytes(t *testing.T) {
+	t.Parallel()
+	client, _ := socketPair(t)
+	for sent := 1; sent <= 200; sent++ {
+		if _, err := client.Write([]byte{0}); err != nil {
+			t.Fatal(err)
+		}
+		if _, left := Sending(client); left > sent {
+			t.Fatalf("%d bytes are still to come, of %d that were sent", left, sent)
+		}
+	}
+}
