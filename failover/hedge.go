@@ -52,9 +52,14 @@ func (c *pace) observe(took int64) {
 	}
 }
 
-// pace returns that of a method; nil if there are too many methods.
-func (p *Proxy) pace(method string) *pace {
-	known := p.paces.Load()
+// paces are those of a group's methods.  The map is replaced as a whole.
+type paces struct {
+	byMethod atomic.Pointer[map[string]*pace]
+}
+
+// of returns the pace of a method; nil if there are too many methods.
+func (p *paces) of(method string) *pace {
+	known := p.byMethod.Load()
 	if known != nil {
 		if found := (*known)[method]; found != nil || len(*known) >= maxPaces {
 			return found
@@ -64,7 +69,7 @@ func (p *Proxy) pace(method string) *pace {
 	if known != nil {
 		maps.Copy(next, *known)
 	}
-	p.paces.CompareAndSwap(known, &next) // whoever loses measures from the next call on
+	p.byMethod.CompareAndSwap(known, &next) // whoever loses measures from the next call on
 	return next[method]
 }
 
@@ -106,7 +111,7 @@ type hedge struct {
 // hedged sends the request to r, and to another member as well if r takes long.  If that one
 // answers first, it is c.other, and the result is its.
 func (c *call) hedged(ctx context.Context, r *replica, limit time.Time) error {
-	p, usual := c.p, c.p.pace(c.req.name)
+	p, usual := c.p, c.p.paces.of(c.req.name)
 	ctx, cancel := context.WithDeadline(ctx, limit)
 	defer cancel()
 	if usual == nil || usual.Load() == 0 {

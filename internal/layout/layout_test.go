@@ -29,7 +29,7 @@ var allowed = map[string][]string{
 	"core/internal/trace":      {"core/internal/wire"},
 	"core/internal/connect":    {"core/expose", "core/internal/wire", "core/python"},
 	"core/internal/iterator":   {"core/python"},
-	"core/internal/methods":    {"core/internal/msgpack"},
+	"core/internal/methods":    {"core/internal/msgpack", "core/python"},
 	"core/internal/msgpack":    {"core/internal/bounds"},
 	"core/internal/dial":       {"core/internal/wire", "core/python"},
 	"core/internal/inside":     {},
@@ -54,7 +54,7 @@ var allowed = map[string][]string{
 	"events/topic":   {"core/python/re"},
 	"replica":        {"core", "core/expose", "core/python", "events", "failover", "naming"},
 	"agents":         {"acl", "agents/internal/sandbox", "core", "core/expose", "core/python", "events", "failover", "naming"},
-	"cluster":        {"cluster/internal/ballot", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener"},
+	"cluster":        {"cluster/internal/ballot", "cluster/internal/compact", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener"},
 	"tracing":        {"core", "core/python", "failover"},
 	"metrics":        {"core", "core/python", "failover"}, // for programs that use the library: no raft comes with it
 	"metrics/node":   {"cluster", "events", "fsm", "replica/conductor"},
@@ -66,6 +66,7 @@ var allowed = map[string][]string{
 
 	"cluster/backups":            {"cluster", "cluster/internal/retention", "cluster/internal/space", "fsm"},
 	"cluster/internal/ballot":    {},
+	"cluster/internal/compact":   {"cluster/internal/journal"},
 	"cluster/internal/dead":      {},
 	"cluster/internal/dialer":    {},
 	"cluster/internal/durable":   {},

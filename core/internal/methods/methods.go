@@ -1,4 +1,5 @@
-// Package methods is what a client knows of the methods of an object that it is connected to.
+// Package methods is what a client knows of the methods of an object that it is connected to, and
+// how a call names an attribute.
 package methods
 
 import (
