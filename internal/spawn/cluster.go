@@ -34,6 +34,7 @@ type Cluster struct {
 	Command func(machine string, args ...string) *exec.Cmd
 
 	port  int
+	claim net.Listener // see claimPorts; nil on Machines, and after Stop
 	hosts []string
 	front []front
 	nodes []*Process // nil while a node is down
@@ -51,7 +52,7 @@ func (c *Cluster) Start(ctx context.Context, size int) error {
 		for i := range size {
 			c.hosts = append(c.hosts, fmt.Sprintf("127.0.0.%d", i+1))
 		}
-		if c.port, err = freePorts(c.hosts); err != nil {
+		if c.port, c.claim, err = claimPorts(c.hosts, func() int { return rand.IntN(portBlocks) }); err != nil {
 			return err
 		}
 	}
@@ -167,6 +168,10 @@ func (c *Cluster) Signal(i int, s syscall.Signal) error { return c.nodes[i].Sign
 func (c *Cluster) Stop(s syscall.Signal) error {
 	err := EndAll(s, c.nodes...)
 	clear(c.nodes)
+	if c.claim != nil {
+		c.claim.Close()
+		c.claim = nil
+	}
 	return err
 }
 
@@ -204,15 +209,29 @@ func (c *Cluster) PyroEnv() []string {
 	}
 }
 
-// freePorts finds a port such that it and the three after it are free on all hosts.
-func freePorts(hosts []string) (int, error) {
+// A cluster has a block of ports: four for each node, and one that marks the block as taken.  They
+// are below those that the kernel gives to clients, and those that tests choose.
+const (
+	firstPort  = 10000
+	blockPorts = 5
+	portBlocks = 1400
+)
+
+// claimPorts finds a block whose ports are free on all hosts, and returns the first.  Nodes listen
+// only a while later, and not while they are down.  So claim listens on the last port meanwhile,
+// and other clusters, also of other processes, leave the block alone.
+func claimPorts(hosts []string, block func() int) (port int, claim net.Listener, err error) {
 	for range 100 {
-		port := 20000 + 4*rand.IntN(2500) // below the ports that the kernel gives to clients
-		if portsFree(hosts, port) {
-			return port, nil
+		port = firstPort + blockPorts*block()
+		if claim, err = net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port+blockPorts-1))); err != nil {
+			continue
 		}
+		if portsFree(hosts, port) {
+			return port, claim, nil
+		}
+		claim.Close()
 	}
-	return 0, errors.New("found no four free ports in a row")
+	return 0, nil, errors.New("found no five free ports in a row")
 }
 
 func portsFree(hosts []string, port int) bool {
