@@ -1,6 +1,10 @@
 package sandbox
 
-import "github.com/tetratelabs/wazero/experimental"
+import (
+	"errors"
+
+	"github.com/tetratelabs/wazero/experimental"
+)
 
 const pageBytes = 1 << 16
 
@@ -62,20 +66,26 @@ func (s spareMemory) empty() {
 // linearMemory is that of a module, which has at most one.
 type linearMemory struct {
 	region
-	used   int // bytes that the module could reach
-	wanted int // bytes that it did not get
+	used   int  // bytes that the module could reach
+	wanted int  // bytes that it did not get
+	begun  bool // it has got the memory that it begins with
 }
 
 // Allocate implements [experimental.MemoryAllocator].
 func (m *linearMemory) Allocate(_, _ uint64) experimental.LinearMemory { return m }
 
-// Reallocate implements [experimental.LinearMemory].
+// errNoMemory ends the start of a module.  Only growing can be refused by an answer.
+var errNoMemory = errors.New("no memory to begin with")
+
+// Reallocate implements [experimental.LinearMemory].  It panics with errNoMemory.
 func (m *linearMemory) Reallocate(size uint64) []byte {
 	if size > uint64(len(m.bytes)) {
-		m.wanted = int(size)
+		if m.wanted = int(size); !m.begun {
+			panic(errNoMemory)
+		}
 		return nil
 	}
-	m.used = max(m.used, int(size))
+	m.used, m.begun = max(m.used, int(size)), true
 	return m.bytes[:size:size]
 }
 

@@ -209,12 +209,13 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	return running.outcome, running.judge(ctx, limited, err)
 }
 
-// instantiate runs a module.  The engine cannot go on without the memory that a module begins with,
-// and only exported memories tell their size before.
+// instantiate runs a module, unless it wants too much memory to begin with.
 func (s *Sandbox) instantiate(ctx context.Context, m wazero.CompiledModule, config wazero.ModuleConfig) (_ api.Module, err error) {
 	defer func() {
-		if r := recover(); r != nil {
-			err = fmt.Errorf("it could not be started: %v", r)
+		if r := recover(); r == errNoMemory {
+			err = errNoMemory
+		} else if r != nil {
+			panic(r)
 		}
 	}()
 	return s.runtime.InstantiateModule(ctx, m, config)
