@@ -54,8 +54,8 @@ func TestSnapshotWithEvents(t *testing.T) {
 		}
 	}
 	write(2 * compact.SnapshotBytes)
-	if end := n.disk.snapshots.end(); end.index > 0 {
-		t.Errorf("after %d bytes of events: got a snapshot; its last entry is %d", 2*compact.SnapshotBytes, end.index)
+	if end := n.disk.snapshots.end(); n.compactor.IsDue(false) || end.index > 0 {
+		t.Errorf("after %d bytes of events: got a snapshot, or one is due; its last entry is %d", 2*compact.SnapshotBytes, end.index)
 	}
 	write(compact.LargeLog - 2*compact.SnapshotBytes)
 	eventually(t, "a snapshot", func() error {

@@ -77,9 +77,8 @@ func (c *Compactor) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		latest := c.latest()
-		err := c.keep(latest)
-		if err == nil && latest.isOld(c.meter.Since(latest.Index), isCalm) {
+		err := c.keep()
+		if err == nil && c.IsDue(isCalm) {
 			err = c.takeSnapshot(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -99,6 +98,12 @@ func (c *Compactor) Run(ctx context.Context) {
 // Wait returns when no snapshot is being taken.  Raft ends one at the latest when it shuts down.
 func (c *Compactor) Wait() { c.snapshot.Wait() }
 
+// IsDue reports whether it is time for a snapshot.  isCalm says that writes have paused.
+func (c *Compactor) IsDue(isCalm bool) bool {
+	latest := c.latest()
+	return latest.isOld(c.meter.Since(latest.Index), isCalm)
+}
+
 // isOld reports whether the next snapshot is due, with so many bytes of entries after this one.
 func (s Snapshot) isOld(entries int64, isCalm bool) bool {
 	least := max(SnapshotBytes, s.StateBytes)
@@ -109,9 +114,9 @@ func (s Snapshot) isOld(entries int64, isCalm bool) bool {
 }
 
 // keep tells raft how many entries to keep before the next snapshot, which it may take by itself.
-func (c *Compactor) keep(latest Snapshot) error {
+func (c *Compactor) keep() error {
 	config := c.raft.ReloadableConfig()
-	config.TrailingLogs = c.meter.Trailing(trailingBytes+min(latest.EventBytes, trailingEvents), c.trailing)
+	config.TrailingLogs = c.meter.Trailing(trailingBytes+min(c.latest().EventBytes, trailingEvents), c.trailing)
 	return c.raft.ReloadConfig(config)
 }
 
