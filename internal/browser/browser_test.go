@@ -90,6 +90,13 @@ func launch(t *testing.T) context.Context {
 	if os.Geteuid() == 0 {
 		opts = append(opts, chromedp.NoSandbox) // Chromium has none for root
 	}
+	// Chromium leaves a folder behind.  It has a socket in it, for which t.TempDir may be too long.
+	tmp, err := os.MkdirTemp("", "page")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(tmp) })
+	opts = append(opts, chromedp.Env("TMPDIR="+tmp))
 	allocator, end := chromedp.NewExecAllocator(context.Background(), opts...)
 	ctx, cancel := chromedp.NewContext(allocator)
 	t.Cleanup(func() { cancel(); end() })
