@@ -171,7 +171,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	switch {
 	case c.forwarder != nil && c.forwards.shared != nil:
 		a[wire.AnnotationAbilities] = wire.PackedAbilities
-		if kept := &c.forwards.shared.kept; kept.Keeps && m.HasAnnotation(wire.AnnotationKept) {
+		if kept := &c.forwards.shared.kept; kept.Needed && m.HasAnnotation(wire.AnnotationKept) {
 			a[wire.AnnotationKept] = kept.Routed()
 		}
 	case m.HasAbility(wire.AbilityMux) && m.Serializer == msgpackID && c.Pyro4 == nil && c.forwarder == nil:

@@ -144,8 +144,8 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 }
 
 // ask passes on the question what became of a call, to one member after the other until one knows
-// it.  The client learns that nobody does only if each has said so, or has ended.  It has a
-// connection for such questions, so no session is lost.
+// it.  The client learns that nobody does only if each has said so, or has ended.  The client
+// stays with the member that was asked last: a Go proxy has a connection for the question alone.
 func (s *session) ask(ctx context.Context, r *core.Forwarded) (unheard error) {
 	v := s.group.view.Load()
 	if v == nil {

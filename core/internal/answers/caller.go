@@ -5,8 +5,8 @@ import "strings"
 // Caller numbers the calls that a client makes on one connection. It belongs to one goroutine at a
 // time.
 type Caller struct {
-	Keeps bool // the object has methods whose answers are to be kept
-	Kept  bool // the server has room for answers; if not, calls that need it are not to be made
+	Needed bool // the object has methods whose answers are to be kept
+	Kept   bool // the server has room for answers; if not, calls that need it are not to be made
 
 	session Token
 	keeper  string // address of another process that may know the answers, or routed; mostly empty
@@ -18,7 +18,7 @@ type Caller struct {
 // NewCaller reads what the server says about the answers that it keeps: a token and the address of
 // a keeper, or nothing.
 func NewCaller(data []byte) (c Caller) {
-	c.Keeps = true
+	c.Needed = true
 	if len(data) >= TokenBytes {
 		c.session, c.Kept = ParseToken(data[:TokenBytes])
 		c.keeper = string(data[TokenBytes:])
