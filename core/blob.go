@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"maps"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -88,26 +88,21 @@ func (v *Invocation) blob() (*Blob, error) {
 }
 
 // blobFormat returns the serializer of a call with a blob, and the annotations that it needs.
-func (c *clientConn) blobFormat(v *Invocation, b *Blob, o *outgoing) (python.Serializer, *outgoing, error) {
+func (c *clientConn) blobFormat(v *Invocation, b *Blob, o *outgoing.Values) (python.Serializer, *outgoing.Values, error) {
 	target, err := python.Marshal{}.AppendValue(nil, python.Tuple{b.info, c.object, v.method})
 	if err != nil {
 		return nil, nil, &LocalError{Err: fmt.Errorf("core: %s: info of the blob: %w", v.method, err)}
 	}
-	own := *o
-	own.annotations = maps.Clone(o.annotations)
-	if own.annotations == nil {
-		own.annotations = make(Annotations, 1)
-	}
-	own.annotations[wire.AnnotationBlob] = target
+	o = o.With(wire.AnnotationBlob, target)
 	if b.serializer == nil {
-		return c.serializer, &own, nil
+		return c.serializer, o, nil
 	}
 	version := wire.ProtocolVersion
 	if c.Pyro4 != nil {
 		version = wire.Version48
 	}
 	s, err := c.proxy.opts.serializerFor(version, b.serializer.Name())
-	return s, &own, err
+	return s, o, err
 }
 
 // appendRequest appends the payload of a call with the blob.

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"maps"
 	"net"
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/trace"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
@@ -124,12 +124,12 @@ type servedCallKey struct{}
 // Value makes the call known to [CallInfoFrom].
 func (c *servedCall) Value(key any) any {
 	switch key.(type) {
-	case servedCallKey:
+	case servedCallKey, annotatedKey:
 		return c
 	case callIDKey:
 		return c.conn.kept.Name(c.number)
-	case outgoingKey:
-		return outgoingFrom(c.Context).serving(&c.info)
+	case outgoing.Key:
+		return outgoing.From(c.Context).Serving(c.info.CorrelationID, trace.In(c.info.Annotations))
 	}
 	return c.Context.Value(key)
 }
@@ -152,6 +152,23 @@ func CallInfoFrom(ctx context.Context) *CallInfo {
 		return &call.info
 	}
 	return nil
+}
+
+// annotatedKey finds the context of a method, without making a CallInfo.
+type annotatedKey struct{}
+
+func (c *servedCall) annotation(id string) (string, bool) {
+	data, ok := c.info.Annotations[id]
+	return string(data), ok
+}
+
+// RequestAnnotation returns an annotation of the call that ctx belongs to.  It costs less than
+// [CallInfoFrom].  It returns false if there is no such annotation, and outside of a served call.
+func RequestAnnotation(ctx context.Context, id string) (data string, ok bool) {
+	if call, ok := ctx.Value(annotatedKey{}).(interface{ annotation(string) (string, bool) }); ok {
+		return call.annotation(id)
+	}
+	return "", false
 }
 
 // SetPrincipal says who the client is, within [DaemonOptions.ValidateHandshake]: the calls of its
@@ -197,58 +214,28 @@ func AnnotateReply(ctx context.Context, id string, data []byte) {
 	call.reply[id] = bytes.Clone(data)
 }
 
-// outgoing is what a context adds to the calls made with it; it is not changed.
-type outgoing struct {
-	annotations   Annotations
-	correlationID [16]byte
-	hasID         bool
-	reply         *Annotations // where those of the reply go; nil if nobody asks
-}
-
-type outgoingKey struct{}
-
-// outgoingFrom returns what calls with ctx carry.
-func outgoingFrom(ctx context.Context) *outgoing {
-	if out, ok := ctx.Value(outgoingKey{}).(*outgoing); ok {
-		return out
-	}
-	return &nothing
-}
-
-var nothing outgoing
-
-// withID returns what calls carry whose method serves the call of that correlation id.
-func (o *outgoing) withID(id [16]byte) *outgoing {
-	out := *o
-	out.correlationID, out.hasID = id, true
-	return &out
-}
-
-// WithAnnotations returns a context whose calls carry the annotations in addition to those it had.
-// They are not copied.
+// WithAnnotations returns a context whose calls carry a copy of the annotations, in addition to
+// those it had.
 func WithAnnotations(ctx context.Context, a Annotations) context.Context {
-	out := *outgoingFrom(ctx)
-	merged := maps.Clone(out.annotations)
-	if merged == nil {
-		merged = make(Annotations, len(a))
+	ctx, out := outgoing.Extend(ctx)
+	for id, data := range a {
+		out.Annotate(id, data)
 	}
-	maps.Copy(merged, a)
-	out.annotations = merged
-	return context.WithValue(ctx, outgoingKey{}, &out)
+	return ctx
 }
 
 // WithReplyAnnotations returns a context whose calls store the annotations of their replies in a:
 // one call after the other, as each overwrites what the one before left.  A call without a reply
 // leaves a as it was.
 func WithReplyAnnotations(ctx context.Context, a *Annotations) context.Context {
-	out := *outgoingFrom(ctx)
-	out.reply = a
-	return context.WithValue(ctx, outgoingKey{}, &out)
+	ctx, out := outgoing.Extend(ctx)
+	out.Reply = (*map[string][]byte)(a)
+	return ctx
 }
 
 // WantsReplyAnnotations reports whether calls with ctx store the annotations of their replies.
 // Such calls have to be made one after the other.
-func WantsReplyAnnotations(ctx context.Context) bool { return outgoingFrom(ctx).reply != nil }
+func WantsReplyAnnotations(ctx context.Context) bool { return outgoing.From(ctx).Reply != nil }
 
 type connectTimeoutKey struct{}
 
@@ -261,7 +248,9 @@ func WithConnectTimeout(ctx context.Context, d time.Duration) context.Context {
 // WithCorrelationID returns a context whose calls carry id.  Calls made by a method inherit the id
 // of the call it serves.
 func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
-	return context.WithValue(ctx, outgoingKey{}, outgoingFrom(ctx).withID(id))
+	ctx, out := outgoing.Extend(ctx)
+	out.CorrelationID, out.HasID = id, true
+	return ctx
 }
 
 // annotationForwarded is in the CONNECT of a daemon that passes on calls.  Its data is the address

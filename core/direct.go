@@ -3,7 +3,6 @@ package core
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
@@ -249,8 +248,8 @@ func (c *servedCall) timedOut(err error) bool {
 
 // setDeadline gives a call the time that its caller has left.
 func (c *servedCall) setDeadline(m *wire.Message) {
-	if data, ok := m.Annotation(wire.AnnotationDeadline); ok && len(data) == 4 {
-		c.deadline = time.Now().Add(time.Duration(binary.BigEndian.Uint32(data)) * time.Millisecond)
+	if wait, ok := m.Patience(); ok {
+		c.deadline = time.Now().Add(wait)
 	}
 }
 

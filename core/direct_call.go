@@ -1,11 +1,12 @@
 package core
 
 import (
-	"encoding/binary"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/trace"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -16,6 +17,7 @@ type directCall struct {
 	conn          *serverConn
 	method        *method
 	full          atomic.Pointer[servedCall]
+	annotations   string   // of the request, as it had them; empty if it had a deadline alone
 	number        uint64   // of a call whose answer is kept; 0 for others
 	correlationID [16]byte // not set of a call with callUnnamed
 	timing        uint64   // ms from the start of the program to the deadline, 0 if the caller has none, then callUnnamed, and the sequence number in the low 16 bits
@@ -51,6 +53,7 @@ func (c *directCall) served() *servedCall {
 		}
 		s := &servedCall{Context: c.conn.ctx, conn: c.conn, answered: known == &endedCall, info: CallInfo{Object: c.method.object, Method: c.method.Name,
 			Peer: c.conn.peer, TLS: c.conn.tls, Principal: c.conn.principal, Serializer: "msgpack", Sequence: uint16(c.timing), CorrelationID: c.correlationID, Native: c.conn.ours}}
+		s.info.Annotations = wire.AnnotationMap(c.annotations)
 		if c.bounded() {
 			s.deadline = c.deadline()
 		}
@@ -82,7 +85,10 @@ func (c *directCall) Deadline() (time.Time, bool) {
 	if !c.bounded() {
 		return c.conn.ctx.Deadline()
 	}
-	return c.served().Deadline()
+	if _, ok := c.conn.ctx.Deadline(); ok {
+		return c.served().Deadline()
+	}
+	return c.deadline(), true
 }
 
 func (c *directCall) Done() <-chan struct{} {
@@ -105,15 +111,13 @@ func (c *directCall) Value(key any) any {
 		return c.served()
 	case callIDKey:
 		return c.conn.kept.Name(c.number)
-	case outgoingKey:
-		s := c.full.Load() // is there if the request has annotations
+	case annotatedKey:
+		return c
+	case outgoing.Key:
 		if c.timing&callUnnamed != 0 {
-			s = c.served()
+			return c.served().Value(key)
 		}
-		if s != nil && s != &endedCall {
-			return outgoingFrom(c.conn.ctx).serving(&s.info)
-		}
-		return outgoingFrom(c.conn.ctx).withID(c.correlationID)
+		return outgoing.From(c.conn.ctx).Serving(c.correlationID, trace.Of(c.annotations))
 	}
 	return c.conn.ctx.Value(key)
 }
@@ -172,13 +176,14 @@ func (c *turn) nextUnnamed(timing uint64, method *method) *directCall {
 
 // annotate takes the annotations of a request.
 func (c *directCall) annotate(m *wire.Message) {
-	if wire.IsDeadlineAlone(m.Annotations) { // all that most requests have
-		c.setDeadline(time.Now().Add(time.Duration(binary.BigEndian.Uint32(m.Annotations[8:])) * time.Millisecond))
-		return
+	if !wire.IsDeadlineAlone(m.Annotations) { // that is all that most requests have
+		c.annotations = string(m.Annotations)
 	}
-	s := c.served()
-	s.info.Annotations = m.AnnotationMap()
-	if s.setDeadline(m); !s.deadline.IsZero() {
-		c.setDeadline(s.deadline)
+	if wait, ok := m.Patience(); ok {
+		c.setDeadline(time.Now().Add(wait))
 	}
+}
+
+func (c *directCall) annotation(id string) (string, bool) {
+	return wire.FindAnnotation(c.annotations, id)
 }

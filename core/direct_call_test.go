@@ -3,10 +3,12 @@ package core
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 )
 
 // serveDirect serves one method that is run without boxing, and returns proxies of both kinds for
@@ -109,7 +111,7 @@ func TestCorrelationIDOfOneway(t *testing.T) {
 		if infoFirst {
 			i.info = CallInfoFrom(ctx).CorrelationID
 		}
-		i.calls = outgoingFrom(ctx).correlationID
+		i.calls = outgoing.From(ctx).CorrelationID
 		i.info = CallInfoFrom(ctx).CorrelationID
 		infoFirst = !infoFirst
 		got <- i
@@ -137,6 +139,42 @@ func TestCorrelationIDOfOneway(t *testing.T) {
 	for _, id := range [][16]byte{{}, {1, 2, 3}} {
 		if i := oneway(WithCorrelationID(t.Context(), id)); i.info != id || i.calls != id {
 			t.Errorf("got %x and %x, want %x", i.info, i.calls, id)
+		}
+	}
+}
+
+// Annotations arrive, and those of the reply come back, however the call travels: in a packed
+// message, in one of its own, or on a plain connection.
+func TestRequestAnnotation(t *testing.T) {
+	t.Parallel()
+	if _, ok := RequestAnnotation(t.Context(), "NOTE"); ok {
+		t.Error("got an annotation outside of a call")
+	}
+	_, proxies := serveDirect(t, func(ctx context.Context, _ *expose.Decoder, result *expose.Encoder) error {
+		note, ok := RequestAnnotation(ctx, "NOTE")
+		if data, known := CallInfoFrom(ctx).Annotations["NOTE"]; string(data) != note || known != ok {
+			t.Errorf("got %.20q, %t, but CallInfo has %.20q, %t", note, ok, data, known)
+		}
+		if note == "answer" {
+			AnnotateReply(ctx, "BACK", []byte("yes"))
+		}
+		result.String(fmt.Sprint(note, ok))
+		return nil
+	})
+	for kind, p := range proxies {
+		var reply Annotations
+		for _, note := range []string{"answer", "", strings.Repeat("x", 20<<10), "none"} {
+			ctx, want := WithReplyAnnotations(t.Context(), &reply), "false"
+			if note != "none" {
+				ctx, want = WithAnnotations(ctx, Annotations{"AAAA": {1}, "NOTE": []byte(note)}), note+"true"
+			}
+			var got string
+			if err := p.Call(ctx, "run", &got); err != nil || got != want {
+				t.Errorf("%s: got %.20q, %v, want %.20q", kind, got, err, want)
+			}
+			if _, ok := reply["BACK"]; ok != (note == "answer") {
+				t.Errorf("%s, %.20q: the reply has %q", kind, note, reply)
+			}
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -303,7 +304,7 @@ func (c *turn) forwardNext(m wire.Message, err error) (goesOn bool) {
 		if _, err := c.Write(c.out); err != nil {
 			return false
 		}
-		c.out = wire.KeepLarge(c.out)
+		c.out = buffers.KeepLarge(c.out)
 	}
 	return goesOn
 }

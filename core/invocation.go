@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -131,7 +132,7 @@ func (v *Invocation) Free() {
 	if v.large && v.Result.Memory == nil {
 		v.reply = nil // it was given away
 	}
-	args, reply := wire.KeepLarge(v.Args.B), wire.KeepLarge(v.reply)
+	args, reply := buffers.KeepLarge(v.Args.B), buffers.KeepLarge(v.reply)
 	v.Result = expose.Decoder{}
 	v.Args = expose.Encoder{}
 	v.invoked = invoked{} // not in one assignment with Args, for which both would be made and copied
@@ -196,7 +197,7 @@ func (v *Invocation) appendPayload(dst []byte, s python.Serializer, object strin
 		}
 		return s.AppendRequest(dst, r)
 	}
-	dst = wire.Grown(dst, len(v.Args.B)+len(v.Args.Large)+len(object)+len(v.method)+32)
+	dst = buffers.Grown(dst, len(v.Args.B)+len(v.Args.Large)+len(object)+len(v.method)+32)
 	dst, cut, err := v.appendArguments(msgpack.AppendTarget(dst, object, v.method))
 	if err == nil && v.Args.Large != nil {
 		dst = slices.Insert(dst, cut, v.Args.Large...)

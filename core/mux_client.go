@@ -15,8 +15,10 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -95,6 +97,7 @@ const (
 func newMuxConn(c *clientConn) *muxConn {
 	m := &muxConn{c: c, lead: make(chan struct{}, 1), closed: make(chan struct{})}
 	m.in = replyReader{ReplyReader: wire.NewReplyReader(c.Conn, &m.in, c.packs), m: m}
+	m.in.interrupt.Conn = c.Socket
 	m.scatters = wire.Scatters(c.Socket)
 	m.watch.init(m)
 	m.room.L = &m.mu
@@ -134,6 +137,7 @@ func (m *muxConn) fail(err error) {
 		close(m.closed)
 		m.c.proxy.leave(m)
 		m.c.Close()
+		m.in.interrupt.Close()
 		for _, s := range slots {
 			s.fail(m.c.fault(opRead, s.start < sent || !m.c.exact, err))
 		}
@@ -175,7 +179,7 @@ type request struct {
 	v        *Invocation
 	conn     *clientConn
 	method   *methods.Method // nil if v calls something else
-	out      *outgoing
+	out      *outgoing.Values
 	flags    uint16
 	patience int64  // milliseconds that the caller waits; 0 is without end
 	callID   uint64 // if the server keeps the answer
@@ -205,11 +209,10 @@ func (r *request) append(b []byte, seq uint16) (_ []byte, cut int, err error) {
 	if r.method != nil && r.method.Kept {
 		b = wire.AppendCallID(b, r.callID)
 	}
-	if len(r.out.annotations) > 0 {
-		if b, err = wire.AppendAnnotations(b, r.out.annotations); err != nil {
-			return b[:start], 0, r.v.unsent(err)
-		}
+	if r.out.Err != nil {
+		return b[:start], 0, r.v.unsent(r.out.Err)
 	}
+	b = append(b, r.out.Annotations...)
 	if r.patience > 0 {
 		b = wire.AppendDeadline(b, r.patience)
 	}
@@ -230,9 +233,9 @@ func (r *request) append(b []byte, seq uint16) (_ []byte, cut int, err error) {
 	h := b[start : start+wire.HeaderBytes]
 	binary.BigEndian.PutUint64(h[8:], uint64(r.flags)<<48|uint64(seq)<<32|uint64(body-annotations))
 	binary.BigEndian.PutUint32(h[16:], uint32(annotations))
-	if r.out.hasID {
+	if r.out.HasID {
 		h[9] |= wire.FlagCorrelationID
-		copy(h[20:], r.out.correlationID[:])
+		copy(h[20:], r.out.CorrelationID[:])
 	}
 	return b, cut, nil
 }
@@ -410,7 +413,7 @@ func (m *muxConn) takeSlot() *slot {
 }
 
 func (m *muxConn) giveBack(s *slot) {
-	s.Body = wire.KeepLarge(s.Body)
+	s.Body = buffers.KeepLarge(s.Body)
 	s.state.Store(slotFree)
 	m.mu.Lock()
 	m.free = append(m.free, s)
@@ -523,7 +526,7 @@ func (m *muxConn) putBackLocked(left ...[]byte) {
 // wroteLocked keeps the memory of what was written, and ends the connection if that failed.
 func (m *muxConn) wroteLocked(out []byte, err error) {
 	if m.spare = out[:0]; cap(out) > keepSharedBytes {
-		m.spare = wire.KeepLarge(out)
+		m.spare = buffers.KeepLarge(out)
 	}
 	if err != nil {
 		m.mu.Unlock()
@@ -718,7 +721,7 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 	if err != nil {
 		return err
 	}
-	r := request{v: v, conn: m.c, method: method, out: outgoingFrom(ctx), flags: flags}
+	r := request{v: v, conn: m.c, method: method, out: outgoing.From(ctx), flags: flags}
 	if deadline, ok := ctx.Deadline(); ok {
 		r.patience = max(time.Until(deadline).Milliseconds(), 1)
 	}
@@ -742,17 +745,17 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 		v.setValue(nil)
 		return nil
 	}
-	if r.out.reply != nil {
-		*r.out.reply = reply.AnnotationMap()
-	}
-	err = m.take(s, reply, v)
+	err = m.take(s, reply, v, r.out)
 	m.giveBack(s)
 	return err
 }
 
 // take makes the payload of a reply the result of v, or returns the exception in it.
-func (m *muxConn) take(s *slot, reply wire.Message, v *Invocation) error {
+func (m *muxConn) take(s *slot, reply wire.Message, v *Invocation, out *outgoing.Values) error {
 	v.received += reply.Size
+	if out.Reply != nil {
+		*out.Reply = reply.AnnotationMap()
+	}
 	switch {
 	case reply.Type != wire.MsgResult:
 		return m.badReply(wire.ErrMessageType(reply.Type, "5"))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -13,10 +14,14 @@ import (
 // This is the road of nearly all calls between programs of this project, so it is short: it tries
 // nothing that a small call does not need.
 func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) bool {
-	if !m.c.packs || v.named && v.encode(m.c.proxy.daemon(ctx)) != nil || !v.fitsPacked() || outgoingFrom(ctx) != &nothing {
+	if !m.c.packs || v.named && v.encode(m.c.proxy.daemon(ctx)) != nil || !v.fitsPacked() {
 		return false
 	}
-	if v.flags != 0 && v.out == nil && ctx.Done() == nil && m.postAgain(v) {
+	carried := outgoing.From(ctx)
+	if !carried.FitsPacked() {
+		return false
+	}
+	if v.flags != 0 && carried == &outgoing.None && v.out == nil && ctx.Done() == nil && m.postAgain(v) {
 		return true
 	}
 	method := m.c.members.methods.Find(v.method)
@@ -55,7 +60,7 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		}
 	}
 	before := len(m.out)
-	out, size := m.pack.Call(m.out, seq, method.Number, v.Args.N, v.Args.B, patience, callID)
+	out, size := m.pack.Call(m.out, seq, method.Number, v.Args.N, v.Args.B, carried.Annotations, patience, callID)
 	m.out = out
 	m.queued += uint64(len(out) - before)
 	v.sent += size
@@ -74,7 +79,7 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		*err = m.brokenBy(ctx, s, e)
 		return !m.release(ctx, *err)
 	}
-	if s.Bad == nil && m.in.IsPacked(&s.Head) {
+	if s.Bad == nil && m.in.IsPacked(&s.Head) && carried.Reply == nil {
 		v.received += wire.PackedValueBytes + len(s.Body)
 		s.Body, v.reply = v.reply[:0], s.Body
 		if e := v.setResult(m.c.serializer, v.reply); e != nil {
@@ -83,7 +88,7 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 	} else if reply, e := m.message(s); e != nil {
 		*err = unreadable(e)
 	} else {
-		*err = m.take(s, reply, v)
+		*err = m.take(s, reply, v, carried)
 	}
 	m.giveBack(s)
 	return true
@@ -99,7 +104,7 @@ func (m *muxConn) postAgain(v *Invocation) bool {
 		m.mu.Unlock()
 		return false
 	}
-	out, size := m.pack.Call(m.out, wire.PackedOneway, m.lastNumber, v.Args.N, v.Args.B, 0, 0)
+	out, size := m.pack.Call(m.out, wire.PackedOneway, m.lastNumber, v.Args.N, v.Args.B, nil, 0, 0)
 	m.out = out
 	m.queued += uint64(len(out) - before)
 	m.posts++

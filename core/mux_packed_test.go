@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -45,7 +46,7 @@ func (c *packedClient) call(seq uint16, method string, args ...any) []byte {
 	if err := v.encode(nil); err != nil {
 		c.t.Fatal(err)
 	}
-	return wire.AppendCall(nil, seq, slices.Index(c.methods, method), v.Args.N, v.Args.B, 0, 0)
+	return wire.AppendCall(nil, seq, slices.Index(c.methods, method), v.Args.N, v.Args.B, nil, 0, 0)
 }
 
 // packed returns a packed message of those parts.
@@ -113,7 +114,7 @@ func TestPackedCalls(t *testing.T) {
 	c := connectPacked(t, d, "packed")
 	unknown := c.call(9, "nothing")
 	binary.BigEndian.PutUint16(unknown[2:], 99)
-	bounded := wire.AppendCall(nil, 10, slices.Index(c.methods, "bounded"), 0, nil, 60_000, 0)
+	bounded := wire.AppendCall(nil, 10, slices.Index(c.methods, "bounded"), 0, nil, nil, 60_000, 0)
 	ordinary := must(wire.AppendMessage(nil, wire.Header{Type: wire.MsgInvoke, Serializer: msgpackID, Seq: 11}, nil,
 		c.request(python.Request{Object: "packed", Method: "add", Args: []any{1, 1}, Kwargs: noKwargs})))
 	c.sendBytes(slices.Concat(
@@ -336,7 +337,7 @@ func TestPackedMemory(t *testing.T) {
 	t.Parallel()
 	servant := packedServant()
 	servant.Methods = append(servant.Methods, expose.Method{Name: "others", Direct: func(context.Context, *expose.Decoder, *expose.Encoder) error {
-		b := wire.GetLarge(1) // as another connection does that reads a large message
+		b := buffers.GetLarge(1) // as another connection does that reads a large message
 		copy(b[:cap(b)], bytes.Repeat([]byte("?"), cap(b)))
 		return nil
 	}})
@@ -345,7 +346,7 @@ func TestPackedMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 20 {
-		wire.KeepLarge(make([]byte, 0, 1<<20))
+		buffers.KeepLarge(make([]byte, 0, 1<<20))
 		c := connectPacked(t, d, "packed")
 		large := strings.Repeat("x", wire.LargeBytes)
 		c.sendBytes(packed(wire.PackedInvoke, c.call(1, "text", large), c.call(2, "others"), c.call(3, "text", "mine")))

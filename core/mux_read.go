@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/interrupt"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -15,6 +16,8 @@ type replyReader struct {
 	*wire.ReplyReader
 	m        *muxConn
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
+
+	interrupt interrupt.Reads // for callers that lead
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
 	rest   int            // steps for which there are no waves
@@ -63,17 +66,8 @@ func (r *replyReader) dropStream(s *slot) {
 func (r *replyReader) leadUntil(ctx context.Context, s *slot) {
 	m := r.m
 	if ctx.Done() != nil {
-		cut := make(chan struct{})
-		stop := context.AfterFunc(ctx, func() {
-			m.c.Socket.SetReadDeadline(wire.LongAgo)
-			close(cut)
-		})
-		defer func() {
-			if !stop() {
-				<-cut
-				m.c.Socket.SetReadDeadline(time.Time{})
-			}
-		}()
+		r.interrupt.Begin(ctx)
+		defer r.interrupt.End()
 	}
 	for !s.own && s.state.Load() == slotWaiting {
 		if _, err := r.step(s); err != nil {

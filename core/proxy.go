@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -296,7 +297,7 @@ func (p *Proxy) Invoke(ctx context.Context, v *Invocation) error {
 		// Generated code makes oneway calls by the million, and the steps to callPacked would cost
 		// a tenth of each.
 		if m := p.mux.Load(); v.flags != 0 && m != nil && !v.named && v.fitsPacked() &&
-			ctx.Done() == nil && outgoingFrom(ctx) == &nothing && m.postAgain(v) {
+			ctx.Done() == nil && outgoing.From(ctx) == &outgoing.None && m.postAgain(v) {
 			return nil
 		}
 		return p.send(ctx, v)

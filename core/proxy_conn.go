@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/trust"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -85,20 +85,18 @@ func (c *clientConn) isQuiet() bool { return c.In.Buffered() == 0 && (c.quiet ==
 // handshake sends CONNECT and takes the answer.  Whatever fails here, no method has run.
 func (c *clientConn) handshake(ctx context.Context, data any, validate func(any) error) error {
 	request := map[string]any{"handshake": data, "object": c.object}
-	a := *outgoingFrom(ctx)
-	a.annotations = maps.Clone(a.annotations)
-	if a.annotations == nil {
-		a.annotations = make(Annotations, 1)
+	a := *outgoing.From(ctx)
+	for id, data := range c.proxy.opts.ConnectAnnotations {
+		a.Annotate(id, data)
 	}
-	maps.Copy(a.annotations, c.proxy.opts.ConnectAnnotations)
-	a.annotations[wire.AnnotationAbilities] = wire.NoAbilities
+	a.Annotate(wire.AnnotationAbilities, wire.NoAbilities)
 	if c.offersMux() {
-		a.annotations[wire.AnnotationAbilities] = wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)
+		a.Annotate(wire.AnnotationAbilities, wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress))
 	}
 	if v := c.proxy.visitor; v != nil {
-		a.annotations[annotationForwarded] = []byte(v.conn.peer.String())
+		a.Annotate(annotationForwarded, []byte(v.conn.peer.String()))
 	}
-	a.annotations[wire.AnnotationKept] = keepAnswersFor
+	a.Annotate(wire.AnnotationKept, keepAnswersFor)
 	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {
 		return c.serializer.AppendValue(dst, request)
 	}); err != nil {
@@ -175,7 +173,7 @@ func (c *clientConn) errNothingExposed() error {
 // ping sends PING and waits for its echo.
 func (c *clientConn) ping(ctx context.Context) error {
 	h := wire.Header{Type: wire.MsgPing, Serializer: wire.PingSerializer, Seq: c.seq}
-	err := c.encode(h, &nothing, func(dst []byte) ([]byte, error) { return append(dst, "ping"...), nil })
+	err := c.encode(h, &outgoing.None, func(dst []byte) ([]byte, error) { return append(dst, "ping"...), nil })
 	if err != nil {
 		return err
 	}
@@ -225,7 +223,7 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 
 // invoke makes a call whose method is known to exist.
 func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) error {
-	s, o := c.serializer, outgoingFrom(ctx)
+	s, o := c.serializer, outgoing.From(ctx)
 	blob, err := v.blob()
 	if blob != nil {
 		flags |= wire.FlagKeepSerialized
@@ -235,7 +233,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 		return err
 	}
 	if c.place.Call != 0 {
-		o = o.withCallID(c.place.Call)
+		o = o.With(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.place.Call))
 	}
 	c.seq++
 	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
@@ -265,8 +263,8 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	if err := c.checkReply(m, s); err != nil {
 		return err
 	}
-	if o.reply != nil {
-		*o.reply = m.AnnotationMap()
+	if o.Reply != nil {
+		*o.Reply = m.AnnotationMap()
 	}
 	return c.result(m, s, v)
 }
@@ -286,20 +284,20 @@ func (c *clientConn) checkReply(m wire.Message, s python.Serializer) error {
 
 // encode puts a message into c.out.  An error means that nothing will be sent; the connection is as
 // good as before.
-func (c *clientConn) encode(h wire.Header, o *outgoing, payload func(dst []byte) ([]byte, error)) error {
+func (c *clientConn) encode(h wire.Header, o *outgoing.Values, payload func(dst []byte) ([]byte, error)) error {
 	if h.Serializer == 0 {
 		h.Serializer = c.serializer.ID()
 	}
-	if o.hasID {
+	if o.HasID {
 		h.Flags |= wire.FlagCorrelationID
-		h.CorrelationID = o.correlationID
+		h.CorrelationID = o.CorrelationID
 	}
-	out, err := wire.BeginMessage(c.Out[:0], o.annotations)
+	if o.Err != nil {
+		return o.Err
+	}
+	h.AnnotationsLen = uint32(len(o.Annotations))
+	out, err := payload(append(append(c.Out[:0], emptyHeader[:]...), o.Annotations...))
 	if err != nil {
-		return err
-	}
-	h.AnnotationsLen = uint32(wire.AnnotationsBytes(o.annotations))
-	if out, err = payload(out); err != nil {
 		return err
 	}
 	c.Out = out
@@ -574,9 +572,9 @@ func (c *clientConn) readKept(m wire.Message) {
 // confirmKept tells the server of an idle connection that no answer is missing, so that it need not
 // keep them for minutes.  Programs that connect for each call would fill its table.
 func (c *clientConn) confirmKept() {
-	confirmation := outgoing{annotations: Annotations{wire.AnnotationKept: nil}}
+	confirmation := outgoing.None.With(wire.AnnotationKept, nil)
 	empty := func(dst []byte) ([]byte, error) { return dst, nil }
-	if c.kept.Kept && c.encode(wire.Header{Type: wire.MsgPing}, &confirmation, empty) == nil {
+	if c.kept.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, empty) == nil {
 		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
 		c.Write(c.Out) // without it the server only keeps them longer
 	}
@@ -594,14 +592,4 @@ func (c *clientConn) checkKept(method *methods.Method, flags uint16) error {
 
 func errNoRoom() *python.Exception {
 	return python.DaemonError.New("the call was not run: %v", answers.ErrFull)
-}
-
-// withCallID returns what a call carries with that id.
-func (o *outgoing) withCallID(id uint64) *outgoing {
-	out := *o
-	if out.annotations = maps.Clone(o.annotations); out.annotations == nil {
-		out.annotations = make(Annotations, 1)
-	}
-	out.annotations[wire.AnnotationCallID] = binary.BigEndian.AppendUint64(nil, id)
-	return &out
 }

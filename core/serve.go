@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/itemstream"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/share"
@@ -204,7 +205,7 @@ func (c *turn) answerNext() (goesOn bool) {
 		if c.WriteLarge(c.out, c.large, c.cut) != nil {
 			return false
 		}
-		c.out, c.large = wire.KeepLarge(c.out), nil
+		c.out, c.large = buffers.KeepLarge(c.out), nil
 	}
 	c.Trim()
 	return goesOn

@@ -82,7 +82,7 @@ func BenchmarkServePacked(b *testing.B) {
 			message := []byte(wire.PackedInvoke)
 			calls := 0
 			for ; calls < replayed && len(message) < wire.MaxPacked/4; calls++ {
-				message = wire.AppendCall(message, bench.seq, slices.Index(methods, bench.method), v.Args.N, v.Args.B, 0, 0)
+				message = wire.AppendCall(message, bench.seq, slices.Index(methods, bench.method), v.Args.N, v.Args.B, nil, 0, 0)
 			}
 			wire.SealPacked(message)
 			b.ReportAllocs()

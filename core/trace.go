@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/trace"
 )
 
@@ -17,29 +18,15 @@ type TraceContext = trace.Context
 // State without a Parent, of more than 4 KiB or with other than ASCII characters is left out.  With
 // the zero value calls carry none.
 func WithTraceContext(ctx context.Context, t TraceContext) context.Context {
-	return context.WithValue(ctx, outgoingKey{}, outgoingFrom(ctx).withTrace(t))
+	ctx, out := outgoing.Extend(ctx)
+	out.SetTrace(t)
+	return ctx
 }
 
 // TraceContextFrom returns what calls with ctx carry: what [WithTraceContext] set, or in a method
 // that of the call it serves; zero if there is none.
 func TraceContextFrom(ctx context.Context) TraceContext {
-	return trace.In(outgoingFrom(ctx).annotations)
-}
-
-// withTrace returns what calls carry whose trace context is t.
-func (o *outgoing) withTrace(t TraceContext) *outgoing {
-	out := *o
-	out.annotations = trace.Replace(o.annotations, t)
-	return &out
-}
-
-// serving returns what the calls carry that the method of a call makes: its correlation id and its
-// trace context.
-func (o *outgoing) serving(info *CallInfo) *outgoing {
-	if t := trace.In(info.Annotations); t != (TraceContext{}) {
-		o = o.withTrace(t)
-	}
-	return o.withID(info.CorrelationID)
+	return trace.Of(outgoing.From(ctx).Annotations)
 }
 
 // traceID is for logs; the zero Attr, which they leave out, if there is none.

@@ -72,25 +72,29 @@ func TestUploadIsNotSilence(t *testing.T) {
 	m.mu.Unlock()
 	v.shut.Store(true)
 	done := start(func() error { return p.Call(t.Context(), "echo", nil, make([]byte, 32<<20)) })
-	taken, left := uint64(0), 0
-	for left < 1<<20 {
-		runtime.Gosched()
-		taken, left = wire.Sending(v.client)
-	}
-	for range 20 {
-		for before := taken; taken == before; taken, _ = wire.Sending(v.client) {
+	for range 8 { // twice as many looks as SilenceTimeout has
+		before, _ := wire.Sending(v.client) // not less than the last look has seen
+		for {
+			taken, left := wire.Sending(v.client)
+			if taken != before && left >= 1<<20 {
+				break
+			}
+			pass := v.pass
+			if taken != before {
+				pass = nil // the client has yet to fill its socket again
+			}
 			select {
-			case v.pass <- struct{}{}:
+			case err := <-done:
+				t.Fatalf("the call ended while its request was on its way: %v", err)
+			case pass <- struct{}{}:
 			default:
 				runtime.Gosched()
 			}
 		}
 		m.watch.look()
 	}
-	select {
-	case err := <-done:
-		t.Fatalf("the call ended while its request was on its way: %v", err)
-	default:
+	if err := m.stillOpen(); err != nil {
+		t.Fatalf("the connection ended while a request was on its way: %v", err)
 	}
 	var err error
 	for ended := false; !ended; { // what is on its way in the kernel may still get on

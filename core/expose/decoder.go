@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
@@ -87,7 +86,7 @@ func (d *Decoder) Bool() bool {
 // String reads a str.
 func (d *Decoder) String() string {
 	if text, n := msgpack.ScanText(d.B); n > 0 && d.Failed == nil {
-		if !utf8.Valid(text) {
+		if !bounds.IsUTF8(text) {
 			d.fail(bounds.ErrNotUTF8)
 			return ""
 		}
@@ -183,7 +182,7 @@ func (d *Decoder) scalar(out any) bool {
 			return true
 		}
 	case *string:
-		if text, n := msgpack.ScanText(d.B); n > 0 && utf8.Valid(text) {
+		if text, n := msgpack.ScanText(d.B); n > 0 && bounds.IsUTF8(text) {
 			d.take(n)
 			*out = string(text)
 			return true

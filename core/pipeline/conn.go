@@ -15,6 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
@@ -147,7 +148,7 @@ func (c *Conn) Send(requests ...*Request) error {
 			out = out[:0]
 		}
 	}
-	c.wire.Out = wire.KeepLarge(out)
+	c.wire.Out = buffers.KeepLarge(out)
 	if len(out) == 0 {
 		return nil
 	}

@@ -7,12 +7,11 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"slices"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 )
 
@@ -98,7 +97,7 @@ func (msgpackParts) complex(w *writer, c complex128) {
 
 func (msgpackParts) text(w *writer, s string) {
 	switch {
-	case !utf8.ValidString(s):
+	case !bounds.IsUTF8String(s):
 		w.fail(bounds.ErrNotUTF8)
 	case uint64(len(s)) > math.MaxUint32:
 		w.fail(errTooLong)
@@ -139,7 +138,7 @@ func msgpackOwn(w *writer, v any) bool {
 type MsgpackWriter struct{ w *writer }
 
 // Grow makes room for n bytes, so that they are not copied later.
-func (m *MsgpackWriter) Grow(n int) { m.w.buf = slices.Grow(m.w.buf, n) }
+func (m *MsgpackWriter) Grow(n int) { m.w.buf = buffers.Grown(m.w.buf, n) }
 
 // Text writes a str. Text that is not UTF-8 is an error of the call.
 func (m *MsgpackWriter) Text(s string) { msgpackParts{}.text(m.w, s) }

@@ -15,15 +15,18 @@ const module = "github.com/pyro-cluster/pyro-cluster/"
 // points down: the object layer knows no name server, the name server no raft, and nothing imports
 // the command line.
 var allowed = map[string][]string{
-	"core": {"core/python", "core/expose", "core/once", "core/internal/answers", "core/internal/bounds", "core/internal/connect", "core/internal/dial", "core/internal/inside",
+	"core": {"core/python", "core/expose", "core/once", "core/internal/answers", "core/internal/bounds", "core/internal/buffers", "core/internal/connect", "core/internal/dial", "core/internal/inside", "core/internal/interrupt", "core/internal/outgoing",
 		"core/internal/iterator", "core/internal/itemstream", "core/internal/lifetime", "core/internal/methods", "core/internal/msgpack", "core/internal/relay", "core/internal/share", "core/internal/trace", "core/internal/traceback", "core/internal/trust", "core/internal/watchdog", "core/internal/wire", "internal/listener"},
-	"core/expose":    {"core/python", "core/internal/bounds", "core/internal/iterator", "core/internal/msgpack", "core/internal/traceback", "core/internal/wire"},
-	"core/python":    {"core/internal/bounds", "core/internal/msgpack"},
+	"core/expose":    {"core/python", "core/internal/buffers", "core/internal/bounds", "core/internal/iterator", "core/internal/msgpack", "core/internal/traceback", "core/internal/wire"},
+	"core/python":    {"core/internal/buffers", "core/internal/bounds", "core/internal/msgpack"},
 	"core/python/re": {},
 	"core/once":      {"core/python"},
 
 	"core/internal/answers":    {"core/internal/wire", "core/python"},
 	"core/internal/watchdog":   {},
+	"core/internal/buffers":    {},
+	"core/internal/interrupt":  {"core/internal/wire"},
+	"core/internal/outgoing":   {"core/internal/trace", "core/internal/wire"},
 	"core/internal/share":      {},
 	"core/internal/bounds":     {},
 	"core/internal/trace":      {"core/internal/wire"},
@@ -35,13 +38,13 @@ var allowed = map[string][]string{
 	"core/internal/inside":     {},
 	"core/internal/lifetime":   {"core/internal/wire"},
 	"core/internal/itemstream": {"core/python", "core/internal/iterator", "core/internal/traceback"},
-	"core/internal/relay":      {"core/internal/msgpack", "core/internal/wire", "core/python"},
+	"core/internal/relay":      {"core/internal/buffers", "core/internal/msgpack", "core/internal/wire", "core/python"},
 	"core/internal/traceback":  {"core/python"},
 	"core/internal/trust":      {"core/internal/wire"},
 	"core/internal/mutate":     {},
-	"core/internal/wire":       {"core/internal/bounds", "core/internal/msgpack", "core/python"},
+	"core/internal/wire":       {"core/internal/buffers", "core/internal/bounds", "core/internal/msgpack", "core/python"},
 
-	"core/pipeline": {"core", "core/expose", "core/internal/connect", "core/internal/dial", "core/internal/relay", "core/internal/wire", "core/python"},
+	"core/pipeline": {"core", "core/expose", "core/internal/buffers", "core/internal/connect", "core/internal/dial", "core/internal/relay", "core/internal/wire", "core/python"},
 
 	"core/certs":     {},
 	"core/container": {"core", "core/python"},

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
-	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
 )
@@ -348,7 +347,7 @@ func (c *Check) bytes(n uint64, isUTF8 bool) error {
 	}
 	start := c.Pos
 	c.Pos += int(n)
-	if isUTF8 && !utf8.Valid(c.Data[start:c.Pos]) {
+	if isUTF8 && !bounds.IsUTF8(c.Data[start:c.Pos]) {
 		return bounds.ErrNotUTF8
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -70,7 +71,7 @@ func (p *Pipe) passRequests(wait func() error) {
 		if _, err := p.Server.Write(out); err != nil {
 			return
 		}
-		out = wire.KeepLarge(out)
+		out = buffers.KeepLarge(out)
 		p.Client.Trim()
 	}
 }
@@ -92,7 +93,7 @@ func (p *Pipe) passReplies() {
 		if p.Tell(out) != nil {
 			return
 		}
-		out = wire.KeepLarge(out)
+		out = buffers.KeepLarge(out)
 		p.Server.Trim()
 	}
 }

@@ -11,7 +11,7 @@ func TestPending(t *testing.T) {
 	t.Parallel()
 	var calls []byte
 	for _, seq := range []uint16{3, wire.PackedOneway, 4} {
-		calls = wire.AppendCall(calls, seq, 1, 2, []byte{5, 6}, 100, 0)
+		calls = wire.AppendCall(calls, seq, 1, 2, []byte{5, 6}, nil, 100, 0)
 	}
 	values := []byte("\x00\x03\x00\x01\x05\x00\x04\x00\x00")
 	for _, tt := range []struct {

@@ -2,7 +2,6 @@
 package trace
 
 import (
-	"maps"
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -75,21 +74,9 @@ func In(annotations map[string][]byte) Context {
 	return Context{Parent: string(annotations[AnnotationParent]), State: string(annotations[AnnotationState])}.Sendable()
 }
 
-// Replace returns a copy of annotations with the trace context t, or without one if t cannot
-// travel.
-func Replace(annotations map[string][]byte, t Context) map[string][]byte {
-	changed := maps.Clone(annotations)
-	delete(changed, AnnotationParent)
-	delete(changed, AnnotationState)
-	if t = t.Sendable(); t == (Context{}) {
-		return changed
-	}
-	if changed == nil {
-		changed = make(map[string][]byte, 2)
-	}
-	changed[AnnotationParent] = []byte(t.Parent)
-	if t.State != "" {
-		changed[AnnotationState] = []byte(t.State)
-	}
-	return changed
+// Of is In for annotations as a message has them.
+func Of[T string | []byte](annotations T) Context {
+	parent, _ := wire.FindAnnotation(annotations, AnnotationParent)
+	state, _ := wire.FindAnnotation(annotations, AnnotationState)
+	return Context{Parent: string(parent), State: string(state)}.Sendable()
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 )
 
 // Combiner lets many goroutines write to one connection with few system calls (flat combining, see
@@ -74,7 +76,7 @@ func (c *Combiner) SendWith(b, large []byte, cut int, gather bool) error {
 		b := c.waiting
 		c.waiting = c.spare[:0]
 		c.writeLocked(b, nil, 0)
-		c.spare = KeepLarge(b)
+		c.spare = buffers.KeepLarge(b)
 		c.room.Broadcast()
 	}
 	c.busy = false

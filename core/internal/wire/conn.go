@@ -7,6 +7,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 )
 
 const (
@@ -199,7 +201,7 @@ func (w *Conn) MemoryOf(payload []byte) []byte {
 func (w *Conn) readLarge(n int) ([]byte, error) {
 	w.Body = w.Body[:0]
 	if cap(w.Body) < n {
-		if kept := GetLarge(n); kept != nil {
+		if kept := buffers.GetLarge(n); kept != nil {
 			w.Body = kept
 		}
 	}
@@ -372,7 +374,7 @@ func (w *Conn) TakeAhead(m *Message) bool {
 
 // Trim gives large buffers away, which an idle connection should not keep.
 func (w *Conn) Trim() {
-	w.Body, w.Out = KeepLarge(w.Body), KeepLarge(w.Out)
+	w.Body, w.Out = buffers.KeepLarge(w.Body), buffers.KeepLarge(w.Out)
 	w.giveMemory()
 }
 

@@ -64,7 +64,7 @@ func TestReadSizes(t *testing.T) {
 			t.Errorf("behind the last message: got %v, want %v", err, io.EOF)
 		}
 		w.Trim()
-		if cap(w.Body) > keepBufferBytes {
+		if cap(w.Body) > 64<<10 {
 			t.Errorf("%d bytes kept", cap(w.Body))
 		}
 	}
@@ -190,15 +190,6 @@ func eventually(t testing.TB, done func() bool) {
 		case <-tick.C:
 		case <-deadline.C:
 			t.Fatal("timeout")
-		}
-	}
-}
-
-func TestKeepSmall(t *testing.T) {
-	t.Parallel()
-	for size, want := range map[int]int{0: 0, 100: 100, keepSmallBytes: keepSmallBytes, keepSmallBytes + 1: 0, keepBufferBytes + 1: 0} {
-		if got := KeepSmall(make([]byte, size/2, size)); cap(got) != want || len(got) != 0 {
-			t.Errorf("of a buffer of %d bytes: %d bytes of %d are kept, want 0 of %d", size, len(got), cap(got), want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -188,6 +189,9 @@ func ParseMessage(b []byte, limit int) (m Message, rest []byte, err error) {
 	return m, b[end:], err
 }
 
+// AnnotationHeaderBytes come before the data of an annotation: its id and its length.
+const AnnotationHeaderBytes = 8
+
 // NextAnnotation cuts the first chunk off b, which is not empty.
 func NextAnnotation(b []byte) (id, data, rest []byte, err error) {
 	if len(b) < 8 {
@@ -227,15 +231,20 @@ func IsASCII[T string | []byte](s T) bool {
 
 // Annotation returns the data of a chunk of m, the last of those with that id.
 func (m Message) Annotation(id string) (data []byte, ok bool) {
-	for b := m.Annotations; len(b) > 0; {
-		chunkID, chunk, rest, err := NextAnnotation(b)
-		if err != nil {
-			return data, ok
+	return FindAnnotation(m.Annotations, id)
+}
+
+// FindAnnotation returns the data of the last chunk in b with that id.
+func FindAnnotation[T string | []byte](b T, id string) (data T, ok bool) {
+	for len(b) >= AnnotationHeaderBytes {
+		n := uint64(b[4])<<24 | uint64(b[5])<<16 | uint64(b[6])<<8 | uint64(b[7])
+		if n > uint64(len(b)-AnnotationHeaderBytes) {
+			break
 		}
-		if string(chunkID) == id {
-			data, ok = chunk, true
+		if string(b[:4]) == id {
+			data, ok = b[AnnotationHeaderBytes:][:n], true
 		}
-		b = rest
+		b = b[AnnotationHeaderBytes:][n:]
 	}
 	return data, ok
 }
@@ -247,18 +256,20 @@ func (m Message) HasAnnotation(id string) bool {
 }
 
 // AnnotationMap copies the annotations of m; nil if there are none.
-func (m Message) AnnotationMap() map[string][]byte {
-	if len(m.Annotations) == 0 {
+func (m Message) AnnotationMap() map[string][]byte { return AnnotationMap(m.Annotations) }
+
+// AnnotationMap copies the chunks in b; nil if there are none.
+func AnnotationMap[T string | []byte](b T) map[string][]byte {
+	if len(b) == 0 {
 		return nil
 	}
 	a := make(map[string][]byte)
-	for b := m.Annotations; len(b) > 0; {
-		id, data, rest, err := NextAnnotation(b)
+	for rest := append([]byte(nil), b...); len(rest) > 0; {
+		id, data, next, err := NextAnnotation(rest)
 		if err != nil {
-			return a
+			break
 		}
-		a[string(id)] = bytes.Clone(data)
-		b = rest
+		a[string(id)], rest = slices.Clip(data), next
 	}
 	return a
 }
@@ -277,22 +288,33 @@ func BeginMessage(dst []byte, a map[string][]byte) ([]byte, error) {
 // AppendAnnotations appends annotations in the order of their ids.
 func AppendAnnotations(dst []byte, a map[string][]byte) ([]byte, error) {
 	ids := make([]string, 0, len(a))
-	for id := range a {
-		if len(id) != 4 || !IsASCII(id) {
-			return dst, Errorf("annotation identifier must be 4 ascii characters, got %q", id)
+	for id, data := range a {
+		if err := CheckAnnotation(id, data); err != nil {
+			return dst, err
 		}
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		if len(a[id]) > MaxSendBytes {
-			return dst, TooLarge(int64(len(a[id])), MaxSendBytes)
-		}
-		dst = append(dst, id...)
-		dst = binary.BigEndian.AppendUint32(dst, uint32(len(a[id])))
-		dst = append(dst, a[id]...)
+		dst = AppendAnnotation(dst, id, a[id])
 	}
 	return dst, nil
+}
+
+// CheckAnnotation returns an error if no message can have that annotation.
+func CheckAnnotation(id string, data []byte) error {
+	if len(id) != 4 || !IsASCII(id) {
+		return Errorf("annotation identifier must be 4 ascii characters, got %q", id)
+	}
+	if len(data) > MaxSendBytes {
+		return TooLarge(int64(len(data)), MaxSendBytes)
+	}
+	return nil
+}
+
+// AppendAnnotation appends an annotation that CheckAnnotation takes.
+func AppendAnnotation(dst []byte, id string, data []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(append(dst, id...), uint32(len(data))), data...)
 }
 
 // AnnotationsBytes is what the annotations take in a message.
@@ -372,6 +394,14 @@ func ErrMessageType(got uint8, want string) error {
 
 // PingSerializer is what Pyro5 puts where PING has no use for a serializer.
 const PingSerializer = 42
+
+// Patience returns what annotation PCDL says: how long the caller waits.
+func (m *Message) Patience() (time.Duration, bool) {
+	if data, ok := FindAnnotation(m.Annotations, AnnotationDeadline); ok && len(data) == 4 {
+		return time.Duration(binary.BigEndian.Uint32(data)) * time.Millisecond, true
+	}
+	return 0, false
+}
 
 // MaxBytes returns what annotation PCMX says; if there is none, the most that is ever sent.
 func (m Message) MaxBytes() int {

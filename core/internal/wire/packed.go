@@ -38,7 +38,7 @@ const (
 	PackedValueBytes = 4 // before the value
 	PackedOneway     = 0xffff
 
-	MaxPackedPart = 8 << 10       // arguments or a value of more bytes go in a message of their own
+	MaxPackedPart = 8 << 10       // annotations, arguments or a value of more bytes go in a message of their own
 	fullPacked    = 16 << 10      // what comes behind so many bytes goes into the next packed message
 	MaxPacked     = MaxReadBuffer // an end that takes no messages of so many bytes takes no packed ones
 )
@@ -81,10 +81,10 @@ func SealPacked(b []byte) { binary.BigEndian.PutUint32(b[12:], uint32(len(b)-Hea
 
 // Call appends a call to b, in the packed message at its end or in a new one. It returns how many
 // bytes the call has, without what it shares with others.
-func (p *Packer) Call(b []byte, seq uint16, method, n int, args []byte, patience int64, id uint64) (_ []byte, size int) {
+func (p *Packer) Call(b []byte, seq uint16, method, n int, args, annotations []byte, patience int64, id uint64) (_ []byte, size int) {
 	head := len(b)
 	size = PackedCallBytes + len(args) + 2
-	if p.hasRoom(b) && id == 0 && patience == 0 && n < 16 && cap(b)-head >= size { // as most calls are
+	if p.hasRoom(b) && id == 0 && patience == 0 && len(annotations) == 0 && n < 16 && cap(b)-head >= size { // as most calls are
 		b = b[:head+size]
 		call := b[head:]
 		binary.BigEndian.PutUint64(call, uint64(seq)<<48|uint64(method)<<32|uint64(len(args)+2))
@@ -96,7 +96,7 @@ func (p *Packer) Call(b []byte, seq uint16, method, n int, args []byte, patience
 	}
 	b, start := p.Begin(b, PackedInvoke)
 	head = len(b)
-	b = AppendCall(b, seq, method, n, args, patience, id)
+	b = AppendCall(b, seq, method, n, args, annotations, patience, id)
 	*p = Packer{start, len(b)}
 	p.Seal(b)
 	return b, len(b) - head
@@ -124,14 +124,16 @@ func (p *Packer) Alone(b []byte, start int) []byte {
 
 // AppendCall appends a call to the payload of a packed message: one of n arguments, whose values
 // are args, for whose reply the caller waits patience milliseconds, or 0 for no end. The id is that
-// of a call whose answer the server keeps, or 0.
-func AppendCall(b []byte, seq uint16, method, n int, args []byte, patience int64, id uint64) []byte {
+// of a call whose answer the server keeps, or 0. The annotations are others than those two, as in a
+// message.
+func AppendCall(b []byte, seq uint16, method, n int, args, annotations []byte, patience int64, id uint64) []byte {
 	first := uint64(seq)<<48 | uint64(method)<<32
 	head := len(b)
 	b = binary.BigEndian.AppendUint64(b, first)
 	if id != 0 {
 		b = AppendCallID(b, id)
 	}
+	b = append(b, annotations...)
 	if patience > 0 {
 		b = AppendDeadline(b, patience)
 	}

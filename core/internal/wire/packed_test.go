@@ -8,7 +8,7 @@ import (
 
 // Whatever a packed message holds, its parts lie inside of it, and nothing is lost between them.
 func FuzzPacked(f *testing.F) {
-	calls := AppendCall(AppendCall(nil, 1, 3, 2, []byte("\x01\xa4text"), 0, 7), PackedOneway, 4, 1, []byte{1}, 5000, 0)
+	calls := AppendCall(AppendCall(nil, 1, 3, 2, []byte("\x01\xa4text"), nil, 0, 7), PackedOneway, 4, 1, []byte{1}, nil, 5000, 0)
 	for n := range len(calls) + 1 { // cut at every offset
 		f.Add(calls[:n])
 	}

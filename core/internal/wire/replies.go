@@ -1,6 +1,10 @@
 package wire
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+)
 
 // NoticeSeq is the sequence number of the messages that a server sends without being asked.
 const NoticeSeq = 0xffff
@@ -164,7 +168,7 @@ func (r *ReplyReader) beginLarge(h *Header) (err error) {
 	}
 	size := int(h.BodyLen())
 	if cap(r.large.Body) < size {
-		r.large.Body = GetLarge(size)
+		r.large.Body = buffers.GetLarge(size)
 	}
 	if cap(r.large.Body) == 0 {
 		r.large.Body = make([]byte, 0, NextStep(size, r.conn.In.Buffered()))

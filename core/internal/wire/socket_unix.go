@@ -145,7 +145,6 @@ func QuietCheck(nc net.Conn) func() bool {
 }
 
 func isQuiet(fd uintptr) bool {
-	var b [1]byte
-	_, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+	err := peekNow(fd)
 	return err == syscall.EAGAIN || err == syscall.EWOULDBLOCK || err == syscall.EINTR
 }

@@ -1,0 +1,31 @@
+package bounds
+
+import "unicode/utf8"
+
+// shortText is the length below which [utf8.Valid] looks at most bytes one by one.
+const shortText = 256
+
+// IsUTF8 is [utf8.Valid], and several times as fast for short texts in ASCII.
+func IsUTF8(b []byte) bool { return isShortASCII(b) || utf8.Valid(b) }
+
+// IsUTF8String is IsUTF8 for a string.
+func IsUTF8String(s string) bool { return isShortASCII(s) || utf8.ValidString(s) }
+
+// isShortASCII looks at eight bytes at a time.  It returns false for fewer.
+func isShortASCII[T string | []byte](s T) bool {
+	if len(s) < 8 || len(s) >= shortText {
+		return false
+	}
+	all := word(s[len(s)-8:])
+	for ; len(s) > 8; s = s[8:] {
+		all |= word(s)
+	}
+	return all&0x8080808080808080 == 0
+}
+
+// word returns the first eight bytes of s.  The compiler makes one instruction of it.
+func word[T string | []byte](s T) uint64 {
+	_ = s[7]
+	return uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24 |
+		uint64(s[4])<<32 | uint64(s[5])<<40 | uint64(s[6])<<48 | uint64(s[7])<<56
+}

@@ -1,0 +1,23 @@
+package bounds
+
+import (
+	"bytes"
+	"testing"
+	"unicode/utf8"
+)
+
+// A byte that is no ASCII is seen at each place of a text of each length.
+func TestIsUTF8(t *testing.T) {
+	t.Parallel()
+	for n := range shortText + 10 {
+		for _, other := range []string{"", "\x80", "é"} {
+			for at := range n + 1 {
+				b := bytes.Repeat([]byte{'a'}, n)
+				copy(b[at:], other)
+				if want := utf8.Valid(b); IsUTF8(b) != want || IsUTF8String(string(b)) != want {
+					t.Fatalf("%q: got %t and %t, want %t", b, IsUTF8(b), IsUTF8String(string(b)), want)
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,90 @@
+// Package interrupt ends a read from a connection when the context of its caller ends.
+package interrupt
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+)
+
+// Reads interrupts the reads of one connection, by its read deadline.  One goroutine at a time may
+// be between Begin and End.
+//
+// To have a context watched costs as much as a short call.  So when two calls in a row have
+// contexts that end together, the watch stays for the calls that follow.
+type Reads struct {
+	Conn interface{ SetReadDeadline(time.Time) error }
+
+	mu      sync.Mutex      // guards what follows
+	done    <-chan struct{} // of the latest context
+	stop    func() bool     // ends the watch of that context; nil if there is none
+	stays   bool            // the watch is to outlast End
+	reading bool            // somebody is between Begin and End
+	cut     bool            // the deadline is in the past
+	closed  bool
+}
+
+// Begin makes reads fail with a time-out from the end of ctx on.  ctx must be able to end.
+func (r *Reads) Begin(ctx context.Context) {
+	done := ctx.Done()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.stays = done == r.done && !r.closed; !r.stays {
+		r.stopLocked()
+	}
+	r.done, r.reading = done, true
+	if r.stop == nil {
+		r.stop = context.AfterFunc(ctx, r.ended)
+		return
+	}
+	r.cutLocked() // the context may have ended between two calls
+}
+
+// End makes reads wait again.
+func (r *Reads) End() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.cut {
+		r.Conn.SetReadDeadline(time.Time{})
+	}
+	if r.reading, r.cut = false, false; !r.stays {
+		r.stopLocked()
+	}
+}
+
+// Close is for a connection that has ended: no context refers to it any longer.
+func (r *Reads) Close() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed, r.stays = true, false; !r.reading {
+		r.stopLocked()
+	}
+}
+
+// ended is called when a context has ended, which may be that of an earlier call.
+func (r *Reads) ended() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cutLocked()
+}
+
+// cutLocked interrupts the reader if its context has ended.
+func (r *Reads) cutLocked() {
+	select {
+	case <-r.done:
+		if r.reading && !r.cut {
+			r.cut = true
+			r.Conn.SetReadDeadline(wire.LongAgo)
+		}
+	default:
+	}
+}
+
+func (r *Reads) stopLocked() {
+	if r.stop != nil {
+		r.stop()
+		r.stop = nil
+	}
+}

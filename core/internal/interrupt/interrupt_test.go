@@ -1,0 +1,97 @@
+package interrupt
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// fakeConn knows whether reads would fail.
+type fakeConn struct{ cut bool }
+
+func (c *fakeConn) SetReadDeadline(t time.Time) error {
+	c.cut = !t.IsZero()
+	return nil
+}
+
+// countedContext counts who watches it.
+type countedContext struct {
+	context.Context
+	begun, watching int
+}
+
+func (c *countedContext) Value(any) any { return nil } // so that package context calls AfterFunc
+
+func (c *countedContext) AfterFunc(f func()) func() bool {
+	c.begun++
+	c.watching++
+	stop := context.AfterFunc(c.Context, f)
+	return func() bool { c.watching--; return stop() }
+}
+
+func TestEndOfContext(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		name   string
+		before int  // calls with the context
+		early  bool // it ends before the last call begins
+	}{
+		{"first call", 0, false}, {"first call, ended before", 0, true},
+		{"the watch has stayed", 3, false}, {"ended between two calls", 3, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			conn := &fakeConn{}
+			r := Reads{Conn: conn}
+			check := func(when string, want bool) {
+				t.Helper()
+				if synctest.Wait(); conn.cut != want {
+					t.Errorf("%s, %s: reads fail: got %t, want %t", test.name, when, conn.cut, want)
+				}
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			for range test.before {
+				r.Begin(ctx)
+				check("in an earlier call", false)
+				r.End()
+			}
+			if test.early {
+				cancel()
+				check("between calls", false)
+			}
+			r.Begin(ctx)
+			cancel()
+			check("in the call", true)
+			r.End()
+			check("after the call", false)
+			r.Begin(t.Context())
+			check("in the call of another caller", false)
+			r.End()
+		})
+	}
+}
+
+func TestWatchStays(t *testing.T) {
+	t.Parallel()
+	r := Reads{Conn: &fakeConn{}}
+	ctx := &countedContext{Context: t.Context()}
+	check := func(when string, begun, watching int) {
+		t.Helper()
+		if ctx.begun != begun || ctx.watching != watching {
+			t.Errorf("%s: got %d watches, %d of them left, want %d and %d", when, ctx.begun, ctx.watching, begun, watching)
+		}
+	}
+	r.Begin(ctx)
+	r.End()
+	check("after one call", 1, 0)
+	for range 100 {
+		r.Begin(ctx)
+		r.End()
+	}
+	check("after many", 2, 1)
+	r.Close()
+	check("after Close", 2, 0)
+	r.Begin(ctx)
+	r.End()
+	check("after a call that came late", 3, 0)
+}
