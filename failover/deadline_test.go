@@ -35,7 +35,7 @@ func TestDeadlines(t *testing.T) {
 			own := context.WithValue(context.Background(), key("who"), i)
 			var seen [2]time.Duration
 			for j, parent := range []context.Context{context.Background(), own} {
-				ctx, cancel := d.bound(parent, limit)
+				ctx, cancel := d.bound(parent, time.Now(), limit)
 				defer cancel()
 				if parent != own {
 					timers[ctx] = true
@@ -66,7 +66,7 @@ func TestDeadlines(t *testing.T) {
 
 		gone, leave := context.WithCancelCause(context.Background())
 		leave(errors.New("the user has gone"))
-		late, end := d.bound(detached{context.Background(), gone}, time.Now().Add(time.Second))
+		late, end := d.bound(detached{context.Background(), gone}, time.Now(), time.Now().Add(time.Second))
 		defer end()
 		time.Sleep(2 * time.Second)
 		if err := context.Cause(late); !errors.Is(err, context.DeadlineExceeded) {
@@ -74,12 +74,54 @@ func TestDeadlines(t *testing.T) {
 		}
 
 		ctx, cancel := context.WithCancel(t.Context())
-		ctx, stop := d.bound(ctx, time.Now().Add(time.Second))
+		ctx, stop := d.bound(ctx, time.Now(), time.Now().Add(time.Second))
 		defer stop()
 		cancel()
 		if !errors.Is(ctx.Err(), context.Canceled) {
 			t.Errorf("a caller who gives up: got %v", ctx.Err())
 		}
 		time.Sleep(time.Minute)
+	})
+}
+
+// Callers whose contexts end together share a timer, too.  They see their own values alone, and
+// nobody else ends with them.
+func TestDeadlinesOfOneContext(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var d deadlines
+		bound := func(ctx context.Context) context.Context {
+			ctx, cancel := d.bound(ctx, time.Now(), time.Now().Add(time.Second))
+			t.Cleanup(cancel)
+			return ctx
+		}
+		worker, stop := context.WithCancelCause(t.Context())
+		for range fewCalls {
+			bound(worker)
+		}
+		first := bound(context.WithValue(worker, key("who"), "first"))
+		second := bound(worker)
+		other := bound(t.Context())
+		if first.Done() != second.Done() {
+			t.Error("two calls of one worker have a timer each")
+		}
+		if got := second.Value(key("who")); got != nil || first.Value(key("who")) != "first" {
+			t.Errorf("got values %v and %v, want that of the first call there alone", first.Value(key("who")), got)
+		}
+		near, cancel := context.WithTimeout(worker, time.Second+time.Millisecond)
+		defer cancel()
+		if end, _ := bound(near).Deadline(); time.Until(end) != time.Second {
+			t.Errorf("a caller with little more time: the attempt has %v, want 1s", time.Until(end))
+		}
+		why := errors.New("the worker stops")
+		stop(why)
+		for _, ctx := range []context.Context{first, second, bound(worker)} {
+			if ctx.Err() != context.Canceled || context.Cause(ctx) != why {
+				t.Errorf("when the worker has stopped: got %v, because of %v", ctx.Err(), context.Cause(ctx))
+			}
+		}
+		if other.Err() != nil {
+			t.Errorf("another caller: got %v", other.Err())
+		}
 	})
 }

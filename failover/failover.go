@@ -20,9 +20,10 @@ type Options struct {
 	// unless it is declared idempotent.
 	Contracts map[string]expose.Contract
 	// AttemptTimeout bounds one attempt at an idempotent or read-only call, so that a silent
-	// replica costs no more than this; zero or less means 750 ms.  It doubles each time that all
-	// members failed, so that a slow method ends at last.  Calls that must not be repeated wait for
-	// their context, unless the member falls silent.
+	// replica costs no more than this; zero or less means 750 ms.  An attempt may take a thirtieth
+	// more, since it shares a timer with others.  The time doubles each time that all members
+	// failed, so that a slow method ends at last.  Calls that must not be repeated wait for their
+	// context, unless the member falls silent.
 	AttemptTimeout time.Duration
 	// ConnectTimeout bounds connecting to one replica, in place of Proxy.ConnectTimeout; zero or
 	// less means 500 ms.  It doubles likewise, for members that take long to find out who is there.

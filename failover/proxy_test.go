@@ -260,7 +260,7 @@ func TestSilentReplicaCostsOneAttemptTimeout(t *testing.T) {
 			})
 			longest, total = max(longest, d), total+d
 		}
-		if longest != opts.AttemptTimeout || total != opts.AttemptTimeout {
+		if longest < opts.AttemptTimeout || longest > opts.AttemptTimeout+opts.AttemptTimeout/sharing || total != longest {
 			t.Errorf("longest call %v, all calls %v, want one attempt timeout, %v, in all", longest, total, opts.AttemptTimeout)
 		}
 		if got := a.count(&a.cancelled); got != 1 {

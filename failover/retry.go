@@ -332,9 +332,9 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 	}
 	contract := c.contract(r)
 	c.within(contract.Deadline())
-	limit := c.deadline
-	if isRepeatable(contract) {
-		limit = time.Now().Add(c.bound(c.patience(c.p.opts.AttemptTimeout)))
+	now, limit := c.p.epoch.Add(time.Duration(c.p.now())), c.deadline
+	if end := now.Add(c.patience(c.p.opts.AttemptTimeout)); isRepeatable(contract) && (limit.IsZero() || end.Before(limit)) {
+		limit = end
 	}
 	if contract.Repeat() == expose.Numbered && (c.req.kind == callMethod || c.req.kind == invoke) {
 		c.setNumber(ctx)
@@ -349,7 +349,12 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 	}
 	if own, ok := ctx.Deadline(); !limit.IsZero() && (!ok || limit.Before(own)) {
 		var cancel context.CancelFunc
-		ctx, cancel = c.p.deadlines.bound(ctx, limit)
+		isLast := !c.deadline.IsZero() && c.deadline.Sub(limit) <= limit.Sub(now)/sharing
+		if ctx.Done() != nil && (isLast || c.req.kind == doAttempt) {
+			ctx, cancel = context.WithDeadline(ctx, limit) // the call ends in time, and an Attempt sees its end
+		} else {
+			ctx, cancel = c.p.deadlines.bound(ctx, now, limit)
+		}
 		defer cancel()
 	}
 	err := c.req.send(ctx, r)
