@@ -373,9 +373,15 @@ func findEntry(ctx context.Context, c *Client, name string) (Entry, error) {
 		return Entry{}, err
 	}
 	d := &call.Result
-	tags := max(d.List()-2, 0)
+	tags := make([]string, max(d.List()-2, 0))
 	uri, revision := d.String(), d.Uint64()
-	e, err := readEntry(name, uri, make([]string, tags), d)
+	for i := range tags {
+		tags[i] = d.String()
+	}
+	if d.Err() != nil {
+		return Entry{}, d.Err()
+	}
+	e, err := newEntry(name, uri, tags)
 	e.Revision = revision
 	return e, err
 }
@@ -450,34 +456,40 @@ func (c *Client) entries(ctx context.Context, call *core.Invocation) (iter.Seq2[
 	if err != nil {
 		return nil, err
 	}
-	call.Result.ShareTexts()
-	entries := make([]Entry, 0, call.Result.Dict())
-	var room []string // for tags, so that few lists are allocated
-	for range cap(entries) {
-		name := call.Result.String()
-		call.Result.Tuple(2)
-		uri := call.Result.String()
-		tags := call.Result.List()
-		if tags > len(room) {
-			room = make([]string, max(tags, 64))
+	d := &call.Result
+	d.ShareTexts()
+	// An Entry takes much more memory than its texts, so each is made when its turn has come.
+	tags := make([]int32, d.Dict())         // how many each name has
+	texts := make([]string, 0, 3*len(tags)) // each name, its URI, and its tags
+	for i := range tags {
+		texts = append(texts, d.String())
+		d.Tuple(2)
+		texts = append(texts, d.String())
+		n := d.List()
+		for range n {
+			texts = append(texts, d.String())
 		}
-		e, err := readEntry(name, uri, room[:tags:tags], &call.Result)
-		room = room[tags:]
-		if call.Result.Err() != nil {
-			return nil, call.Result.Err()
+		slices.Sort(texts[len(texts)-n:])
+		if tags[i] = int32(n); d.Err() != nil {
+			break
 		}
-		if err != nil {
-			c.opts.Logger.Warn("entry left out", "error", err)
-			continue
-		}
-		entries = append(entries, e)
 	}
-	if err := call.Result.Err(); err != nil {
-		return nil, err
+	if d.Err() != nil {
+		return nil, d.Err()
 	}
 	return func(yield func(string, Entry) bool) {
-		for _, e := range entries {
-			if !yield(e.Name, e) {
+		rest := texts
+		var room []string // for tags: an entry that is kept must not keep all texts
+		for _, n := range tags {
+			if int(n) > len(room) {
+				room = make([]string, max(n, 64))
+			}
+			own := room[:n:n]
+			room = room[copy(own, rest[2:]):]
+			e, err := newEntry(rest[0], rest[1], own)
+			if rest = rest[2+n:]; err != nil {
+				c.opts.Logger.Warn("entry left out", "error", err)
+			} else if !yield(e.Name, e) {
 				return
 			}
 		}
@@ -498,18 +510,10 @@ func (c *Client) invokeBySerpent(ctx context.Context, call *core.Invocation) err
 	return c.invoke(ctx, names, call)
 }
 
-// readEntry returns an entry whose tags come next, as many as there is room for.
-func readEntry(name, uri string, tags []string, d *expose.Decoder) (e Entry, err error) {
-	e.Name = name
-	if len(tags) > 0 {
-		for i := range tags {
-			tags[i] = d.String()
-		}
-		slices.Sort(tags)
+// newEntry returns an entry.  The tags must be sorted.
+func newEntry(name, uri string, tags []string) (e Entry, err error) {
+	if e.Name = name; len(tags) > 0 {
 		e.Tags = tags
-	}
-	if d.Err() != nil {
-		return Entry{}, d.Err()
 	}
 	if e.URI, err = python.ParseURI(uri); err != nil {
 		return Entry{}, fmt.Errorf("naming: entry of %q: %w", name, err)

@@ -50,9 +50,13 @@ func AtLeast(revision uint64) Consistency { return Consistency{kind: readRevisio
 func ParseConsistency(s string) (Consistency, error) {
 	name, value, _ := strings.Cut(s, "=")
 	switch name {
-	case "linearizable", "lease":
+	case "linearizable":
 		if value == "" {
-			return map[string]Consistency{"linearizable": Linearizable, "lease": LeaderLease}[name], nil
+			return Linearizable, nil
+		}
+	case "lease":
+		if value == "" {
+			return LeaderLease, nil
 		}
 	case "age":
 		if d, err := time.ParseDuration(value); err == nil && d >= 0 {
@@ -90,12 +94,10 @@ func WithConsistency(ctx context.Context, c Consistency) context.Context {
 // readStore reads the store as the caller wants it, or else as this node is set up.
 func (s *Server) readStore(ctx context.Context) (*fsm.View, error) {
 	c := s.consistency
-	if info := core.CallInfoFrom(ctx); info != nil {
-		if text, ok := info.Annotations[consistencyAnnotation]; ok {
-			var err error
-			if c, err = ParseConsistency(string(text)); err != nil {
-				return nil, python.ValueError.New("%v", err)
-			}
+	if text, ok := core.RequestAnnotation(ctx, consistencyAnnotation); ok {
+		var err error
+		if c, err = ParseConsistency(text); err != nil {
+			return nil, python.ValueError.New("%v", err)
 		}
 	}
 	switch c.kind {

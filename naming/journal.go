@@ -152,6 +152,9 @@ func (s *Server) Flush() { s.journal.flush() }
 
 // changed logs what a command did; one that changed nothing is for level debug.
 func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
+	if !s.log.Enabled(ctx, slog.LevelInfo) {
+		return
+	}
 	if c.Kind == fsm.KindTransact && r.Code == fsm.OK {
 		for i := range c.Steps {
 			s.changed(ctx, &c.Steps[i], &fsm.Result{Revision: r.Revision, Count: 1})

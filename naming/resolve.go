@@ -17,6 +17,9 @@ import (
 // (Pyro5: nameserver.lookup).
 func (c *Client) patiently(ctx context.Context, f func() error) error {
 	err := f()
+	if err == nil {
+		return nil
+	}
 	deadline := time.Now().Add(c.opts.LookupDelay)
 	pause := max(200*time.Millisecond, c.opts.LookupDelay/5)
 	for errors.Is(err, ErrUnknownName) && time.Now().Before(deadline) {
