@@ -6,7 +6,9 @@ import "slices"
 func (t *txn) command(c *Command) Result {
 	t.time = max(t.time, c.Time)
 	t.actor, t.reason = c.Actor, c.Reason
-	t.sessions.sweep(t.time)
+	if t.swept != t.time && t.sessions.sweep(t.time) { // the commands of an entry have one time
+		t.swept = t.time
+	}
 	t.forget()
 	if c.Session == "" {
 		return t.run(c)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 )
 
 // A log entry:
@@ -80,7 +81,10 @@ func CheckEntry(entry []byte) error {
 // DecodeEntry is the inverse of EncodeEntry.  The error wraps [ErrCorrupt] or [ErrUnknownCommand].
 // The commands take no more than a small multiple of the entry's size, and share no memory with it,
 // but for the data of events.
-func DecodeEntry(entry []byte) ([]Command, error) {
+func DecodeEntry(entry []byte) ([]Command, error) { return decodeEntry(nil, entry) }
+
+// decodeEntry uses the memory of room, which is empty, if that is enough.
+func decodeEntry(room []Command, entry []byte) ([]Command, error) {
 	if err := CheckEntry(entry); err != nil {
 		return nil, err
 	}
@@ -95,7 +99,7 @@ func DecodeEntry(entry []byte) ([]Command, error) {
 	// bytes take much memory.  Nearly all commands have leastBytes, and then the slice need not
 	// grow.
 	const leastBytes = 32
-	commands := make([]Command, 0, min(n, len(body)/leastBytes+1))
+	commands := slices.Grow(room, min(n, len(body)/leastBytes+1))
 	for range n {
 		commands = append(commands, Command{})
 		codeCommand(d, &commands[len(commands)-1])

@@ -63,18 +63,20 @@ func (s *sessions) put(id string, p session, now int64) {
 	}
 }
 
-// sweep ends a few of the sessions that nobody has used for long.
-func (s *sessions) sweep(now int64) {
+// sweep ends a few of the sessions that nobody has used for long.  It returns true if it has
+// seen that none is left.
+func (s *sessions) sweep(now int64) (done bool) {
 	for range sweepPerCommand {
 		if s.queue.len() == 0 {
-			return
+			return true
 		}
 		_, id := s.queue.first()
 		if now-s.lookup(id).used < sessionIdle {
-			return
+			return true
 		}
 		s.dropFirst()
 	}
+	return false
 }
 
 func (s *sessions) dropFirst() {

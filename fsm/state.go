@@ -15,7 +15,11 @@ type State struct {
 	store    func(writes []Write)   // nil if nobody keeps events
 	edits    uint64                 // the mark of the latest log entry, see tree
 	tags     *tagCache
+	room     []Command // empty; for the commands of the next entry, which take much memory
 }
+
+// keepCommands is for how many commands a State keeps room at most.
+const keepCommands = 1024
 
 // New returns the empty state.
 func New() *State {
@@ -31,9 +35,13 @@ func New() *State {
 // The caller must pass each entry once and in order.  Apply keeps index but does not compare it,
 // since a cluster that is restored from a backup counts anew.
 func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
-	commands, err := DecodeEntry(entry)
+	commands, err := decodeEntry(s.room, entry)
 	if err != nil {
 		return nil, fmt.Errorf("fsm: apply entry %d: %w", index, err)
+	}
+	if cap(commands) <= keepCommands {
+		s.room = commands[:0]
+		defer clear(commands)
 	}
 	names := 0 // that are registered
 	for i := range commands {

@@ -110,9 +110,12 @@ func (n *treeNode[K, V]) editable(edit uint64) *treeNode[K, V] {
 	if n.edit == edit && edit != 0 {
 		return n
 	}
-	return &treeNode[K, V]{
-		edit: edit, keys: withRoom(n.keys), values: withRoom(n.values), children: withRoom(n.children),
+	if n.children != nil {
+		// Mostly only a child is replaced, so the keys are shared.  They have no room, which makes
+		// insert copy them, and dropChild always does.
+		return &treeNode[K, V]{edit: edit, keys: slices.Clip(n.keys), children: slices.Clone(n.children)}
 	}
+	return &treeNode[K, V]{edit: edit, keys: withRoom(n.keys), values: withRoom(n.values)}
 }
 
 // withRoom returns a copy with room for one more.  It returns nil for nil.
@@ -210,7 +213,7 @@ func (n *treeNode[K, V]) remove(edit uint64, key K) {
 	child.remove(edit, key)
 	switch {
 	case len(child.keys) == 0:
-		n.keys, n.children = slices.Delete(n.keys, i, i+1), slices.Delete(n.children, i, i+1)
+		n.dropChild(i)
 	case len(child.keys) < minKeys:
 		if i+1 == len(n.children) && i > 0 {
 			i--
@@ -233,7 +236,12 @@ func (n *treeNode[K, V]) join(edit uint64, i int) {
 	left.values = append(left.values, right.values...)
 	left.children = append(left.children, right.children...)
 	n.children[i] = left
-	n.keys, n.children = slices.Delete(n.keys, i+1, i+2), slices.Delete(n.children, i+1, i+2)
+	n.dropChild(i + 1)
+}
+
+// dropChild removes child i of n, which must be editable.
+func (n *treeNode[K, V]) dropChild(i int) {
+	n.keys, n.children = slices.Concat(n.keys[:i], n.keys[i+1:]), slices.Delete(n.children, i, i+1)
 }
 
 // from goes through the keys that are not smaller than key, in order.

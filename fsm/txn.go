@@ -6,6 +6,7 @@ type txn struct {
 	changes       *[]Change // nil if nobody observes
 	actor, reason string    // of the command that is under way
 	lease         string    // keeps what the command registers; empty if none does
+	swept         int64     // a time at which no session was idle
 	tags          *tagCache
 	writes        []Write // of the files of topics
 	events        []byte  // the data of writes, one after the other
