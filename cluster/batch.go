@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -24,6 +26,9 @@ const (
 	crowd           = 8               // commands in an entry that make the next one wait for more, see gather
 	enqueueTimeout  = time.Second
 )
+
+// The largest command fits into a request to the leader.
+const _ = uint(frames.MaxBytes - maxEventsBytes - 4<<10)
 
 // proposal is a command on its way into the log.
 type proposal struct {
@@ -71,9 +76,10 @@ type batcher struct {
 	enough chan struct{}   // gets a token when the queue has wanted commands, or when an entry has landed
 	stall  stopwatch.Watch // runs while an entry is waited for, until one is committed
 
-	last int64         // time of the latest command
-	room chan struct{} // has a token for each entry in flight
-	held *proposal     // was taken from the queue, and did not fit into the last entry
+	last     int64         // time of the latest command
+	room     chan struct{} // has a token for each entry in flight
+	commands []fsm.Command // empty; room for those of an entry
+	held     *proposal     // was taken from the queue, and did not fit into the last entry
 }
 
 func newBatcher(r *raft.Raft, view func() *fsm.View,
@@ -348,7 +354,9 @@ type flight struct {
 
 func (b *batcher) propose(batch []*proposal) flight {
 	b.last = max(b.last, b.now().UnixNano())
-	commands := make([]fsm.Command, len(batch))
+	b.commands = slices.Grow(b.commands, len(batch))
+	commands := b.commands[:len(batch)]
+	defer clear(commands)
 	for i, p := range batch {
 		commands[i] = *p.command
 		commands[i].Time = b.last

@@ -7,9 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // confirmer makes sure that this node still leads, as a read index needs it (Raft thesis, section
@@ -35,6 +39,7 @@ type confirmer struct {
 	leads   func() bool    // reports whether raft still leads in this term
 	polls   sync.WaitGroup // the goroutines that run poll
 
+	quick  atomic.Bool   // the last round took less than hurryAfter
 	signal chan struct{} // of size 1; gets a token when something below has changed
 
 	mu     sync.Mutex // guards what follows
@@ -49,8 +54,19 @@ type confirmer struct {
 	settled   time.Time // when the last of them ended
 }
 
+// voter is another voter, as the confirmer knows it.
 type voter struct {
-	wake    chan struct{} // of size 1
+	id   raft.ServerID
+	wake chan struct{} // of size 1; tells poll that a round waits for the voter
+
+	// A round that gets turn at once asks the voter itself.  Else poll does, and it also takes over
+	// when the answer is late.
+	turn     sync.Mutex   // guards the next three
+	line     *frames.Line // nil if there is no connection
+	question uint64       // the round that the question under way is for; 0 if there is none
+	sent     time.Time    // when that question was
+
+	// confirmer.mu guards the rest.
 	known   uint64        // the last round that this voter has confirmed
 	pledged uint64        // the last round for which it has given its pledge
 	took    time.Duration // until the last answer came; a long time while a question is under way, or was in vain
@@ -78,29 +94,42 @@ func (c *confirmer) leased() (index uint64, ok bool) {
 	return index, time.Now().Before(end) && c.leads()
 }
 
+// try returns what round does, if the voters that are asked first answer within hurryAfter.  Where
+// they mostly do not, it would only delay the round that has to follow, so it does nothing after a
+// slow one.
+func (c *confirmer) try() (index uint64, ok bool) {
+	if !c.quick.Load() {
+		return 0, false
+	}
+	index = c.raft.CommitIndex()
+	servers := c.members.servers()
+	number := c.ask(servers, false)
+	return index, c.majority(servers, func(v *voter) bool { return v.known >= number }) && !c.lost() && c.leads()
+}
+
 func (c *confirmer) confirm(ctx context.Context, lease bool) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timing.request)
-	defer cancel()
 	began := time.Now()
+	ctx, cancel := patience.Limit(ctx, c.timing.request)
+	defer cancel()
 	index := c.raft.CommitIndex()
 	servers := c.members.servers()
 	number := c.ask(servers, lease)
 	defer notify(c.signal) // another round may wait, too
-	hurry := time.NewTimer(hurryAfter)
-	defer hurry.Stop()
-	for !c.majority(servers, func(v *voter) bool { return v.known >= number }) {
-		select {
-		case <-c.signal:
-		case <-hurry.C:
+	defer func() { c.quick.Store(time.Since(began) < hurryAfter) }()
+	for hurried := false; !c.majority(servers, func(v *voter) bool { return v.known >= number }); hurried = true {
+		if !hurried {
 			c.askAll(servers)
-		case <-ctx.Done():
-			return 0, fmt.Errorf("%w: no majority answers: %w", errNotRun, context.Cause(ctx))
 		}
 		if c.lost() {
 			return 0, errNotRun
 		}
+		select {
+		case <-c.signal:
+		case <-ctx.Done():
+			return 0, fmt.Errorf("%w: no majority answers: %w", errNotRun, context.Cause(ctx))
+		}
 	}
-	if !c.leads() {
+	if c.lost() || !c.leads() {
 		return 0, errNotRun
 	}
 	if lease && c.majority(servers, func(v *voter) bool { return v.pledged >= number }) {
@@ -152,11 +181,40 @@ func (c *confirmer) awaitPledges(ctx context.Context) bool {
 }
 
 // A round asks as many voters as make a majority, those that answered fastest.  It asks the others
-// when there is no majority after hurryAfter, and each sixteenth time, to know how fast they are.
-const hurryAfter = 2 * time.Millisecond
+// when these have not answered after hurryAfter or cannot be asked at once, and now and then to
+// know how fast they are.
+const (
+	hurryAfter   = 2 * time.Millisecond
+	measureEvery = 64 // rounds
+)
 
-// ask begins a round and returns its number.
+// ask begins a round, waits for the first answers, and returns the round's number.
 func (c *confirmer) ask(servers []raft.Server, lease bool) (number uint64) {
+	number, fastest := c.begin(servers, lease)
+	asked := fastest[:0]
+	for _, v := range fastest {
+		if !v.turn.TryLock() {
+			notify(v.wake)
+			continue
+		}
+		if v.question == 0 {
+			c.send(v)
+		}
+		asked = append(asked, v)
+	}
+	until := time.Now().Add(hurryAfter)
+	for _, v := range asked {
+		c.receive(v, until)
+		v.turn.Unlock()
+		if c.awaits(v, number) {
+			notify(v.wake)
+		}
+	}
+	return number
+}
+
+// begin begins a round.  It returns its number, and the voters to ask first.
+func (c *confirmer) begin(servers []raft.Server, lease bool) (number uint64, fastest []*voter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.asked++
@@ -164,14 +222,14 @@ func (c *confirmer) ask(servers []raft.Server, lease bool) (number uint64) {
 		c.leasing = c.asked
 	}
 	others := c.othersLocked(servers)
-	if c.asked%16 != 0 {
-		slices.SortFunc(others, func(a, b *voter) int { return cmp.Compare(a.took, b.took) })
-		others = others[:(len(others)+1)/2] // this node is the one more that a majority needs
+	slices.SortFunc(others, func(a, b *voter) int { return cmp.Compare(a.took, b.took) })
+	enough := (len(others) + 1) / 2 // this node is the one more that a majority needs
+	if c.asked%measureEvery == 0 {
+		for _, v := range others[enough:] {
+			notify(v.wake)
+		}
 	}
-	for _, v := range others {
-		notify(v.wake)
-	}
-	return c.asked
+	return c.asked, others[:enough]
 }
 
 // askAll asks all voters that have not confirmed the latest round.
@@ -192,9 +250,9 @@ func (c *confirmer) othersLocked(servers []raft.Server) []*voter {
 		}
 		v := c.voters[s.ID]
 		if v == nil {
-			v = &voter{wake: make(chan struct{}, 1)}
+			v = &voter{id: s.ID, wake: make(chan struct{}, 1)}
 			c.voters[s.ID] = v
-			c.polls.Go(func() { c.poll(s.ID, v) })
+			c.polls.Go(func() { c.poll(v) })
 		}
 		others = append(others, v)
 	}
@@ -225,66 +283,104 @@ func (c *confirmer) lost() bool {
 }
 
 // poll asks one voter until the term ends.  One question serves all rounds that began before it.
-func (c *confirmer) poll(id raft.ServerID, v *voter) {
+func (c *confirmer) poll(v *voter) {
 	for {
 		select {
 		case <-v.wake:
 		case <-c.ctx.Done():
 			return
 		}
-		for c.open(v) && !c.askVoter(id, v) {
-			if !sleep(c.ctx, 10*time.Millisecond, nil) {
+		c.mu.Lock()
+		number := c.asked // rounds that begin later wake the voter again, if they need it
+		c.mu.Unlock()
+		for failed := false; c.awaits(v, number); {
+			// The first failure may be that of a connection to a process that has ended since.
+			again := failed
+			if failed = !c.askVoter(v); failed && again && !sleep(c.ctx, 10*time.Millisecond, nil) {
 				return
 			}
 		}
 	}
 }
 
-// open reports whether a round still waits for the voter.
-func (c *confirmer) open(v *voter) bool {
+// awaits reports whether the round with that number still waits for the voter.
+func (c *confirmer) awaits(v *voter, number uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return v.known < c.asked
+	return v.known < number && !c.beyond
 }
 
-// askVoter asks a voter for its term, and for its pledge if a round wants that.  It reports whether
-// the voter answered.
-func (c *confirmer) askVoter(id raft.ServerID, v *voter) bool {
+// askVoter reports whether the voter has answered a question.  If it does not in time, the next
+// question gets another connection: the network may have forgotten this one.
+func (c *confirmer) askVoter(v *voter) bool {
+	v.turn.Lock()
+	defer v.turn.Unlock()
+	if v.line == nil {
+		v.line, _ = c.members.line(c.ctx, peer{string(v.id), c.members.addressOf(v.id)}) // raft logs who cannot be reached
+	}
+	if v.question == 0 {
+		c.send(v)
+	}
+	if c.receive(v, time.Now().Add(c.timing.election)) {
+		return true
+	}
+	v.hangUp()
+	return false
+}
+
+// hangUp ends the connection, if there is one.  The caller has v.turn.
+func (v *voter) hangUp() {
+	if v.line != nil {
+		v.line.Close()
+	}
+	v.line, v.question = nil, 0
+}
+
+// send asks a voter for its term, and for its pledge if a round wants that.  The caller has v.turn.
+func (c *confirmer) send(v *voter) {
 	c.mu.Lock()
 	number := c.asked // read before the question is sent: rounds that begin later need another one
 	v.took = c.timing.request
-	var question []byte
+	question := binary.BigEndian.AppendUint32(nil, maxWaitMs)
 	if c.leasing > v.known && c.suspended == 0 {
-		question = binary.AppendUvarint(nil, c.number)
+		question = binary.AppendUvarint(question, c.number)
 		question = binary.AppendUvarint(question, uint64(c.timing.pledge().Milliseconds()))
 	}
 	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(c.ctx, c.timing.election)
-	defer cancel()
-	to := peer{string(id), c.members.addressOf(id)}
-	start := time.Now()
-	body, err := c.members.call(ctx, to, requestTerm, question, nil)
-	if err != nil {
+	if v.question, v.sent = number, time.Now(); v.line == nil || v.line.Send(byte(requestTerm), question) != nil {
+		v.hangUp()
+	}
+}
+
+// receive reports whether the question under way was answered by that time.  The caller has v.turn.
+func (c *confirmer) receive(v *voter, until time.Time) bool {
+	if v.question == 0 {
+		return false
+	}
+	kind, body, err := v.line.Receive(until)
+	if err == frames.ErrNotYet {
 		return false
 	}
 	f := fields{b: body}
 	theirs := f.uint()
 	pledged := len(f.b) > 0 && f.bool() // an older version gives no pledges
-	if f.end() != nil {
+	if err != nil || code(kind) != codeOK || f.end() != nil {
+		v.hangUp()
 		return false
 	}
 	c.mu.Lock()
-	v.took = time.Since(start)
+	v.took = time.Since(v.sent)
 	if theirs > c.number {
 		c.beyond = true
 	} else {
-		v.known = max(v.known, number)
+		v.known = max(v.known, v.question)
 	}
 	if pledged {
-		v.pledged = max(v.pledged, number)
+		v.pledged = max(v.pledged, v.question)
 		c.pledged = time.Now().Add(c.timing.pledge())
 	}
 	c.mu.Unlock()
+	v.question = 0
 	notify(c.signal)
 	return true
 }

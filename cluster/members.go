@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -55,6 +56,16 @@ func (m *members) awaitRaft(ctx context.Context) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// commit implements [pipeline.Commit].
+func (m *members) commit() (index, term uint64) {
+	select {
+	case <-m.running:
+		return m.raft.CommitIndex(), m.raft.CurrentTerm()
+	default:
+		return 0, 0
 	}
 }
 
@@ -122,6 +133,17 @@ func (m *members) learn(p peer) {
 // link returns the connection for requests to a node.
 func (m *members) link(ctx context.Context, p peer) (*link, error) {
 	return m.links.get(ctx, m.whereIs(p), p.ID)
+}
+
+// line connects to a node for one request at a time, until ctx ends.
+func (m *members) line(ctx context.Context, p peer) (*frames.Line, error) {
+	connecting, cancel := context.WithTimeout(ctx, m.links.timeout)
+	defer cancel()
+	conn, _, err := m.links.stream.connect(connecting, kindRequest, m.whereIs(p), p.ID)
+	if err != nil {
+		return nil, err
+	}
+	return frames.NewLine(ctx, conn), nil
 }
 
 // dial connects to a node's port, and says nothing.

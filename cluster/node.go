@@ -164,6 +164,7 @@ func (n *Node) startRaft() (err error) {
 		ctx:        n.ctx,
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,
+		commit:     n.members.commit,
 		snapshot:   n.disk.snapshots.end,
 		holds:      n.arbiter.roster.hold,
 		rpcs:       make(chan raft.RPC),

@@ -291,7 +291,7 @@ func (o *Options) newRaftConfig(id string, notify chan<- bool) *raft.Config {
 	c.LocalID = raft.ServerID(id)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout =
 		o.timing.election, o.timing.election, o.timing.lease
-	c.CommitTimeout = 20 * time.Millisecond // how late followers learn of a commit that nothing follows
+	c.CommitTimeout = 20 * time.Millisecond // followers hear of the leader that often, see timing.silence
 	c.MaxAppendEntries = 64                 // see also pipeline.LimitBytes
 	// Raft's own batching of waiting entries is not needed, since an entry holds many commands.
 	// And when raft shuts down it never answers what waits in the buffered channel that it would

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 )
 
 // A connection between nodes begins with a preamble of the node that dialled, and an answer:
@@ -144,7 +146,7 @@ func writeHello(w io.Writer, body []byte) error {
 }
 
 // errProtocol means that the other side is no node of ours, or has another version.
-var errProtocol = errors.New("not the node protocol")
+var errProtocol = frames.ErrProtocol
 
 // readHello reads a preamble or an answer.  It returns the body, and the version that the other
 // side has.

@@ -6,25 +6,20 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
-// Requests between nodes share one connection for each pair of nodes and direction.  Answers come
-// in any order.  DESIGN.md says why core does not carry them.  A frame, big endian:
-//
-//	4 bytes  length of the rest
-//	8 bytes  number of the request, which its answer repeats
-//	1 byte   requestKind, or code of the answer
-//	4 bytes  only in a request: milliseconds that the caller waits
-//	         body
+// Requests between nodes share one connection for each pair of nodes and direction; only the
+// leader's questions for reads have another one.  Answers come in any order.  DESIGN.md says why
+// core does not carry them.  The kind of a frame is a requestKind, or the code of an answer.  The
+// body of a request begins with 4 bytes, big endian: the milliseconds that its caller waits.
 const (
-	frameHeader     = 4 + 8 + 1
-	maxFrame        = maxEventsBytes + 4<<10
 	maxRequestsConn = 512 // requests of one connection that are handled at a time
 	// largeRequest is how many bytes of a request count as one more, so that large ones do not fill
 	// the memory.
@@ -122,82 +117,25 @@ func errorOf(c code, text string) error {
 	return &answerError{errAnswer, fmt.Sprintf("cluster: answer of unknown code %d: %s", c, text)}
 }
 
-type frame struct {
-	number uint64
-	kind   byte
-	body   []byte
-}
-
-func readFrame(r *bufio.Reader) (frame, error) {
-	var h [frameHeader]byte
-	if _, err := io.ReadFull(r, h[:]); err != nil {
-		return frame{}, err
-	}
-	n := binary.BigEndian.Uint32(h[:])
-	if n < frameHeader-4 || n > maxFrame {
-		return frame{}, fmt.Errorf("%w: frame of %d bytes, want %d to %d",
-			errProtocol, n, frameHeader-4, maxFrame)
-	}
-	f := frame{number: binary.BigEndian.Uint64(h[4:]), kind: h[12], body: make([]byte, n-(frameHeader-4))}
-	_, err := io.ReadFull(r, f.body)
-	return f, err
-}
-
-// frameWriter writes the frames of several goroutines.
-type frameWriter struct {
-	conn    net.Conn
-	timeout time.Duration
-
-	mu  sync.Mutex // guards what follows and the writing
-	buf []byte
-}
-
-// write sends one frame.  After an error some of its bytes may have reached the other side.
-func (w *frameWriter) write(number uint64, kind byte, parts ...[]byte) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n := frameHeader - 4
-	for _, p := range parts {
-		n += len(p)
-	}
-	if n > maxFrame {
-		return fmt.Errorf("cluster: message of %d bytes: want at most %d", n, maxFrame)
-	}
-	b := binary.BigEndian.AppendUint32(w.buf[:0], uint32(n))
-	b = binary.BigEndian.AppendUint64(b, number)
-	b = append(b, kind)
-	for _, p := range parts {
-		b = append(b, p...)
-	}
-	if w.buf = b; cap(b) > 64<<10 {
-		w.buf = nil
-	}
-	if err := w.conn.SetWriteDeadline(time.Now().Add(w.timeout)); err != nil {
-		return err
-	}
-	_, err := w.conn.Write(b)
-	return err
-}
-
 // link is a connection to another node for requests.  Many requests can be under way at once.
 type link struct {
 	conn    net.Conn
 	peer    handshakeReply
-	w       frameWriter
+	w       frames.Writer
 	done    chan struct{} // closed when reading has ended
 	watched bool          // watch finds out when the connection is dead
 
 	mu      sync.Mutex // guards what follows
 	number  uint64
-	pending map[uint64]chan frame
+	pending map[uint64]chan frames.Frame
 	heard   uint64 // answers so far
 	closed  bool
 }
 
 func newLink(conn net.Conn, peer *handshakeReply, timeout time.Duration) *link {
 	return &link{
-		conn: conn, peer: *peer, w: frameWriter{conn: conn, timeout: timeout},
-		done: make(chan struct{}), pending: map[uint64]chan frame{},
+		conn: conn, peer: *peer, w: frames.Writer{Conn: conn, Timeout: timeout},
+		done: make(chan struct{}), pending: map[uint64]chan frames.Frame{},
 	}
 }
 
@@ -207,7 +145,7 @@ func (l *link) read() {
 	defer l.conn.Close()
 	r := bufio.NewReader(l.conn)
 	for {
-		f, err := readFrame(r)
+		f, err := frames.Read(r)
 		l.mu.Lock()
 		if err != nil {
 			l.closed = true
@@ -218,8 +156,8 @@ func (l *link) read() {
 			l.mu.Unlock()
 			return
 		}
-		c := l.pending[f.number]
-		delete(l.pending, f.number)
+		c := l.pending[f.Number]
+		delete(l.pending, f.Number)
 		l.heard++
 		l.mu.Unlock()
 		if c != nil {
@@ -237,7 +175,7 @@ var errLost = errors.New("cluster: no answer from the other node")
 // may have run.
 func (l *link) call(ctx context.Context, kind requestKind, body []byte,
 	giveUp <-chan struct{}) ([]byte, error) {
-	c := make(chan frame, 1)
+	c := make(chan frames.Frame, 1)
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
@@ -254,7 +192,7 @@ func (l *link) call(ctx context.Context, kind requestKind, body []byte,
 	}
 	var wait [4]byte
 	binary.BigEndian.PutUint32(wait[:], uint32(ms))
-	if err := l.w.write(number, byte(kind), wait[:], body); err != nil {
+	if err := l.w.Write(number, byte(kind), wait[:], body); err != nil {
 		l.forget(number)
 		l.conn.Close()
 		return nil, fmt.Errorf("%w: %w", errLost, err)
@@ -264,10 +202,10 @@ func (l *link) call(ctx context.Context, kind requestKind, body []byte,
 		if !ok {
 			return nil, fmt.Errorf("%w: connection closed", errLost)
 		}
-		if code(f.kind) == codeOK {
-			return f.body, nil
+		if code(f.Kind) == codeOK {
+			return f.Body, nil
 		}
-		return nil, errorOf(code(f.kind), string(f.body))
+		return nil, errorOf(code(f.Kind), string(f.Body))
 	case <-giveUp:
 		l.forget(number)
 		return nil, fmt.Errorf("%w: given up", errLost)
@@ -323,10 +261,10 @@ func (l *link) ping() {
 	l.number++
 	number := l.number
 	if !l.closed {
-		l.pending[number] = make(chan frame, 1)
+		l.pending[number] = make(chan frames.Frame, 1)
 	}
 	l.mu.Unlock()
-	if l.w.write(number, byte(requestTerm), binary.BigEndian.AppendUint32(nil, maxWaitMs)) != nil {
+	if l.w.Write(number, byte(requestTerm), binary.BigEndian.AppendUint32(nil, maxWaitMs)) != nil {
 		l.conn.Close()
 	}
 }
@@ -445,35 +383,34 @@ func (p *links) close() {
 func serveRequests(ctx context.Context, conn net.Conn, timeout time.Duration,
 	handle func(ctx context.Context, kind requestKind, body []byte) ([]byte, error)) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	w := &frameWriter{conn: conn, timeout: timeout}
+	w := &frames.Writer{Conn: conn, Timeout: timeout}
 	room := make(chan struct{}, maxRequestsConn)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(errors.New("cluster: connection closed"))
 	r := bufio.NewReader(conn)
 	for {
-		f, err := readFrame(r)
-		if err != nil || len(f.body) < 4 {
+		f, err := frames.Read(r)
+		if err != nil || len(f.Body) < 4 {
 			return
 		}
 		answer := func() {
-			wait := time.Duration(binary.BigEndian.Uint32(f.body)) * time.Millisecond
-			ctx, cancel := context.WithTimeout(ctx, wait)
+			ctx, cancel := patience.Limit(ctx, time.Duration(binary.BigEndian.Uint32(f.Body))*time.Millisecond)
 			defer cancel()
-			body, err := handle(ctx, requestKind(f.kind), f.body[4:])
+			body, err := handle(ctx, requestKind(f.Kind), f.Body[4:])
 			if err != nil {
 				body = []byte(err.Error())
 				body = body[:min(len(body), maxPreamble)]
 			}
-			if w.write(f.number, byte(codeOf(err)), body) != nil {
+			if w.Write(f.Number, byte(codeOf(err)), body) != nil {
 				conn.Close()
 			}
 		}
-		if kind := requestKind(f.kind); kind == requestTerm || kind == requestStatus {
+		if kind := requestKind(f.Kind); kind == requestTerm || kind == requestStatus {
 			answer()
 			continue
 		}
-		places := 1 + len(f.body)/largeRequest
+		places := 1 + len(f.Body)/largeRequest
 		for range places {
 			select {
 			case room <- struct{}{}:

@@ -55,7 +55,7 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 		timing: c.opts.timing, leads: t.leads,
 		signal: make(chan struct{}, 1), voters: map[raft.ServerID]*voter{},
 	}
-	t.reads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.round}
+	t.reads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.round, Try: t.confirm.try}
 	t.leaseReads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.lease}
 	t.leases = lessor.New(c.view, t.apply)
 	return t

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -77,7 +78,7 @@ type frozenConn struct {
 
 func (c *frozenConn) Write(b []byte) (int, error) {
 	to := c.ends[1]
-	if at := c.frost.at.Load(); at != 0 && len(b) > frameHeader && int(binary.BigEndian.Uint32(b)) == len(b)-4 && int32(b[12]) == at {
+	if at := c.frost.at.Load(); at != 0 && len(b) > frames.HeaderBytes && int(binary.BigEndian.Uint32(b)) == len(b)-4 && int32(b[12]) == at {
 		c.frost.frozen[to].Store(true)
 	}
 	if c.frost.frozen[c.ends[0]].Load() || c.frost.frozen[to].Load() {

@@ -45,6 +45,7 @@ type namedTransport struct {
 	election    time.Duration
 	standsUntil atomic.Int64
 
+	commit   pipeline.Commit
 	snapshot func() snapshotEnd // the end of this node's newest snapshot
 	rpcs     chan raft.RPC
 	ballots  *ballot.Store
@@ -224,7 +225,7 @@ func (t *namedTransport) AppendEntriesPipeline(id raft.ServerID,
 	if err != nil {
 		return nil, err
 	}
-	return pipeline.New(p, func(req *raft.AppendEntriesRequest) { t.acknowledged(id, req) }), nil
+	return pipeline.New(p, t.commit, func(req *raft.AppendEntriesRequest) { t.acknowledged(id, req) }), nil
 }
 
 // acknowledged notes which entries a node said that it has on disk.  Only committed ones count,

@@ -1,12 +1,19 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -102,5 +109,84 @@ func TestLease(t *testing.T) {
 	}
 	if _, ok := term.confirm.leased(); ok {
 		t.Error("the old leader has a lease after the transfer")
+	}
+}
+
+// An answer that comes late confirms the round that asked, and none that began since.
+func TestLateAnswerConfirmsItsOwnRound(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		here, there := net.Pipe()
+		answer := make(chan struct{})
+		go serveRequests(t.Context(), there, time.Minute, func(context.Context, requestKind, []byte) ([]byte, error) {
+			<-answer
+			return binary.AppendUvarint(nil, 7), nil
+		})
+		c := &confirmer{ctx: t.Context(), number: 7, timing: &calm, signal: make(chan struct{}, 1), asked: 1}
+		v := &voter{line: frames.NewLine(t.Context(), here)}
+		defer v.hangUp()
+		c.send(v)
+		if c.receive(v, time.Now().Add(hurryAfter)) {
+			t.Fatal("got an answer that was not given")
+		}
+		c.asked++
+		close(answer)
+		for round := range uint64(2) {
+			if !c.askVoter(v) || v.known != round+1 {
+				t.Errorf("after answer %d: round %d is confirmed", round+1, v.known)
+			}
+		}
+	})
+}
+
+// A follower that reads what was just written does not wait for raft to tell it of the commit.
+// That would take two minutes here.
+func TestReadAfterWriteNeedsNoCommitTimeout(t *testing.T) {
+	t.Parallel()
+	nodes := newQuietCluster(t, 3, func(_ int, o *Options) {
+		o.raftConfig = func(c *raft.Config) { c.CommitTimeout = time.Second }
+	})
+	leader := leaderOf(t, nodes...)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for i := range 100 {
+		name := fmt.Sprint("new", i)
+		register(t, leader, name)
+		v, err := others(nodes, leader)[i%2].View(ctx)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			t.Fatalf("read %d: %v", i, err)
+		}
+		if _, ok := v.Entry(name); !ok {
+			t.Fatalf("read %d: got a state without what was written before", i)
+		}
+	}
+}
+
+// The leader's reads go on whichever voter falls silent, and end when both have.
+func TestReadsWhileVotersHang(t *testing.T) {
+	t.Parallel()
+	for first := range 2 {
+		nodes, frost := newFrozenCluster(t, 3)
+		leader := leaderOf(t, nodes...)
+		term, err := leader.leadership.term()
+		if err != nil {
+			t.Fatal(err)
+		}
+		read := func(when string) {
+			for range 2 * measureEvery {
+				if _, err := term.reads.Do(t.Context()); err != nil {
+					t.Fatalf("%s: %v", when, err)
+				}
+			}
+		}
+		read("while all answer")
+		frost.freeze(others(nodes, leader)[first])
+		read("while one voter hangs")
+		frost.freeze(others(nodes, leader)[1-first])
+		ctx, cancel := context.WithTimeout(t.Context(), quick.election)
+		if _, err := term.reads.Do(ctx); !errors.Is(err, errNotRun) {
+			t.Errorf("while both hang: got %v, want %v", err, errNotRun)
+		}
+		cancel()
 	}
 }

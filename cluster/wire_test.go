@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/authority"
 )
@@ -202,7 +203,7 @@ func TestPortRefusesStrangers(t *testing.T) {
 func TestPortRefusesBadFrames(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1)[0]
-	tooLong := string(binary.BigEndian.AppendUint32(nil, maxFrame+1))
+	tooLong := string(binary.BigEndian.AppendUint32(nil, frames.MaxBytes+1))
 	for _, frame := range []string{tooLong + "01234567890123", "\x00\x00\x00\x01012345678", "\x00\x00\x00\x0912345678\x01"} {
 		c := dialRaw(t, n)
 		p := preamble{kind: kindRequest, group: registryGroup}
@@ -266,9 +267,9 @@ func FuzzWire(f *testing.F) {
 			t.Errorf("promise % x: %d members", b, len(q.promise.Members))
 		}
 		_, _ = parseResult(b)
-		fr, err := readFrame(bufio.NewReader(bytes.NewReader(b)))
-		if err == nil && len(fr.body) > len(b) {
-			t.Errorf("frame % x: body of %d bytes", b, len(fr.body))
+		fr, err := frames.Read(bufio.NewReader(bytes.NewReader(b)))
+		if err == nil && len(fr.Body) > len(b) {
+			t.Errorf("frame % x: body of %d bytes", b, len(fr.Body))
 		}
 	})
 }

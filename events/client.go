@@ -38,7 +38,7 @@ type ClientOptions struct {
 	// SilenceTimeout are not used.
 	Proxy core.ProxyOptions
 	// FromLeader reads durable topics at the node that leads.  It has events first: another node
-	// hears of one up to 20 ms later if no other follows.  But all such clients ask the same node.
+	// hears of one some 2 ms later if no other follows.  But all such clients ask the same node.
 	FromLeader bool
 	// SameCluster is for programs that remember the numbers of events.  After [Client.TopicStatus]
 	// has answered once, it and [Client.Read] return [ErrOtherCluster] if the nodes belong to

@@ -53,7 +53,7 @@ type WatchOptions struct {
 	// changes from now on.  [Client.Revision] returns the present one.
 	After uint64
 	// FromLeader asks the node that leads, once the client has learnt by a change of its own which
-	// one that is.  It has changes first: another node hears of one up to 20 ms later if no other
+	// one that is.  It has changes first: another node hears of one some 2 ms later if no other
 	// follows.  But all such watches ask the same node.
 	FromLeader bool
 }

@@ -2,13 +2,15 @@
 package pipeline
 
 import (
+	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// Pipeline is raft's pipeline for log entries, mended in two places (raft v1.7.3: replication.go,
+// Pipeline is raft's pipeline for log entries, mended in three places (raft v1.7.3: replication.go,
 // pipelineReplicate; net_transport.go, netPipeline).
 //
 // It closes when a follower refuses an entry or does not answer.  Raft then takes no more answers
@@ -19,6 +21,10 @@ import (
 // A request that cannot be sent is answered with a refusal instead of an error.  Raft gives up the
 // pipeline in both cases.  But after an error it logs the follower's address without a lock, while
 // a change of members may be writing it (hashicorp/raft issue 681).
+//
+// A follower hears of a commit with the next entry, or when raft's CommitTimeout is over.  Until
+// then its watchers see nothing, and its linearizable reads wait.  So the pipeline tells it when no
+// entry has followed for a moment.
 type Pipeline struct {
 	raft.AppendPipeline
 	success func(*raft.AppendEntriesRequest)
@@ -26,17 +32,33 @@ type Pipeline struct {
 	unsent  chan raft.AppendFuture // holds the first request that could not be sent
 	closed  chan struct{}
 	close   func()
+
+	commit Commit
+	idle   *time.Timer // runs tell
+
+	sending sync.Mutex // held while a request is sent; guards next
+	// next is the request without entries that may follow the latest one.  It has the commit index
+	// that the follower was told.
+	next     raft.AppendEntriesRequest
+	accepted atomic.Uint64 // the last entry that the follower has accepted
 }
+
+// Commit returns raft's commit index, and its term as of a moment after that.
+type Commit func() (index, term uint64)
+
+// tellAfter is how long a commit waits for an entry that takes it along.
+const tellAfter = 2 * time.Millisecond
 
 // New takes over p, and calls success for each request that the follower accepted.  Raft
 // closes every pipeline, which ends the goroutine.
-func New(p raft.AppendPipeline, success func(*raft.AppendEntriesRequest)) *Pipeline {
+func New(p raft.AppendPipeline, commit Commit, success func(*raft.AppendEntriesRequest)) *Pipeline {
 	closed := make(chan struct{})
 	w := &Pipeline{
-		AppendPipeline: p, success: success,
+		AppendPipeline: p, success: success, commit: commit,
 		answers: make(chan raft.AppendFuture), unsent: make(chan raft.AppendFuture, 1),
 		closed: closed, close: sync.OnceFunc(func() { close(closed) }),
 	}
+	w.idle = time.AfterFunc(math.MaxInt64, w.tell)
 	go w.forward()
 	return w
 }
@@ -45,16 +67,50 @@ func New(p raft.AppendPipeline, success func(*raft.AppendEntriesRequest)) *Pipel
 func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	LimitBytes(req)
+	p.sending.Lock()
+	defer p.sending.Unlock()
+	return p.sendLocked(req, resp), nil
+}
+
+func (p *Pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) raft.AppendFuture {
+	p.next = *req
+	if n := len(req.Entries); n > 0 {
+		p.next.PrevLogEntry, p.next.PrevLogTerm, p.next.Entries = req.Entries[n-1].Index, req.Entries[n-1].Term, nil
+	}
 	f, err := p.AppendPipeline.AppendEntries(req, resp)
 	if err == nil {
-		return f, nil
+		return f
 	}
 	f = &unsentRequest{req: req, start: time.Now(), err: err}
 	select {
 	case p.unsent <- f:
 	default: // one refusal is enough
 	}
-	return f, nil
+	return f
+}
+
+// tell sends what raft would when its CommitTimeout is over, if the follower learns something by
+// it.
+func (p *Pipeline) tell() {
+	p.sending.Lock()
+	defer p.sending.Unlock()
+	select {
+	case <-p.closed:
+		return
+	default:
+	}
+	req := p.next
+	index, term := p.commit()
+	if term != req.Term || req.PrevLogEntry != p.accepted.Load() {
+		return // a later leader may have committed other entries, or an answer is still to come
+	}
+	if index < req.PrevLogEntry {
+		p.idle.Reset(tellAfter) // other followers are slower
+	}
+	if index > req.LeaderCommitIndex && req.LeaderCommitIndex < req.PrevLogEntry {
+		req.LeaderCommitIndex = index
+		p.sendLocked(&req, new(raft.AppendEntriesResponse))
+	}
 }
 
 // forward passes answers on until one is a refusal, or the pipeline is closed.
@@ -70,6 +126,10 @@ func (p *Pipeline) forward() {
 		refused := f.Error() != nil || !f.Response().Success
 		if !refused {
 			p.success(f.Request())
+			if entries := f.Request().Entries; len(entries) > 0 {
+				p.accepted.Store(entries[len(entries)-1].Index)
+				p.idle.Reset(tellAfter)
+			}
 		}
 		select {
 		case p.answers <- f:
@@ -77,6 +137,7 @@ func (p *Pipeline) forward() {
 			return
 		}
 		if refused {
+			p.idle.Stop()
 			p.AppendPipeline.Close()
 			return
 		}
@@ -89,6 +150,7 @@ func (p *Pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
 // Close implements raft.AppendPipeline.
 func (p *Pipeline) Close() error {
 	p.close()
+	p.idle.Stop()
 	return p.AppendPipeline.Close()
 }
 

@@ -3,7 +3,12 @@ package pipeline
 import (
 	"errors"
 	"io"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,7 +47,7 @@ func TestPipelineEndsWhenRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := New(inner, func(*raft.AppendEntriesRequest) {})
+	p := New(inner, nil, func(*raft.AppendEntriesRequest) {})
 	defer p.Close()
 	send := func() error {
 		_, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
@@ -87,7 +92,7 @@ func (brokenPipeline) Close() error                       { return nil }
 // refusal takes its place.
 func TestPipelineUnsent(t *testing.T) {
 	t.Parallel()
-	p := New(brokenPipeline{}, func(*raft.AppendEntriesRequest) { t.Error("counts as accepted") })
+	p := New(brokenPipeline{}, nil, func(*raft.AppendEntriesRequest) { t.Error("counts as accepted") })
 	defer p.Close()
 	req := &raft.AppendEntriesRequest{Term: 7}
 	for range 3 {
@@ -123,4 +128,75 @@ func TestLimitBytes(t *testing.T) {
 			t.Errorf("entries of %v bytes: got %d, want %d", tt.sizes, len(req.Entries), tt.want)
 		}
 	}
+}
+
+// willingPipeline is a follower that accepts each request when the test says so.
+type willingPipeline struct {
+	mu      sync.Mutex
+	sent    []raft.AppendEntriesRequest
+	answers chan raft.AppendFuture
+}
+
+type acceptance struct{ unsentRequest }
+
+func (*acceptance) Response() *raft.AppendEntriesResponse {
+	return &raft.AppendEntriesResponse{Success: true}
+}
+
+func (w *willingPipeline) AppendEntries(req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sent = append(w.sent, *req)
+	return &acceptance{unsentRequest{req: req}}, nil
+}
+
+func (w *willingPipeline) Consumer() <-chan raft.AppendFuture { return w.answers }
+func (w *willingPipeline) Close() error                       { return nil }
+
+func TestFollowerIsToldOfCommit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var index, term atomic.Uint64
+		follower := &willingPipeline{answers: make(chan raft.AppendFuture)}
+		p := New(follower, func() (uint64, uint64) { return index.Load(), term.Load() }, func(*raft.AppendEntriesRequest) {})
+		defer p.Close()
+		send := func(entry uint64) raft.AppendFuture {
+			f, _ := p.AppendEntries(&raft.AppendEntriesRequest{
+				Term: 3, PrevLogEntry: entry - 1, PrevLogTerm: 2, LeaderCommitIndex: index.Load(), Entries: []*raft.Log{{Index: entry, Term: 3}},
+			}, nil)
+			return f
+		}
+		accept := func(f raft.AppendFuture) { follower.answers <- f; <-p.Consumer() }
+		// check compares the requests without entries since the last check.
+		check := func(when string, want ...raft.AppendEntriesRequest) {
+			t.Helper()
+			time.Sleep(10 * tellAfter) // within the bubble
+			follower.mu.Lock()
+			defer follower.mu.Unlock()
+			got := slices.DeleteFunc(follower.sent, func(r raft.AppendEntriesRequest) bool { return r.Entries != nil })
+			if follower.sent = nil; len(got) != len(want) || len(want) > 0 && !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: got %+v, want %+v", when, got, want)
+			}
+		}
+		term.Store(3)
+		index.Store(9)
+		accept(send(10))
+		check("before the commit")
+		index.Store(10)
+		check("after the commit", raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 10, PrevLogTerm: 3, LeaderCommitIndex: 10})
+
+		first, second := send(11), send(12)
+		accept(first)
+		index.Store(11)
+		check("while an entry is on its way")
+		accept(second)
+		index.Store(12)
+		third := send(13)
+		check("when an entry has taken the commit along")
+
+		term.Store(4)
+		index.Store(13)
+		accept(third)
+		check("in a later term")
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 )
 
 // Group runs something for many callers at once.  Callers that come while a run is under way share
@@ -12,8 +13,11 @@ import (
 type Group struct {
 	Context context.Context // of the runs
 	Run     func(context.Context) (uint64, error)
-	NotRun  error // what Do returns when the caller has no result of a run
-	wg      sync.WaitGroup
+	// Try, if not nil, is a run that gives up after a moment.  A caller that finds no run under way
+	// calls it itself, which spares it the wait for another goroutine.
+	Try    func() (result uint64, ok bool)
+	NotRun error // what Do returns when the caller has no result of a run
+	wg     sync.WaitGroup
 
 	mu      sync.Mutex // guards what follows
 	next    *round
@@ -23,32 +27,82 @@ type Group struct {
 
 type round struct {
 	done  chan struct{}
+	soon  chan struct{} // closed after done, or when the round is as old as patience
+	timer *time.Timer   // closes soon
 	index uint64
 	err   error
 }
 
-// Do returns the result of a run that began after the call.
+// patience is how long callers wait before they look at their contexts.  The end of a context costs
+// timers and locks as soon as somebody waits for it, and hardly any round takes so long.
+const patience = 20 * time.Millisecond
+
+func newRound() *round {
+	r := &round{done: make(chan struct{}), soon: make(chan struct{})}
+	r.timer = time.AfterFunc(patience, func() { close(r.soon) })
+	return r
+}
+
+// Do returns the result of a run that began after the call.  It may notice the end of ctx some
+// milliseconds late.
 func (r *Group) Do(ctx context.Context) (uint64, error) {
-	r.mu.Lock()
-	if r.ended {
-		r.mu.Unlock()
+	if index, ok := r.try(); ok {
+		return index, nil
+	}
+	mine := r.join()
+	if mine == nil {
 		return 0, r.NotRun
 	}
-	if r.next == nil {
-		r.next = &round{done: make(chan struct{})}
+	<-mine.soon
+	select {
+	case <-mine.done:
+		return mine.index, mine.err
+	default:
 	}
-	mine := r.next
-	if !r.running {
-		r.running = true
-		r.wg.Go(r.loop)
-	}
-	r.mu.Unlock()
 	select {
 	case <-mine.done:
 		return mine.index, mine.err
 	case <-ctx.Done():
 		return 0, fmt.Errorf("%w: %w", r.NotRun, context.Cause(ctx))
 	}
+}
+
+// try calls Try, unless a run is under way.
+func (r *Group) try() (uint64, bool) {
+	r.mu.Lock()
+	if r.Try == nil || r.running || r.ended {
+		r.mu.Unlock()
+		return 0, false
+	}
+	r.running = true
+	r.wg.Add(1)
+	r.mu.Unlock()
+	defer func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.running = r.next != nil; r.running {
+			r.wg.Go(r.loop)
+		}
+		r.wg.Done()
+	}()
+	return r.Try()
+}
+
+// join returns the next round, and sees to it that it runs.  It returns nil after Wait.
+func (r *Group) join() *round {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended {
+		return nil
+	}
+	if r.next == nil {
+		r.next = newRound()
+	}
+	if !r.running {
+		r.running = true
+		r.wg.Go(r.loop)
+	}
+	return r.next
 }
 
 func (r *Group) loop() {
@@ -64,6 +118,9 @@ func (r *Group) loop() {
 		r.mu.Unlock()
 		current.index, current.err = r.Run(r.Context)
 		close(current.done)
+		if current.timer.Stop() {
+			close(current.soon)
+		}
 	}
 }
 
