@@ -20,10 +20,9 @@ type Source func() (text string, revision uint64)
 // Guard applies the rules of a cluster to those who call.  The nil Guard allows everything.  It is
 // safe for concurrent use.
 type Guard struct {
-	wasReady atomic.Bool // GuardOptions.Ready has returned nil
-	source   Source
-	opts     GuardOptions
-	rules    atomic.Pointer[compiled]
+	source Source
+	opts   GuardOptions
+	rules  atomic.Pointer[compiled]
 
 	mu    sync.Mutex // guards piped, and is held while rules are read anew
 	piped map[*piped]struct{}
@@ -35,8 +34,8 @@ type GuardOptions struct {
 	// audit log.  It is called on the way of the call.
 	Judged func(c Caller, do Action, name string, d Decision)
 	// Ready returns an error while the source may have old rules, such as those from before a
-	// restart.  Callers get it, and may do nothing.  It may wait.  It is not called again once it
-	// has returned nil.  Nil means that the rules are always known.
+	// restart.  Callers get it, and may do nothing.  It may wait.  Nil means that the rules are
+	// always known.
 	Ready  func(ctx context.Context) error
 	Logger *slog.Logger // nil discards
 }
@@ -120,14 +119,10 @@ func (g *Guard) Check(ctx context.Context, do Action, name string) error {
 
 // ready returns an error if the caller of ctx has to wait until the rules are known.
 func (g *Guard) ready(ctx context.Context) error {
-	if g.opts.Ready == nil || g.wasReady.Load() || ctx.Value(callerKey{}) == nil && core.CallInfoFrom(ctx) == nil { // the program itself
+	if g.opts.Ready == nil || ctx.Value(callerKey{}) == nil && !core.IsServed(ctx) { // the program itself
 		return nil
 	}
-	err := g.opts.Ready(ctx)
-	if err == nil {
-		g.wasReady.Store(true)
-	}
-	return err
+	return g.opts.Ready(ctx)
 }
 
 // Allowed returns to which names the caller of ctx may do something.  It is for those who leave out

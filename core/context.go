@@ -162,6 +162,9 @@ func (c *servedCall) annotation(id string) (string, bool) {
 	return string(data), ok
 }
 
+// IsServed reports whether [CallInfoFrom] would return a call, at less cost.
+func IsServed(ctx context.Context) bool { return ctx.Value(annotatedKey{}) != nil }
+
 // RequestAnnotation returns an annotation of the call that ctx belongs to.  It costs less than
 // [CallInfoFrom].  It returns false if there is no such annotation, and outside of a served call.
 func RequestAnnotation(ctx context.Context, id string) (data string, ok bool) {

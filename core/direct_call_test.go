@@ -147,10 +147,13 @@ func TestCorrelationIDOfOneway(t *testing.T) {
 // message, in one of its own, or on a plain connection.
 func TestRequestAnnotation(t *testing.T) {
 	t.Parallel()
-	if _, ok := RequestAnnotation(t.Context(), "NOTE"); ok {
-		t.Error("got an annotation outside of a call")
+	if _, ok := RequestAnnotation(t.Context(), "NOTE"); ok || IsServed(t.Context()) {
+		t.Error("got an annotation, or a call, outside of a call")
 	}
 	_, proxies := serveDirect(t, func(ctx context.Context, _ *expose.Decoder, result *expose.Encoder) error {
+		if !IsServed(ctx) {
+			t.Error("a method is not in a call")
+		}
 		note, ok := RequestAnnotation(ctx, "NOTE")
 		if data, known := CallInfoFrom(ctx).Annotations["NOTE"]; string(data) != note || known != ok {
 			t.Errorf("got %.20q, %t, but CallInfo has %.20q, %t", note, ok, data, known)
