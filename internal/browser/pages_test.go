@@ -276,10 +276,7 @@ func TestManyNames(t *testing.T) {
 		t.Errorf("the focus is on %q, want a name below the open branch", name)
 	}
 	x.press(kb.ArrowLeft, kb.ArrowLeft)
-	x.await(patience, ".twist[aria-expanded=false]", "")
-	if n := eval[int](x, "document.querySelectorAll('.tree .tree').length"); n != 0 {
-		t.Errorf("%d branches are open, want none", n)
-	}
+	x.await(patience, "body:not(:has(.tree .tree)) .twist", "") // no branch is open
 	x.clean()
 }
 
