@@ -117,3 +117,18 @@ func TestSessionsExpire(t *testing.T) {
 		}
 	}
 }
+
+// Each command of an entry ends its share of the idle sessions, as it would in an entry of its own.
+// Nodes of all versions have to agree on that.
+func TestEachCommandSweeps(t *testing.T) {
+	t.Parallel()
+	s := New()
+	for i := range 2*sweepPerCommand + 1 {
+		apply(t, s, noop(fmt.Sprint("s", i), 1, 0, 1))
+	}
+	late := Command{Kind: KindNoop, Time: 2 * sessionIdle}
+	apply(t, s, late, late)
+	if got := s.View().sessions.byID.len(); got != 1 {
+		t.Errorf("got %d sessions, want 1", got)
+	}
+}
