@@ -5,7 +5,7 @@ import "unicode/utf8"
 // shortText is the length below which [utf8.Valid] looks at most bytes one by one.
 const shortText = 256
 
-// IsUTF8 is [utf8.Valid], and several times as fast for short texts in ASCII.
+// IsUTF8 is [utf8.Valid], and more than twice as fast for a URI in ASCII (BenchmarkIsUTF8).
 func IsUTF8(b []byte) bool { return isShortASCII(b) || utf8.Valid(b) }
 
 // IsUTF8String is IsUTF8 for a string.

@@ -21,3 +21,15 @@ func TestIsUTF8(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkIsUTF8 compares with the standard library, for a text as long as a URI.
+func BenchmarkIsUTF8(b *testing.B) {
+	text := bytes.Repeat([]byte{'a'}, 56)
+	for name, valid := range map[string]func([]byte) bool{"own": IsUTF8, "standard": utf8.Valid} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				valid(text)
+			}
+		})
+	}
+}
