@@ -293,10 +293,9 @@ func (c *confirmer) poll(v *voter) {
 		c.mu.Lock()
 		number := c.asked // rounds that begin later wake the voter again, if they need it
 		c.mu.Unlock()
-		for failed := false; c.awaits(v, number); {
-			// The first failure may be that of a connection to a process that has ended since.
-			again := failed
-			if failed = !c.askVoter(v); failed && again && !sleep(c.ctx, 10*time.Millisecond, nil) {
+		for tries := 0; c.awaits(v, number); tries++ {
+			// No pause after the first try: its connection may lead to a process that has ended.
+			if !c.askVoter(v) && tries > 0 && !sleep(c.ctx, 10*time.Millisecond, nil) {
 				return
 			}
 		}

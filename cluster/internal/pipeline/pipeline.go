@@ -49,8 +49,9 @@ type Commit func() (index, term uint64)
 // tellAfter is how long a commit waits for an entry that takes it along.
 const tellAfter = 2 * time.Millisecond
 
-// New takes over p, and calls success for each request that the follower accepted.  Raft
-// closes every pipeline, which ends the goroutine.
+// New takes over p, and calls success for each request that the follower accepted.  It asks commit
+// what to tell the follower when no entry follows.  Raft closes every pipeline, which ends the
+// goroutine.
 func New(p raft.AppendPipeline, commit Commit, success func(*raft.AppendEntriesRequest)) *Pipeline {
 	closed := make(chan struct{})
 	w := &Pipeline{
