@@ -103,9 +103,6 @@ func (s *logStore) open(d *directory, opts *Options) error {
 	}
 	return s.guard("open journal", func() error {
 		log, err := journal.Open(s.path, s.bolt, func(f func() error) error { return s.guard("write", f) })
-		if errors.Is(err, journal.ErrDamaged) {
-			return damaged(s.path, err.Error())
-		}
 		if err == nil {
 			s.bolt = opts.disk(log)
 		}
@@ -125,7 +122,8 @@ func checkLogFile(path string) (free int64, err error) {
 	return free, nil
 }
 
-// guard runs f, and turns panics of bbolt and faults of reading its mapping into errors.
+// guard runs f.  Panics of bbolt, faults of reading its mapping, and damage of the journal become
+// [ErrDamaged].
 func (s *logStore) guard(op string, f func() error) (err error) {
 	if s.broken.Load() {
 		return damaged(s.path, op+" after an earlier fault")
@@ -137,7 +135,10 @@ func (s *logStore) guard(op string, f func() error) (err error) {
 			err = damaged(s.path, fmt.Sprintf("%s: %v", op, r))
 		}
 	}()
-	return f()
+	if err = f(); errors.Is(err, journal.ErrDamaged) {
+		return damaged(s.path, err.Error())
+	}
+	return err
 }
 
 // check stops the node if err is not nil.

@@ -74,7 +74,7 @@ var allowed = map[string][]string{
 	"cluster/internal/dialer":    {},
 	"cluster/internal/durable":   {},
 	"cluster/internal/frames":    {},
-	"cluster/internal/journal":   {},
+	"cluster/internal/journal":   {"cluster/internal/durable"},
 	"cluster/internal/lessor":    {"fsm"},
 	"cluster/internal/pipeline":  {},
 	"cluster/internal/pledge":    {},

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,9 +17,10 @@ import (
 
 // A file begins with a header, and records follow.  All numbers are little endian.
 //
-//	8 bytes  fileMagic
-//	8 bytes  generation: the number of times that any of the two files was begun anew
-//	8 bytes  0, or once all entries are in the log store: 1 + the index of its last entry
+//	7 bytes  fileMagic
+//	1 byte   in the first file, the number of the last one; else 1
+//	8 bytes  generation: it grows whenever any of the files is begun anew
+//	8 bytes  0, or once the entries are moved or deleted: 1 + [file].last
 //	4 bytes  CRC-32C of the above
 //
 // A record has the entries of one write:
@@ -33,7 +35,7 @@ import (
 // longer in steps, by zeros, so that most writes change its content only.  Such a write costs one
 // journey to the disk (fdatasync).  One that also changes the file's length costs two.
 const (
-	fileMagic    = "pyrojnl\x01"
+	fileMagic    = "pyrojnl"
 	headerBytes  = 28
 	recordHeader = 16
 	entryHeader  = 33
@@ -45,71 +47,129 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ErrDamaged means that entries are lost which were on the disk.
 var ErrDamaged = errors.New("journal damaged")
 
-// file is one of the two files of a journal.
+// file is one of the files of a journal.
 type file struct {
 	*os.File
+	count      int // of the files of the journal, if this is the first one
 	generation uint64
-	moved      bool // all of its entries are in the log store
+	finished   bool // its entries are in the log store, or deleted
 	// last is the index of the last entry that the log store had when this file's had moved.  It is
 	// 0 if later entries may have been deleted since.
 	last   uint64
 	end    int64 // of the last record
 	length int64
-	buf    []byte
 }
 
-// openFile opens a file and returns the entries that are not in the log store yet.
-func openFile(path string, flag int) (_ *file, entries []*raft.Log, err error) {
+// place is where an entry is.
+type place struct {
+	file     *file
+	at, size uint32
+	// The checksum of its record up to the entry, and with it.  So an entry can be checked alone.
+	before, after uint32
+}
+
+// createFile makes a file without entries.
+func createFile(path string) (_ *file, err error) {
+	f := &file{count: leastFiles}
+	if f.File, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+		return nil, err
+	}
+	if err := f.finish(0); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// openFile opens a file and reads its header.
+func openFile(path string, flag int) (_ *file, err error) {
 	f := &file{}
 	if f.File, err = os.OpenFile(path, flag, 0); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, fmt.Errorf("%w: %s: missing", ErrDamaged, path)
+		return nil, fmt.Errorf("%w: %s: missing", ErrDamaged, path)
 	} else if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, f.Close())
-		}
-	}()
-	b, err := io.ReadAll(f)
-	if err != nil {
-		return nil, nil, err
+	if err := f.readHeader(); err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
-	f.length = int64(len(b))
-	if len(b) < headerBytes || string(b[:8]) != fileMagic ||
-		crc32.Checksum(b[:24], castagnoli) != binary.LittleEndian.Uint32(b[24:]) {
-		return nil, nil, fmt.Errorf("%w: %s: header % x", ErrDamaged, path, b[:min(len(b), headerBytes)])
-	}
-	f.generation = binary.LittleEndian.Uint64(b[8:])
-	if moved := binary.LittleEndian.Uint64(b[16:]); moved > 0 {
-		f.moved, f.last = true, moved-1
-	} else {
-		entries, err = f.parse(b)
-	}
-	return f, entries, err
+	return f, nil
 }
 
-// parse returns the entries of all records.  The write that a crash has interrupted may have left a
-// part of a record.  Nothing was written after that part, so a sound record behind it means damage.
-func (f *file) parse(b []byte) (entries []*raft.Log, err error) {
+func (f *file) readHeader() (err error) {
+	if f.length, err = f.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
+	b := make([]byte, min(f.length, headerBytes))
+	if _, err := f.ReadAt(b, 0); err != nil {
+		return err
+	}
+	if len(b) < headerBytes || string(b[:7]) != fileMagic ||
+		crc32.Checksum(b[:24], castagnoli) != binary.LittleEndian.Uint32(b[24:]) {
+		return fmt.Errorf("%w: %s: header % x", ErrDamaged, f.Name(), b)
+	}
+	f.count, f.generation = int(b[7])+1, binary.LittleEndian.Uint64(b[8:])
+	if finished := binary.LittleEndian.Uint64(b[16:]); finished > 0 {
+		f.finished, f.last = true, finished-1
+	}
+	return nil
+}
+
+// scan returns the places of all entries, and the index of the first one.  The write that a crash
+// has interrupted may have left a part of a record.  Nothing was written after that part, so a sound
+// record behind it means damage.
+func (f *file) scan() (first uint64, places []place, err error) {
+	if f.finished {
+		return 0, nil, nil
+	}
+	b := make([]byte, f.length)
+	if _, err := f.ReadAt(b, 0); err != nil {
+		return 0, nil, err
+	}
 	f.end = headerBytes
-	for {
-		body := f.record(b, f.end)
-		if body == nil {
-			break
-		}
-		f.end += recordHeader + int64(len(body))
-		for len(body) > 0 {
-			var l *raft.Log
-			if l, body = parseEntry(body); l == nil {
-				return nil, fmt.Errorf("%w: %s: entry in a record that ends at %d", ErrDamaged, f.Name(), f.end)
+	for body := f.record(b, f.end); body != nil; body = f.record(b, f.end) {
+		sum := crc32.Checksum(b[f.end+8:][:8], castagnoli)
+		for f.end += recordHeader; len(body) > 0; {
+			l, rest := parseEntry(body)
+			if l != nil && len(places) == 0 {
+				first = l.Index
 			}
-			entries = append(entries, l)
+			if l == nil || l.Index != first+uint64(len(places)) {
+				return 0, nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), f.end)
+			}
+			p := f.placeOf(body[:size(l)], f.end, sum)
+			places, body, sum = append(places, p), rest, p.after
+			f.end += size(l)
 		}
 	}
-	for at := f.end + 1; at+recordHeader < int64(len(b)); at++ {
-		if f.record(b, at) != nil {
-			return nil, fmt.Errorf("%w: %s: record at %d", ErrDamaged, f.Name(), f.end)
+	generation := binary.LittleEndian.AppendUint64(nil, f.generation)
+	for at := f.end + 1; at+recordHeader < f.length; at++ {
+		skip := bytes.Index(b[at+8:], generation)
+		if skip < 0 {
+			break
+		}
+		if at += int64(skip); f.record(b, at) != nil {
+			return 0, nil, fmt.Errorf("%w: %s: record at %d", ErrDamaged, f.Name(), f.end)
+		}
+	}
+	return first, places, nil
+}
+
+// placeOf returns the place of an encoded entry.  sum is the checksum of its record so far.
+func (f *file) placeOf(entry []byte, at int64, sum uint32) place {
+	return place{f, uint32(at), uint32(len(entry)), sum, crc32.Update(sum, castagnoli, entry)}
+}
+
+// read returns the entries at some places, which follow each other.  It is safe for concurrent use.
+func (f *file) read(places ...place) ([]*raft.Log, error) {
+	start, last := places[0].at, places[len(places)-1]
+	b := make([]byte, last.at+last.size-start)
+	if _, err := f.ReadAt(b, int64(start)); err != nil && err != io.EOF {
+		return nil, err
+	}
+	entries := make([]*raft.Log, len(places))
+	for i, p := range places {
+		entry := b[p.at-start:][:p.size]
+		if entries[i], _ = parseEntry(entry); entries[i] == nil || f.placeOf(entry, int64(p.at), p.before) != p {
+			return nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), p.at)
 		}
 	}
 	return entries, nil
@@ -133,13 +193,19 @@ func (f *file) record(b []byte, at int64) []byte {
 
 // begin makes the file empty.  The header is durable together with the first record.
 func (f *file) begin(generation uint64) error {
-	f.generation, f.moved, f.last, f.end = generation, false, 0, headerBytes
+	f.generation, f.finished, f.last, f.end = generation, false, 0, headerBytes
 	return f.writeHeader()
 }
 
-// finish notes that the log store has all entries, and which one is its last.
+// finish notes that the entries are not needed any more, and which one is the last of the log
+// store, or 0.
 func (f *file) finish(last uint64) error {
-	f.moved, f.last = true, last
+	f.finished, f.last = true, last
+	return f.saveHeader()
+}
+
+// saveHeader returns when the header is on the disk.
+func (f *file) saveHeader() error {
 	if err := f.writeHeader(); err != nil {
 		return err
 	}
@@ -147,44 +213,56 @@ func (f *file) finish(last uint64) error {
 }
 
 func (f *file) writeHeader() error {
-	b := append(make([]byte, 0, headerBytes), fileMagic...)
+	b := append(append(make([]byte, 0, headerBytes), fileMagic...), byte(f.count-1))
 	b = binary.LittleEndian.AppendUint64(b, f.generation)
-	moved := uint64(0)
-	if f.moved {
-		moved = 1 + f.last
+	finished := uint64(0)
+	if f.finished {
+		finished = 1 + f.last
 	}
-	b = binary.LittleEndian.AppendUint64(b, moved)
+	b = binary.LittleEndian.AppendUint64(b, finished)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	_, err := f.WriteAt(b, 0)
 	f.length = max(f.length, headerBytes)
 	return err
 }
 
-// append writes entries and returns when they are on the disk.
-func (f *file) append(logs []*raft.Log) error {
-	b := append(f.buf[:0], make([]byte, 8)...)
-	b = binary.LittleEndian.AppendUint64(b, f.generation)
-	for _, l := range logs {
+// encode returns the next record of the file, in the memory of room, and the places that its entries
+// will have.
+func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places []place) {
+	b := binary.LittleEndian.AppendUint64(append(room, make([]byte, 8)...), f.generation)
+	sum := crc32.Checksum(b[8:], castagnoli)
+	places = make([]place, len(entries))
+	for i, l := range entries {
+		at := len(b)
 		b = appendEntry(b, l)
+		places[i] = f.placeOf(b[at:], f.end+int64(at), sum)
+		sum = places[i].after
 	}
 	binary.LittleEndian.PutUint32(b, uint32(len(b)-recordHeader))
-	binary.LittleEndian.PutUint32(b[4:], crc32.Checksum(b[8:], castagnoli))
-	n := int64(len(b))
-	if f.end+n > f.length {
-		f.length = (f.end + n + growBytes - 1) / growBytes * growBytes
-		b = append(b, make([]byte, f.length-f.end-n)...)
-	}
-	if f.buf = b; cap(b) > 2*growBytes {
-		f.buf = nil
-	}
-	if _, err := f.WriteAt(b, f.end); err != nil {
+	binary.LittleEndian.PutUint32(b[4:], sum)
+	return b, places
+}
+
+var zeros [growBytes]byte
+
+// append writes a record and returns when it is on the disk.
+func (f *file) append(record []byte) error {
+	if _, err := f.WriteAt(record, f.end); err != nil {
 		return err
 	}
-	f.end += n
+	if f.end += int64(len(record)); f.end > f.length {
+		f.length = f.end
+		if len(record) < growBytes/8 { // else the zeros cost more than they save
+			n, err := f.WriteAt(zeros[f.end%growBytes:], f.end)
+			if f.length += int64(n); err != nil {
+				return err
+			}
+		}
+	}
 	return syncData(f.File)
 }
 
-func size(l *raft.Log) int { return entryHeader + len(l.Data) + len(l.Extensions) }
+func size(l *raft.Log) int64 { return int64(entryHeader + len(l.Data) + len(l.Extensions)) }
 
 func appendEntry(b []byte, l *raft.Log) []byte {
 	b = binary.LittleEndian.AppendUint64(b, l.Index)

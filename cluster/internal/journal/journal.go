@@ -1,54 +1,70 @@
-// Package journal puts a journal before raft's log store, so that a write costs one journey to the
-// disk instead of two.
+// Package journal puts a journal before raft's log store, so that an entry costs one journey to the
+// disk.
 //
 // The log store is bbolt.  Each of its commits waits for the disk twice, one time after the other,
-// and writes whole pages.  The journal only writes the new entries behind those that it has.  When
-// there are enough of them they move to the log store together, in the background.
-//
-// There are two files.  While the entries of one move, new ones go to the other.
+// and writes whole pages.  The journal only writes the new entries behind those that it has, into
+// one file after the other.  Mostly a snapshot has made the entries of a file needless before the
+// journal is full, and the file is used again.  Else the oldest entries move to the log store, in
+// the background.  All of them move when the journal is closed.
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 )
 
-const (
-	// moveBytes is how many bytes of entries a file gets before they move.  Both files together are
-	// in memory.
-	moveBytes = 4 << 20
-	// largeWrite is the size of writes that go to the log store at once.  Most of their time goes
-	// into the data itself, which would be written twice.  An event of 1 MiB is smaller: its
-	// publisher waits less for the journal.
-	largeWrite = 2 << 20
-)
+// limits say how large a journal gets.
+type limits struct {
+	// fileBytes is how many bytes of entries a file gets, unless one write has more.  As many of the
+	// latest entries are in memory.
+	fileBytes int64
+	files     int
+}
+
+// usual has room for what package compact leaves in the log of a node with many events.
+var usual = limits{fileBytes: 4 << 20, files: 32}
+
+// leastFiles is how many files a closed journal has.  Earlier versions know no more.
+const leastFiles = 2
 
 // Log is raft's log, of which the latest entries are in a journal.  Raft's few other values go to
 // the log store directly.
 type Log struct {
 	raft.StableStore
-	store Store
+	store  Store
+	path   string
+	limits limits
 	// guard runs what the journal does in the background with the log store.
 	guard func(func() error) error
 
-	writing    sync.Mutex // held while entries are written or deleted; guards what follows
-	files      [2]*file
-	active     int    // the file that gets new entries; the other one has older ones, or none
-	generation uint64 // of the active file
+	// writing is held while entries are written or deleted.  It guards what follows, and the files.
+	// A move in the background has the oldest file, spare and failed for itself, until moving.Wait.
+	writing    sync.Mutex
+	files      []*file // by their number
+	active     *file   // gets new entries; nil if they begin another one
+	spare      []*file // those without entries
+	generation uint64  // the latest
+	record     []byte  // room for the next one
 	moving     sync.WaitGroup
-	failed     error // of the last move; read it after moving.Wait
+	failed     error // of the last move
 
 	mu sync.RWMutex // guards what follows
-	// entries are the latest ones, without a gap.  The first of them, as many as moved says, are in
-	// the log store already.  They stay in memory for followers that are a little behind.
-	entries []*raft.Log
-	moved   int
+	// places says where the entries are, from the one with the index first on, without a gap.
+	first  uint64
+	places []place
+	// recent are the last entries, for followers that are a little behind, and recentBytes their size.
+	recent      []*raft.Log
+	recentBytes int64
 }
 
 // Store is a log store that a journal can stand before.
@@ -58,71 +74,96 @@ type Store interface {
 	Close() error
 }
 
-// Paths returns the files of the journal that belongs to the log store with that path.
-func Paths(path string) []string { return []string{path + ".journal0", path + ".journal1"} }
+func pathOf(path string, number int) string { return fmt.Sprint(path, ".journal", number) }
+
+// Paths returns the files that there are of the journal of the log store with that path.
+func Paths(path string) (paths []string) {
+	for number := range usual.files {
+		if _, err := os.Lstat(pathOf(path, number)); err == nil {
+			paths = append(paths, pathOf(path, number))
+		}
+	}
+	return paths
+}
 
 // Create makes an empty journal for the log store with that path.  The caller makes the names of
 // its files durable.
 func Create(path string) error {
-	for _, name := range Paths(path) {
-		f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	for number := range leastFiles {
+		f, err := createFile(pathOf(path, number))
 		if err != nil {
 			return err
 		}
-		if err := errors.Join((&file{File: f}).finish(0), f.Close()); err != nil {
+		if err := f.Close(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Open returns the log of a log store and its journal.  All entries that a crash has left in the
-// journal move to the log store first.  The error is [ErrDamaged] if some cannot be read.
+// Open returns the log of a log store and its journal.  The error is [ErrDamaged] if some entries
+// cannot be read.
 func Open(path string, s Store, guard func(func() error) error) (*Log, error) {
-	l := &Log{StableStore: s, store: s, guard: guard}
-	if err := l.open(path, os.O_RDWR); err != nil {
-		return nil, err
-	}
-	if err := l.move(l.entries, l.files[0], l.files[1]); err != nil {
+	l := &Log{StableStore: s, store: s, path: path, limits: usual, guard: guard}
+	if err := l.open(os.O_RDWR); err != nil {
 		return nil, errors.Join(err, l.closeFiles())
+	}
+	for _, f := range l.files {
+		// A process that was killed may have written entries that are not on the disk yet.
+		if err := syncData(f.File); err != nil {
+			return nil, errors.Join(err, l.closeFiles())
+		}
 	}
 	return l, nil
 }
 
 // OpenToRead is Open for a log in which nothing may change.
 func OpenToRead(path string, s Store) (*Log, error) {
-	l := &Log{StableStore: s, store: s}
-	if err := l.open(path, os.O_RDONLY); err != nil {
-		return nil, err
+	l := &Log{StableStore: s, store: s, path: path}
+	if err := l.open(os.O_RDONLY); err != nil {
+		return nil, errors.Join(err, l.closeFiles())
 	}
 	return l, nil
 }
 
-func (l *Log) open(path string, flag int) error {
-	var entries [2][]*raft.Log
-	for i, name := range Paths(path) {
-		var err error
-		if l.files[i], entries[i], err = openFile(name, flag); err != nil {
-			return errors.Join(err, l.closeFiles())
+func (l *Log) open(flag int) error {
+	var known uint64
+	for number := 0; number == 0 || number < l.files[0].count; number++ {
+		f, err := openFile(pathOf(l.path, number), flag)
+		if err != nil {
+			return err
 		}
-	}
-	older := 0
-	if l.files[0].generation > l.files[1].generation {
-		older = 1
+		l.files = append(l.files, f)
+		known, l.generation = max(known, f.last), max(l.generation, f.generation)
 	}
 	// A flipped bit in the log store may hide its latest pages, which nothing else would tell.
 	last, err := l.store.LastIndex()
-	if known := max(l.files[0].last, l.files[1].last); err == nil && last < known {
-		err = fmt.Errorf("%w: %s ends with entry %d, and had entry %d", ErrDamaged, path, last, known)
-	}
 	if err != nil {
-		return errors.Join(err, l.closeFiles())
+		return err
 	}
-	l.active, l.entries = 1-older, append(entries[older], entries[1-older]...)
-	if l.generation = l.files[l.active].generation; l.generation == 0 {
-		// Begin anywhere, so that no client can guess what a record looks like, and put one into a
-		// name.
+	if last < known {
+		return fmt.Errorf("%w: %s ends with entry %d, and had entry %d", ErrDamaged, l.path, last, known)
+	}
+	// Go on anywhere.  So no client can guess what a record looks like, and put one into a name.  And
+	// a record whose header a crash has lost never belongs to a later one.
+	if l.generation == 0 {
 		l.generation = rand.Uint64() >> 1
+	}
+	l.generation += rand.Uint64N(1 << 32)
+
+	oldestFirst := func(a, b *file) int { return cmp.Compare(a.generation, b.generation) }
+	for _, f := range slices.SortedFunc(slices.Values(l.files), oldestFirst) {
+		first, places, err := f.scan()
+		switch {
+		case err != nil:
+			return err
+		case len(places) == 0:
+			l.spare = append(l.spare, f)
+		case !l.follows(first):
+			return fmt.Errorf("%w: %s: entry %d after entry %d", ErrDamaged, f.Name(), first, l.nextLocked()-1)
+		default:
+			l.remember(first, places, nil)
+		}
 	}
 	return nil
 }
@@ -130,108 +171,191 @@ func (l *Log) open(path string, flag int) error {
 // StoreLog implements [raft.LogStore].
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements [raft.LogStore].
+// StoreLogs implements [raft.LogStore].  The entries follow each other without a gap.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	bytes := 0
-	for _, e := range entries {
-		bytes += size(e)
-	}
-	if bytes > largeWrite || !l.follows(entries[0].Index) {
+	if !l.follows(entries[0].Index) {
 		if err := l.empty(); err != nil {
 			return err
 		}
-		l.forget()
 	}
-	if bytes > largeWrite {
-		if err := l.store.StoreLogs(entries); err != nil {
-			return err
-		}
-		if bytes <= moveBytes {
-			l.remember(entries, true)
-		}
-		return nil
+	var bytes int64
+	for _, e := range entries {
+		bytes += size(e)
 	}
-	if f := l.files[l.active]; f.moved || f.end+int64(bytes) > moveBytes {
+	if l.active == nil || l.active.end+bytes > l.limits.fileBytes {
 		if err := l.turn(); err != nil {
 			return err
 		}
 	}
-	if err := l.files[l.active].append(entries); err != nil {
+	record, places := l.active.encode(l.record[:0], entries)
+	if l.record = record; cap(record) > maxKeptRecord {
+		l.record = nil
+	}
+	if err := l.active.append(record); err != nil {
 		return err
 	}
-	l.remember(entries, false)
+	l.remember(entries[0].Index, places, entries)
 	return nil
 }
 
-// turn makes the other file the active one, and begins to move the entries of this one.
-func (l *Log) turn() error {
-	l.moving.Wait()
-	if l.failed != nil {
-		return l.failed
+// maxKeptRecord is how much room is kept for the next record: enough for an event of 1 MiB.
+const maxKeptRecord = 2 << 20
+
+// turn begins another file.  If it is the last one, the entries of the oldest begin to move.
+func (l *Log) turn() (err error) {
+	if err := l.settle(); err != nil {
+		return err
 	}
-	l.forget()
-	full, entries := l.files[l.active], l.waiting()
-	if !full.moved {
-		l.moving.Go(func() {
-			l.failed = l.guard(func() error { return l.move(entries, full) })
-		})
+	l.active = nil
+	switch {
+	case len(l.spare) > 0:
+	case len(l.files) < l.limits.files:
+		err = l.addFile()
+	default: // after a crash
+		err = l.moveOldest()
 	}
-	l.active = 1 - l.active
+	if err != nil {
+		return err
+	}
+	f := l.spare[len(l.spare)-1]
 	l.generation++
-	return l.files[l.active].begin(l.generation)
+	if err := f.begin(l.generation); err != nil {
+		return err
+	}
+	l.active, l.spare = f, l.spare[:len(l.spare)-1]
+	if len(l.spare) == 0 && len(l.files) >= l.limits.files {
+		l.moving.Go(func() { l.failed = l.guard(l.moveOldest) })
+	}
+	return nil
+}
+
+// addFile makes a spare file.  The first file tells of it before it gets entries, so that it is
+// missed if it is lost.
+func (l *Log) addFile() error {
+	f, err := createFile(pathOf(l.path, len(l.files)))
+	if err != nil {
+		return err
+	}
+	if err := durable.SyncDir(filepath.Dir(l.path)); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	l.files[0].count = len(l.files) + 1
+	if err := l.files[0].saveHeader(); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	l.files, l.spare = append(l.files, f), append(l.spare, f)
+	return nil
+}
+
+// settle waits until no entries move.
+func (l *Log) settle() error {
+	l.moving.Wait()
+	return l.failed
 }
 
 // empty moves all entries to the log store.
 func (l *Log) empty() error {
-	l.moving.Wait()
-	if l.failed != nil {
-		return l.failed
+	err := l.settle()
+	l.active = nil
+	for f, _, _ := l.oldest(); f != nil && err == nil; f, _, _ = l.oldest() {
+		err = l.moveOldest()
 	}
-	return l.move(l.waiting(), l.files[l.active])
+	return err
 }
 
-// move brings the first entries that wait for it to the log store.  They are all that the files
-// have.
-func (l *Log) move(entries []*raft.Log, files ...*file) error {
-	if len(entries) > 0 {
-		if err := l.store.StoreLogs(entries); err != nil {
-			return err
-		}
+// oldest returns the file that has the first entries, the index of the first one, and where they
+// are.  The file is nil if the journal has none.
+func (l *Log) oldest() (f *file, first uint64, places []place) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if len(l.places) == 0 {
+		return nil, 0, nil
+	}
+	f = l.places[0].file
+	n := slices.IndexFunc(l.places, func(p place) bool { return p.file != f })
+	if n < 0 {
+		n = len(l.places)
+	}
+	return f, l.first, l.places[:n]
+}
+
+// moveOldest brings the entries of the oldest file to the log store.
+func (l *Log) moveOldest() error {
+	f, first, places := l.oldest()
+	entries, err := f.read(places...)
+	if err != nil {
+		return err
+	}
+	if err := l.store.StoreLogs(entries); err != nil {
+		return err
 	}
 	last, err := l.store.LastIndex()
 	if err != nil {
 		return err
 	}
-	for _, f := range files {
-		if !f.moved {
-			if err := f.finish(last); err != nil {
-				return err
-			}
-		}
+	return l.release(f, first+uint64(len(places)), last)
+}
+
+// release makes a spare of the oldest file, whose entries end before next.  last is for
+// [file.finish].
+func (l *Log) release(f *file, next, last uint64) error {
+	if err := f.finish(last); err != nil {
+		return err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.moved += len(entries)
+	l.forget(next)
+	l.spare = append(l.spare, f)
 	return nil
 }
 
-// DeleteRange implements [raft.LogStore].  What is deleted must not come back from the journal
-// after a crash.
+// DeleteRange implements [raft.LogStore].
+//
+// If it deletes the oldest entries and leaves later ones, some of them may be back after a crash,
+// as if fewer had been deleted.  Whatever else it deletes is gone, all at once.
 func (l *Log) DeleteRange(low, high uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	l.moving.Wait()
-	if w := l.waiting(); l.failed != nil || len(w) > 0 && w[0].Index <= high {
+	if err := l.settle(); err != nil {
+		return err
+	}
+	first, err1 := l.FirstIndex()
+	last, err2 := l.LastIndex()
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	if low > first || high >= last {
 		if err := l.empty(); err != nil {
 			return err
 		}
 	}
-	l.forget()
+	if err := l.deleteStored(low, high); err != nil {
+		return err
+	}
+	for {
+		f, first, places := l.oldest()
+		next := first + uint64(len(places))
+		if f == nil || high < first {
+			return nil
+		}
+		if high < next-1 {
+			l.forget(high + 1)
+			return nil
+		}
+		if err := l.release(f, next, 0); err != nil {
+			return err
+		}
+	}
+}
+
+// deleteStored deletes entries of the log store.
+func (l *Log) deleteStored(low, high uint64) error {
+	if first, err := l.store.FirstIndex(); err != nil || first == 0 || first > high {
+		return err
+	}
 	for _, f := range l.files {
 		if f.last > 0 && f.last <= high {
 			if err := f.finish(0); err != nil {
@@ -242,69 +366,109 @@ func (l *Log) DeleteRange(low, high uint64) error {
 	return l.store.DeleteRange(low, high)
 }
 
-// waiting returns the entries that are in the journal only, or are moving.
-func (l *Log) waiting() []*raft.Log {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.entries[l.moved:]
-}
-
-// remember adds entries that were written.
-func (l *Log) remember(entries []*raft.Log, moved bool) {
+// remember adds entries that are on the disk, from the one with the index first on.  entries is nil
+// for those of an earlier process.
+func (l *Log) remember(first uint64, places []place, entries []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.entries = append(l.entries, entries...)
-	if moved {
-		l.moved = len(l.entries)
+	if len(l.places) == 0 {
+		l.first = first
+	}
+	l.places, l.recent = append(l.places, places...), append(l.recent, entries...)
+	for _, e := range entries {
+		l.recentBytes += size(e)
+	}
+	l.trimLocked()
+}
+
+// forget drops the entries before the one with the index next.
+func (l *Log) forget(next uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.first, l.places = next, l.places[next-l.first:]
+	l.trimLocked()
+}
+
+// trimLocked drops entries from memory that are too many, or not in the journal any more.
+func (l *Log) trimLocked() {
+	for len(l.recent) > len(l.places) || l.recentBytes > l.limits.fileBytes {
+		l.recentBytes -= size(l.recent[0])
+		l.recent[0], l.recent = nil, l.recent[1:]
 	}
 }
 
-// forget drops the entries that are in the log store.
-func (l *Log) forget() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.entries, l.moved = slices.Clone(l.entries[l.moved:]), 0
-}
+func (l *Log) nextLocked() uint64 { return l.first + uint64(len(l.places)) }
 
-// follows reports whether an entry with that index leaves no gap after the entries in memory.
+// follows reports whether an entry with that index leaves no gap after those of the journal.
 func (l *Log) follows(index uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	n := len(l.entries)
-	return n == 0 || l.entries[n-1].Index+1 == index
+	return len(l.places) == 0 || index == l.nextLocked()
+}
+
+// bounds returns the indexes of the first and the last entry of the journal, or zeros.
+func (l *Log) bounds() (first, last uint64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if len(l.places) == 0 {
+		return 0, 0
+	}
+	return l.first, l.nextLocked() - 1
 }
 
 // FirstIndex implements [raft.LogStore].
 func (l *Log) FirstIndex() (uint64, error) {
-	waiting := l.waiting() // read first, since they may move meanwhile
-	first, err := l.store.FirstIndex()
-	if first == 0 && len(waiting) > 0 {
-		first = waiting[0].Index
+	own, _ := l.bounds() // read first, since entries may move meanwhile
+	stored, err := l.store.FirstIndex()
+	if own == 0 || stored == 0 {
+		return max(own, stored), err
 	}
-	return first, err
+	return min(own, stored), err
 }
 
 // LastIndex implements [raft.LogStore].
 func (l *Log) LastIndex() (uint64, error) {
-	l.mu.RLock()
-	if n := len(l.entries); n > 0 {
-		defer l.mu.RUnlock()
-		return l.entries[n-1].Index, nil
+	if _, last := l.bounds(); last > 0 {
+		return last, nil
 	}
-	l.mu.RUnlock()
 	return l.store.LastIndex()
 }
 
-// GetLog implements [raft.LogStore].
+// GetLog implements [raft.LogStore].  The error is [ErrDamaged] if a file of the journal has
+// something else than what was written.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
-	l.mu.RLock()
-	if n := len(l.entries); n > 0 && index >= l.entries[0].Index && index <= l.entries[n-1].Index {
-		*entry = *l.entries[index-l.entries[0].Index]
-		l.mu.RUnlock()
-		return nil
+	for {
+		known, p := l.find(index)
+		if known != nil {
+			*entry = *known
+			return nil
+		}
+		if p.file == nil {
+			return l.store.GetLog(index, entry)
+		}
+		read, err := p.file.read(p)
+		if err == nil {
+			*entry = *read[0]
+			return nil
+		}
+		if _, now := l.find(index); now == p { // else the file has other entries by now
+			return err
+		}
 	}
-	l.mu.RUnlock()
-	return l.store.GetLog(index, entry)
+}
+
+// find returns an entry if it is in memory, and its place if it is in the journal.
+func (l *Log) find(index uint64) (*raft.Log, place) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if index < l.first || index >= l.nextLocked() {
+		return nil, place{}
+	}
+	p := l.places[index-l.first]
+	if fromEnd := l.nextLocked() - index; fromEnd <= uint64(len(l.recent)) {
+		return l.recent[uint64(len(l.recent))-fromEnd], p
+	}
+	return nil, p
 }
 
 // Close moves all entries to the log store and closes it.
@@ -313,17 +477,36 @@ func (l *Log) Close() error {
 	defer l.writing.Unlock()
 	var err error
 	if l.guard != nil { // else nothing may change
-		err = l.empty()
+		if err = l.empty(); err == nil {
+			err = l.shrink()
+		}
 	}
 	return errors.Join(err, l.closeFiles(), l.store.Close())
 }
 
-func (l *Log) closeFiles() error {
-	var errs []error
-	for _, f := range l.files {
-		if f != nil && f.File != nil {
-			errs = append(errs, f.Close())
-		}
+// shrink removes the files that an empty journal does not need.
+func (l *Log) shrink() error {
+	if len(l.files) == leastFiles {
+		return nil
 	}
-	return errors.Join(errs...)
+	last, err := l.store.LastIndex()
+	if err != nil {
+		return err
+	}
+	l.files[0].count = leastFiles
+	if err := l.files[0].finish(last); err != nil {
+		return err
+	}
+	for _, f := range l.files[leastFiles:] {
+		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	l.files = l.files[:leastFiles]
+	return err
+}
+
+func (l *Log) closeFiles() (err error) {
+	for _, f := range l.files {
+		err = errors.Join(err, f.Close())
+	}
+	return err
 }

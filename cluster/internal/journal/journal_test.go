@@ -7,6 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,12 +30,16 @@ func entry(index, term uint64, bytes int) *raft.Log {
 	return l
 }
 
+// small makes a journal of which tests use all files.
+var small = limits{fileBytes: 4000, files: 5}
+
 func open(t *testing.T, path string, s Store, guard func(func() error) error) *Log {
 	t.Helper()
 	l, err := Open(path, s, guard)
 	if err != nil {
 		t.Fatal(err)
 	}
+	l.limits = small
 	t.Cleanup(func() {
 		l.moving.Wait()
 		l.closeFiles()
@@ -64,45 +72,63 @@ func entriesOf(t *testing.T, s raft.LogStore) []raft.Log {
 // come while entries move.
 func TestTwin(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))
-			path := filepath.Join(t.TempDir(), "log")
-			if err := Create(path); err != nil {
-				t.Fatal(err)
-			}
-			twin, behind := raft.NewInmemStore(), memory{raft.NewInmemStore()}
+			path := created(t)
+			twin, behind := raft.NewInmemStore(), &failing{memory: memory{raft.NewInmemStore()}}
 			l := open(t, path, behind, run)
-			crash := errors.New("crash")
-			for step := range 100 {
+			var old []*raft.Log // were deleted from the beginning, and may come back
+			crash := func() {
+				l.moving.Wait()
+				behind.fails = false
+				l = open(t, path, behind, run)
+				first, _ := l.FirstIndex()
+				back := slices.DeleteFunc(old, func(e *raft.Log) bool { return first == 0 || e.Index < first })
+				twin = storeOf(t, back, twin)
+				old = nil
+			}
+			for step := range 300 {
 				first, _ := twin.FirstIndex()
 				last, _ := twin.LastIndex()
 				change := func(s raft.LogStore) error { return nil }
-				switch n := random.IntN(20); {
-				case n == 0: // a crash, and no entry moves until the next one
-					l = open(t, path, behind, func(func() error) error { return crash })
+				var deleted []*raft.Log
+				switch n := random.IntN(40); {
+				case n == 0: // the next move ends with a crash
+					l.moving.Wait()
+					behind.fails, behind.stores = true, random.IntN(2) == 0
 				case n == 1:
-					l = open(t, path, behind, run)
-				case n == 2 && last > 0: // a snapshot replaces what is old
+					crash()
+				case n == 2:
+					if err := l.Close(); err != nil && !errors.Is(err, errCrash) {
+						t.Fatal(err)
+					}
+					crash()
+				case n <= 4 && last > 0: // a snapshot replaces what is old
 					high := first + uint64(random.IntN(int(last-first+1)))
 					change = func(s raft.LogStore) error { return s.DeleteRange(first, high) }
-				case n == 3 && last > 0: // another leader had other entries
+					for _, e := range entriesOf(t, twin)[:high-first+1] {
+						deleted = append(deleted, &e)
+					}
+				case n == 5 && last > 0: // another leader had other entries
 					low := first + uint64(random.IntN(int(last-first+1)))
 					change = func(s raft.LogStore) error { return s.DeleteRange(low, last) }
 				default:
 					var logs []*raft.Log
-					bytes := []int{1, 100, 100, 10_000, 10_000, 300_000}[random.IntN(6)]
+					bytes := []int{1, 100, 100, 500, 500, 2000}[random.IntN(6)]
 					for range 1 + random.IntN(5) {
 						last++
 						logs = append(logs, entry(last, uint64(step), bytes))
 					}
 					change = func(s raft.LogStore) error { return s.StoreLogs(logs) }
 				}
-				if err := change(l); errors.Is(err, crash) {
-					l = open(t, path, behind, run)
+				if err := change(l); errors.Is(err, errCrash) {
+					crash()
 				} else if err := errors.Join(err, change(twin)); err != nil {
 					t.Fatal(err)
+				} else if old = append(old, deleted...); len(entriesOf(t, twin)) == 0 {
+					old = nil
 				}
 				if got, want := entriesOf(t, l), entriesOf(t, twin); !reflect.DeepEqual(got, want) {
 					t.Fatalf("step %d: got %d entries, want %d", step, len(got), len(want))
@@ -112,21 +138,158 @@ func TestTwin(t *testing.T) {
 	}
 }
 
-// written returns the path of a journal whose active file has three entries, and the places where
-// their records end.
-func written(t *testing.T) (path, active string, ends []int64) {
-	path = filepath.Join(t.TempDir(), "log")
+var errCrash = errors.New("crash")
+
+// failing is a log store whose writes may end with a crash, before or after they are stored.
+type failing struct {
+	memory
+	fails, stores bool
+}
+
+func (s *failing) StoreLogs(entries []*raft.Log) error {
+	if !s.fails || s.stores {
+		if first, _ := s.FirstIndex(); entries[0].Index < first {
+			// This store would not notice that it begins earlier now.  It gets all of them again.
+			_ = s.DeleteRange(first, entries[len(entries)-1].Index)
+		}
+		_ = s.memory.StoreLogs(entries) // it never fails
+	}
+	if s.fails {
+		return errCrash
+	}
+	return nil
+}
+
+// storeOf returns a store with some entries, and then those of another one.
+func storeOf(t *testing.T, entries []*raft.Log, rest raft.LogStore) *raft.InmemStore {
+	for _, e := range entriesOf(t, rest) {
+		entries = append(entries, &e)
+	}
+	s := raft.NewInmemStore()
+	_ = s.StoreLogs(entries) // it never fails
+	return s
+}
+
+// created returns the path of a new journal.
+func created(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), "log")
 	if err := Create(path); err != nil {
 		t.Fatal(err)
 	}
+	return path
+}
+
+// fill writes the entries from first to last, of which four fit into a file.
+func fill(t *testing.T, l *Log, first, last uint64) {
+	t.Helper()
+	for i := first; i <= last; i++ {
+		if err := l.StoreLog(entry(i, 1, 900)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.moving.Wait()
+}
+
+// Entries get to the log store only if the journal is full, or closed.
+func TestEntriesMoveLate(t *testing.T) {
+	t.Parallel()
+	path, behind := created(t), memory{raft.NewInmemStore()}
+	l := open(t, path, behind, run)
+	check := func(when string, stored, files int) {
+		t.Helper()
+		if got := len(entriesOf(t, behind)); got != stored || len(Paths(path)) != files {
+			t.Errorf("%s: got %d entries in the log store and %d files, want %d and %d", when, got, len(Paths(path)), stored, files)
+		}
+	}
+	for last := uint64(10); last <= 100; last += 10 {
+		fill(t, l, last-9, last)
+		if err := l.DeleteRange(0, last-2); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check("with snapshots", 0, 4)
+	fill(t, l, 101, 120)
+	check("without", 6, small.files)
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	check("closed", 22, leastFiles)
+	for _, name := range Paths(path) {
+		if b, err := os.ReadFile(name); err != nil || !strings.HasPrefix(string(b), "pyrojnl\x01") {
+			t.Errorf("%s: got % x, %v; want a header that earlier versions read", name, b[:min(len(b), 8)], err)
+		}
+	}
+}
+
+// Followers read while files are used again.
+func TestReadWhileWriting(t *testing.T) {
+	t.Parallel()
+	l := open(t, created(t), memory{raft.NewInmemStore()}, run)
+	fill(t, l, 1, 20)
+	var done atomic.Bool
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	defer done.Store(true)
+	reader.Go(func() {
+		for !done.Load() {
+			first, _ := l.bounds()
+			var got raft.Log
+			if err := l.GetLog(first, &got); err != nil || !reflect.DeepEqual(&got, entry(first, 1, 900)) {
+				t.Errorf("entry %d: got entry %d, %v", first, got.Index, err)
+				return
+			}
+		}
+	})
+	fill(t, l, 21, 500)
+}
+
+// Damage is found in files that have entries before the latest ones, at the start and later.
+func TestDamageOfOlderFiles(t *testing.T) {
+	t.Parallel()
+	flip := func(p place) error {
+		_, err := p.file.WriteAt([]byte{0xff}, int64(p.at+p.size-1))
+		return err
+	}
+	remove := func(p place) error { return os.Remove(p.file.Name()) }
+	for _, test := range []struct {
+		name   string
+		index  uint64
+		damage func(place) error
+		read   error
+	}{
+		{"first entry of a file", 5, flip, ErrDamaged},
+		{"last entry of a file", 8, flip, ErrDamaged},
+		{"file in the middle is missing", 9, remove, nil},
+		{"newest file is missing", 16, remove, nil},
+	} {
+		path, behind := created(t), memory{raft.NewInmemStore()}
+		l := open(t, path, behind, run)
+		fill(t, l, 1, 16)
+		_, p := l.find(test.index)
+		if err := test.damage(p); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.GetLog(test.index, new(raft.Log)); !errors.Is(err, test.read) {
+			t.Errorf("%s: read: got %v, want %v", test.name, err, test.read)
+		}
+		if _, err := OpenToRead(path, behind); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%s: open: got %v, want %v", test.name, err, ErrDamaged)
+		}
+	}
+}
+
+// written returns the path of a journal whose active file has three entries, and the places where
+// their records end.
+func written(t *testing.T) (path, active string, ends []int64) {
+	path = created(t)
 	l := open(t, path, memory{raft.NewInmemStore()}, run)
 	for i := range uint64(3) {
 		if err := l.StoreLog(entry(i+1, 1, 30)); err != nil {
 			t.Fatal(err)
 		}
-		ends = append(ends, l.files[l.active].end)
+		ends = append(ends, l.active.end)
 	}
-	return path, l.files[l.active].Name(), ends
+	return path, l.active.Name(), ends
 }
 
 func TestInterruptedWrite(t *testing.T) {
@@ -190,10 +353,7 @@ func TestDamage(t *testing.T) {
 func TestLogStoreWithoutItsEnd(t *testing.T) {
 	t.Parallel()
 	for _, deleted := range []bool{false, true} {
-		path, behind := filepath.Join(t.TempDir(), "log"), memory{raft.NewInmemStore()}
-		if err := Create(path); err != nil {
-			t.Fatal(err)
-		}
+		path, behind := created(t), memory{raft.NewInmemStore()}
 		l := open(t, path, behind, run)
 		err := errors.Join(l.StoreLogs([]*raft.Log{entry(1, 1, 9), entry(2, 1, 9), entry(3, 1, 9)}), l.empty())
 		if deleted {
