@@ -12,7 +12,8 @@
 //	L              one publisher makes 1,000 events per second for one durable subscriber, which
 //	               acknowledges each: time from the publisher to the subscriber, median and 99th percentile
 //	F              one publisher makes events of 1 MiB for ten subscribers without acknowledgements:
-//	               bytes per second that arrive, over all subscribers; also by raw TCP
+//	               bytes per second that arrive, over all subscribers; also by raw TCP, without
+//	               and with three files that each event is synced to
 package main
 
 import (
@@ -76,7 +77,7 @@ func run(ctx context.Context, args []string) error {
 	fs.DurationVar(&s.duration, "duration", 3*time.Second, "time measured")
 	fs.StringVar(&s.program, "program", filepath.Join("bin", "pyro-cluster"), "the program pyro-cluster")
 	works := fs.String("work", "P1,P64,P256,L,F", "`works` to do")
-	names := fs.String("systems", "pyro-cluster,jetstream,rawtcp", "`systems` to compare")
+	names := fs.String("systems", "pyro-cluster,jetstream,rawtcp,rawtcp+disks", "`systems` to compare")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -103,7 +104,10 @@ func run(ctx context.Context, args []string) error {
 
 // measure starts a system, lets it do all works, and adds a column of results.
 func (s *settings) measure(ctx context.Context, name string, works []string, results map[string][]string) error {
-	systems := map[string]system{"pyro-cluster": &pyroCluster{program: s.program}, "jetstream": &jetStream{}, "rawtcp": &rawTCP{}}
+	systems := map[string]system{
+		"pyro-cluster": &pyroCluster{program: s.program}, "jetstream": &jetStream{},
+		"rawtcp": &rawTCP{}, "rawtcp+disks": &rawTCP{disks: 3},
+	}
 	sys, ok := systems[name]
 	if !ok {
 		return errors.New("no such system")
@@ -125,7 +129,7 @@ func (s *settings) measure(ctx context.Context, name string, works []string, res
 		if !ok {
 			return fmt.Errorf("no such work: %s", work)
 		}
-		if name == "rawtcp" && work != "F" {
+		if _, isRaw := sys.(*rawTCP); isRaw && work != "F" {
 			continue
 		}
 		result, err := f(ctx, sys)
