@@ -59,7 +59,7 @@ func (d *disk) checkLog(s snapshotEnd) error {
 		return err
 	}
 	if repaired {
-		d.logger.Warn("cluster: log deleted, since its end contradicted the snapshot; the leader sends it anew",
+		d.logger.Warn("cluster: log deleted, since it does not fit the snapshot; the leader sends it anew",
 			"snapshot", s.index)
 	}
 	return d.store.verify(s.index)

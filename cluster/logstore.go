@@ -305,17 +305,19 @@ func (s *logStore) verify(snapshotIndex uint64) error {
 //
 // If the log has the entry at the snapshot's end, that entry tells.  Else the first one above it
 // does.  Terms never fall along a log, so an entry with a lower term than the snapshot's was never
-// committed.  In both cases the snapshot has all entries that count.
+// committed.  A log that ends before the snapshot does was left by a crash (see
+// snapshotSink.close), and nothing in it is known to be right.  In all cases the snapshot has all
+// entries that count.
 func (s *logStore) repair(snapshot snapshotEnd) (deleted bool, err error) {
 	index, term := snapshot.index, snapshot.term
 	if index == 0 {
 		return false, nil
 	}
 	last, err := s.LastIndex()
-	if err != nil || last < index {
+	if err != nil || last == 0 {
 		return false, err
 	}
-	differs := false
+	differs := last < index
 	for i := index; i <= min(last, index+1) && !differs; i++ {
 		var l raft.Log
 		switch err := s.GetLog(i, &l); {

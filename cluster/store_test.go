@@ -428,7 +428,7 @@ func TestRepair(t *testing.T) {
 		deleted bool
 	}{
 		{"empty log", 1, nil, false},
-		{"shorter than the snapshot", 5, []uint64{2, 2, 2}, false},
+		{"shorter than the snapshot", 5, []uint64{2, 2, 2}, true},
 		{"ends with it", 8, []uint64{3, 3, 3}, false},
 		{"goes on in the same term", 8, []uint64{3, 3, 3, 3, 3}, false},
 		{"goes on in a higher term", 8, []uint64{3, 3, 3, 4, 5}, false},

@@ -20,7 +20,7 @@ import (
 //	7 bytes  fileMagic
 //	1 byte   in the first file, the number of the last one; else 1
 //	8 bytes  generation: it grows whenever any of the files is begun anew
-//	8 bytes  0, or once the entries are moved or deleted: 1 + [file].last
+//	8 bytes  0; or 1 + [file].last once the entries are moved or deleted; or cutBit + [file].cut
 //	4 bytes  CRC-32C of the above
 //
 // A record has the entries of one write:
@@ -40,6 +40,7 @@ const (
 	recordHeader = 16
 	entryHeader  = 33
 	growBytes    = 1 << 20
+	cutBit       = 1 << 63
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -56,7 +57,8 @@ type file struct {
 	// last is the index of the last entry that the log store had when this file's had moved.  It is
 	// 0 if later entries may have been deleted since.
 	last   uint64
-	end    int64 // of the last record
+	cut    uint64 // the index from which on its entries are deleted, or 0
+	end    int64  // of the last record
 	length int64
 }
 
@@ -107,8 +109,11 @@ func (f *file) readHeader() (err error) {
 		return fmt.Errorf("%w: %s: header % x", ErrDamaged, f.Name(), b)
 	}
 	f.count, f.generation = int(b[7])+1, binary.LittleEndian.Uint64(b[8:])
-	if finished := binary.LittleEndian.Uint64(b[16:]); finished > 0 {
-		f.finished, f.last = true, finished-1
+	switch state := binary.LittleEndian.Uint64(b[16:]); {
+	case state >= cutBit:
+		f.cut = state - cutBit
+	case state > 0:
+		f.finished, f.last = true, state-1
 	}
 	return nil
 }
@@ -149,6 +154,12 @@ func (f *file) scan() (first uint64, places []place, err error) {
 		if at += int64(skip); f.record(b, at) != nil {
 			return 0, nil, fmt.Errorf("%w: %s: record at %d", ErrDamaged, f.Name(), f.end)
 		}
+	}
+	if f.cut > 0 {
+		if f.cut <= first || f.cut-first > uint64(len(places)) {
+			return 0, nil, fmt.Errorf("%w: %s: entry %d is missing", ErrDamaged, f.Name(), f.cut-1)
+		}
+		places = places[:f.cut-first]
 	}
 	return first, places, nil
 }
@@ -193,7 +204,7 @@ func (f *file) record(b []byte, at int64) []byte {
 
 // begin makes the file empty.  The header is durable together with the first record.
 func (f *file) begin(generation uint64) error {
-	f.generation, f.finished, f.last, f.end = generation, false, 0, headerBytes
+	f.generation, f.finished, f.last, f.cut, f.end = generation, false, 0, 0, headerBytes
 	return f.writeHeader()
 }
 
@@ -202,6 +213,12 @@ func (f *file) begin(generation uint64) error {
 func (f *file) finish(last uint64) error {
 	f.finished, f.last = true, last
 	return f.saveHeader()
+}
+
+// truncate gives the room of a finished file back.
+func (f *file) truncate() error {
+	f.length = headerBytes
+	return f.Truncate(headerBytes)
 }
 
 // saveHeader returns when the header is on the disk.
@@ -215,11 +232,13 @@ func (f *file) saveHeader() error {
 func (f *file) writeHeader() error {
 	b := append(append(make([]byte, 0, headerBytes), fileMagic...), byte(f.count-1))
 	b = binary.LittleEndian.AppendUint64(b, f.generation)
-	finished := uint64(0)
+	var state uint64
 	if f.finished {
-		finished = 1 + f.last
+		state = 1 + f.last
+	} else if f.cut > 0 {
+		state = cutBit + f.cut
 	}
-	b = binary.LittleEndian.AppendUint64(b, finished)
+	b = binary.LittleEndian.AppendUint64(b, state)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 	_, err := f.WriteAt(b, 0)
 	f.length = max(f.length, headerBytes)

@@ -12,6 +12,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -34,7 +35,7 @@ type limits struct {
 // usual has room for what package compact leaves in the log of a node with many events.
 var usual = limits{fileBytes: 4 << 20, files: 32}
 
-// leastFiles is how many files a closed journal has.  Earlier versions know no more.
+// leastFiles is how many files a closed journal has.  Earlier versions refuse one with more.
 const leastFiles = 2
 
 // Log is raft's log, of which the latest entries are in a journal.  Raft's few other values go to
@@ -57,6 +58,8 @@ type Log struct {
 	record     []byte  // room for the next one
 	moving     sync.WaitGroup
 	failed     error // of the last move
+	// unwritten is the error of a write, after which nobody knows what its file has.
+	unwritten error
 
 	mu sync.RWMutex // guards what follows
 	// places says where the entries are, from the one with the index first on, without a gap.
@@ -160,7 +163,7 @@ func (l *Log) open(flag int) error {
 		case len(places) == 0:
 			l.spare = append(l.spare, f)
 		case !l.follows(first):
-			return fmt.Errorf("%w: %s: entry %d after entry %d", ErrDamaged, f.Name(), first, l.nextLocked()-1)
+			return fmt.Errorf("%w: %s: entry %d after entry %d", ErrDamaged, f.Name(), first, l.next()-1)
 		default:
 			l.remember(first, places, nil)
 		}
@@ -171,13 +174,17 @@ func (l *Log) open(flag int) error {
 // StoreLog implements [raft.LogStore].
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements [raft.LogStore].  The entries follow each other without a gap.
+// StoreLogs implements [raft.LogStore].  The entries follow each other without a gap.  After an
+// error of the disk the log takes no more of them.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
+	if l.unwritten != nil {
+		return l.unwritten
+	}
 	if !l.follows(entries[0].Index) {
 		if err := l.empty(); err != nil {
 			return err
@@ -196,8 +203,8 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if l.record = record; cap(record) > maxKeptRecord {
 		l.record = nil
 	}
-	if err := l.active.append(record); err != nil {
-		return err
+	if l.unwritten = l.active.append(record); l.unwritten != nil {
+		return l.unwritten
 	}
 	l.remember(entries[0].Index, places, entries)
 	return nil
@@ -206,7 +213,8 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 // maxKeptRecord is how much room is kept for the next record: enough for an event of 1 MiB.
 const maxKeptRecord = 2 << 20
 
-// turn begins another file.  If it is the last one, the entries of the oldest begin to move.
+// turn begins another file.  If the journal can get no further one, the entries of the oldest begin
+// to move.
 func (l *Log) turn() (err error) {
 	if err := l.settle(); err != nil {
 		return err
@@ -216,7 +224,7 @@ func (l *Log) turn() (err error) {
 	case len(l.spare) > 0:
 	case len(l.files) < l.limits.files:
 		err = l.addFile()
-	default: // after a crash
+	default: // a crash has interrupted that move
 		err = l.moveOldest()
 	}
 	if err != nil {
@@ -258,14 +266,21 @@ func (l *Log) settle() error {
 	return l.failed
 }
 
-// empty moves all entries to the log store.
+// empty moves all entries to the log store, which gets the room that they had on the disk.
 func (l *Log) empty() error {
-	err := l.settle()
-	l.active = nil
-	for f, _, _ := l.oldest(); f != nil && err == nil; f, _, _ = l.oldest() {
-		err = l.moveOldest()
+	if err := l.settle(); err != nil {
+		return err
 	}
-	return err
+	l.active = nil
+	for f, _, _ := l.oldest(); f != nil; f, _, _ = l.oldest() {
+		if err := l.moveOldest(); err != nil {
+			return err
+		}
+		if err := f.truncate(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // oldest returns the file that has the first entries, the index of the first one, and where they
@@ -312,48 +327,66 @@ func (l *Log) release(f *file, next, last uint64) error {
 	return nil
 }
 
-// DeleteRange implements [raft.LogStore].
+// DeleteRange implements [raft.LogStore], for the first entries or the last ones.
 //
-// If it deletes the oldest entries and leaves later ones, some of them may be back after a crash,
-// as if fewer had been deleted.  Whatever else it deletes is gone, all at once.
+// A crash may leave the log as if fewer of them had been deleted.  For the first entries that holds
+// also after DeleteRange has returned.  All entries count as the last ones.
 func (l *Log) DeleteRange(low, high uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.settle(); err != nil {
-		return err
-	}
 	first, err1 := l.FirstIndex()
 	last, err2 := l.LastIndex()
-	if err := errors.Join(err1, err2); err != nil {
+	switch err := errors.Join(l.settle(), l.unwritten, err1, err2); {
+	case err != nil:
+		return err
+	case high >= last:
+		return l.deleteFrom(low)
+	case low <= first:
+		return l.deleteUpTo(high)
+	}
+	return fmt.Errorf("journal: entries %d to %d are in the midst of the log", low, high)
+}
+
+// deleteUpTo deletes the first entries, and leaves some.
+func (l *Log) deleteUpTo(high uint64) error {
+	if err := l.deleteStored(0, high); err != nil {
 		return err
 	}
-	if low > first || high >= last {
-		if err := l.empty(); err != nil {
-			return err
-		}
-	}
-	if err := l.deleteStored(low, high); err != nil {
-		return err
-	}
-	for {
-		f, first, places := l.oldest()
+	for f, first, places := l.oldest(); f != nil && first <= high; f, first, places = l.oldest() {
 		next := first + uint64(len(places))
-		if f == nil || high < first {
-			return nil
-		}
-		if high < next-1 {
+		if high+1 < next {
 			l.forget(high + 1)
-			return nil
-		}
-		if err := l.release(f, next, 0); err != nil {
+		} else if err := l.release(f, next, 0); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+// deleteFrom deletes the last entries.
+func (l *Log) deleteFrom(low uint64) error {
+	for n := len(l.places); n > 0 && l.next() > low; n = len(l.places) {
+		f := l.places[n-1].file
+		kept := slices.IndexFunc(l.places, func(p place) bool { return p.file == f })
+		l.active = nil
+		if low > l.first+uint64(kept) {
+			f.cut, kept = low, int(low-l.first)
+		} else {
+			f.finished, l.spare = true, append(l.spare, f)
+		}
+		if l.unwritten = f.saveHeader(); l.unwritten != nil {
+			return l.unwritten
+		}
+		l.keep(kept)
+	}
+	return l.deleteStored(low, math.MaxUint64)
 }
 
 // deleteStored deletes entries of the log store.
 func (l *Log) deleteStored(low, high uint64) error {
-	if first, err := l.store.FirstIndex(); err != nil || first == 0 || first > high {
+	first, err1 := l.store.FirstIndex()
+	last, err2 := l.store.LastIndex()
+	if err := errors.Join(err1, err2); err != nil || last == 0 || high < first || low > last {
 		return err
 	}
 	for _, f := range l.files {
@@ -363,7 +396,7 @@ func (l *Log) deleteStored(low, high uint64) error {
 			}
 		}
 	}
-	return l.store.DeleteRange(low, high)
+	return l.store.DeleteRange(max(low, first), min(high, last))
 }
 
 // remember adds entries that are on the disk, from the one with the index first on.  entries is nil
@@ -389,6 +422,13 @@ func (l *Log) forget(next uint64) {
 	l.trimLocked()
 }
 
+// keep drops all but the first n entries.
+func (l *Log) keep(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.places, l.recent, l.recentBytes = l.places[:n], nil, 0
+}
+
 // trimLocked drops entries from memory that are too many, or not in the journal any more.
 func (l *Log) trimLocked() {
 	for len(l.recent) > len(l.places) || l.recentBytes > l.limits.fileBytes {
@@ -397,13 +437,15 @@ func (l *Log) trimLocked() {
 	}
 }
 
-func (l *Log) nextLocked() uint64 { return l.first + uint64(len(l.places)) }
+// next returns the index after that of the journal's last entry.  The caller has mu, or is the only
+// one who changes the places.
+func (l *Log) next() uint64 { return l.first + uint64(len(l.places)) }
 
 // follows reports whether an entry with that index leaves no gap after those of the journal.
 func (l *Log) follows(index uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return len(l.places) == 0 || index == l.nextLocked()
+	return len(l.places) == 0 || index == l.next()
 }
 
 // bounds returns the indexes of the first and the last entry of the journal, or zeros.
@@ -413,7 +455,7 @@ func (l *Log) bounds() (first, last uint64) {
 	if len(l.places) == 0 {
 		return 0, 0
 	}
-	return l.first, l.nextLocked() - 1
+	return l.first, l.next() - 1
 }
 
 // FirstIndex implements [raft.LogStore].
@@ -428,10 +470,9 @@ func (l *Log) FirstIndex() (uint64, error) {
 
 // LastIndex implements [raft.LogStore].
 func (l *Log) LastIndex() (uint64, error) {
-	if _, last := l.bounds(); last > 0 {
-		return last, nil
-	}
-	return l.store.LastIndex()
+	_, own := l.bounds() // read first, since entries may move meanwhile
+	stored, err := l.store.LastIndex()
+	return max(own, stored), err
 }
 
 // GetLog implements [raft.LogStore].  The error is [ErrDamaged] if a file of the journal has
@@ -461,11 +502,11 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 func (l *Log) find(index uint64) (*raft.Log, place) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if index < l.first || index >= l.nextLocked() {
+	if index < l.first || index >= l.next() {
 		return nil, place{}
 	}
 	p := l.places[index-l.first]
-	if fromEnd := l.nextLocked() - index; fromEnd <= uint64(len(l.recent)) {
+	if fromEnd := l.next() - index; fromEnd <= uint64(len(l.recent)) {
 		return l.recent[uint64(len(l.recent))-fromEnd], p
 	}
 	return nil, p

@@ -208,16 +208,43 @@ func TestEntriesMoveLate(t *testing.T) {
 		}
 	}
 	check("with snapshots", 0, 4)
-	fill(t, l, 101, 120)
-	check("without", 6, small.files)
+	fill(t, l, 101, 105)
+	if err := l.DeleteRange(102, 105); err != nil {
+		t.Fatal(err)
+	}
+	check("after a change of leaders", 0, 4)
+	fill(t, l, 102, 117)
+	check("without snapshots", 3, small.files)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	check("closed", 22, leastFiles)
+	check("closed", 19, leastFiles)
 	for _, name := range Paths(path) {
 		if b, err := os.ReadFile(name); err != nil || !strings.HasPrefix(string(b), "pyrojnl\x01") {
 			t.Errorf("%s: got % x, %v; want a header that earlier versions read", name, b[:min(len(b), 8)], err)
 		}
+	}
+}
+
+// A write that failed may be on the disk.  The same entry behind it would look like damage.
+func TestWriteAfterFailedOne(t *testing.T) {
+	t.Parallel()
+	path, behind := created(t), memory{raft.NewInmemStore()}
+	l := open(t, path, behind, run)
+	fill(t, l, 1, 2)
+	writable := l.active.File
+	readOnly, err := os.Open(writable.Name())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer readOnly.Close()
+	for _, l.active.File = range []*os.File{readOnly, writable} {
+		if err := l.StoreLog(entry(3, 1, 9)); err == nil {
+			t.Error("got no error, want that of the first write")
+		}
+	}
+	if got := entriesOf(t, open(t, path, behind, run)); len(got) != 2 {
+		t.Errorf("opened again: got %d entries, want 2", len(got))
 	}
 }
 
