@@ -262,8 +262,6 @@ func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places [
 	return b, places
 }
 
-var zeros [growBytes]byte
-
 // append writes a record and returns when it is on the disk.
 func (f *file) append(record []byte) error {
 	if _, err := f.WriteAt(record, f.end); err != nil {
@@ -272,13 +270,27 @@ func (f *file) append(record []byte) error {
 	if f.end += int64(len(record)); f.end > f.length {
 		f.length = f.end
 		if len(record) < growBytes/8 { // else the zeros cost more than they save
-			n, err := f.WriteAt(zeros[f.end%growBytes:], f.end)
-			if f.length += int64(n); err != nil {
+			if err := f.grow(); err != nil {
 				return err
 			}
 		}
 	}
 	return syncData(f.File)
+}
+
+// zeros are written at a time.  Linux keeps what one call has written in one piece of its cache (a
+// folio).  With pieces of 1 MB, each later write and sync took a fifth more of the processor.
+var zeros [64 << 10]byte
+
+// grow adds zeros up to the next multiple of growBytes.
+func (f *file) grow() error {
+	for f.length%growBytes != 0 {
+		n, err := f.WriteAt(zeros[f.length%int64(len(zeros)):], f.length)
+		if f.length += int64(n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func size(l *raft.Log) int64 { return int64(entryHeader + len(l.Data) + len(l.Extensions)) }
