@@ -24,6 +24,7 @@ type resident struct {
 	fence    uint64 // the revision from which on this host has it
 	state    []byte // the saved one
 	base     []byte // what is at record.Base, or nil if nobody needs it
+	crashes  int    // visits, one after the other, that ended with the process that ran them
 
 	latest    naming.Change    // the last one that the watch told of while it was here
 	requests  chan *request    // calls of its owner
@@ -194,11 +195,21 @@ func (t *tenure) visit(ctx context.Context, r *resident, asked *request) (sandbo
 	if err != nil {
 		return sandbox.Outcome{}, err
 	}
-	return t.runner.Run(ctx, sandbox.Visit{
-		Hash: r.Module, About: text, State: r.state,
+	outcome, err := t.runner.Run(ctx, sandbox.Visit{
+		Hash: r.Module, About: text, State: r.state, Alone: r.crashes > 0,
 		Limits: sandbox.Limits{Memory: t.opts.Memory, Time: t.opts.Time, Calls: t.opts.Calls, Message: t.opts.Message},
 	}, &errand{tenure: t, resident: r, grant: g, made: make(map[string]uint64)})
+	if !errors.Is(err, sandbox.ErrGone) {
+		r.crashes = 0
+	} else if r.crashes++; r.crashes == maxCrashes {
+		err = &sandbox.Stop{Reason: fmt.Sprintf("the process that ran it ended %d times: it crashed, or was killed for computing too long", maxCrashes)}
+	}
+	return outcome, err
 }
+
+// maxCrashes is how often the process may end that runs an agent.  The first time any of its agents
+// may be why.  Then each has a process of its own.
+const maxCrashes = 3
 
 // settle writes down what an agent wants to do next, or why it has failed.
 func (t *tenure) settle(ctx context.Context, r *resident, o sandbox.Outcome, failure error) error {

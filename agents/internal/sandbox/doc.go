@@ -10,6 +10,9 @@
 // module that computes for long gets the processors only when nobody else wants them.  In this
 // process it takes as much as a goroutine: Go's scheduler would share them fairly, and that is too
 // much for a guest.  Both are a [Runner].
+//
+// The engine ends a module whose time is over.  In case it does not, Linux ends the child process
+// later.  All modules of that process end with [ErrGone] then, as they do if it crashes.
 package sandbox
 
 import (
@@ -47,6 +50,9 @@ type Visit struct {
 	About  []byte   // JSON, for the function about
 	State  []byte
 	Limits Limits
+	// Alone gives the module a child process of its own.  So a caller finds out which module ends the
+	// process, and the others are not disturbed.  A [Sandbox] does not look at it.
+	Alone bool
 }
 
 // Limits bound a visit.

@@ -175,21 +175,35 @@ func (p *Process) Close() error {
 	if p.child == nil {
 		return nil
 	}
-	p.child.end()
-	return os.RemoveAll(filepath.Dir(p.child.socket))
+	return p.child.end()
 }
 
-func (c *child) end() {
+// end ends the child, and removes what it leaves.
+func (c *child) end() error {
 	_ = c.stdin.Close()
 	_ = c.cmd.Process.Kill() // it may have ended
 	<-c.ended
+	for {
+		select {
+		case l := <-c.idle:
+			_ = l.Close()
+		default:
+			return os.RemoveAll(filepath.Dir(c.socket))
+		}
+	}
 }
 
-// errGone is why a module has ended that did nothing wrong itself.
-var errGone = errors.New("the process that runs agents has ended")
+// ErrGone means that a module has ended with its process.  Mostly that is no fault of the module.
+var ErrGone = errors.New("the process that runs agents has ended")
 
 // Run implements [Runner].
 func (p *Process) Run(ctx context.Context, v Visit, w World) (Outcome, error) {
+	if v.Alone {
+		own := NewProcess(p.command, p.logger)
+		defer own.Close()
+		v.Alone = false
+		return own.Run(ctx, v, w)
+	}
 	c, l, err := p.connect(ctx)
 	if err != nil {
 		return Outcome{}, err
@@ -201,7 +215,7 @@ func (p *Process) Run(ctx context.Context, v Visit, w World) (Outcome, error) {
 		return Outcome{}, context.Cause(ctx)
 	case err != nil:
 		_ = l.Close()
-		return Outcome{}, fmt.Errorf("%w: %w", errGone, err)
+		return Outcome{}, fmt.Errorf("%w: %w", ErrGone, err)
 	}
 	select {
 	case c.idle <- l:
@@ -262,20 +276,20 @@ func (p *Process) connect(ctx context.Context) (*child, *link, error) {
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", c.socket)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", errGone, err)
+		return nil, nil, fmt.Errorf("%w: %w", ErrGone, err)
 	}
 	return c, newLink(conn), nil
 }
 
 func (p *Process) childLocked() (*child, error) {
 	if p.closed {
-		return nil, errGone
+		return nil, ErrGone
 	}
 	if p.child != nil {
 		select {
 		case <-p.child.ended:
 			p.logger.Warn("the process that runs agents has ended, and is started again", slog.Any("status", p.child.cmd.ProcessState))
-			_ = os.RemoveAll(filepath.Dir(p.child.socket))
+			_ = p.child.end()
 		default:
 			return p.child, nil
 		}
@@ -318,7 +332,7 @@ func (p *Process) start() (_ *child, err error) {
 		close(c.ended)
 	}()
 	if err != nil {
-		c.end()
+		_ = c.end()
 		return nil, fmt.Errorf("the process that runs agents did not start: %v", c.cmd.ProcessState)
 	}
 	return c, nil
@@ -331,7 +345,10 @@ func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout
 		return err
 	}
 	defer s.Close()
-	s.yields = true
+	s.isChild = true
+	// When Linux runs out of memory it ends this process first, and not the host.  Elsewhere there is
+	// no such file.
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	ln, err := net.Listen("unix", socket)
 	if err != nil {
 		return err

@@ -25,10 +25,11 @@ const maxModules = 64
 type Sandbox struct {
 	runtime wazero.Runtime
 	cache   wazero.CompilationCache
-	// yields says that a module which computes for long leaves the processors to others.  It is for
-	// a process that does nothing else: the garbage collector waits for such a module, too.
-	yields bool
-	spare  spareMemory
+	// isChild says that the process does nothing else.  A module that computes for long leaves the
+	// processors to others then, although the garbage collector waits for it.  And the process may end
+	// with a module.
+	isChild bool
+	spare   spareMemory
 
 	mu      sync.Mutex
 	modules map[[32]byte]*module
@@ -92,7 +93,10 @@ func (s *Sandbox) compile(ctx context.Context, hash [32]byte, load func(context.
 	if isNew {
 		var code []byte
 		if code, m.err = load(ctx); m.err == nil {
-			if m.compiled, m.err = s.runtime.CompileModule(context.WithoutCancel(ctx), code); m.err != nil {
+			if code, m.err = boundTables(code); m.err == nil {
+				m.compiled, m.err = s.runtime.CompileModule(context.WithoutCancel(ctx), code)
+			}
+			if m.err != nil {
 				m.err = stopf("this is no module that can run here: %v", firstLine(m.err))
 			}
 		}
@@ -182,9 +186,17 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	limited, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	runtime.LockOSThread() // for the meter
+	if s.isChild {
+		spare, err := killAfter(2*v.Limits.Time + time.Second) // long after the meter has had its turn
+		if err != nil {
+			runtime.UnlockOSThread()
+			return Outcome{}, err
+		}
+		defer spare()
+	}
 	yielded := false
 	marks := []mark{{v.Limits.Time, func() { end(overtime) }}}
-	if yield := idleThread(); s.yields && yield != nil && v.Limits.Time > yieldAfter {
+	if yield := idleThread(); s.isChild && yield != nil && v.Limits.Time > yieldAfter {
 		marks = append([]mark{{yieldAfter, func() { yielded = yield() == nil }}}, marks...)
 	}
 	running.meter = startMeter(marks...)

@@ -251,12 +251,28 @@ func TestChildDies(t *testing.T) {
 	w := &killingWorld{process: p}
 	w.module = assemble([]imported{function("save", 1)}, "", i32(0), i32(0), call(0), drop())
 	_, err := p.Run(t.Context(), visitOf(w.module), w)
-	if _, stopped := errors.AsType[*Stop](err); err == nil || stopped {
-		t.Errorf("got %v, want an error that is none of the module", err)
+	if !errors.Is(err, ErrGone) {
+		t.Errorf("got %v, want %v", err, ErrGone)
 	}
 	<-p.child.ended
 	if _, err := p.Run(t.Context(), visitOf(w.module), &w.fakeWorld); err != nil {
 		t.Errorf("after the death of the process: %v", err)
+	}
+}
+
+// A module that runs alone lives on when the process of the others ends.
+func TestAlone(t *testing.T) {
+	t.Parallel()
+	p := runners(t)["a child"].(*Process)
+	w := &killingWorld{process: p}
+	w.module = assemble([]imported{function("save", 1)}, "", i32(0), i32(0), call(0), drop())
+	v := visitOf(w.module)
+	if _, err := p.Run(t.Context(), v, &w.fakeWorld); err != nil {
+		t.Fatal(err)
+	}
+	v.Alone = true
+	if _, err := p.Run(t.Context(), v, w); err != nil {
+		t.Error(err)
 	}
 }
 

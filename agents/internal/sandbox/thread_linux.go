@@ -1,7 +1,9 @@
 package sandbox
 
 import (
+	"os"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,4 +31,30 @@ func idleThread() func() error {
 	return func() error {
 		return unix.SchedSetAttr(thread, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_IDLE}, 0)
 	}
+}
+
+// killAfter has the kernel kill this process when the thread of this goroutine has computed for d
+// more, unless spare is called before (timer_create(2)).  That needs nothing of the process: a thread
+// that never comes back from a module stops all others at the next garbage collection.
+func killAfter(d time.Duration) (spare func(), err error) {
+	event := struct { // struct sigevent
+		value  uintptr
+		signal int32
+		notify int32 // 0 is SIGEV_SIGNAL
+		_      [52]byte
+	}{signal: int32(unix.SIGKILL)}
+	var timer int32
+	_, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_THREAD_CPUTIME_ID,
+		uintptr(unsafe.Pointer(&event)), uintptr(unsafe.Pointer(&timer)))
+	if errno != 0 {
+		return nil, os.NewSyscallError("timer_create", errno)
+	}
+	spare = func() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(timer), 0, 0) } // the timer is there
+	when := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}
+	_, _, errno = unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(timer), 0, uintptr(unsafe.Pointer(&when)), 0, 0, 0)
+	if errno != 0 {
+		spare()
+		return nil, os.NewSyscallError("timer_settime", errno)
+	}
+	return spare, nil
 }
