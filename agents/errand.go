@@ -74,6 +74,7 @@ func (e *errand) number(object, method string) failover.Number {
 
 // Save implements [sandbox.World].
 func (e *errand) Save(ctx context.Context, state []byte) error {
+	e.queue.pace(ctx, e.Signer)
 	if err := e.commit(ctx, e.resident, e.record, state); err != nil {
 		return err
 	}

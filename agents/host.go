@@ -33,7 +33,7 @@ type Options struct {
 	// Memory is what a running agent may have, in bytes; zero means 64 MiB.
 	Memory int
 	// Time is how long an agent may compute in one visit; waiting for answers does not count.  Zero
-	// means 10 s.
+	// means 10 s.  It may sleep for 60 times as long.
 	Time time.Duration
 	// Calls is how many calls an agent may make in one visit; zero means 1,000.
 	Calls int
@@ -43,7 +43,7 @@ type Options struct {
 	// at most. Zero means eight for each processor.
 	Running int
 	// Visits is how many visits the agents of a signer may begin in a second; zero means 200.  Each
-	// ends with a write to the name server.
+	// ends with a write to the name server.  A state that is saved in between counts as a visit.
 	Visits int
 	// PerSigner is how many agents of a signer the host takes by send; zero means 1,000.
 	PerSigner int
@@ -66,7 +66,7 @@ type Options struct {
 func (o *Options) setDefaults() {
 	o.TTL = cmp.Or(o.TTL, 5*time.Second)
 	o.Memory = cmp.Or(o.Memory, 64<<20)
-	o.Time = cmp.Or(o.Time, 10*time.Second)
+	o.Time = min(cmp.Or(o.Time, 10*time.Second), 365*24*time.Hour) // multiples of it must fit
 	o.Calls = min(cmp.Or(o.Calls, 1000), maxCalls)
 	o.Message = cmp.Or(o.Message, 4<<20)
 	o.Running = cmp.Or(o.Running, 8*runtime.GOMAXPROCS(0))

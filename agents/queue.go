@@ -32,8 +32,7 @@ func newQueue(places, visitsPerSecond int) *queue {
 
 // enter waits until an agent of a signer may run.  leave must follow.
 func (q *queue) enter(ctx context.Context, signer string) (leave func(), err error) {
-	s, begin := q.reserve(signer, time.Now())
-	sleep(ctx, time.Until(begin))
+	s := q.pace(ctx, signer)
 	for i, places := range []chan struct{}{s.places, q.places} {
 		select {
 		case places <- struct{}{}:
@@ -45,6 +44,13 @@ func (q *queue) enter(ctx context.Context, signer string) (leave func(), err err
 		}
 	}
 	return func() { <-q.places; <-s.places }, nil
+}
+
+// pace waits until the agents of a signer may cause the next write to the name server.
+func (q *queue) pace(ctx context.Context, signer string) *share {
+	s, begin := q.reserve(signer, time.Now())
+	sleep(ctx, time.Until(begin))
+	return s
 }
 
 // reserve returns when the next visit of a signer's agents may begin.

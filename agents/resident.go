@@ -199,9 +199,12 @@ func (t *tenure) visit(ctx context.Context, r *resident, asked *request) (sandbo
 		Hash: r.Module, About: text, State: r.state, Alone: r.crashes > 0,
 		Limits: sandbox.Limits{Memory: t.opts.Memory, Time: t.opts.Time, Calls: t.opts.Calls, Message: t.opts.Message},
 	}, &errand{tenure: t, resident: r, grant: g, made: make(map[string]uint64)})
-	if !errors.Is(err, sandbox.ErrGone) {
+	if _, stopped := errors.AsType[*sandbox.Stop](err); err == nil || stopped {
 		r.crashes = 0
-	} else if r.crashes++; r.crashes == maxCrashes {
+	} else if errors.Is(err, sandbox.ErrGone) {
+		r.crashes++
+	}
+	if r.crashes == maxCrashes {
 		err = &sandbox.Stop{Reason: fmt.Sprintf("the process that ran it ended %d times: it crashed, or was killed for computing too long", maxCrashes)}
 	}
 	return outcome, err

@@ -11,7 +11,7 @@
 // process it takes as much as a goroutine: Go's scheduler would share them fairly, and that is too
 // much for a guest.  Both are a [Runner].
 //
-// The engine ends a module whose time is over.  In case it does not, Linux ends the child process
+// The engine ends a module whose time is over.  In case it does not, the child process is killed
 // later.  All modules of that process end with [ErrGone] then, as they do if it crashes.
 package sandbox
 

@@ -328,7 +328,8 @@ func (p *Process) start() (_ *child, err error) {
 	}
 	_, err = stdout.Read(make([]byte, 1)) // it says that it listens, or ends
 	go func() {
-		_ = c.cmd.Wait() // its state is logged
+		feelPulse(stdout, func() { _ = c.cmd.Process.Kill() }) // it may have ended
+		_ = c.cmd.Wait()                                       // its state is logged
 		close(c.ended)
 	}()
 	if err != nil {
@@ -338,7 +339,8 @@ func (p *Process) start() (_ *child, err error) {
 	return c, nil
 }
 
-// Serve runs modules for a [Process] until stdin ends.  It writes to stdout when it listens.
+// Serve runs modules for a [Process] until stdin ends.  It writes to stdout when it listens, and
+// now and then to show that it runs.
 func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout io.Writer) error {
 	s, err := New(ctx, cacheDir)
 	if err != nil {
@@ -368,6 +370,8 @@ func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout
 	}()
 	var visits sync.WaitGroup
 	defer visits.Wait()
+	defer stop()
+	visits.Go(func() { pulse(ctx, stdout) })
 	for {
 		conn, err := ln.Accept()
 		if ctx.Err() != nil {

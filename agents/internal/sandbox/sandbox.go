@@ -25,9 +25,8 @@ const maxModules = 64
 type Sandbox struct {
 	runtime wazero.Runtime
 	cache   wazero.CompilationCache
-	// isChild says that the process does nothing else.  A module that computes for long leaves the
-	// processors to others then, although the garbage collector waits for it.  And the process may end
-	// with a module.
+	// isChild says that the process does nothing else.  So the thread of a module may be made idle,
+	// though the garbage collector then waits for it, and the process may be killed to end a module.
 	isChild bool
 	spare   spareMemory
 
@@ -93,12 +92,7 @@ func (s *Sandbox) compile(ctx context.Context, hash [32]byte, load func(context.
 	if isNew {
 		var code []byte
 		if code, m.err = load(ctx); m.err == nil {
-			if code, m.err = boundTables(code); m.err == nil {
-				m.compiled, m.err = s.runtime.CompileModule(context.WithoutCancel(ctx), code)
-			}
-			if m.err != nil {
-				m.err = stopf("this is no module that can run here: %v", firstLine(m.err))
-			}
+			m.compiled, m.err = s.translate(context.WithoutCancel(ctx), code)
 		}
 		close(m.ready)
 	}
@@ -113,6 +107,35 @@ func (s *Sandbox) compile(ctx context.Context, hash [32]byte, load func(context.
 		return nil, m.err
 	}
 	return m, nil
+}
+
+// maxCompiling is for how long a child process compiles a module.  3 MB take about two seconds.
+const maxCompiling = 5 * time.Minute
+
+// translate compiles a module.
+func (s *Sandbox) translate(ctx context.Context, code []byte) (compiled wazero.CompiledModule, err error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	spare, err := s.killAfter(maxCompiling)
+	if err != nil {
+		return nil, err
+	}
+	defer spare()
+	if code, err = boundTables(code); err == nil {
+		compiled, err = s.runtime.CompileModule(ctx, code)
+	}
+	if err != nil {
+		return nil, stopf("this is no module that can run here: %v", firstLine(err))
+	}
+	return compiled, nil
+}
+
+// killAfter is [killAfter] in a child process, and does nothing elsewhere.
+func (s *Sandbox) killAfter(d time.Duration) (spare func(), err error) {
+	if !s.isChild {
+		return func() {}, nil
+	}
+	return killAfter(d)
 }
 
 // release gives a module back.  Those that could not be compiled are forgotten, and the one that
@@ -149,6 +172,7 @@ type visit struct {
 	world   World
 	meter   *meter
 	calls   int
+	slept   time.Duration
 	taken   []byte // what the module may take next
 	outcome Outcome
 	stop    *Stop // why the module was ended
@@ -185,15 +209,13 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	overtime := stopf("it computed for more than %v", v.Limits.Time)
 	limited, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	runtime.LockOSThread() // for the meter
-	if s.isChild {
-		spare, err := killAfter(2*v.Limits.Time + time.Second) // long after the meter has had its turn
-		if err != nil {
-			runtime.UnlockOSThread()
-			return Outcome{}, err
-		}
-		defer spare()
+	runtime.LockOSThread()                                   // for the meter
+	spare, err := s.killAfter(2*v.Limits.Time + time.Second) // long after the meter has had its turn
+	if err != nil {
+		runtime.UnlockOSThread()
+		return Outcome{}, err
 	}
+	defer spare()
 	yielded := false
 	marks := []mark{{v.Limits.Time, func() { end(overtime) }}}
 	if yield := idleThread(); s.isChild && yield != nil && v.Limits.Time > yieldAfter {
@@ -212,7 +234,7 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	limited = experimental.WithMemoryAllocator(limited, &running.memory)
 	config := wazero.NewModuleConfig().WithName("").WithStdout(&running.lines).WithStderr(&running.lines).
 		WithRandSource(rand.Reader).WithSysWalltime().WithSysNanotime().
-		WithNanosleep(func(ns int64) { running.sleep(limited, time.Duration(ns)) })
+		WithNanosleep(func(ns int64) { running.sleep(limited, end, time.Duration(ns)) })
 	instance, err := s.instantiate(limited, m.compiled, config)
 	if instance != nil {
 		_ = instance.Close(context.WithoutCancel(ctx)) // it only frees memory
@@ -254,8 +276,18 @@ func (v *visit) judge(ctx, limited context.Context, err error) error {
 	return stopf("%s%s", firstLine(err), v.lines.last())
 }
 
-// sleep waits until d has passed, or the module has to end.
-func (v *visit) sleep(ctx context.Context, d time.Duration) {
+// sleepFactor says how much longer a module may sleep than compute.  It keeps its memory and its
+// place meanwhile.
+const sleepFactor = 60
+
+// sleep waits until d has passed, or the module has to end.  end ends ctx.
+func (v *visit) sleep(ctx context.Context, end context.CancelCauseFunc, d time.Duration) {
+	if most := sleepFactor * v.Limits.Time; d > most-v.slept {
+		v.stop = stopf("it wanted to sleep for more than %v in one visit: use stay for that", most)
+		end(v.stop)
+		return
+	}
+	v.slept += max(d, 0)
 	v.meter.pause()
 	defer v.meter.goOn()
 	timer := time.NewTimer(d)

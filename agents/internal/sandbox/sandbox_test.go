@@ -176,6 +176,13 @@ func TestRun(t *testing.T) {
 		{"calls what it may not", assemble(ask, "forbidden", i32(0), i32(9), i32(0), i32(1), i32(0), i32(0), call(0), drop()), Outcome{}, []string{"call forbidden.f"}, "it called what it may not"},
 		{"calls too often", assemble(ask, "abc[]", callOK, drop(), callOK, drop(), callOK, drop(), callOK, drop()), Outcome{}, []string{"call ab.c[]", "call ab.c[]", "call ab.c[]"}, "it made more than 3 calls in one visit"},
 		{"passes much", assemble([]imported{function("save", 1)}, "", i32(0), i32(5000), call(0), drop()), Outcome{}, nil, "it passed 5 KiB at once, and may pass 4 KiB"},
+		{"calls a long name", assemble(ask, "", i32(0), i32(1), i32(0), i32(1025), i32(0), i32(0), call(0), drop()), Outcome{}, nil, "it passed a name of 1025 bytes"},
+		{"goes to a long name", assemble([]imported{function("go_to", 2)}, "", i32(0), i32(1025), i32(0), i32(0), call(0), drop()), Outcome{}, nil, "it passed a name of 1025 bytes"},
+		{
+			"sleeps long", // poll_oneoff for a clock, with 2^34 ns at byte 24 of the subscription
+			assemble([]imported{{"wasi_snapshot_preview1", "poll_oneoff", 4, true}}, string(make([]byte, 28))+"\x04", i32(0), i32(64), i32(1), i32(128), call(0), drop()),
+			Outcome{}, nil, "it wanted to sleep for more than 12s",
+		},
 		{"passes what is not there", assemble([]imported{function("save", 1)}, "", i32(1<<16-1), i32(2), call(0), drop()), Outcome{}, nil, "it passed an address outside of its memory"},
 		{"takes to what is not there", assemble([]imported{function("about", 0), {Module, "take", 1, false}}, "", call(0), drop(), i32(1<<16-1), call(1)), Outcome{}, nil, "it wanted an answer outside of its memory"},
 		{"exits with an error", assemble(exit, "", i32(3), call(0)), Outcome{}, nil, "it ended with exit code 3"},

@@ -68,7 +68,7 @@ func boundTableSection(r *bytes.Reader) ([]byte, error) {
 			most = min(number(), most)
 		}
 		if kind != funcref && kind != externref || flag > withMaximum {
-			return nil, errMalformed
+			return nil, errors.New("it has a table of a kind that is not supported")
 		}
 		if least > maxTableEntries {
 			return nil, fmt.Errorf("it has a table of %d entries, and may have %d", least, maxTableEntries)

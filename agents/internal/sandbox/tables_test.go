@@ -36,7 +36,7 @@ func TestTables(t *testing.T) {
 		{"declares less", withTables(grows(2), []byte{funcref, 1, 1, 2}), trapped},
 		{"begins beyond it", withTables(grows(0), table(maxTableEntries+1)), refused + "it has a table of 262145 entries"},
 		{"many", withTables(grows(0), slices.Repeat([][]byte{table(1)}, maxTables+1)...), refused + "it has 5 tables"},
-		{"of an unknown kind", withTables(grows(0), []byte{0x7f, 0, 1}), refused + errMalformed.Error()},
+		{"of an unknown kind", withTables(grows(0), []byte{0x7f, 0, 1}), refused + "it has a table of a kind"},
 	} {
 		_, err := r.Run(t.Context(), visitOf(tt.module), &fakeWorld{module: tt.module})
 		stop, _ := errors.AsType[*Stop](err)

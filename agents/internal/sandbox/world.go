@@ -27,6 +27,9 @@ var worldFuncs = map[string]worldFunc{
 	"about": {run: func(_ context.Context, v *visit, _ [][]byte, _ []uint64) ([]byte, error) { return v.About, nil }},
 	"state": {run: func(_ context.Context, v *visit, _ [][]byte, _ []uint64) ([]byte, error) { return v.outcome.State, nil }},
 	"call": {texts: 3, run: func(ctx context.Context, v *visit, texts [][]byte, _ []uint64) ([]byte, error) {
+		if err := checkNames(texts[0], texts[1]); err != nil {
+			return nil, err
+		}
 		return v.ask(func() ([]byte, error) { return v.world.Call(ctx, string(texts[0]), string(texts[1]), texts[2]) })
 	}},
 	"save": {texts: 1, run: func(ctx context.Context, v *visit, texts [][]byte, _ []uint64) ([]byte, error) {
@@ -46,6 +49,9 @@ var worldFuncs = map[string]worldFunc{
 		return nil, errEnds
 	}},
 	"go_to": {texts: 2, run: func(ctx context.Context, v *visit, texts [][]byte, _ []uint64) ([]byte, error) {
+		if err := checkNames(texts[0]); err != nil {
+			return nil, err
+		}
 		site := string(texts[0])
 		if _, err := v.ask(func() ([]byte, error) { return nil, v.world.Leads(ctx, site) }); err != nil {
 			return nil, err
@@ -62,6 +68,18 @@ var worldFuncs = map[string]worldFunc{
 
 // maxWakeMillis keeps times within a [time.Duration].
 const maxWakeMillis = uint64(1 << 40)
+
+// maxNameBytes bounds the names of objects, methods and sites, which the world may keep.
+const maxNameBytes = 1 << 10
+
+func checkNames(names ...[]byte) error {
+	for _, name := range names {
+		if len(name) > maxNameBytes {
+			return stopf("it passed a name of %d bytes, and may pass %d", len(name), maxNameBytes)
+		}
+	}
+	return nil
+}
 
 // errEnds says that the module has said what it wants to do next.
 var errEnds = errors.New("the visit ends")
