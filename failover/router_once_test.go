@@ -176,6 +176,41 @@ func TestOnceSurvivesRouter(t *testing.T) {
 	}
 }
 
+// The client's connection breaks during a call, and the member that knows the call does not answer
+// the router for a while.  The client is not told that nobody knows the call.
+func TestRouterAsksMemberThatHangs(t *testing.T) {
+	t.Parallel()
+	const hangsFor = 6 // dials
+	var client atomic.Pointer[net.Conn]
+	var ran, dialled atomic.Int64
+	pay := func(context.Context, *core.Daemon) (any, error) {
+		ran.Add(1)
+		return "paid", (*client.Load()).Close()
+	}
+	members := []python.URI{serveOnce(t, expose.Options{}, pay), serveOnce(t, expose.Options{}, pay)}
+	opts := failover.Options{Pick: failover.PickInOrder, CallTimeout: time.Minute, SilenceTimeout: time.Minute}
+	routing := opts
+	routing.ConnectTimeout = 200 * time.Millisecond
+	routing.Proxy.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if _, first := members[0].Address(); address == first && ran.Load() > 0 && dialled.Add(1) <= hangsFor {
+			<-ctx.Done()
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	opts.Proxy.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		nc, err := new(net.Dialer).DialContext(ctx, network, address)
+		client.Store(&nc)
+		return nc, err
+	}
+	router := serveRouter(t, failover.NewRouter(failover.Static(members...), routing))
+	p := failover.New("tills", failover.Static(router.URI("tills")), opts)
+	defer p.Close()
+	var got string
+	if err := p.Call(t.Context(), "pay", &got); err != nil || got != "paid" || ran.Load() != 1 {
+		t.Errorf("got %q, %v after %d runs, want paid after 1", got, err, ran.Load())
+	}
+}
+
 // The member ends during a call and takes the answer with it.  The client learns that nobody knows
 // what became of the call, which does not run again.
 func TestOnceThroughRouterIsLost(t *testing.T) {
