@@ -245,13 +245,21 @@ func (s *logStore) Close() error {
 	return s.guard("close", s.bolt.Close)
 }
 
-// verify reads raft's values and the whole log, and keeps the last configuration in it.  The log
-// must begin where the snapshot ends, or before, and have no gap after that.
-func (s *logStore) verify(snapshotIndex uint64) error {
+// verifyValues reads raft's term and vote.
+func (s *logStore) verifyValues() error {
 	for _, key := range seal.Values {
 		if _, err := s.Get([]byte(key)); errors.Is(err, seal.ErrBroken) {
 			return damaged(s.path, fmt.Sprintf("%s: %v", key, err))
 		}
+	}
+	return nil
+}
+
+// verify reads raft's values and the whole log, and keeps the last configuration in it.  The log
+// must begin where the snapshot ends, or before, and have no gap after that.
+func (s *logStore) verify(snapshotIndex uint64) error {
+	if err := s.verifyValues(); err != nil {
+		return err
 	}
 	first, err := s.FirstIndex()
 	if err != nil {

@@ -24,7 +24,7 @@ const (
 	SnapshotBytes = 16 << 20
 	// Bytes of events do not count for SnapshotBytes, since to apply them is to copy them.  Else a
 	// node with many events would write its whole state all the time.  They count for LargeLog: the
-	// log's file does not get much larger than that.
+	// log does not get much larger than that.
 	LargeLog = 64 << 20
 	// trailingBytes is how many bytes of entries stay in the log before a snapshot, for followers
 	// that are behind.  While there are many events, up to trailingEvents stay beside that: a

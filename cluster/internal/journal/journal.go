@@ -174,8 +174,8 @@ func (l *Log) open(flag int) error {
 // StoreLog implements [raft.LogStore].
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements [raft.LogStore].  The entries follow each other without a gap.  After an
-// error of the disk the log takes no more of them.
+// StoreLogs implements [raft.LogStore].  The entries follow each other without a gap.  After one
+// could not be written the log takes no more of them.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
@@ -266,7 +266,7 @@ func (l *Log) settle() error {
 	return l.failed
 }
 
-// empty moves all entries to the log store, which gets the room that they had on the disk.
+// empty moves all entries to the log store, and truncates their files.
 func (l *Log) empty() error {
 	if err := l.settle(); err != nil {
 		return err
@@ -329,8 +329,8 @@ func (l *Log) release(f *file, next, last uint64) error {
 
 // DeleteRange implements [raft.LogStore], for the first entries or the last ones.
 //
-// A crash may leave the log as if fewer of them had been deleted.  For the first entries that holds
-// also after DeleteRange has returned.  All entries count as the last ones.
+// A crash in its midst leaves the log as if fewer had been deleted.  First entries may come back
+// after a crash even when it has returned, last ones never.  The whole log counts as last entries.
 func (l *Log) DeleteRange(low, high uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
