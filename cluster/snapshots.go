@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
@@ -63,6 +64,10 @@ func openSnapshots(d *directory, opts *Options) (*snapshotStore, error) {
 		}
 	}
 	if newest.Index > 0 {
+		// A process that was killed may have given it its name, and not have synced that.
+		if err := durable.SyncDir(s.path); err != nil {
+			return nil, fmt.Errorf("cluster: open snapshots: %w", err)
+		}
 		s.newest, s.at = snapshotEnd{newest.Index, newest.Term}, snapfile.Time(newest.ID)
 		s.configuration = newest.Configuration
 	}

@@ -257,7 +257,7 @@ func (f *Files) Fill(id ID, offset uint64, b []byte) error {
 func (f *Files) Check(id ID, s *fsm.Segment) (ok bool, err error) {
 	found, err := f.look(id, s)
 	if ok = found == right; ok {
-		err = syncFile(f.file(id))
+		err = errors.Join(f.sync(id), f.sync(ID{Topic: id.Topic}), f.sync(ID{}))
 	}
 	if err != nil {
 		return false, fmt.Errorf("segments: %w", err)

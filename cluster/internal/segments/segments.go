@@ -36,6 +36,7 @@ type Files struct {
 	writing   sync.Mutex // held while files are changed; comes before mu; guards what follows
 	open      map[ID]*os.File
 	dirty     map[ID]struct{} // what was written since it was synced, also directories
+	named     map[uint64]bool // topics whose directories this process has made dirty at some time
 	removed   []ID            // what Delete is to delete
 	holds     int             // backups that need what was removed
 	suspended bool            // Write writes nothing
@@ -62,7 +63,8 @@ const (
 func Open(path string) (*Files, error) {
 	f := &Files{
 		path: path, Removed: make(chan struct{}, 1), Compared: make(chan struct{}, 1), Grown: make(chan struct{}, 1),
-		open: map[ID]*os.File{}, dirty: map[ID]struct{}{}, places: map[place]uint64{}, missing: map[ID][]gap{},
+		open: map[ID]*os.File{}, dirty: map[ID]struct{}{}, named: map[uint64]bool{},
+		places: map[place]uint64{}, missing: map[ID][]gap{},
 	}
 	if err := os.Mkdir(path, 0o700); err == nil {
 		if err := durable.SyncDir(filepath.Dir(path)); err != nil {
@@ -138,16 +140,18 @@ func (f *Files) Written() int64 { return f.written.Load() }
 
 // create opens a segment for writing, and makes it if there is none.
 func (f *Files) create(id ID) (*os.File, error) {
-	path := f.file(id)
+	path, topic := f.file(id), ID{Topic: id.Topic}
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if !errors.Is(err, fs.ErrNotExist) {
+	isNew := errors.Is(err, fs.ErrNotExist)
+	if isNew || !f.named[id.Topic] { // a process that was killed may have left names that are not on disk
+		f.dirty[ID{}], f.dirty[topic], f.named[id.Topic] = struct{}{}, struct{}{}, true
+	}
+	if !isNew {
 		return file, err
 	}
-	topic := ID{Topic: id.Topic}
 	if err := os.MkdirAll(f.file(topic), 0o700); err != nil {
 		return nil, err
 	}
-	f.dirty[ID{}], f.dirty[topic] = struct{}{}, struct{}{}
 	return os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 }
 
@@ -169,6 +173,9 @@ func (f *Files) remove(id ID) error {
 		}
 	}
 	f.mu.Unlock()
+	if id.Segment == 0 {
+		delete(f.named, id.Topic)
+	}
 	f.removed = append(f.removed, id)
 	notify(f.Removed)
 	return nil
@@ -232,7 +239,7 @@ func (f *Files) Sync() error {
 	for id := range dirty {
 		room <- struct{}{}
 		syncs.Go(func() {
-			if err := syncFile(f.file(id)); err != nil {
+			if err := f.sync(id); err != nil {
 				select {
 				case errs <- fmt.Errorf("segments: %w", err):
 				default: // one is enough
@@ -250,15 +257,18 @@ func (f *Files) Sync() error {
 	}
 }
 
-// syncFile syncs a file or a directory, unless it was removed.
-func syncFile(path string) error {
-	file, err := os.Open(path)
+// sync syncs a segment or a directory, unless it was removed.
+func (f *Files) sync(id ID) (err error) {
+	var file *os.File
+	if id.Segment == 0 {
+		err = durable.SyncDir(f.file(id))
+	} else if file, err = os.OpenFile(f.file(id), os.O_WRONLY, 0); err == nil { // Windows syncs no other
+		err = errors.Join(file.Sync(), file.Close())
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil {
-		return err
 	}
-	return errors.Join(file.Sync(), file.Close())
+	return err
 }
 
 // Suspend is for the time in which a snapshot of the leader is on disk, and the state machine does
