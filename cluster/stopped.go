@@ -28,8 +28,8 @@ type Stopped struct {
 	Snapshot uint64    // index of the last entry in the newest snapshot, 0 if there is none
 	// View is the state with all entries applied.  The last ones may not have been committed.
 	View *fsm.View
-	// Diverged says that the log contradicts the snapshot, or ends before it.  The next start deletes
-	// the log, and the leader sends it anew.  View is that of the snapshot.
+	// Diverged says that the log contradicts the snapshot, or ends before it.  The next start
+	// deletes the log, and the leader sends it anew.  View is that of the snapshot.
 	Diverged bool
 	// BadSegments are files of events that are missing or damaged.  The node gets them from the
 	// others.

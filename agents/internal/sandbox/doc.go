@@ -50,8 +50,8 @@ type Visit struct {
 	About  []byte   // JSON, for the function about
 	State  []byte
 	Limits Limits
-	// Alone gives the module a child process of its own.  So a caller finds out which module ends the
-	// process, and the others are not disturbed.  A [Sandbox] does not look at it.
+	// Alone gives the module a child process of its own.  So a caller finds out which module ends
+	// the process, and the others are not disturbed.  A [Sandbox] does not look at it.
 	Alone bool
 }
 

@@ -348,8 +348,8 @@ func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout
 	}
 	defer s.Close()
 	s.isChild = true
-	// When Linux runs out of memory it ends this process first, and not the host.  Elsewhere there is
-	// no such file.
+	// When Linux runs out of memory it ends this process first, and not the host.  Elsewhere there
+	// is no such file.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	ln, err := net.Listen("unix", socket)
 	if err != nil {

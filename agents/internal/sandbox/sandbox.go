@@ -26,7 +26,8 @@ type Sandbox struct {
 	runtime wazero.Runtime
 	cache   wazero.CompilationCache
 	// isChild says that the process does nothing else.  So the thread of a module may be made idle,
-	// though the garbage collector then waits for it, and the process may be killed to end a module.
+	// though the garbage collector then waits for it, and the process may be killed to end a
+	// module.
 	isChild bool
 	spare   spareMemory
 

@@ -34,8 +34,8 @@ func idleThread() func() error {
 }
 
 // killAfter has the kernel kill this process when the thread of this goroutine has computed for d
-// more, unless spare is called before (timer_create(2)).  That needs nothing of the process: a thread
-// that never comes back from a module stops all others at the next garbage collection.
+// more, unless spare is called before (timer_create(2)).  That needs nothing of the process: a
+// thread that never comes back from a module stops all others at the next garbage collection.
 func killAfter(d time.Duration) (spare func(), err error) {
 	event := struct { // struct sigevent
 		value  uintptr

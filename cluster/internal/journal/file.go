@@ -119,8 +119,8 @@ func (f *file) readHeader() (err error) {
 }
 
 // scan returns the places of all entries, and the index of the first one.  The write that a crash
-// has interrupted may have left a part of a record.  Nothing was written after that part, so a sound
-// record behind it means damage.
+// has interrupted may have left a part of a record.  Nothing was written after that part, so a
+// sound record behind it means damage.
 func (f *file) scan() (first uint64, places []place, err error) {
 	if f.finished {
 		return 0, nil, nil
@@ -245,8 +245,8 @@ func (f *file) writeHeader() error {
 	return err
 }
 
-// encode returns the next record of the file, in the memory of room, and the places that its entries
-// will have.
+// encode returns the next record of the file, in the memory of room, and the places that its
+// entries will have.
 func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places []place) {
 	b := binary.LittleEndian.AppendUint64(append(room, make([]byte, 8)...), f.generation)
 	sum := crc32.Checksum(b[8:], castagnoli)

@@ -26,8 +26,8 @@ import (
 
 // limits say how large a journal gets.
 type limits struct {
-	// fileBytes is how many bytes of entries a file gets, unless one write has more.  As many of the
-	// latest entries are in memory.
+	// fileBytes is how many bytes of entries a file gets, unless one write has more.  As many of
+	// the latest entries are in memory.
 	fileBytes int64
 	files     int
 }
@@ -65,7 +65,8 @@ type Log struct {
 	// places says where the entries are, from the one with the index first on, without a gap.
 	first  uint64
 	places []place
-	// recent are the last entries, for followers that are a little behind, and recentBytes their size.
+	// recent are the last entries, for followers that are a little behind, and recentBytes their
+	// size.
 	recent      []*raft.Log
 	recentBytes int64
 }
@@ -147,8 +148,8 @@ func (l *Log) open(flag int) error {
 	if last < known {
 		return fmt.Errorf("%w: %s ends with entry %d, and had entry %d", ErrDamaged, l.path, last, known)
 	}
-	// Go on anywhere.  So no client can guess what a record looks like, and put one into a name.  And
-	// a record whose header a crash has lost never belongs to a later one.
+	// Go on anywhere.  So no client can guess what a record looks like, and put one into a name.
+	// And a record whose header a crash has lost never belongs to a later one.
 	if l.generation == 0 {
 		l.generation = rand.Uint64() >> 1
 	}
