@@ -328,8 +328,10 @@ func (p *Process) start() (_ *child, err error) {
 	}
 	_, err = stdout.Read(make([]byte, 1)) // it says that it listens, or ends
 	go func() {
-		feelPulse(stdout, func() { _ = c.cmd.Process.Kill() }) // it may have ended
-		_ = c.cmd.Wait()                                       // its state is logged
+		var feeling sync.WaitGroup
+		feeling.Go(func() { feelPulse(stdout, func() { _ = c.cmd.Process.Kill() }) })
+		_ = c.cmd.Wait() // its state is logged
+		feeling.Wait()   // stdout is closed now
 		close(c.ended)
 	}()
 	if err != nil {
