@@ -56,7 +56,7 @@ type Options struct {
 	// Runner returns a command that calls [RunAgents] with a socket.  Agents run in that process
 	// then.  On Linux, those that compute for long get the processors when nobody else wants them.
 	// With nil they run in this process, where an agent that computes takes as much of the
-	// processors as a goroutine of yours, and nothing ends one that the engine fails to end.
+	// processors as a goroutine of yours, and no second limit ends one whose compiling takes long.
 	Runner func(ctx context.Context, socket string) *exec.Cmd
 	// CacheDir keeps compiled modules, when Runner is nil.
 	CacheDir string

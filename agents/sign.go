@@ -7,7 +7,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -18,11 +17,15 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/sandbox"
+	"github.com/pyro-cluster/pyro-cluster/agents/internal/wasm"
 )
 
 // A signed module is still a module: it ends with a custom section, which engines ignore
 // (WebAssembly core specification, 5.5.3).  The section has a signature as JSON.
-const signatureSection = "pyro-cluster.signature"
+const (
+	signatureSection = "pyro-cluster.signature"
+	signatureName    = string(rune(len(signatureSection))) + signatureSection // as the section begins
+)
 
 // signature says who stands for a module, and what it may do.
 type signature struct {
@@ -55,33 +58,20 @@ func Sign(module []byte, key Key, may ...string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	section := append([]byte{byte(len(signatureSection))}, signatureSection...)
-	section = append(section, text...)
-	out := append(bytes.Clone(module), 0)
-	out = binary.AppendUvarint(out, uint64(len(section)))
-	return append(out, section...), nil
+	return wasm.AppendSection(bytes.Clone(module), wasm.CustomSection, append([]byte(signatureName), text...)), nil
 }
 
 // cutSignature returns a module without its signature, and the section with that; nil if there is
 // none.
 func cutSignature(module []byte) (rest, section []byte, err error) {
-	const head = 8 // magic and version
-	if !bytes.HasPrefix(module, []byte("\x00asm\x01\x00\x00\x00")) {
-		return nil, nil, errors.New("agents: this is no WebAssembly module")
+	sections, err := wasm.Sections(module)
+	if err != nil {
+		return nil, nil, fmt.Errorf("agents: %w", err)
 	}
-	last, body := head, []byte(nil)
-	for at := head; at < len(module); {
-		length, n := binary.Uvarint(module[at+1:])
-		start := at + 1 + n
-		if n <= 0 || length > uint64(len(module)-start) {
-			return nil, nil, errors.New("agents: the module is cut off")
+	if n := len(sections); n > 0 && sections[n-1].ID == wasm.CustomSection {
+		if text, ok := bytes.CutPrefix(sections[n-1].Body, []byte(signatureName)); ok {
+			return module[:sections[n-1].Offset], text, nil
 		}
-		last, body = at, module[start:start+int(length)]
-		at = start + int(length)
-	}
-	prefix := append([]byte{byte(len(signatureSection))}, signatureSection...)
-	if last < len(module) && module[last] == 0 && bytes.HasPrefix(body, prefix) {
-		return module[:last], body[len(prefix):], nil
 	}
 	return module, nil, nil
 }

@@ -3,7 +3,7 @@
 # module was closed.  The documentation speaks of a small cost.  A loop that does little in a turn takes dozens of
 # times as long, although its context never ends.
 #
-# The option is the only way that wazero has to end a module that computes for too long, so every host of other
+# The option is the only way that wazero itself has to end a module that computes for too long, so every host of other
 # people's modules wants it.  What counts is the number of turns: a loop that is unrolled pays less.  Needs Go.
 set -eu
 dir=$(mktemp -d)

@@ -56,7 +56,7 @@ var allowed = map[string][]string{
 	"events":         {"core", "core/expose", "core/python", "events/topic", "failover", "fsm", "internal/patience", "internal/session"},
 	"events/topic":   {"core/python/re"},
 	"replica":        {"core", "core/expose", "core/python", "events", "failover", "naming"},
-	"agents":         {"acl", "agents/internal/sandbox", "core", "core/expose", "core/python", "events", "failover", "naming"},
+	"agents":         {"acl", "agents/internal/sandbox", "agents/internal/wasm", "core", "core/expose", "core/python", "events", "failover", "naming"},
 	"cluster":        {"cluster/internal/ballot", "cluster/internal/compact", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/frames", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener", "internal/patience"},
 	"tracing":        {"core", "core/python", "failover"},
 	"metrics":        {"core", "core/python", "failover"}, // for programs that use the library: no raft comes with it
@@ -65,7 +65,8 @@ var allowed = map[string][]string{
 	"console": {"fsm", "naming", "internal/diagnosis"}, // it sees the cluster through an interface
 
 	"agents/agent":            {}, // it is compiled into each agent
-	"agents/internal/sandbox": {},
+	"agents/internal/sandbox": {"agents/internal/wasm"},
+	"agents/internal/wasm":    {},
 
 	"cluster/backups":            {"cluster", "cluster/internal/retention", "cluster/internal/space", "fsm"},
 	"cluster/internal/ballot":    {},

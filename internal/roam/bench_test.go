@@ -159,7 +159,7 @@ func (w *world) await(b testing.TB, id string, steps uint64) agents.Agent {
 		if a.Step >= steps {
 			return a
 		}
-		time.Sleep(time.Millisecond)
+		time.Sleep(20 * time.Millisecond) // asking more often takes the processors from the agent
 	}
 }
 
@@ -179,20 +179,21 @@ func pad(b *testing.B, file string, size int) []byte {
 	return append(module, body...)
 }
 
-// busy is a module that counts until an i32 wraps around to 0, and then returns.  In a host, which
-// checks the context at each step, that takes longer than any test waits.
+// busy is a module that adds 2^26 to an i64 until that wraps around to 0, and then returns.  That
+// takes minutes, longer than any test waits.
 const busy = "\x00asm\x01\x00\x00\x00" + // magic, version
 	"\x01\x04\x01\x60\x00\x00" + // a type: no parameters and no results
 	"\x03\x02\x01\x00" + // a function of it
 	"\x05\x03\x01\x00\x01" + // a memory
 	"\x07\x13\x02\x06memory\x02\x00\x06_start\x00\x00" + // their names
-	"\x0a\x12\x01\x10\x01\x01\x7f" + // its code, with a local i32
-	"\x03\x40\x20\x00\x41\x01\x6a\x22\x00\x0d\x00\x0b\x0b" // loop, add 1 to the local, br_if 0, end
+	"\x0a\x17\x01\x15\x01\x01\x7e" + // its code, with a local i64
+	"\x03\x40\x20\x00\x42\x80\x80\x80\x20\x7c\x22\x00" + // loop, add to the local
+	"\x50\x45\x0d\x00\x0b\x0b" // again unless it is 0, end
 
 // BenchmarkOtherWork compares the calls that a host answers beside an agent that only computes
 // with those that it answers alone.  They take turns.
 func BenchmarkOtherWork(b *testing.B) {
-	const callers, turn = 16, 300 * time.Millisecond
+	const callers, turn = 16, 150 * time.Millisecond
 	w := startWorld(b, "--max-time", "1h")
 	w.startHost(b, "site.0")
 	w.awaitHost(b, "site.0")
@@ -225,16 +226,16 @@ func BenchmarkOtherWork(b *testing.B) {
 		all.Wait()
 		return total.Load()
 	}
-	count()
 	var calls int64
 	var ratios []float64
 	for b.Loop() {
+		count() // as before the other turn: a machine that was idle is slow at first
 		alone := count()
 		id, err := w.Send(b.Context(), "site.0", module, nil, "")
 		if err != nil {
 			b.Fatal(err)
 		}
-		time.Sleep(100 * time.Millisecond) // it runs by then
+		count() // it runs by then
 		beside := count()
 		calls += alone
 		ratios = append(ratios, float64(beside)/float64(alone))

@@ -11,8 +11,9 @@
 // process it takes as much as a goroutine: Go's scheduler would share them fairly, and that is too
 // much for a guest.  Both are a [Runner].
 //
-// The engine ends a module whose time is over.  In case it does not, the child process is killed
-// later.  All modules of that process end with [ErrGone] then, as they do if it crashes.
+// A module is rewritten before it is compiled, so that it can be ended when its time is over.  In
+// case that fails, the child process is killed later.  All modules of that process end with
+// [ErrGone] then, as they do if it crashes.
 package sandbox
 
 import (

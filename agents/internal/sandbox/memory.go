@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"errors"
+	"sync"
 
 	"github.com/tetratelabs/wazero/experimental"
 )
@@ -92,3 +93,33 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 // Free implements [experimental.LinearMemory].  It does nothing: the engine may call it while the
 // module still runs, and the next module must not get the region before that has ended.
 func (*linearMemory) Free() {}
+
+// largeText is from how many bytes on the memory of a state is used again.  New memory has to be
+// cleared, and is in no cache.
+const largeText = 64 << 10
+
+var spareTexts sync.Pool // of *[]byte
+
+// newText returns n bytes of any content, or nil for 0.
+func newText(n int) []byte {
+	if n == 0 {
+		return nil
+	}
+	if n >= largeText {
+		if b, ok := spareTexts.Get().(*[]byte); ok && cap(*b) >= n {
+			return (*b)[:n]
+		}
+	}
+	return make([]byte, n)
+}
+
+// freeTexts takes the states with which a visit has begun and ended, which may be the same one.
+// Nobody may use them any more.
+func freeTexts(first, last []byte) {
+	if len(first) >= largeText {
+		spareTexts.Put(&first)
+	}
+	if len(last) >= largeText && (len(first) == 0 || &first[0] != &last[0]) {
+		spareTexts.Put(&last)
+	}
+}

@@ -123,7 +123,7 @@ func (l *link) data(size int) ([]byte, error) {
 	if size == 0 {
 		return nil, nil
 	}
-	b := make([]byte, size)
+	b := newText(size)
 	_, err := io.ReadFull(l.reader, b)
 	return b, err
 }
@@ -423,6 +423,7 @@ func serveLink(ctx context.Context, s *Sandbox, l *link) {
 			if l.tell(message{Kind: tellOutcome, Outcome: outcome, Error: problemOf(err), Data: state}) != nil {
 				return
 			}
+			freeTexts(o.Data, state)
 		case <-ctx.Done():
 			return
 		}

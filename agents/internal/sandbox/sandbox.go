@@ -16,6 +16,8 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 	"github.com/tetratelabs/wazero/sys"
+
+	"github.com/pyro-cluster/pyro-cluster/agents/internal/wasm"
 )
 
 // maxModules is how many compiled modules are kept, unless more of them run.
@@ -25,6 +27,7 @@ const maxModules = 64
 type Sandbox struct {
 	runtime wazero.Runtime
 	cache   wazero.CompilationCache
+	dir     string // of the cache; may be empty
 	// isChild says that the process does nothing else.  So the thread of a module may be made idle,
 	// though the garbage collector then waits for it, and the process may be killed to end a
 	// module.
@@ -47,7 +50,7 @@ type module struct {
 }
 
 // New returns a sandbox.  It keeps compiled modules in a directory, if one is given, so that they
-// need not be compiled again after a restart.
+// need not be compiled again after a restart: the latest ones, up to 1 GiB.
 func New(ctx context.Context, dir string) (*Sandbox, error) {
 	cache := wazero.NewCompilationCache()
 	if dir != "" {
@@ -56,10 +59,9 @@ func New(ctx context.Context, dir string) (*Sandbox, error) {
 			return nil, err
 		}
 	}
-	// The checks that end a module when its context ends also let the garbage collector and other
-	// goroutines in between: compiled code cannot be interrupted elsewhere.
-	config := wazero.NewRuntimeConfig().WithCompilationCache(cache).WithCloseOnContextDone(true)
-	s := &Sandbox{runtime: wazero.NewRuntimeWithConfig(ctx, config), cache: cache, spare: make(spareMemory, maxSpare), modules: make(map[[32]byte]*module)}
+	config := wazero.NewRuntimeConfig().WithCompilationCache(cache)
+	s := &Sandbox{runtime: wazero.NewRuntimeWithConfig(ctx, config), cache: cache, dir: dir, spare: make(spareMemory, maxSpare), modules: make(map[[32]byte]*module)}
+	ctx = experimental.WithFunctionListenerFactory(ctx, endWithContext{})
 	_, err := wasi_snapshot_preview1.Instantiate(ctx, s.runtime)
 	if err == nil {
 		err = exportWorld(ctx, s.runtime)
@@ -70,7 +72,27 @@ func New(ctx context.Context, dir string) (*Sandbox, error) {
 	return s, nil
 }
 
-// Close ends all modules.
+// checkName is that of a function that does nothing.  [wasm.Confine] has each module call it again
+// and again, so that [endWithContext] can end the module.  The calls also let the garbage collector
+// and other goroutines in between: compiled code cannot be interrupted elsewhere.
+//
+// The engine's own way (WithCloseOnContextDone) takes some 50 ns at each turn of a loop.
+const checkName = "check"
+
+// endWithContext ends a module whose context has ended, as soon as it calls any function of the
+// host.
+type endWithContext struct{}
+
+// NewFunctionListener implements [experimental.FunctionListenerFactory].
+func (endWithContext) NewFunctionListener(api.FunctionDefinition) experimental.FunctionListener {
+	return experimental.FunctionListenerFunc(func(ctx context.Context, m api.Module, _ api.FunctionDefinition, _ []uint64, _ experimental.StackIterator) {
+		if ctx.Err() != nil {
+			exit(ctx, m, sys.ExitCodeContextCanceled)
+		}
+	})
+}
+
+// Close frees all modules.  Every call of Run must have returned.
 func (s *Sandbox) Close() error {
 	defer s.spare.empty()
 	return errors.Join(s.runtime.Close(context.Background()), s.cache.Close(context.Background()))
@@ -122,11 +144,14 @@ func (s *Sandbox) translate(ctx context.Context, code []byte) (compiled wazero.C
 		return nil, err
 	}
 	defer spare()
-	if code, err = boundTables(code); err == nil {
+	if code, err = wasm.Confine(code, Module, checkName); err == nil {
 		compiled, err = s.runtime.CompileModule(ctx, code)
 	}
 	if err != nil {
 		return nil, stopf("this is no module that can run here: %v", firstLine(err))
+	}
+	if s.dir != "" {
+		prune(s.dir, maxCacheBytes)
 	}
 	return compiled, nil
 }
@@ -258,12 +283,12 @@ func (s *Sandbox) instantiate(ctx context.Context, m wazero.CompiledModule, conf
 
 // judge returns why a module has ended, or nil if it has done so by itself.
 func (v *visit) judge(ctx, limited context.Context, err error) error {
-	exit, exited := errors.AsType[*sys.ExitError](err)
+	status, exited := errors.AsType[*sys.ExitError](err)
 	cause, _ := errors.AsType[*Stop](context.Cause(limited))
 	switch {
 	case v.stop != nil:
 		return v.stop
-	case err == nil || exited && exit.ExitCode() == 0:
+	case err == nil || exited && status.ExitCode() == 0:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -272,7 +297,7 @@ func (v *visit) judge(ctx, limited context.Context, err error) error {
 	case v.memory.wanted > 0:
 		return stopf("it wanted %s of memory, and may have %s", size(v.memory.wanted), size(v.Limits.Memory))
 	case exited:
-		return stopf("it ended with exit code %d%s", exit.ExitCode(), v.lines.last())
+		return stopf("it ended with exit code %d%s", status.ExitCode(), v.lines.last())
 	}
 	return stopf("%s%s", firstLine(err), v.lines.last())
 }

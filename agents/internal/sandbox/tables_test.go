@@ -6,7 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/agents/internal/wasm"
 )
+
+const tableSection, funcref = 4, 0x70
 
 // withTables adds tables to a module of assemble.
 func withTables(module []byte, tables ...[]byte) []byte {
@@ -30,12 +34,12 @@ func TestTables(t *testing.T) {
 		module []byte
 		reason string
 	}{
-		{"grows to the limit", withTables(grows(maxTableEntries-1), table(1)), ""},
-		{"grows beyond it", withTables(grows(maxTableEntries), table(1)), trapped},
-		{"declares more", withTables(grows(maxTableEntries), concat([]byte{funcref, 1, 1}, unsigned(2*maxTableEntries))), trapped},
+		{"grows to the limit", withTables(grows(wasm.MaxTableEntries-1), table(1)), ""},
+		{"grows beyond it", withTables(grows(wasm.MaxTableEntries), table(1)), trapped},
+		{"declares more", withTables(grows(wasm.MaxTableEntries), concat([]byte{funcref, 1, 1}, unsigned(2*wasm.MaxTableEntries))), trapped},
 		{"declares less", withTables(grows(2), []byte{funcref, 1, 1, 2}), trapped},
-		{"begins beyond it", withTables(grows(0), table(maxTableEntries+1)), refused + "it has a table of 262145 entries"},
-		{"many", withTables(grows(0), slices.Repeat([][]byte{table(1)}, maxTables+1)...), refused + "it has 5 tables"},
+		{"begins beyond it", withTables(grows(0), table(wasm.MaxTableEntries+1)), refused + "it has a table of 262145 entries"},
+		{"many", withTables(grows(0), slices.Repeat([][]byte{table(1)}, 5)...), refused + "it has 5 tables"},
 		{"of an unknown kind", withTables(grows(0), []byte{0x7f, 0, 1}), refused + "it has a table of a kind"},
 	} {
 		_, err := r.Run(t.Context(), visitOf(tt.module), &fakeWorld{module: tt.module})
@@ -44,17 +48,4 @@ func TestTables(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", tt.name, err, tt.reason)
 		}
 	}
-}
-
-func FuzzBoundTables(f *testing.F) {
-	f.Add(withTables(assemble(nil, ""), table(1), table(300)))
-	f.Fuzz(func(t *testing.T, module []byte) {
-		once, err := boundTables(module)
-		if err != nil {
-			return
-		}
-		if twice, err := boundTables(once); err != nil || !bytes.Equal(once, twice) {
-			t.Errorf("% x: bounded again: got % x, %v", once, twice, err)
-		}
-	})
 }

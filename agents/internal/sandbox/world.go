@@ -117,6 +117,7 @@ func exportWorld(ctx context.Context, r wazero.Runtime) error {
 	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(ctx context.Context, m api.Module, stack []uint64) {
 		ctx.Value(visitKey{}).(*visit).take(ctx, m, uint32(stack[0]))
 	}), i32, nil).Export("take")
+	b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(context.Context, api.Module, []uint64) {}), nil, nil).Export(checkName)
 	_, err := b.Instantiate(ctx)
 	return err
 }
@@ -133,17 +134,17 @@ func (v *visit) serve(ctx context.Context, m api.Module, f worldFunc, stack []ui
 		if !ok {
 			v.end(ctx, m, stopf("it passed an address outside of its memory"))
 		}
-		texts[i] = append([]byte(nil), text...) // its memory changes, and goes
+		texts[i] = append(newText(len(text))[:0], text...) // its memory changes, and goes
 	}
 	answer, err := f.run(ctx, v, texts, stack[2*f.texts:])
 	if stop, ok := errors.AsType[*Stop](err); ok {
 		v.end(ctx, m, stop)
 	}
 	if err == errEnds {
-		v.exit(ctx, m, 0)
+		exit(ctx, m, 0)
 	}
 	if ctx.Err() != nil {
-		v.exit(ctx, m, sys.ExitCodeContextCanceled)
+		exit(ctx, m, sys.ExitCodeContextCanceled)
 	}
 	v.taken = answer
 	stack[0] = api.EncodeI32(int32(len(answer)))
@@ -167,11 +168,11 @@ func (v *visit) take(ctx context.Context, m api.Module, to uint32) {
 // end ends the module for a reason.  It does not return.
 func (v *visit) end(ctx context.Context, m api.Module, reason *Stop) {
 	v.stop = reason
-	v.exit(ctx, m, 1)
+	exit(ctx, m, 1)
 }
 
 // exit ends the module as the function proc_exit of WASI does.  It does not return.
-func (v *visit) exit(ctx context.Context, m api.Module, code uint32) {
+func exit(ctx context.Context, m api.Module, code uint32) {
 	_ = m.CloseWithExitCode(ctx, code) // it only frees memory
 	panic(sys.NewExitError(code))
 }
