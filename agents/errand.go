@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/sandbox"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -95,5 +96,10 @@ func (e *errand) Leads(ctx context.Context, site string) error {
 
 // Log implements [sandbox.World].
 func (e *errand) Log(line string) {
-	e.opts.Logger.Info("an agent says", slog.String("agent", e.id), slog.String("signer", e.Signer), slog.String("text", line))
+	switch n := e.queue.countLine(e.Signer, time.Now()); {
+	case n <= maxLines:
+		e.opts.Logger.Info("an agent says", slog.String("agent", e.id), slog.String("signer", e.Signer), slog.String("text", line))
+	case n == maxLines+1:
+		e.opts.Logger.Warn("the agents of a signer write too much: their lines are left out for up to a minute", slog.String("signer", e.Signer))
+	}
 }

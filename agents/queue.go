@@ -21,6 +21,10 @@ type queue struct {
 type share struct {
 	places chan struct{}
 	next   time.Time // when the next visit may begin; up to burst in the past
+
+	// The lines that its agents have written since a time, also those that were dropped.
+	lines      int
+	linesSince time.Time
 }
 
 // burst is for how long a signer's agents may catch up on visits that they did not make.
@@ -57,17 +61,41 @@ func (q *queue) pace(ctx context.Context, signer string) *share {
 func (q *queue) reserve(signer string, now time.Time) (*share, time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := q.shares[signer]
-	if s == nil {
-		s = &share{places: make(chan struct{}, max(cap(q.places)/2, 1))}
-		q.shares[signer] = s
-	}
+	s := q.shareLocked(signer)
 	if earliest := now.Add(-burst); s.next.Before(earliest) {
 		s.next = earliest
 	}
 	begin := s.next
 	s.next = begin.Add(q.pause)
 	return s, begin
+}
+
+func (q *queue) shareLocked(signer string) *share {
+	s := q.shares[signer]
+	if s == nil {
+		s = &share{places: make(chan struct{}, max(cap(q.places)/2, 1))}
+		q.shares[signer] = s
+	}
+	return s
+}
+
+// The agents of a signer may write maxLines to the host's log in each linePeriod.
+const (
+	maxLines   = 5000
+	linePeriod = time.Minute
+)
+
+// countLine counts a line that an agent of a signer has written, and returns which one of this
+// period it is, from 1.
+func (q *queue) countLine(signer string, now time.Time) int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	s := q.shareLocked(signer)
+	if now.Sub(s.linesSince) >= linePeriod {
+		s.lines, s.linesSince = 0, now
+	}
+	s.lines++
+	return s.lines
 }
 
 func sleep(ctx context.Context, d time.Duration) {

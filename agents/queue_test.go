@@ -2,6 +2,8 @@ package agents
 
 import (
 	"context"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +66,29 @@ func TestQueueRate(t *testing.T) {
 		}
 		if visits < 1099 || visits > 1102 {
 			t.Errorf("got %d visits in 10 s, want 100 a second, and a second's more at once", visits)
+		}
+	})
+}
+
+func TestLinesOfASigner(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		host := &Host{queue: newQueue(2, 1), opts: Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
+		for _, step := range []struct {
+			after              time.Duration
+			signer             string
+			lines, kept, warns int
+		}{{0, "joe", maxLines + 5, maxLines, 1}, {0, "ann", 3, 3, 0}, {linePeriod - 1, "joe", 3, 0, 0}, {1, "joe", 3, 3, 0}} {
+			time.Sleep(step.after) // within the bubble
+			log.Reset()
+			e := &errand{tenure: &tenure{Host: host}, resident: &resident{record: record{Signer: step.signer}}}
+			for range step.lines {
+				e.Log("hello")
+			}
+			if kept, warns := strings.Count(log.String(), "hello"), strings.Count(log.String(), "WARN"); kept != step.kept || warns != step.warns {
+				t.Errorf("%+v: got %d lines and %d warnings", step, kept, warns)
+			}
 		}
 	})
 }
