@@ -6,9 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/minio/minlz"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
@@ -103,9 +105,18 @@ const partBytes = 1<<20 - 4096
 // them, in order.
 type blob []uint64
 
+// rooms has memory for compress.  Append copies what it gets.
+var rooms = sync.Pool{New: func() any { return new([]byte) }}
+
 func store(ctx context.Context, c *events.Client, topic string, data []byte) (blob, error) {
 	var b blob
-	data = s2.Encode(nil, data) // every node writes what there is
+	room := rooms.Get().(*[]byte)
+	defer rooms.Put(room)
+	data, err := compress(*room, data) // every node writes what there is
+	*room = data
+	if err != nil {
+		return nil, err
+	}
 	for {
 		part := data[:min(len(data), partBytes)]
 		data = data[len(part):]
@@ -117,6 +128,23 @@ func store(ctx context.Context, c *events.Client, topic string, data []byte) (bl
 			return b, nil
 		}
 	}
+}
+
+// compress returns data as one block, in the memory of room if that is enough.  MinLZ takes two
+// thirds of the time of S2, and has no blocks as large as a module may be.
+func compress(room, data []byte) ([]byte, error) {
+	if len(data) > minlz.MaxBlockSize {
+		return s2.Encode(nil, data), nil
+	}
+	return minlz.Encode(room, data, minlz.LevelSuperFast)
+}
+
+// expand returns what a block of compress has.
+func expand(block []byte) ([]byte, error) {
+	if len(block) > 0 && block[0] == 0 { // one of S2 begins with its length
+		return minlz.Decode(nil, block)
+	}
+	return s2.Decode(nil, block)
 }
 
 func load(ctx context.Context, c *events.Client, topic string, b blob) ([]byte, error) {
@@ -133,9 +161,13 @@ func load(ctx context.Context, c *events.Client, topic string, b blob) ([]byte, 
 		if err := e.Decode(&part); err != nil {
 			return nil, fmt.Errorf("agents: read event %d of the topic %s: %w", n, topic, err)
 		}
-		data = append(data, part...)
+		if data == nil {
+			data = part // mostly the only one
+		} else {
+			data = append(data, part...)
+		}
 	}
-	data, err := s2.Decode(nil, data)
+	data, err := expand(data)
 	if err != nil {
 		return nil, fmt.Errorf("agents: read the topic %s: %w", topic, err)
 	}
