@@ -31,7 +31,8 @@ type Files struct {
 
 	written atomic.Int64
 
-	syncing sync.Mutex // held while files are synced; comes before writing
+	syncing sync.Mutex   // held while files are synced; comes before writing; guards cached
+	cached  map[ID]int64 // segments that were synced, with Written at that time; see spareCache
 
 	writing   sync.Mutex // held while files are changed; comes before mu; guards what follows
 	open      map[ID]*os.File
@@ -63,7 +64,7 @@ const (
 func Open(path string) (*Files, error) {
 	f := &Files{
 		path: path, Removed: make(chan struct{}, 1), Compared: make(chan struct{}, 1), Grown: make(chan struct{}, 1),
-		open: map[ID]*os.File{}, dirty: map[ID]struct{}{}, named: map[uint64]bool{},
+		open: map[ID]*os.File{}, dirty: map[ID]struct{}{}, named: map[uint64]bool{}, cached: map[ID]int64{},
 		places: map[place]uint64{}, missing: map[ID][]gap{},
 	}
 	if err := os.Mkdir(path, 0o700); err == nil {
@@ -249,11 +250,34 @@ func (f *Files) Sync() error {
 		})
 	}
 	syncs.Wait()
+	f.spareCache(dirty)
 	select {
 	case err := <-errs:
 		return err
 	default:
 		return nil
+	}
+}
+
+// cachedBytes is how many bytes of the latest events stay in the page cache at least, for readers
+// that are a little behind.
+const cachedBytes = 32 << 20
+
+// spareCache notes segments that were synced just now, and takes older ones out of the page cache.
+// Else a stream of events would fill all memory of the machine.  This way new events reuse the
+// memory of old ones, which on a virtual machine costs a fraction of memory that was never used.
+func (f *Files) spareCache(synced map[ID]struct{}) {
+	now := f.Written()
+	for id := range synced {
+		if id.Segment != 0 {
+			f.cached[id] = now
+		}
+	}
+	for id, then := range f.cached {
+		if now-then >= cachedBytes {
+			uncache(f.file(id))
+			delete(f.cached, id)
+		}
 	}
 }
 

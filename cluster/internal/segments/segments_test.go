@@ -455,3 +455,21 @@ func TestSync(t *testing.T) {
 		t.Errorf("dirty after Sync: got %v", n.files.dirty)
 	}
 }
+
+// Segments leave the page cache when they are synced and enough events have followed.
+func TestSpareCache(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
+	n.publish("t", 1, 3, 100)
+	for i, step := range []struct {
+		since int64 // bytes that are written before the sync
+		want  int
+	}{{0, 1}, {cachedBytes - 1, 1}, {1, 0}} {
+		n.files.written.Add(step.since)
+		if err := n.files.Sync(); err != nil || len(n.files.cached) != step.want {
+			t.Errorf("sync %d: got %d segments in the cache, %v, want %d", i, len(n.files.cached), err, step.want)
+		}
+	}
+	n.want("t", 1, 3, 100)
+}

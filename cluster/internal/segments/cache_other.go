@@ -1,0 +1,6 @@
+//go:build !linux
+
+package segments
+
+// uncache does nothing on this system.
+func uncache(string) {}
