@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dead"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -156,7 +157,7 @@ func (t *term) join(ctx context.Context, p peer) error {
 	if v, ok := t.view().Node(p.ID); ok && v.Removed {
 		return fmt.Errorf("%w: %s", ErrRemoved, p.ID)
 	}
-	if _, err := checkAddress(p.Address); err != nil || p.ID == "" {
+	if _, err := dialer.CheckAddress(p.Address); err != nil || p.ID == "" {
 		return fmt.Errorf("cluster: join of node %q: %w", p.ID, err)
 	}
 	// No lock is held while other nodes are asked.  If two nodes join with one address at the same

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 )
 
 // detector has a new leader elected as soon as the present one is gone, long before raft's own
@@ -103,48 +105,51 @@ func (d *detector) refuses(ctx context.Context, p peer) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// watchSilence looks for silence of the leader, until ctx ends.  It looks eight times in the time
-// that is allowed.  When it comes late itself, this node stood still or is starved: messages of the
-// leader may lie in its sockets, and the time begins anew.
+// watchSilence looks for silence of the leader, until ctx ends.  It looks when half of the time
+// that is allowed may be over, and from then on every eighth of that time.  When it comes late
+// itself, this node stood still or is starved: messages of the leader may lie in its sockets, and
+// the time begins anew.
 func (d *detector) watchSilence(ctx context.Context) {
 	period := d.timing.silence() / 8
-	tick := time.NewTicker(period)
-	defer tick.Stop()
-	last := time.Now()
-	replaced := last
-	d.awake.Store(int64(last.Sub(epoch)))
+	timer := time.NewTimer(period)
+	defer timer.Stop()
+	replaced := time.Now()
+	d.awake.Store(int64(replaced.Sub(epoch)))
 	for {
+		wait := max(d.timing.silence()/2-d.silent(), period)
+		due := time.Now().Add(wait)
+		timer.Reset(wait)
+		var missed *peer
 		select {
-		case <-tick.C:
+		case <-timer.C:
 		case leader := <-d.missed:
-			// Without the pause two nodes that are no majority would ask each other all the time.
-			if time.Since(replaced) > period {
-				d.replace(ctx, leader, "another node misses it, too")
-				last = time.Now()
-				replaced = last
-			}
-			continue
+			missed = &leader
 		case <-ctx.Done():
 			return
 		}
-		now := time.Now()
-		if now.Sub(last) > 2*period {
-			d.awake.Store(int64(now.Sub(epoch)))
+		if time.Since(due) > period {
+			d.awake.Store(int64(time.Since(epoch)))
 		}
-		last = now
-		if leader := d.watch.current(); leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence() {
+		// Without the pause two nodes that are no majority would ask each other all the time.
+		if missed != nil && time.Since(replaced) > period {
+			d.replace(ctx, *missed, "another node misses it, too")
+			replaced = time.Now()
+		} else if leader := d.watch.current(); missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence() {
 			d.replace(ctx, leader, "it is silent")
-			last = time.Now()
 		}
 	}
 }
 
 // silent returns for how long this node has listened to its leader in vain.  Raft's leader sends
-// something every 20 to 40 ms, and heartbeats beside that.
+// something every 20 to 40 ms.  When it is idle only heartbeats are sure to come, and the longer
+// wait for those does not count.
 func (d *detector) silent() time.Duration {
 	heard := d.raft.LastContact()
-	if heard.IsZero() {
-		return 0 // this process has had no leader yet, and cannot miss one
+	if heard.IsZero() || d.raft.State() == raft.Leader {
+		return 0 // this node has no leader to miss
+	}
+	if heard.Sub(epoch)-time.Duration(d.transport.gotEntries.Load()) > pipeline.IdleAfter/2 {
+		heard = heard.Add(max(d.timing.election/5-2*commitTimeout, 0))
 	}
 	return min(time.Since(heard), time.Since(epoch)-time.Duration(d.awake.Load()))
 }

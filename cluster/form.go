@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 )
 
@@ -38,7 +39,7 @@ type former struct {
 
 // see remembers a fresh node that connected to this one.
 func (f *former) see(p peer) {
-	if _, err := checkAddress(p.Address); err != nil || p.ID == "" || p.ID == f.self.ID {
+	if _, err := dialer.CheckAddress(p.Address); err != nil || p.ID == "" || p.ID == f.self.ID {
 		return
 	}
 	f.mu.Lock()

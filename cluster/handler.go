@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -14,7 +13,7 @@ type requestHandler func(ctx context.Context, from *preamble, body []byte) ([]by
 
 // responder answers the requests of other nodes.
 type responder struct {
-	timeout  time.Duration // of writing an answer
+	opts     *Options
 	view     func() *fsm.View
 	members  *members
 	handlers map[requestKind]requestHandler // set before raft runs
@@ -28,7 +27,9 @@ func (r *responder) serve(ctx context.Context, conn net.Conn, p *preamble) {
 	handle := func(ctx context.Context, kind requestKind, body []byte) ([]byte, error) {
 		return r.handle(ctx, p, kind, body)
 	}
-	serveRequests(ctx, conn, r.timeout, handle)
+	s := requestServer(r.opts.timing.request, handle)
+	s.PollTime = r.opts.PollTime
+	s.Serve(ctx, conn)
 }
 
 // handle answers one request.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/journal"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -36,6 +37,10 @@ type logStore struct {
 
 	// configuration is the last one in the log after the snapshot, or empty.  verify sets it.
 	configuration raft.Configuration
+
+	// overlaps reports whether entries may be written in the background now; nil means never.
+	overlaps   func() bool
+	background overlap.Writer
 
 	writing stopwatch.Watch // runs while entries are written
 	meter   journal.Meter
@@ -88,7 +93,7 @@ func (s *logStore) open(d *directory, opts *Options) error {
 			MsgpackUseNewTimeFormat: true,
 		})
 		if err == nil {
-			s.bolt = seal.Store{Backend: bolt}
+			s.bolt = seal.Store{Backend: bolt, Check: fsm.CheckEntry}
 		}
 		return err
 	})
@@ -168,17 +173,22 @@ func (s *logStore) FirstIndex() (i uint64, err error) {
 }
 
 func (s *logStore) LastIndex() (i uint64, err error) {
+	pending := s.background.Last()
 	err = s.guard("last index", func() (err error) { i, err = s.bolt.LastIndex(); return err })
-	return i, s.check("last index", err)
+	return max(i, pending), s.check("last index", err)
 }
 
 func (s *logStore) GetLog(index uint64, l *raft.Log) error {
+	if pending := s.background.Entry(index); pending != nil {
+		*l = *pending
+		return nil
+	}
 	err := s.guard("read", func() error { return s.bolt.GetLog(index, l) })
 	if err == raft.ErrLogNotFound {
 		return err // an answer, not a fault
 	}
 	// Damage is found before the entry goes anywhere.
-	if errors.Is(err, seal.ErrBroken) || err == nil && l.Type == raft.LogCommand && fsm.CheckEntry(l.Data) != nil {
+	if errors.Is(err, seal.ErrBroken) {
 		err = damaged(s.path, fmt.Sprintf("entry %d", index))
 	}
 	return s.must("read", err)
@@ -186,7 +196,19 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
+// StoreLogs may return before a leader's commands are on the disk, see package overlap.  A
+// configuration always is: it may leave the leader as the only voter.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
+	if len(logs) > 0 && logs[0].Type == raft.LogCommand && s.overlaps != nil && s.overlaps() {
+		return s.background.Begin(logs, s.write)
+	}
+	if err := s.background.Wait(); err != nil {
+		return err
+	}
+	return s.write(logs)
+}
+
+func (s *logStore) write(logs []*raft.Log) error {
 	start := time.Now()
 	s.writing.Begin()
 	err := s.guard("write", func() error { return s.bolt.StoreLogs(logs) })
@@ -207,6 +229,9 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 }
 
 func (s *logStore) DeleteRange(low, high uint64) error {
+	if err := s.background.Await(high, nil); err != nil {
+		return err
+	}
 	s.meter.Forget(low, high)
 	return s.check("delete", s.guard("delete", func() error { return s.bolt.DeleteRange(low, high) }))
 }
@@ -239,6 +264,7 @@ func (s *logStore) found(err error) error {
 // Close closes the file.  If bbolt has panicked it may hold its own locks, and then the file stays
 // open until the process ends.
 func (s *logStore) Close() error {
+	_ = s.background.Wait() // its error has stopped the node
 	if s.bolt == nil || s.broken.Load() {
 		return nil
 	}

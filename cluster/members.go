@@ -5,9 +5,11 @@ import (
 	"context"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -59,14 +61,36 @@ func (m *members) awaitRaft(ctx context.Context) bool {
 	}
 }
 
-// commit implements [pipeline.Commit].
-func (m *members) commit() (index, term uint64) {
+// runs reports whether raft is set.
+func (m *members) runs() bool {
 	select {
 	case <-m.running:
-		return m.raft.CommitIndex(), m.raft.CurrentTerm()
+		return true
 	default:
+		return false
+	}
+}
+
+// commit implements [pipeline.Commit].
+func (m *members) commit() (index, term uint64) {
+	if !m.runs() {
 		return 0, 0
 	}
+	return m.raft.CommitIndex(), m.raft.CurrentTerm()
+}
+
+// leadsVoters reports whether this node leads, and cannot commit anything without another voter.
+func (m *members) leadsVoters() bool {
+	if !m.runs() || m.raft.State() != raft.Leader {
+		return false
+	}
+	voters := 0
+	for _, s := range m.servers() {
+		if s.Suffrage == raft.Voter {
+			voters++
+		}
+	}
+	return voters > 1
 }
 
 // servers returns raft's configuration as this node knows it.
@@ -86,9 +110,7 @@ func (m *members) server(id string) (raft.Server, bool) {
 // overlooked reports whether a candidate has got its vote in an entry that this node does not have
 // yet. Its log goes further then, and this node has no leader who could send the entry.
 func (m *members) overlooked(candidate raft.ServerID, last uint64) bool {
-	select {
-	case <-m.running:
-	default:
+	if !m.runs() {
 		return false // raft is about to run, and the candidate asks again
 	}
 	s, known := m.server(string(candidate))
@@ -118,7 +140,7 @@ func (m *members) currentAddress(id raft.ServerID, known raft.ServerAddress) raf
 // learn takes a member's word for its own address.
 func (m *members) learn(p peer) {
 	s, ok := m.server(p.ID)
-	if _, err := checkAddress(p.Address); !ok || err != nil {
+	if _, err := dialer.CheckAddress(p.Address); !ok || err != nil {
 		return
 	}
 	m.mu.Lock()
@@ -136,14 +158,14 @@ func (m *members) link(ctx context.Context, p peer) (*link, error) {
 }
 
 // line connects to a node for one request at a time, until ctx ends.
-func (m *members) line(ctx context.Context, p peer) (*frames.Line, error) {
+func (m *members) line(ctx context.Context, p peer, pollTime time.Duration) (*frames.Line, error) {
 	connecting, cancel := context.WithTimeout(ctx, m.links.timeout)
 	defer cancel()
 	conn, _, err := m.links.stream.connect(connecting, kindRequest, m.whereIs(p), p.ID)
 	if err != nil {
 		return nil, err
 	}
-	return frames.NewLine(ctx, conn), nil
+	return frames.NewLine(ctx, conn, pollTime), nil
 }
 
 // dial connects to a node's port, and says nothing.

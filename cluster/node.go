@@ -115,7 +115,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		ctx: n.ctx, self: n.self, opts: &n.opts, dir: dir, promises: n.promises, members: n.members,
 		fail: n.fail, warned: &n.stream.warned, seen: map[string]string{},
 	}
-	n.responder = &responder{timeout: n.opts.timing.request, view: n.LocalView, members: n.members}
+	n.responder = &responder{opts: &n.opts, view: n.LocalView, members: n.members}
 	a := &admission{
 		self: n.self, dir: dir, stream: n.stream, view: n.LocalView,
 		members: n.members, arbiter: n.arbiter, former: n.former,
@@ -165,6 +165,7 @@ func (n *Node) startRaft() (err error) {
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,
 		commit:     n.members.commit,
+		written:    &n.disk.store.background,
 		snapshot:   n.disk.snapshots.end,
 		holds:      n.arbiter.roster.hold,
 		rpcs:       make(chan raft.RPC),
@@ -173,6 +174,7 @@ func (n *Node) startRaft() (err error) {
 	}
 	n.stream.wg.Go(func() { n.transport.pump(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
 	n.disk.snapshots.logs, n.disk.snapshots.events, n.disk.snapshots.fail = n.disk.store, n.disk.events, n.fail
+	n.disk.store.overlaps = n.members.leadsVoters
 	led := make(chan bool, 16) // raft waits for room in it
 	n.raft, err = raft.NewRaft(n.opts.newRaftConfig(n.self.ID, led),
 		n.machine, n.disk.store, n.transport.ballots, n.disk.snapshots, n.transport)

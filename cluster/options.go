@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
 	"regexp"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -73,6 +71,12 @@ type Options struct {
 	// Insecure, too.
 	TLSOptional bool
 	Insecure    bool
+
+	// PollTime makes linearizable reads faster that come one after the other, and has them take
+	// more processor time.  The leader then waits for a voter's answer without sleeping, and the
+	// voter for the next question, each for up to four times PollTime.  Zero turns it off; it needs
+	// Linux.
+	PollTime time.Duration
 
 	// ReplaceDead is how long a voter must have been dead before the leader removes it, which it
 	// does only when a live node has taken its place.  Zero or less keeps dead nodes.
@@ -140,7 +144,8 @@ type timing struct {
 //
 // A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
 // packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
-// repeat at once what was lost.
+// repeat at once what was lost.  An idle leader sends less, and is allowed more, see
+// [detector.silent].
 func (t *timing) silence() time.Duration {
 	return min(max(t.election/2, 200*time.Millisecond), t.election*4/5)
 }
@@ -201,23 +206,23 @@ func (o *Options) check() error {
 	if err != nil {
 		return fmt.Errorf("cluster: listen address %q: want host:port: %w", o.Listen, err)
 	}
-	if o.Advertise == "" && unspecified(listenHost) {
+	if o.Advertise == "" && dialer.IsUnspecified(listenHost) {
 		return fmt.Errorf("cluster: listening on %q needs an address to advertise that other nodes can reach",
 			o.Listen)
 	}
 	advertiseHost := listenHost
 	if o.Advertise != "" {
-		if advertiseHost, err = checkAddress(o.Advertise); err != nil {
+		if advertiseHost, err = dialer.CheckAddress(o.Advertise); err != nil {
 			return fmt.Errorf("cluster: advertised %w", err)
 		}
 	}
-	if unspecified(advertiseHost) {
+	if dialer.IsUnspecified(advertiseHost) {
 		return fmt.Errorf("cluster: advertised address %q: other nodes cannot reach it", o.Advertise)
 	}
 	if err := o.checkTLS(); err != nil {
 		return err
 	}
-	if o.mayBePlain() && !o.Insecure && !(loopback(listenHost) && loopback(advertiseHost)) {
+	if o.mayBePlain() && !o.Insecure && !(dialer.IsLoopback(listenHost) && dialer.IsLoopback(advertiseHost)) {
 		return fmt.Errorf("cluster: node-to-node traffic at %s would be plain TCP: give certificates, or allow it explicitly (insecure)",
 			net.JoinHostPort(listenHost, "…"))
 	}
@@ -245,7 +250,7 @@ var (
 func (o *Options) checkJoin() error {
 	distinct := map[string]bool{}
 	for _, a := range o.Join {
-		if _, err := checkAddress(a); err != nil {
+		if _, err := dialer.CheckAddress(a); err != nil {
 			return fmt.Errorf("cluster: join %w", err)
 		}
 		distinct[a] = true
@@ -257,32 +262,10 @@ func (o *Options) checkJoin() error {
 	return nil
 }
 
-// checkAddress returns the host of a host:port address.  It refuses addresses that cannot be
-// dialled.
-func checkAddress(a string) (host string, err error) {
-	host, port, err := net.SplitHostPort(a)
-	switch {
-	case err != nil:
-		return "", fmt.Errorf("address %q: want host:port: %w", a, err)
-	case host == "" || port == "" || port == "0":
-		return "", fmt.Errorf("address %q: want host:port", a)
-	case len(a) > maxString:
-		return "", fmt.Errorf("address of %d bytes: want at most %d", len(a), maxString)
-	}
-	return host, nil
-}
-
-func unspecified(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.Unmap().IsUnspecified()
-}
-
-func loopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return strings.EqualFold(host, "localhost") || err == nil && ip.Unmap().IsLoopback()
-}
-
 func (o *Options) secured() bool { return o.TLS != nil || o.TLSSource != nil }
+
+// A busy leader sends something every one to two times commitTimeout, see [timing.silence].
+const commitTimeout = 20 * time.Millisecond
 
 // newRaftConfig returns hashicorp/raft's configuration for a node.
 func (o *Options) newRaftConfig(id string, notify chan<- bool) *raft.Config {
@@ -291,8 +274,8 @@ func (o *Options) newRaftConfig(id string, notify chan<- bool) *raft.Config {
 	c.LocalID = raft.ServerID(id)
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout =
 		o.timing.election, o.timing.election, o.timing.lease
-	c.CommitTimeout = 20 * time.Millisecond // followers hear of the leader that often, see timing.silence
-	c.MaxAppendEntries = 64                 // see also pipeline.LimitBytes
+	c.CommitTimeout = commitTimeout
+	c.MaxAppendEntries = 64 // see also pipeline.LimitBytes
 	// Raft's own batching of waiting entries is not needed, since an entry holds many commands.
 	// And when raft shuts down it never answers what waits in the buffered channel that it would
 	// use.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 )
 
@@ -118,6 +119,7 @@ func TestReplicationIsPatient(t *testing.T) {
 				},
 				patient: func(raft.ServerID) bool { test.leads--; return test.leads >= 0 },
 				holds:   func(string, uint64) {},
+				written: new(overlap.Writer),
 				wait:    func() bool { test.running--; return test.running >= 0 },
 			}
 			defer transport.Close()
@@ -171,10 +173,10 @@ func TestImpatientCaller(t *testing.T) {
 	l.watched = true
 	go l.read()
 	answer := make(chan struct{})
-	go serveRequests(t.Context(), far, time.Minute, func(ctx context.Context, _ requestKind, body []byte) ([]byte, error) {
+	go requestServer(time.Minute, func(ctx context.Context, _ requestKind, body []byte) ([]byte, error) {
 		<-answer
 		return body, nil
-	})
+	}).Serve(t.Context(), far)
 	patient := make(chan error)
 	go func() {
 		_, err := l.call(t.Context(), requestApply, []byte("patient"), nil)

@@ -19,13 +19,7 @@ import (
 // leader's questions for reads have another one.  Answers come in any order.  DESIGN.md says why
 // core does not carry them.  The kind of a frame is a requestKind, or the code of an answer.  The
 // body of a request begins with 4 bytes, big endian: the milliseconds that its caller waits.
-const (
-	maxRequestsConn = 512 // requests of one connection that are handled at a time
-	// largeRequest is how many bytes of a request count as one more, so that large ones do not fill
-	// the memory.
-	largeRequest = 64 << 10
-	maxWaitMs    = 1 << 31
-)
+const maxWaitMs = 1 << 31
 
 type requestKind uint8
 
@@ -377,24 +371,12 @@ func (p *links) close() {
 	p.wg.Wait()
 }
 
-// serveRequests answers the requests of a connection until it ends or ctx does.  Requests run at
-// the same time, except those that never wait: they run one after the other on the reading
-// goroutine.
-func serveRequests(ctx context.Context, conn net.Conn, timeout time.Duration,
-	handle func(ctx context.Context, kind requestKind, body []byte) ([]byte, error)) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	w := &frames.Writer{Conn: conn, Timeout: timeout}
-	room := make(chan struct{}, maxRequestsConn)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel(errors.New("cluster: connection closed"))
-	r := bufio.NewReader(conn)
-	for {
-		f, err := frames.Read(r)
-		if err != nil || len(f.Body) < 4 {
-			return
-		}
-		answer := func() {
+// requestServer returns a server that has handle answer requests.
+func requestServer(timeout time.Duration, handle func(context.Context, requestKind, []byte) ([]byte, error)) frames.Server {
+	return frames.Server{
+		Timeout: timeout, MinBytes: 4,
+		Quick: func(kind byte) bool { return requestKind(kind) == requestTerm || requestKind(kind) == requestStatus },
+		Handle: func(ctx context.Context, f frames.Frame) (byte, []byte) {
 			ctx, cancel := patience.Limit(ctx, time.Duration(binary.BigEndian.Uint32(f.Body))*time.Millisecond)
 			defer cancel()
 			body, err := handle(ctx, requestKind(f.Kind), f.Body[4:])
@@ -402,29 +384,7 @@ func serveRequests(ctx context.Context, conn net.Conn, timeout time.Duration,
 				body = []byte(err.Error())
 				body = body[:min(len(body), maxPreamble)]
 			}
-			if w.Write(f.Number, byte(codeOf(err)), body) != nil {
-				conn.Close()
-			}
-		}
-		if kind := requestKind(f.Kind); kind == requestTerm || kind == requestStatus {
-			answer()
-			continue
-		}
-		places := 1 + len(f.Body)/largeRequest
-		for range places {
-			select {
-			case room <- struct{}{}:
-			case <-ctx.Done():
-				return
-			}
-		}
-		wg.Go(func() {
-			defer func() {
-				for range places {
-					<-room
-				}
-			}()
-			answer()
-		})
+			return byte(codeOf(err)), body
+		},
 	}
 }

@@ -136,7 +136,7 @@ func openLogToRead(path string, journaled bool) (*logStore, error) {
 		if err != nil {
 			return err
 		}
-		if s.bolt = (seal.Store{Backend: bolt}); !journaled {
+		if s.bolt = (seal.Store{Backend: bolt, Check: fsm.CheckEntry}); !journaled {
 			return nil
 		}
 		log, err := journal.OpenToRead(path, s.bolt)

@@ -774,6 +774,7 @@ func newFollower(t *testing.T, change ...func(*Options)) *follower {
 	}
 	f.raft = r
 	t.Cleanup(func() { r.Shutdown().Error() })
+	transport.written = &d.store.background
 	go transport.pump(t.Context(), f.requests)
 	return f
 }

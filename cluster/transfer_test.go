@@ -316,12 +316,12 @@ func TestForgottenLink(t *testing.T) {
 			l := newLink(here, &handshakeReply{}, time.Second)
 			go l.read()
 			go l.watch(time.Second)
-			go serveRequests(t.Context(), there, time.Second, func(ctx context.Context, kind requestKind, _ []byte) ([]byte, error) {
+			go requestServer(time.Second, func(ctx context.Context, kind requestKind, _ []byte) ([]byte, error) {
 				if forgotten || kind != requestTerm {
 					<-ctx.Done()
 				}
 				return nil, ctx.Err()
-			})
+			}).Serve(t.Context(), there)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			start := time.Now()
 			_, err := l.call(ctx, requestApply, nil, nil)

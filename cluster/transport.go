@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,17 +13,19 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 )
 
-// namedTransport is raft's transport, with five additions.
+// namedTransport is raft's transport, with six additions.
 //
 // It puts the id of the node that is meant beside the address, and the preamble carries that id.
 // Else a node that answers at another's former address would count as the other node, and some node
 // even twice.  It uses the addresses that nodes told since the configuration was written.  It
 // keeps this node's pledge to its leader.  It lets no heartbeat change the term beside raft's own
-// goroutine.  And it makes up for checks that raft lacks (fit and skip).
+// goroutine.  It holds answers back until this node has the entries on its own disk (package
+// overlap).  And it makes up for checks that raft lacks (fit and skip).
 type namedTransport struct {
 	*raft.NetworkTransport
 	// current returns the address at which a node is now.
@@ -45,7 +48,10 @@ type namedTransport struct {
 	election    time.Duration
 	standsUntil atomic.Int64
 
+	gotEntries atomic.Int64 // when a leader last sent some, in nanoseconds after epoch
+
 	commit   pipeline.Commit
+	written  *overlap.Writer
 	snapshot func() snapshotEnd // the end of this node's newest snapshot
 	rpcs     chan raft.RPC
 	ballots  *ballot.Store
@@ -150,6 +156,9 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 				r.Granted = r.Granted || r.Term <= preVote.Term && t.overlooked(raft.ServerID(preVote.ID), preVote.LastLogIndex)
 				r.Granted = r.Granted && int64(time.Since(epoch)) >= t.standsUntil.Load()
 			}
+			if r, ok := a.Response.(*raft.AppendEntriesResponse); ok && r.Success {
+				r.Success = t.written.Await(math.MaxUint64, ctx.Done()) == nil // it may have led until just now
+			}
 			asker <- a // the network transport made room for it
 		case <-ctx.Done():
 			return
@@ -196,9 +205,12 @@ func (t *namedTransport) fit(rpc *raft.RPC) {
 		return
 	}
 	if r.PrevLogEntry > 0 {
-		t.holds(string(r.ID), r.LeaderCommitIndex) // a leader writes entries to its disk before it sends them
+		t.holds(string(r.ID), r.LeaderCommitIndex) // a leader commits only what it has on its disk
 	}
 	n, end := uint64(len(r.Entries)), t.snapshot()
+	if n > 0 {
+		t.gotEntries.Store(int64(time.Since(epoch)))
+	}
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, max(r.PrevLogEntry+n, end.index))
 	if r.PrevLogEntry == 0 || r.PrevLogEntry > end.index || r.PrevLogEntry == end.index && r.PrevLogTerm != end.term {
 		return
@@ -225,13 +237,19 @@ func (t *namedTransport) AppendEntriesPipeline(id raft.ServerID,
 	if err != nil {
 		return nil, err
 	}
-	return pipeline.New(p, t.commit, func(req *raft.AppendEntriesRequest) { t.acknowledged(id, req) }), nil
+	return pipeline.New(p, min(t.election/2, 250*time.Millisecond), t.commit, func(req *raft.AppendEntriesRequest) error { return t.acknowledged(id, req) }), nil
 }
 
 // acknowledged notes which entries a node said that it has on disk.  Only committed ones count,
-// since others may be deleted again.
-func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest) {
-	t.holds(string(id), min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex))
+// since others may be deleted again.  It returns when this node has them on its disk, too.  After
+// an error raft must not hear of the answer.
+func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest) error {
+	last := req.PrevLogEntry + uint64(len(req.Entries))
+	t.holds(string(id), min(last, req.LeaderCommitIndex))
+	if len(req.Entries) == 0 {
+		return nil // raft counts nothing by it
+	}
+	return t.written.Await(last, t.ctx.Done())
 }
 
 // AppendEntries tries again while a node is down, for as long as this one leads it.  Raft's
@@ -243,6 +261,9 @@ func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesR
 // address, which is a data race (v1.7.3: replication.go, updateLastAppended).
 func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if err := t.written.Err(); err != nil {
+		return err // without heartbeats raft stops leading, and the others elect a node that can write
+	}
 	pipeline.LimitBytes(req)
 	for {
 		err := t.NetworkTransport.AppendEntries(id, t.named(id, a), req, resp)
@@ -250,7 +271,7 @@ func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 			return fmt.Errorf("cluster: node %s has moved from %s to %s", id, a, now)
 		}
 		if err == nil && resp.Success {
-			t.acknowledged(id, req)
+			return t.acknowledged(id, req)
 		}
 		if _, down := errors.AsType[*unreachableError](err); !down || !t.patient(id) || !t.wait() {
 			return err

@@ -118,14 +118,14 @@ func TestLateAnswerConfirmsItsOwnRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		answer := make(chan struct{})
-		go serveRequests(t.Context(), there, time.Minute, func(context.Context, requestKind, []byte) ([]byte, error) {
+		go requestServer(time.Minute, func(context.Context, requestKind, []byte) ([]byte, error) {
 			<-answer
 			return binary.AppendUvarint(nil, 7), nil
-		})
+		}).Serve(t.Context(), there)
 		c := &confirmer{ctx: t.Context(), number: 7, timing: &calm, signal: make(chan struct{}, 1), asked: 1}
-		v := &voter{line: frames.NewLine(t.Context(), here)}
+		v := &voter{line: frames.NewLine(t.Context(), here, 0)}
 		defer v.hangUp()
-		c.send(v)
+		c.send(v, false)
 		if c.receive(v, time.Now().Add(hurryAfter)) {
 			t.Fatal("got an answer that was not given")
 		}

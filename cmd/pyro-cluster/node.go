@@ -373,6 +373,7 @@ func (n *node) clusterOptions() cluster.Options {
 		PyroAddress: join(n.uri.Host, n.uri.Port),
 		Version:     programVersion(),
 		Expect:      n.cfg.expect,
+		PollTime:    n.cfg.clients.PollTime,
 		ReplaceDead: n.cfg.replaceDead,
 		Join:        n.cfg.join,
 		Profile:     n.cfg.profile,

@@ -147,7 +147,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.IntVar(&f.node.clients.MaxRate, "max-rate", 0, "`number` of calls a second that one client may make: more of them have to wait; 0 means any number")
 	flags.IntVar(&f.node.clients.MaxCallsPerClient, "max-calls-per-client", defaultMaxCalls, "`number` of calls of one client that may run at once on connections that calls share: more of them have to wait")
 	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "`size` that the large requests of one client may have together until they are answered: more of them have to wait")
-	flags.DurationVar(&f.node.clients.PollTime, "poll-time", 50*time.Microsecond, "`time` for which the node polls for the next request of a busy client before it sleeps: answers come sooner, and take more processor time; 0 turns it off")
+	flags.DurationVar(&f.node.clients.PollTime, "poll-time", 50*time.Microsecond, "`time` for which the node polls for the next request of a busy client before it sleeps, and with other nodes for its linearizable reads: answers come sooner, and take more processor time; 0 turns it off")
 	flags.BoolVar(&f.node.clients.AcceptPickle, "accept-pickle", false, acceptPickleUsage)
 	flags.StringVar(&f.nodeCert, "node-cert", "", "PEM `file` with this node's certificate, for mutual TLS between nodes")
 	flags.StringVar(&f.nodeKey, "node-key", "", "PEM `file` with the key of --node-cert")

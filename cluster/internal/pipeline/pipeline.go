@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Pipeline is raft's pipeline for log entries, mended in three places (raft v1.7.3: replication.go,
+// Pipeline is raft's pipeline for log entries, changed in four places (raft v1.7.3: replication.go,
 // pipelineReplicate; net_transport.go, netPipeline).
 //
 // It closes when a follower refuses an entry or does not answer.  Raft then takes no more answers
@@ -25,22 +25,28 @@ import (
 // A follower hears of a commit with the next entry, or when raft's CommitTimeout is over.  Until
 // then its watchers see nothing, and its linearizable reads wait.  So the pipeline tells it when no
 // entry has followed for a moment.
+//
+// Raft sends a request each time that CommitTimeout is over, also when it has nothing to say.  That
+// would be most of the work of an idle cluster, so the pipeline leaves most of them out after
+// [IdleAfter].
 type Pipeline struct {
 	raft.AppendPipeline
-	success func(*raft.AppendEntriesRequest)
+	success func(*raft.AppendEntriesRequest) error
 	answers chan raft.AppendFuture
 	unsent  chan raft.AppendFuture // holds the first request that could not be sent
 	closed  chan struct{}
 	close   func()
 
-	commit Commit
-	idle   *time.Timer // runs tell
+	idlePeriod time.Duration
+	commit     Commit
+	idle       *time.Timer // runs tell
 
-	sending sync.Mutex // held while a request is sent; guards next
+	sending sync.Mutex // held while a request is sent; guards the next three
 	// next is the request without entries that may follow the latest one.  It has the commit index
 	// that the follower was told.
-	next     raft.AppendEntriesRequest
-	accepted atomic.Uint64 // the last entry that the follower has accepted
+	next       raft.AppendEntriesRequest
+	sent, news time.Time     // of the latest request, and of the latest that told the follower something
+	accepted   atomic.Uint64 // the last entry that the follower has accepted
 }
 
 // Commit returns raft's commit index, and its term as of a moment after that.
@@ -49,18 +55,32 @@ type Commit func() (index, term uint64)
 // tellAfter is how long a commit waits for an entry that takes it along.
 const tellAfter = 2 * time.Millisecond
 
-// New takes over p, and calls success for each request that the follower accepted.  It asks commit
-// what to tell the follower when no entry follows.  Raft closes every pipeline, which ends the
-// goroutine.
-func New(p raft.AppendPipeline, commit Commit, success func(*raft.AppendEntriesRequest)) *Pipeline {
+// IdleAfter is how long after its latest entry a follower still gets each of raft's requests.
+// After that it mostly gets heartbeats.
+const IdleAfter = time.Second
+
+// maxHeld is how many answers may wait while the first of them does.  Until there are that many,
+// the follower goes on hearing from a leader whose disk is slow: for 5 to 10 s.
+const maxHeld = 256
+
+// New takes over p, and calls success for each request that the follower accepted.  Raft gets the
+// answer when success has returned, and a refusal if that was with an error.  It asks commit what
+// to tell the follower when no entry follows.  Raft closes every pipeline, which ends the
+// goroutines.
+//
+// idlePeriod is between two requests to an idle follower.  They find a connection that has ended,
+// and tell a follower that was restarted what is committed.
+func New(p raft.AppendPipeline, idlePeriod time.Duration, commit Commit, success func(*raft.AppendEntriesRequest) error) *Pipeline {
 	closed := make(chan struct{})
 	w := &Pipeline{
-		AppendPipeline: p, success: success, commit: commit,
+		AppendPipeline: p, success: success, commit: commit, idlePeriod: idlePeriod, news: time.Now(),
 		answers: make(chan raft.AppendFuture), unsent: make(chan raft.AppendFuture, 1),
 		closed: closed, close: sync.OnceFunc(func() { close(closed) }),
 	}
 	w.idle = time.AfterFunc(math.MaxInt64, w.tell)
-	go w.forward()
+	held := make(chan raft.AppendFuture, maxHeld)
+	go w.collect(held)
+	go w.forward(held)
 	return w
 }
 
@@ -70,11 +90,16 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	LimitBytes(req)
 	p.sending.Lock()
 	defer p.sending.Unlock()
+	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.next.LeaderCommitIndex {
+		p.news = time.Now()
+	} else if time.Since(p.news) > IdleAfter && time.Since(p.sent) < p.idlePeriod {
+		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
+	}
 	return p.sendLocked(req, resp), nil
 }
 
 func (p *Pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) raft.AppendFuture {
-	p.next = *req
+	p.next, p.sent = *req, time.Now()
 	if n := len(req.Entries); n > 0 {
 		p.next.PrevLogEntry, p.next.PrevLogTerm, p.next.Entries = req.Entries[n-1].Index, req.Entries[n-1].Term, nil
 	}
@@ -82,7 +107,7 @@ func (p *Pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendE
 	if err == nil {
 		return f
 	}
-	f = &unsentRequest{req: req, start: time.Now(), err: err}
+	f = &failedRequest{req: req, start: time.Now(), err: err}
 	select {
 	case p.unsent <- f:
 	default: // one refusal is enough
@@ -114,20 +139,38 @@ func (p *Pipeline) tell() {
 	}
 }
 
+// collect takes answers until the pipeline is closed.  Raft's own pipeline sends nothing while an
+// answer waits.
+func (p *Pipeline) collect(held chan<- raft.AppendFuture) {
+	for {
+		select {
+		case f := <-p.AppendPipeline.Consumer():
+			select {
+			case held <- f:
+			case <-p.closed:
+				return
+			}
+		case <-p.closed:
+			return
+		}
+	}
+}
+
 // forward passes answers on until one is a refusal, or the pipeline is closed.
-func (p *Pipeline) forward() {
+func (p *Pipeline) forward(held <-chan raft.AppendFuture) {
 	for {
 		var f raft.AppendFuture
 		select {
-		case f = <-p.AppendPipeline.Consumer():
+		case f = <-held:
 		case f = <-p.unsent:
 		case <-p.closed:
 			return
 		}
 		refused := f.Error() != nil || !f.Response().Success
 		if !refused {
-			p.success(f.Request())
-			if entries := f.Request().Entries; len(entries) > 0 {
+			if err := p.success(f.Request()); err != nil {
+				f, refused = &failedRequest{req: f.Request(), start: f.Start(), err: err}, true
+			} else if entries := f.Request().Entries; len(entries) > 0 {
 				p.accepted.Store(entries[len(entries)-1].Index)
 				p.idle.Reset(tellAfter)
 			}
@@ -155,17 +198,17 @@ func (p *Pipeline) Close() error {
 	return p.AppendPipeline.Close()
 }
 
-// unsentRequest is the answer to a request that could not be sent: a refusal.
-type unsentRequest struct {
+// failedRequest is the answer to a request that was not sent, or does not count: a refusal.
+type failedRequest struct {
 	req   *raft.AppendEntriesRequest
 	start time.Time
 	err   error
 }
 
-func (f *unsentRequest) Error() error                          { return f.err }
-func (f *unsentRequest) Start() time.Time                      { return f.start }
-func (f *unsentRequest) Request() *raft.AppendEntriesRequest   { return f.req }
-func (f *unsentRequest) Response() *raft.AppendEntriesResponse { return &raft.AppendEntriesResponse{} }
+func (f *failedRequest) Error() error                          { return f.err }
+func (f *failedRequest) Start() time.Time                      { return f.start }
+func (f *failedRequest) Request() *raft.AppendEntriesRequest   { return f.req }
+func (f *failedRequest) Response() *raft.AppendEntriesResponse { return &raft.AppendEntriesResponse{} }
 
 // maxAppendBytes is how many bytes of entries one request has, unless a single entry is larger.
 // Raft only counts entries, which may be large.  A request with all that a follower lacks would

@@ -14,6 +14,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+const idlePeriod = 250 * time.Millisecond
+
 // TestPipelineEndsWhenRefused sends as raft does after it has stopped taking answers because a
 // follower refused: that must fail soon.
 func TestPipelineEndsWhenRefused(t *testing.T) {
@@ -47,7 +49,7 @@ func TestPipelineEndsWhenRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := New(inner, nil, func(*raft.AppendEntriesRequest) {})
+	p := New(inner, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { return nil })
 	defer p.Close()
 	send := func() error {
 		_, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
@@ -92,7 +94,7 @@ func (brokenPipeline) Close() error                       { return nil }
 // refusal takes its place.
 func TestPipelineUnsent(t *testing.T) {
 	t.Parallel()
-	p := New(brokenPipeline{}, nil, func(*raft.AppendEntriesRequest) { t.Error("counts as accepted") })
+	p := New(brokenPipeline{}, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { t.Error("counts as accepted"); return nil })
 	defer p.Close()
 	req := &raft.AppendEntriesRequest{Term: 7}
 	for range 3 {
@@ -137,7 +139,7 @@ type willingPipeline struct {
 	answers chan raft.AppendFuture
 }
 
-type acceptance struct{ unsentRequest }
+type acceptance struct{ failedRequest }
 
 func (*acceptance) Response() *raft.AppendEntriesResponse {
 	return &raft.AppendEntriesResponse{Success: true}
@@ -147,18 +149,52 @@ func (w *willingPipeline) AppendEntries(req *raft.AppendEntriesRequest, _ *raft.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent = append(w.sent, *req)
-	return &acceptance{unsentRequest{req: req}}, nil
+	return &acceptance{failedRequest{req: req}}, nil
 }
 
 func (w *willingPipeline) Consumer() <-chan raft.AppendFuture { return w.answers }
 func (w *willingPipeline) Close() error                       { return nil }
+
+func TestAcceptanceThatDoesNotCount(t *testing.T) {
+	t.Parallel()
+	follower, full := &willingPipeline{answers: make(chan raft.AppendFuture)}, errors.New("disk full")
+	p := New(follower, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { return full })
+	defer p.Close()
+	sent, _ := p.AppendEntries(&raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}}, nil)
+	follower.answers <- sent
+	if f := <-p.Consumer(); f.Response().Success || f.Error() != full {
+		t.Errorf("got the answer %+v, %v; want a refusal", f.Response(), f.Error())
+	}
+}
+
+// While an answer waits for the leader's disk, later ones are taken, and all come in their order.
+func TestAnswersAreHeld(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		follower, disk := &willingPipeline{answers: make(chan raft.AppendFuture)}, make(chan error)
+		p := New(follower, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { return <-disk })
+		defer p.Close()
+		var sent []raft.AppendFuture
+		for range maxHeld {
+			f, _ := p.AppendEntries(&raft.AppendEntriesRequest{}, nil)
+			follower.answers <- f
+			sent = append(sent, f)
+		}
+		close(disk)
+		for i, want := range sent {
+			if <-p.Consumer() != want {
+				t.Fatalf("answer %d is to another request", i)
+			}
+		}
+	})
+}
 
 func TestFollowerIsToldOfCommit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var index, term atomic.Uint64
 		follower := &willingPipeline{answers: make(chan raft.AppendFuture)}
-		p := New(follower, func() (uint64, uint64) { return index.Load(), term.Load() }, func(*raft.AppendEntriesRequest) {})
+		p := New(follower, idlePeriod, func() (uint64, uint64) { return index.Load(), term.Load() }, func(*raft.AppendEntriesRequest) error { return nil })
 		defer p.Close()
 		send := func(entry uint64) raft.AppendFuture {
 			f, _ := p.AppendEntries(&raft.AppendEntriesRequest{
@@ -198,5 +234,37 @@ func TestFollowerIsToldOfCommit(t *testing.T) {
 		index.Store(13)
 		accept(third)
 		check("in a later term")
+	})
+}
+
+func TestIdleFollowerGetsLess(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const every = 25 * time.Millisecond
+		follower := &willingPipeline{}
+		p := New(follower, idlePeriod, nil, nil)
+		defer p.Close()
+		for _, step := range []struct {
+			name    string
+			entries []*raft.Log // of its first request
+			commit  uint64
+			want    time.Duration // between requests
+		}{
+			{"at first", nil, 0, every},
+			{"idle", nil, 0, idlePeriod},
+			{"after an entry", []*raft.Log{{Index: 1}}, 0, every},
+			{"idle again", nil, 0, idlePeriod},
+			{"after a commit", nil, 1, every},
+		} {
+			follower.sent = nil
+			for range IdleAfter / every {
+				p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, Entries: step.entries, LeaderCommitIndex: step.commit}, nil)
+				step.entries = nil
+				time.Sleep(every) // within the bubble
+			}
+			if got, want := len(follower.sent), int(IdleAfter/step.want); got != want {
+				t.Errorf("%s: got %d requests, want %d", step.name, got, want)
+			}
+		}
 	})
 }

@@ -18,7 +18,11 @@ var ErrBroken = errors.New("damaged")
 
 // Store adds a checksum to all that it writes to a store, and compares it when it reads.  What has
 // none was written by an earlier version.  Earlier versions can read what Store writes.
-type Store struct{ Backend }
+type Store struct {
+	Backend
+	// Check, if not nil, judges the data of each command that is read, also of one without a seal.
+	Check func(data []byte) error
+}
 
 // Backend is a *raftboltdb.BoltStore, or the like.
 type Backend interface {
@@ -64,6 +68,9 @@ func (s Store) GetLog(index uint64, l *raft.Log) error {
 		return fmt.Errorf("%w: %w", ErrBroken, err)
 	}
 	if l.Index != index || len(l.Extensions) > 0 && !slices.Equal(l.Extensions, sumOf(l)) {
+		return ErrBroken
+	}
+	if l.Type == raft.LogCommand && s.Check != nil && s.Check(l.Data) != nil {
 		return ErrBroken
 	}
 	l.Extensions = nil

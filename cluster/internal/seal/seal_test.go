@@ -18,7 +18,7 @@ func (memory) Close() error { return nil }
 func TestEntries(t *testing.T) {
 	t.Parallel()
 	m := memory{raft.NewInmemStore()}
-	s := Store{m}
+	s := Store{Backend: m}
 	want := raft.Log{Index: 3, Term: 2, Type: raft.LogConfiguration, Data: []byte("data")}
 	if err := s.StoreLog(&want); err != nil {
 		t.Fatal(err)
@@ -45,7 +45,7 @@ func TestEntries(t *testing.T) {
 		if err := other.StoreLog(&l); err != nil {
 			t.Fatal(err)
 		}
-		if err := (Store{other}).GetLog(3, &got); !errors.Is(err, ErrBroken) {
+		if err := (Store{Backend: other}).GetLog(3, &got); !errors.Is(err, ErrBroken) {
 			t.Errorf("another %s: got %+v, %v, want %v", name, got, err, ErrBroken)
 		}
 	}
@@ -60,10 +60,10 @@ func TestUndecodableEntry(t *testing.T) {
 	t.Parallel()
 	m := memory{raft.NewInmemStore()}
 	var l raft.Log
-	if err := (Store{undecodable{m}}).GetLog(1, &l); !errors.Is(err, ErrBroken) {
+	if err := (Store{Backend: undecodable{m}}).GetLog(1, &l); !errors.Is(err, ErrBroken) {
 		t.Errorf("got %v, want %v", err, ErrBroken)
 	}
-	if err := (Store{m}).GetLog(1, &l); err != raft.ErrLogNotFound {
+	if err := (Store{Backend: m}).GetLog(1, &l); err != raft.ErrLogNotFound {
 		t.Errorf("no entry: got %v, want %v", err, raft.ErrLogNotFound)
 	}
 }
@@ -71,7 +71,7 @@ func TestUndecodableEntry(t *testing.T) {
 func TestValues(t *testing.T) {
 	t.Parallel()
 	m := memory{raft.NewInmemStore()}
-	s := Store{m}
+	s := Store{Backend: m}
 	for key, value := range map[string]string{"number": "12345678", "address": "127.0.0.1:1", "empty": ""} {
 		if err := s.Set([]byte(key), []byte(value)); err != nil {
 			t.Fatal(err)
@@ -106,7 +106,7 @@ func TestValues(t *testing.T) {
 func TestWithoutSeal(t *testing.T) {
 	t.Parallel()
 	m := memory{raft.NewInmemStore()}
-	s := Store{m}
+	s := Store{Backend: m}
 	for _, value := range []string{"\x00\x00\x00\x00\x00\x00\x00\x07", "127.0.0.1:1"} {
 		if err := m.Set([]byte("k"), []byte(value)); err != nil {
 			t.Fatal(err)
@@ -120,5 +120,19 @@ func TestWithoutSeal(t *testing.T) {
 	}
 	if err := s.GetLog(1, &raft.Log{}); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestCommandWithoutSeal(t *testing.T) {
+	t.Parallel()
+	m := memory{raft.NewInmemStore()}
+	if err := m.StoreLog(&raft.Log{Index: 1, Type: raft.LogCommand}); err != nil {
+		t.Fatal(err)
+	}
+	for verdict, want := range map[error]error{nil: nil, io.EOF: ErrBroken} {
+		s := Store{Backend: m, Check: func([]byte) error { return verdict }}
+		if err := s.GetLog(1, new(raft.Log)); err != want {
+			t.Errorf("when the check says %v: got %v, want %v", verdict, err, want)
+		}
 	}
 }

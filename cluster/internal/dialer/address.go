@@ -1,0 +1,38 @@
+package dialer
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"strings"
+)
+
+// maxAddressBytes is as much as the messages between nodes take.
+const maxAddressBytes = 512
+
+// CheckAddress returns the host of a host:port address.  It refuses addresses that cannot be
+// dialled.
+func CheckAddress(a string) (host string, err error) {
+	host, port, err := net.SplitHostPort(a)
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("address %q: want host:port: %w", a, err)
+	case host == "" || port == "" || port == "0":
+		return "", fmt.Errorf("address %q: want host:port", a)
+	case len(a) > maxAddressBytes:
+		return "", fmt.Errorf("address of %d bytes: want at most %d", len(a), maxAddressBytes)
+	}
+	return host, nil
+}
+
+// IsUnspecified reports whether a host stands for all addresses of a machine.
+func IsUnspecified(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "" || err == nil && ip.Unmap().IsUnspecified()
+}
+
+// IsLoopback reports whether a host is surely this machine.
+func IsLoopback(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return strings.EqualFold(host, "localhost") || err == nil && ip.Unmap().IsLoopback()
+}

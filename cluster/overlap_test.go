@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// A leader sends an entry while its own disk writes it, and commits it only after that.  A leader
+// without other voters has nobody to send it to.
+func TestCommitWaitsForLeadersDisk(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			t.Parallel()
+			nodes, hang := newStuckCluster(t, size)
+			leader := leaderOf(t, nodes...)
+			register(t, leader, "before")
+			entry := leader.raft.LastIndex() + 1
+			free := hang(leader)
+			applied := make(chan error, 1)
+			go func() {
+				_, err := leader.Apply(t.Context(), fsm.Command{Kind: fsm.KindNoop})
+				applied <- err
+			}()
+			eventually(t, "the leader writes the entry, and the others have it", func() error {
+				for _, n := range others(nodes, leader) {
+					if n.raft.LastIndex() < entry {
+						return errors.New("a follower lacks it")
+					}
+				}
+				if leader.disk.store.writing.Elapsed() == 0 {
+					return errors.New("no write")
+				}
+				return nil
+			})
+			for range 50 { // each takes a round of messages, which follow the answers to the entry
+				mustSee(t, leader, "before")
+			}
+			if got := leader.raft.CommitIndex(); got >= entry && leader.raft.State() == raft.Leader {
+				t.Errorf("entry %d is committed, and the leader does not have it on its disk", got)
+			}
+			free()
+			if err := <-applied; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// Raft hears nothing of a write in the background that fails.  The leader stops all the same,
+// though no further write comes.
+func TestLeadersOnlyWriteFails(t *testing.T) {
+	t.Parallel()
+	broken := make([]atomic.Bool, 3)
+	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+		o.disk = func(s raftStore) raftStore { return &faultyDisk{s, &broken[i]} }
+	})
+	leader := leaderOf(t, nodes...)
+	register(t, leader, "before")
+	broken[slices.Index(nodes, leader)].Store(true)
+	rest := others(nodes, leader)
+	register(t, rest[0], "meanwhile")
+	<-leader.Done()
+	if err := leader.Err(); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("the leader stopped with %v, want %v", err, syscall.ENOSPC)
+	}
+	mustSee(t, rest[1], "meanwhile")
+}
+
+// A node that has led until just now may still write an entry that the next leader sends it, too.
+// Raft finds the entry in the log, and would say at once that it has it.
+func TestFormerLeaderAnswersFromDisk(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		transport := &namedTransport{
+			pledge: pledge.New(0), rpcs: make(chan raft.RPC), written: new(overlap.Writer),
+			snapshot: func() snapshotEnd { return snapshotEnd{} },
+		}
+		disk := make(chan error)
+		entries := []*raft.Log{{Index: 1}}
+		if err := transport.written.Begin(entries, func([]*raft.Log) error { return <-disk }); err != nil {
+			t.Fatal(err)
+		}
+		requests, answer := make(chan raft.RPC), make(chan raft.RPCResponse, 1)
+		go transport.pump(t.Context(), requests)
+		requests <- raft.RPC{Command: &raft.AppendEntriesRequest{Entries: entries}, RespChan: answer}
+		rpc := <-transport.rpcs
+		rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
+		if synctest.Wait(); len(answer) > 0 {
+			t.Fatal("it has answered before the write ended")
+		}
+		disk <- errors.New("disk full")
+		if got := (<-answer).Response.(*raft.AppendEntriesResponse); got.Success {
+			t.Errorf("after a write that failed: got %+v, want a refusal", got)
+		}
+	})
+}
