@@ -47,6 +47,9 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 			for range 50 { // each takes a round of messages, which follow the answers to the entry
 				mustSee(t, leader, "before")
 			}
+			if pending := leader.disk.store.background.Last(); pending > 0 {
+				entry = min(entry, pending) // an earlier one, if that was answered before it was written
+			}
 			if got := leader.raft.CommitIndex(); got >= entry && leader.raft.State() == raft.Leader {
 				t.Errorf("entry %d is committed, and the leader does not have it on its disk", got)
 			}
