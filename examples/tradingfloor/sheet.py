@@ -32,6 +32,8 @@ signal.signal(signal.SIGTERM, lambda *_: closed.set())
 while not closed.wait(0.2):
     began = time.monotonic()
     for company in ["Alpha", "Beta", "Gamma & Sons"]:
-        cell("spread", company=company)
-        cell("premium", company=company, amount=10_000_000, years=5)
+        spread = float(cell("spread", company=company))
+        premium = float(cell("premium", company=company, amount=10_000_000, years=5))
+        if not (spread > 0 and premium > 0):
+            print("wrong", f"spread {spread} or premium {premium} of {company}", flush=True)
     print("waited", time.monotonic() - began, flush=True)

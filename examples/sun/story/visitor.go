@@ -35,7 +35,9 @@ func (v *visitor) count() int { return len(v.seen()) }
 // watch looks at all images until ctx ends.  When the site is gone, it tries again, as browsers do.
 func (v *visitor) watch(ctx context.Context) {
 	for ctx.Err() == nil {
-		_ = v.follow(ctx) // the site was killed; what is missed at last, compare finds
+		if err := v.follow(ctx); err != nil && ctx.Err() == nil {
+			v.notice(0, err) // the site was killed; what is missed at last, compare finds
+		}
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():

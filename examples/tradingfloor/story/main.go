@@ -21,12 +21,12 @@ func tell(ctx context.Context, s *stage.Stage) error {
 	if err := s.StartNodes(ctx, 3, "--route", "calculator", "--route", "book"); err != nil {
 		return err
 	}
-	s.Say("starting 10 servers")
+	s.Say("starting 12 servers")
 	floor := map[string]*stage.Program{}
 	for _, p := range []struct {
 		program string
 		copies  int
-	}{{"market", 2}, {"calculator.py", 3}, {"book", 3}, {"credit", 2}} {
+	}{{"market", 2}, {"calculator.py", 5}, {"book", 3}, {"credit", 2}} {
 		for i := range p.copies {
 			name := fmt.Sprint(p.program, " ", i+1)
 			program, err := s.Serve(ctx, name, path(p.program))
