@@ -13,6 +13,10 @@
 //	go daemon.Serve(ctx)
 //	err = host.Run(ctx, uri) // until ctx ends
 //
+// Agents run in this process then, where one that computes takes the processors from your other
+// objects.  With [Options].Runner they run in a process of their own, which leaves the processors
+// to others.  "pyro-cluster agent host" does that.
+//
 // # Where an agent is
 //
 // The name server has an entry for each agent, agent.ID, with its host, its state and how often
@@ -44,5 +48,4 @@
 //     ([Host.keepState]).
 //   - Messages between hosts: with the entries as the only way, there is no moment in which an
 //     agent is at two hosts or at none.
-//   - Modules that run in the process of the host, unless asked for ([Options].Runner).
 package agents

@@ -20,8 +20,8 @@ import (
 
 // Options set up a [Host].  All but Signers are useful when zero.
 type Options struct {
-	// Signers are those whose modules the host takes.  Whatever an agent uses is counted for its
-	// signer.
+	// Signers are those whose modules the host takes.  Memory, Time and Calls bound each visit.
+	// Running, Visits and PerSigner bound what the agents of one signer have together.
 	Signers Signers
 	// May is what agents may do here at most, such as "call:stock.*".  Nil means to call everything
 	// that their signers allow.  The services of nodes, whose names begin with "Pyro.", are never

@@ -245,6 +245,9 @@ func TestAgentsSurvive(t *testing.T) {
 	for _, late := range l.Late {
 		t.Errorf("a host went on with an agent that another one had: %s", late)
 	}
+	if *agentCount >= 1000 && done["kill"]+done["pause"] == 0 { // fewer may end before the first fault
+		t.Error("no host was killed or paused")
+	}
 	t.Logf("%d hops in %v, with these faults: %v", len(l.Hops), took.Round(time.Millisecond), done)
 }
 

@@ -76,7 +76,7 @@ func New(ctx context.Context, dir string) (*Sandbox, error) {
 // and again, so that [endWithContext] can end the module.  The calls also let the garbage collector
 // and other goroutines in between: compiled code cannot be interrupted elsewhere.
 //
-// The engine's own way (WithCloseOnContextDone) takes some 50 ns at each turn of a loop.
+// The engine's own way (WithCloseOnContextDone) takes 30 to 50 ns at each turn of a loop.
 const checkName = "check"
 
 // endWithContext ends a module whose context has ended, as soon as it calls any function of the

@@ -322,3 +322,47 @@ func TestPrivateMemoryIsLimited(t *testing.T) {
 		}
 	}
 }
+
+// The memory of large states is used again, and each visit has its own state and no more.
+func TestLargeStatesStayApart(t *testing.T) {
+	t.Parallel()
+	grow := concat(i32(3), []byte{0x40, 0}, drop()) // memory.grow
+	// It takes its state to address 0, and ends with that and the length that it is told again.
+	passes := assemble([]imported{function("state", 0), {Module, "take", 1, false}, function("end", 1)}, "",
+		grow, call(0), drop(), i32(0), call(1), i32(0), call(0), call(2), drop())
+	keeps := assemble(nil, "") // it ends with the very state that it got
+	for name, r := range runners(t) {
+		for i := range 12 {
+			module := [][]byte{keeps, passes, passes}[i%3]
+			v := visitOf(module)
+			v.Limits.Message = 1 << 20
+			want := strings.Repeat(string(rune('a'+i)), 3*largeText-i%4*largeText/2)
+			v.State = []byte(want)
+			if outcome, err := r.Run(t.Context(), v, &fakeWorld{module: module}); err != nil || string(outcome.State) != want {
+				t.Errorf("in %s, visit %d: got %d bytes that differ from its %d, %v", name, i, len(outcome.State), len(want), err)
+			}
+		}
+	}
+}
+
+// BenchmarkTurn measures a turn of a loop that counts in memory.
+func BenchmarkTurn(b *testing.B) {
+	const turns = 10_000_000
+	counter := concat(i32(1024), []byte{0x28, 2, 0}) // i32.load
+	module := assemble(nil, "", []byte{0x03, 0x40},  // loop
+		i32(1024), counter, i32(1), []byte{0x6a, 0x36, 2, 0}, // i32.add, i32.store
+		counter, i32(turns), []byte{0x48, 0x0d, 0, 0x0b}) // i32.lt_s, br_if 0, end
+	s, err := New(b.Context(), "")
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer s.Close()
+	v := visitOf(module)
+	v.Limits.Time = time.Minute
+	for b.Loop() {
+		if _, err := s.Run(b.Context(), v, &fakeWorld{module: module}); err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed())/float64(b.N)/turns, "ns/turn")
+}
