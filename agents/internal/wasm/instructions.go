@@ -173,10 +173,9 @@ const tank = 1 << 18
 
 // charge writes code that takes fuel, and calls the check when none is left.
 //
-// A charge takes the size of the function.  Only loops, calls and returns lead back in the code.
-// So there is one where a turn of a loop begins, where a function begins, and where a function ends
-// that may have called another.  Without the last one, a deep recursion would run the rest of all
-// its functions without a check.
+// A charge takes the size of the function.  There is one where a turn of a loop begins, where a
+// function begins, and where a function ends that may have called another.  All three are needed:
+// with them no more than a function's own code runs from one charge to the next.
 func (r *rewriter) charge() {
 	r.putWith(opGlobalGet, r.fuel)
 	r.put(opI64Const)

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// maxAddressBytes is as much as the messages between nodes take.
+// maxAddressBytes is as much as the handshake between nodes takes (maxString in package cluster).
 const maxAddressBytes = 512
 
 // CheckAddress returns the host of a host:port address.  It refuses addresses that cannot be

@@ -15,6 +15,9 @@ const (
 
 // poller waits for a connection without sleeping, as long as that mostly works.  Between nodes that
 // are far apart it hardly ever polls.
+//
+// Package core has a poller of its own, which reads as it polls.  This one only looks, so it also
+// works below TLS.
 type poller struct {
 	ask    func(time.Duration) bool // see asker; nil if the connection is not polled
 	time   time.Duration

@@ -8,7 +8,7 @@
 //   - It writes in the background only while no entry can be committed without another voter.
 //   - While it leads, raft hears that a follower has an entry only after [Writer.Await] has
 //     returned for that entry.  So nothing is committed that the leader does not have on its disk.
-//   - When it follows again, it answers entries only after [Writer.Wait] has returned.
+//   - When it follows again, it answers entries only after the write under way has ended.
 //
 // After a crash followers may have an entry that the leader has lost.  That entry was not
 // committed, and the next leader commits it or replaces it, as any other.
