@@ -103,6 +103,20 @@ func packedServant() *expose.Servant {
 	)}
 }
 
+// A reply does not wait for a later call that takes long, though no further request comes.
+func TestReplyBeforeLongCall(t *testing.T) {
+	t.Parallel()
+	d := serve(t, DaemonOptions{})
+	if _, err := d.Register("packed", packedServant(), expose.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	c := connectPacked(t, d, "packed")
+	c.sendBytes(packed(wire.PackedInvoke, c.call(1, "add", 20, 22), c.call(2, "wait")))
+	if got := c.answers(1); got[1] != int64(42) {
+		t.Errorf("got %v, want 42 for call 1", got)
+	}
+}
+
 // Calls in packed messages and in messages of their own are answered alike, whatever becomes of
 // them, and none keeps the others of its message waiting.
 func TestPackedCalls(t *testing.T) {

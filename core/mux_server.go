@@ -82,7 +82,8 @@ func (s *muxServer) lead(t *turn, next uint64) {
 			s.end()
 		}
 	}()
-	for goesOn := true; goesOn; {
+	// A goroutine that takes over has replies to write, and no further request need come.
+	for goesOn := s.flush(t, 0); goesOn; {
 		if s.In.Buffered() == 0 && len(s.packed) == 0 {
 			s.Trim()
 			if err := s.wait(); err != nil && s.isWaitedFor(err) {
