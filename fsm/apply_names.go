@@ -9,17 +9,20 @@ func (t *txn) register(c *Command) Code {
 	}
 	groups := groupsOf(tags)
 	asMember := slices.Contains(groups, c.Name)
-	old, isEntry := t.entries.get(c.Name)
+	isEntry := false
+	if c.Safe { // only then does it matter, and searching is most of the work
+		_, isEntry = t.entries.get(c.Name)
+	}
 	_, isGroup := t.groups.get(c.Name)
 	switch {
-	case c.Name == reservedName, c.Safe && isEntry, c.Safe && isGroup && !asMember:
+	case c.Name == reservedName, isEntry, c.Safe && isGroup && !asMember:
 		return AlreadyRegistered
 	case t.anyIsEntry(groups):
 		return AlreadyRegistered
 	case asMember:
 		t.registerMember(c, tags, groups)
 	default:
-		t.registerEntry(c, old, tags, groups)
+		t.registerEntry(c, tags, groups)
 	}
 	return OK
 }
@@ -43,18 +46,18 @@ func (t *txn) setGroupTags(g *Group, tags []string) {
 	t.note(Change{Kind: ChangeNameTags, Name: g.Name, Entry: changed.asEntry(), OldEntry: g.asEntry()})
 }
 
-// registerEntry registers a plain name.  old is the entry that has the name so far, or nil.
-func (t *txn) registerEntry(c *Command, old *Entry, tags, groups []string) {
+// registerEntry registers a plain name.
+func (t *txn) registerEntry(c *Command, tags, groups []string) {
 	t.endGroup(c.Name)
 	e := &Entry{Name: c.Name, URI: c.URI, Tags: t.tags.share(tags), Created: t.revision, Modified: t.revision, Lease: t.lease}
-	if old != nil {
+	var old *Entry
+	if t.entries, old = t.entries.swap(c.Name, e); old != nil {
 		e.Created = old.Created
 		t.keep(entryOf(c.Name), old.Lease, t.lease)
 		t.leaveAll(c.Name, missing(groupsOf(old.Tags), groups))
 	} else {
 		t.keep(entryOf(c.Name), "", t.lease)
 	}
-	t.entries = t.entries.put(c.Name, e)
 	t.note(Change{Kind: ChangeNameSet, Name: c.Name, Entry: e, OldEntry: old})
 	for _, g := range groups {
 		t.join(g, Member{ID: c.Name, URI: c.URI, ByTag: true, Primary: asksForPrimary(tags, g)})

@@ -46,17 +46,16 @@ func (s *sessions) lookup(id string) session {
 // put stores a session that was used at the time now.  If there are too many sessions or results
 // then, it ends the least recently used ones.
 func (s *sessions) put(id string, p session, now int64) {
-	old, known := s.byID.get(id)
-	if known {
+	var old *session
+	if s.byID, old = s.byID.swap(id, &p); old != nil {
 		s.results -= old.results.len()
 	}
-	if !known || now-p.used >= sessionRenew {
+	if old == nil || now-p.used >= sessionRenew {
 		s.queue = s.queue.remove(p.queued) // key 0 is never given
 		s.tickets++
 		p.queued, p.used = s.tickets, now
 		s.queue = s.queue.put(p.queued, id)
 	}
-	s.byID = s.byID.put(id, &p)
 	s.results += p.results.len()
 	for s.byID.len() > maxSessions || s.results > maxResults && s.byID.len() > 1 {
 		s.dropFirst()

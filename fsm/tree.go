@@ -44,15 +44,28 @@ const (
 func (t tree[K, V]) len() int { return t.count }
 
 // find returns the place of key in a leaf, or where it would be.
-func (n *treeNode[K, V]) find(key K) (int, bool) { return slices.BinarySearch(n.keys, key) }
+func (n *treeNode[K, V]) find(key K) (int, bool) {
+	i := after(n.keys, key)
+	if i > 0 && n.keys[i-1] == key {
+		return i - 1, true
+	}
+	return i, false
+}
 
 // branch returns the place of the child that key belongs to.
-func (n *treeNode[K, V]) branch(key K) int {
-	i, found := slices.BinarySearch(n.keys[1:], key)
-	if found {
-		i++
+func (n *treeNode[K, V]) branch(key K) int { return after(n.keys[1:], key) }
+
+// after returns how many of the sorted keys are not larger than key.
+func after[K cmp.Ordered](keys []K, key K) int {
+	low, high := 0, len(keys)
+	for low < high {
+		if middle := int(uint(low+high) / 2); keys[middle] <= key {
+			low = middle + 1
+		} else {
+			high = middle
+		}
 	}
-	return i
+	return low
 }
 
 func (t tree[K, V]) get(key K) (V, bool) {
@@ -89,11 +102,18 @@ func (t tree[K, V]) last() V {
 }
 
 func (t tree[K, V]) put(key K, value V) tree[K, V] {
+	t, _ = t.swap(key, value)
+	return t
+}
+
+// swap is put that also returns the value that key had, or the zero value.
+func (t tree[K, V]) swap(key K, value V) (_ tree[K, V], old V) {
 	if t.root == nil {
 		t.root = &treeNode[K, V]{edit: t.edit}
 	}
 	t.root = t.root.editable(t.edit)
-	if t.root.put(t.edit, key, value) {
+	old, added := t.root.put(t.edit, key, value)
+	if added {
 		t.count++
 	}
 	if len(t.root.keys) > maxKeys {
@@ -102,7 +122,7 @@ func (t tree[K, V]) put(key K, value V) tree[K, V] {
 		}
 		t.root.split(0, key)
 	}
-	return t
+	return t, old
 }
 
 // editable returns n if it was made under the same mark, else a copy.
@@ -134,25 +154,26 @@ func insert[T any](s []T, i int, v T) []T {
 	return slices.Insert(s, i, v)
 }
 
-// put changes n, which must be editable, and reports whether the key is new.
-func (n *treeNode[K, V]) put(edit uint64, key K, value V) (added bool) {
+// put changes n, which must be editable.  It returns the old value, and whether the key is new.
+func (n *treeNode[K, V]) put(edit uint64, key K, value V) (old V, added bool) {
 	if n.children == nil {
 		i, found := n.find(key)
 		if found {
+			old = n.values[i]
 			n.keys[i], n.values[i] = key, value // the old key may keep memory of the old value
-			return false
+			return old, false
 		}
 		n.keys, n.values = insert(n.keys, i, key), insert(n.values, i, value)
-		return true
+		return old, true
 	}
 	i := n.branch(key)
 	child := n.children[i].editable(edit)
 	n.children[i] = child
-	added = child.put(edit, key, value)
+	old, added = child.put(edit, key, value)
 	if len(child.keys) > maxKeys {
 		n.split(i, key)
 	}
-	return added
+	return old, added
 }
 
 // split moves a part of child i to a new child after it.  If the key that was added is the child's
