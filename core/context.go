@@ -227,6 +227,13 @@ func WithAnnotations(ctx context.Context, a Annotations) context.Context {
 	return ctx
 }
 
+// WithAnnotation is [WithAnnotations] for a single annotation, and costs less.
+func WithAnnotation(ctx context.Context, id string, data []byte) context.Context {
+	ctx, out := outgoing.Extend(ctx)
+	out.Annotate(id, data)
+	return ctx
+}
+
 // WithReplyAnnotations returns a context whose calls store the annotations of their replies in a:
 // one call after the other, as each overwrites what the one before left.  A call without a reply
 // leaves a as it was.

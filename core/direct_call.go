@@ -35,8 +35,8 @@ func (c *directCall) deadline() time.Time {
 	return wire.ProgramStart.Add(time.Duration(c.timing>>callDeadline) * time.Millisecond)
 }
 
-func (c *directCall) setDeadline(t time.Time) {
-	ms := max(t.Sub(wire.ProgramStart).Milliseconds()+1, 1)
+func (c *directCall) setDeadline(wait time.Duration) {
+	ms := max((time.Duration(wire.Now())+wait).Milliseconds()+1, 1)
 	c.timing = uint64(ms)<<callDeadline | c.timing&(1<<callDeadline-1)
 }
 
@@ -124,7 +124,7 @@ func (c *directCall) Value(key any) any {
 
 // late returns an error if nobody waits for the call any more.
 func (c *directCall) late() error {
-	if c.bounded() && !time.Now().Before(c.deadline()) {
+	if c.bounded() && time.Until(c.deadline()) <= 0 {
 		return errLate
 	}
 	return nil
@@ -180,7 +180,7 @@ func (c *directCall) annotate(m *wire.Message) {
 		c.annotations = string(m.Annotations)
 	}
 	if wait, ok := m.Patience(); ok {
-		c.setDeadline(time.Now().Add(wait))
+		c.setDeadline(wait)
 	}
 }
 

@@ -34,7 +34,10 @@ func newMembers(v any, object string) (*members, error) {
 // declare takes the contracts of the methods.
 func (m *members) declare(contracts map[string]expose.Contract) {
 	m.Contracts = contracts
-	for _, c := range contracts {
+	for name, c := range contracts {
+		if known := m.methods.Named(name); known != nil {
+			known.Repeatable = !known.Oneway && (c.Repeat() == expose.Idempotent || c.Repeat() == expose.ReadOnly)
+		}
 		m.limited = m.limited || c.Deadline() > 0
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/interrupt"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
@@ -66,6 +67,8 @@ type muxConn struct {
 
 	checking sync.Mutex // held while a goroutine looks whether the connection can be used
 
+	answered atomic.Int64 // the [wire.Instant] of the latest reply to a method that may be repeated
+
 	in       replyReader // only the leader may touch it
 	scatters bool        // what is written may be in several pieces of memory, and writing may be interrupted
 
@@ -102,7 +105,10 @@ func newMuxConn(c *clientConn) *muxConn {
 	m.watch.init(m)
 	m.room.L = &m.mu
 	m.slots.Store(new([]*slot))
-	c.In.PollTime = c.proxy.opts.PollTime
+	if c.In.PollTime = c.proxy.opts.PollTime; c.In.PollTime <= 0 && m.scatters && c.quiet != nil {
+		c.In.UseSocket()
+		m.in.send = m.in.push
+	}
 	return m
 }
 
@@ -351,7 +357,7 @@ func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	m.flushing.Store(true)
 	m.mu.Unlock()
 	parts := net.Buffers{out[:cut], large, out[cut:]}
-	n, err := m.writeParts(ctx, &parts)
+	n, err := interrupt.Write(ctx, m.c.Socket, &parts)
 	m.mu.Lock()
 	m.written += uint64(n)
 	if err != nil && ctx.Err() != nil && wire.IsTimeout(err) {
@@ -361,24 +367,6 @@ func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	}
 	m.wroteLocked(out, err)
 	m.writeLocked()
-}
-
-// writeParts writes until ctx ends; what is left then is in parts.
-func (m *muxConn) writeParts(ctx context.Context, parts *net.Buffers) (int64, error) {
-	if ctx.Done() != nil {
-		cut := make(chan struct{})
-		stop := context.AfterFunc(ctx, func() {
-			m.c.Socket.SetWriteDeadline(wire.LongAgo)
-			close(cut)
-		})
-		defer func() {
-			if !stop() {
-				<-cut
-				m.c.Socket.SetWriteDeadline(time.Time{})
-			}
-		}()
-	}
-	return parts.WriteTo(m.c.Socket)
 }
 
 // writeRest writes the buffer for callers who do not; m.flushing is set.
@@ -544,9 +532,13 @@ func (e writeError) Unwrap() error { return e.error }
 // await waits for the reply of s, and reads it if nobody else reads.
 func (m *muxConn) await(ctx context.Context, s *slot) error {
 	if !m.leading.Load() && m.leading.CompareAndSwap(false, true) {
-		m.in.leadUntil(ctx, s)
-		m.in.handOver()
+		m.in.leadUntil(ctx, s, nil)
 	}
+	return s.follow(ctx, m)
+}
+
+// follow waits until a leader has read the reply of s.
+func (s *slot) follow(ctx context.Context, m *muxConn) error {
 	if s.own {
 		s.own = false
 		return s.err

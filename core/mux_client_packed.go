@@ -8,6 +8,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
+// rowGap is for how long after a reply a call that may be repeated does not look whether the server
+// has closed the connection.  The end of a connection takes about as long to come over a network,
+// so no caller can count on that look.
+const rowGap = 50 * time.Microsecond
+
 // callPacked makes a call in a packed message, and stores its error in err. It returns false if
 // nothing was sent: the call has to go in a message of its own, or on another connection.
 //
@@ -38,7 +43,8 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		}
 	}
 	oneway := v.flags&wire.FlagOneway != 0 || method.Oneway && !m.c.proxy.opts.AwaitOneway
-	if !(oneway && m.flushing.Load()) && !m.isQuiet() {
+	inRow := method.Repeatable && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < rowGap
+	if !(oneway && m.flushing.Load()) && !inRow && !m.isQuiet() {
 		return false
 	}
 	m.mu.Lock()
@@ -73,11 +79,12 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		v.setValue(nil)
 		return true
 	}
-	m.flushLocked(ctx, others)
-	m.mu.Unlock()
-	if e := m.await(ctx, s); e != nil {
+	if e := m.in.askLocked(ctx, s, others); e != nil {
 		*err = m.brokenBy(ctx, s, e)
 		return !m.release(ctx, *err)
+	}
+	if method.Repeatable {
+		m.answered.Store(int64(wire.Now()))
 	}
 	if s.Bad == nil && m.in.IsPacked(&s.Head) && carried.Reply == nil {
 		v.received += wire.PackedValueBytes + len(s.Body)

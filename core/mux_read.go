@@ -18,6 +18,7 @@ type replyReader struct {
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
 
 	interrupt interrupt.Reads // for callers that lead
+	send      func()          // push, allocated once; nil if callers have to write before they begin to read
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
 	rest   int            // steps for which there are no waves
@@ -62,21 +63,62 @@ func (r *replyReader) dropStream(s *slot) {
 	}
 }
 
-// leadUntil reads until the call of s has ended or ctx has.
-func (r *replyReader) leadUntil(ctx context.Context, s *slot) {
+// askLocked has the request of s written, unlocks the connection, and waits for the reply.  others
+// is what [slot.begin] has returned.  A caller that is alone writes when it is ready to read, which
+// spares it a read that finds nothing.
+func (r *replyReader) askLocked(ctx context.Context, s *slot, others bool) error {
 	m := r.m
+	if others || r.send == nil || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
+		m.flushLocked(ctx, others)
+		m.mu.Unlock()
+		return m.await(ctx, s)
+	}
+	m.flushing.Store(true)
+	m.mu.Unlock()
+	r.leadUntil(ctx, s, r.send)
+	return s.follow(ctx, m)
+}
+
+// push writes what the socket takes at once, and leaves the rest to another goroutine.
+// m.flushing is set.
+func (r *replyReader) push() {
+	m := r.m
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.out) > 0 && m.err == nil && m.scatters {
+		out := m.takeLocked()
+		m.mu.Unlock()
+		n := m.c.Push(out)
+		m.mu.Lock()
+		if m.written += uint64(n); n < len(out) {
+			m.putBackLocked(out[n:])
+		}
+		m.wroteLocked(out, nil)
+	}
+	if len(m.out) > 0 || m.retired { // to end the connection would wait for the caller's own read
+		go m.writeRest()
+	} else {
+		m.writeLocked() // only gives up the right to write
+	}
+}
+
+// leadUntil reads until the call of s has ended or ctx has, and then hands over.  send, if not nil,
+// writes the request first.
+func (r *replyReader) leadUntil(ctx context.Context, s *slot, send func()) {
+	defer r.handOver()
 	if ctx.Done() != nil {
 		r.interrupt.Begin(ctx)
 		defer r.interrupt.End()
 	}
-	for !s.own && s.state.Load() == slotWaiting {
-		if _, err := r.step(s); err != nil {
-			if ctx.Err() != nil && wire.IsTimeout(err) {
-				return
-			}
-			m.fail(err)
-			return
-		}
+	var err error
+	if send != nil {
+		err = r.m.c.In.FillAfter(send)
+	}
+	for err == nil && !s.own && s.state.Load() == slotWaiting {
+		_, err = r.step(s)
+	}
+	if err != nil && (ctx.Err() == nil || !wire.IsTimeout(err)) {
+		r.m.fail(err)
 	}
 }
 
@@ -233,22 +275,6 @@ func (r *replyReader) wave(callers []*slot) bool {
 	if time.Duration(wire.Now()-began) > slowWave {
 		r.rest = waveRest // the callers compute between their calls, or the processors are busy
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.out) > 0 && m.err == nil && m.scatters {
-		out := m.takeLocked()
-		m.mu.Unlock()
-		n := m.c.Push(out)
-		m.mu.Lock()
-		if m.written += uint64(n); n < len(out) {
-			m.putBackLocked(out[n:])
-		}
-		m.wroteLocked(out, nil)
-	}
-	if len(m.out) > 0 {
-		go m.writeRest()
-	} else {
-		m.writeLocked() // only gives up the right to write
-	}
+	r.push()
 	return true
 }

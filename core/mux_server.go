@@ -51,6 +51,7 @@ func newMuxServer(c *serverConn) *muxServer {
 	s := &muxServer{serverConn: c, room: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.out.Init(c.Conn)
 	s.TakeOver = s.takeOver
+	s.In.UseSocket()
 	return s
 }
 

@@ -563,7 +563,7 @@ func (c *clientConn) readKept(m wire.Message) {
 	}
 	c.kept = answers.NewCaller(data)
 	for name, contract := range c.members.Contracts {
-		if known := c.members.methods.Find(name); known != nil && contract.Repeat() == expose.Once {
+		if known := c.members.methods.Named(name); known != nil && contract.Repeat() == expose.Once {
 			known.Kept = !known.Oneway
 		}
 	}

@@ -38,7 +38,7 @@ func NumberOf(info *core.CallInfo) (n Number, ok bool, err error) {
 // Context returns a context whose call has the number.  A [Proxy] gives numbers by itself; this is
 // for programs that make a call again after a restart, and know which number it had.
 func (n Number) Context(ctx context.Context) context.Context {
-	ctx = core.WithAnnotations(ctx, core.Annotations{NumberAnnotation: n.annotation()})
+	ctx = core.WithAnnotation(ctx, NumberAnnotation, n.annotation())
 	return context.WithValue(ctx, numberKey{}, n)
 }
 
@@ -59,13 +59,13 @@ type Numbers struct {
 // numbering is that of one session.  Its fields belong to Numbers.mu.
 type numbering struct {
 	id       [16]byte
-	last     uint64          // number given last
-	floor    uint64          // all numbers below are of calls that ended
-	underWay map[uint64]bool // calls that did not end
+	last     uint64            // number given last
+	floor    uint64            // all numbers below are of calls that ended
+	underWay [MaxUnderWay]bool // calls that did not end, by the remainders of their numbers
 }
 
 func newNumbering() *numbering {
-	s := &numbering{floor: 1, underWay: map[uint64]bool{}}
+	s := &numbering{floor: 1}
 	// It never fails: the program would end instead.
 	_, _ = rand.Read(s.id[:])
 	return s
@@ -81,7 +81,7 @@ func (n *Numbers) Next() (number Number, end func()) {
 	}
 	s := n.current
 	s.last++
-	s.underWay[s.last] = true
+	s.underWay[s.last%MaxUnderWay] = true
 	number = Number{s.id, s.last, s.floor}
 	return number, func() { n.end(s, number.Sequence) }
 }
@@ -89,8 +89,10 @@ func (n *Numbers) Next() (number Number, end func()) {
 func (n *Numbers) end(s *numbering, sequence uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	delete(s.underWay, sequence)
-	for s.floor <= s.last && !s.underWay[s.floor] {
+	if sequence >= s.floor { // or else it has ended before, and another call may have its place
+		s.underWay[sequence%MaxUnderWay] = false
+	}
+	for s.floor <= s.last && !s.underWay[s.floor%MaxUnderWay] {
 		s.floor++
 	}
 }

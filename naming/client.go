@@ -373,6 +373,7 @@ func findEntry(ctx context.Context, c *Client, name string) (Entry, error) {
 		return Entry{}, err
 	}
 	d := &call.Result
+	d.ShareTexts()
 	tags := make([]string, max(d.List()-2, 0))
 	uri, revision := d.String(), d.Uint64()
 	for i := range tags {
@@ -486,10 +487,14 @@ func (c *Client) entries(ctx context.Context, call *core.Invocation) (iter.Seq2[
 			}
 			own := room[:n:n]
 			room = room[copy(own, rest[2:]):]
-			e, err := newEntry(rest[0], rest[1], own)
+			if n == 0 {
+				own = nil
+			}
+			name := rest[0]
+			uri, err := python.ParseURI(rest[1])
 			if rest = rest[2+n:]; err != nil {
-				c.opts.Logger.Warn("entry left out", "error", err)
-			} else if !yield(e.Name, e) {
+				c.opts.Logger.Warn("entry left out", "name", name, "error", err)
+			} else if !yield(name, Entry{Name: name, URI: uri, Tags: own}) {
 				return
 			}
 		}

@@ -88,7 +88,7 @@ const consistencyAnnotation = "PCRC"
 
 // WithConsistency returns a context whose lookups and lists are as new as c says.
 func WithConsistency(ctx context.Context, c Consistency) context.Context {
-	return core.WithAnnotations(ctx, core.Annotations{consistencyAnnotation: []byte(c.String())})
+	return core.WithAnnotation(ctx, consistencyAnnotation, []byte(c.String()))
 }
 
 // readStore reads the store as the caller wants it, or else as this node is set up.

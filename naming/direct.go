@@ -99,13 +99,13 @@ func (s directServant) entry(ctx context.Context, args *expose.Decoder, result *
 	if err != nil {
 		return err
 	}
-	f, ok := s.find(v, name)
+	f, revision, ok := s.find(v, name)
 	if !ok {
 		return unknownName(name)
 	}
 	result.Tuple(2 + len(f.tags))
 	result.String(f.uri)
-	result.Uint64(revisionOf(v, name))
+	result.Uint64(revision)
 	for _, tag := range f.tags {
 		result.String(tag)
 	}

@@ -301,24 +301,24 @@ type found struct {
 	tags []string
 }
 
-// find returns what name stands for.
-func (s *Server) find(v *fsm.View, name string) (found, bool) {
+// find returns what name stands for, and the revision of its last change.
+func (s *Server) find(v *fsm.View, name string) (f found, revision uint64, ok bool) {
 	if name == ObjectID {
-		return s.own(), true
+		return s.own(), 0, true
 	}
 	if isReplicated(v, name) {
-		return found{name, s.replicatedHere(name).String(), nil}, true
+		return found{name, s.replicatedHere(name).String(), nil}, revisionOf(v, name), true
 	}
 	if e, ok := v.Entry(name); ok {
-		return found{name, e.URI, e.Tags}, true
+		return found{name, e.URI, e.Tags}, e.Modified, true
 	}
 	if g, ok := v.Group(name); ok {
-		return found{name, pick(&g).URI, g.Tags}, true
+		return found{name, pick(&g).URI, g.Tags}, g.Version, true
 	}
 	if s.isEvents(name) {
-		return found{name, s.eventsURI(name), []string{serviceTags[name]}}, true
+		return found{name, s.eventsURI(name), []string{serviceTags[name]}}, 0, true
 	}
-	return found{}, false
+	return found{}, 0, false
 }
 
 // serviceTags are the metadata of what every node has.
@@ -440,7 +440,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, ok := s.find(v, name)
+	f, revision, ok := s.find(v, name)
 	if !ok {
 		return nil, unknownName(name)
 	}
@@ -454,7 +454,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 	}
 	switch {
 	case args[1] == any(withRevision):
-		return python.Tuple{uri, tagsFor(isPyro4(ctx), f.tags), revisionOf(v, name)}, nil
+		return python.Tuple{uri, tagsFor(isPyro4(ctx), f.tags), revision}, nil
 	case withTags:
 		return python.Tuple{uri, tagsFor(isPyro4(ctx), f.tags)}, nil
 	}
@@ -979,7 +979,7 @@ func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
 	if g, ok := v.Group(name); ok {
 		return g, nil
 	}
-	f, ok := s.find(v, name)
+	f, _, ok := s.find(v, name)
 	if !ok {
 		return fsm.Group{}, unknownName(name)
 	}

@@ -1,12 +1,15 @@
 package python
 
 import (
+	"math"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
 )
 
 // URI is Pyro's address of an object, a comparable value.  The wire forms are
@@ -41,6 +44,31 @@ const unixPrefix = "./u:"
 // number from 0 to 65535, a host must not be empty, and nothing may follow an IPv6 address but a
 // port.  The error is a PyroError with Pyro5's text.
 func ParseURI(s string) (URI, error) {
+	if object, host, port := splitUsual(s); port > 0 {
+		return URI{Protocol: ProtocolObject, Object: object, Host: host, Port: port}, nil
+	}
+	return parseAny(s)
+}
+
+// splitUsual splits PYRO:object@host:port in plain ASCII.  Nearly all URIs are of that form, and
+// lists have thousands.  The port is 0 for anything else.
+func splitUsual(s string) (object, host string, port int) {
+	s, ok := strings.CutPrefix(s, ProtocolObject+":")
+	at, colon := strings.IndexByte(s, '@'), len(s)-1
+	for unit := 1; colon > 0 && s[colon]-'0' <= 9 && unit <= 10000; colon, unit = colon-1, 10*unit {
+		port += int(s[colon]-'0') * unit
+	}
+	if !ok || at < 1 || colon <= at+1 || s[colon] != ':' || port > math.MaxUint16 || !bounds.IsGraphicASCII(s) {
+		return "", "", 0
+	}
+	if host = s[at+1 : colon]; host[0] == '[' || host[0] == '.' || strings.IndexByte(host, ':') >= 0 {
+		return "", "", 0
+	}
+	return s[:at], host, port
+}
+
+// parseAny is ParseURI for all forms.
+func parseAny(s string) (URI, error) {
 	protocol, object, location, err := splitURI(s)
 	if err != nil {
 		return URI{}, err
@@ -87,9 +115,6 @@ func splitURI(s string) (protocol, object, location string, err error) {
 	if strings.ContainsRune(rest, '\n') {
 		return "", "", "", PyroError.New("invalid uri")
 	}
-	if at := strings.IndexByte(rest, '@'); at > 0 && at+1 < len(rest) && isGraphicASCII(rest[:at]) {
-		return protocol, rest[:at], rest[at+1:], nil // as nearly all are, and lists have thousands
-	}
 	for i, r := range rest {
 		if r == '@' && i > 0 && i+1 < len(rest) {
 			return protocol, rest[:i], rest[i+1:], nil
@@ -102,15 +127,6 @@ func splitURI(s string) (protocol, object, location string, err error) {
 		return "", "", "", PyroError.New("invalid uri")
 	}
 	return protocol, rest, "", nil
-}
-
-func isGraphicASCII(s string) bool {
-	for i := range len(s) {
-		if s[i] <= ' ' || s[i] > '~' {
-			return false
-		}
-	}
-	return true
 }
 
 func notLetter(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') }
@@ -181,6 +197,10 @@ func splitHost(s string) (host, port string, err error) {
 func (u URI) String() string {
 	if u == (URI{}) {
 		return ""
+	}
+	if u.Socket == "" && u.Host != "" && strings.IndexByte(u.Host, ':') < 0 { // with one allocation
+		var digits [8]byte
+		return u.Protocol + ":" + u.Object + "@" + u.Host + ":" + string(strconv.AppendInt(digits[:0], int64(u.Port), 10))
 	}
 	s := u.Protocol + ":" + u.Object
 	if location := u.Location(); location != "" {

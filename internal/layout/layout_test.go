@@ -42,7 +42,7 @@ var allowed = map[string][]string{
 	"core/internal/traceback":  {"core/python"},
 	"core/internal/trust":      {"core/internal/wire"},
 	"core/internal/mutate":     {},
-	"core/internal/wire":       {"core/internal/buffers", "core/internal/bounds", "core/internal/msgpack", "core/python"},
+	"core/internal/wire":       {"core/internal/buffers", "core/internal/bounds", "core/internal/msgpack", "core/python", "internal/socket"},
 
 	"core/pipeline": {"core", "core/expose", "core/internal/buffers", "core/internal/connect", "core/internal/dial", "core/internal/relay", "core/internal/wire", "core/python"},
 
@@ -52,17 +52,17 @@ var allowed = map[string][]string{
 	"fsm":            {},
 	"acl":            {"core", "core/auth", "core/python", "events/topic", "naming"},
 	"failover":       {"core", "core/expose", "core/once", "core/python"},
-	"naming":         {"core", "core/expose", "core/python", "failover", "fsm", "internal/patience", "core/python/re", "internal/session"},
-	"events":         {"core", "core/expose", "core/python", "events/topic", "failover", "fsm", "internal/patience", "internal/session"},
+	"naming":         {"core", "core/expose", "core/python", "failover", "fsm", "internal/patience", "core/python/re", "internal/session", "internal/beat"},
+	"events":         {"core", "core/expose", "core/python", "events/topic", "failover", "fsm", "internal/patience", "internal/session", "internal/beat"},
 	"events/topic":   {"core/python/re"},
 	"replica":        {"core", "core/expose", "core/python", "events", "failover", "naming"},
 	"agents":         {"acl", "agents/internal/sandbox", "agents/internal/wasm", "core", "core/expose", "core/python", "events", "failover", "naming"},
-	"cluster":        {"cluster/internal/ballot", "cluster/internal/compact", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/frames", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/overlap", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener", "internal/patience"},
+	"cluster":        {"cluster/internal/ballot", "cluster/internal/compact", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/frames", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/overlap", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener", "internal/patience", "internal/beat", "internal/socket"},
 	"tracing":        {"core", "core/python", "failover"},
 	"metrics":        {"core", "core/python", "failover"}, // for programs that use the library: no raft comes with it
 	"metrics/node":   {"cluster", "events", "fsm", "replica/conductor"},
 
-	"console": {"fsm", "naming", "internal/diagnosis"}, // it sees the cluster through an interface
+	"console": {"fsm", "naming", "internal/diagnosis", "internal/beat"}, // it sees the cluster through an interface
 
 	"agents/agent":            {}, // it is compiled into each agent
 	"agents/internal/sandbox": {"agents/internal/wasm"},
@@ -74,14 +74,14 @@ var allowed = map[string][]string{
 	"cluster/internal/dead":      {},
 	"cluster/internal/dialer":    {},
 	"cluster/internal/durable":   {},
-	"cluster/internal/frames":    {},
+	"cluster/internal/frames":    {"internal/beat"},
 	"cluster/internal/journal":   {"cluster/internal/durable"},
-	"cluster/internal/lessor":    {"fsm"},
+	"cluster/internal/lessor":    {"fsm", "internal/beat"},
 	"cluster/internal/overlap":   {},
-	"cluster/internal/pipeline":  {},
+	"cluster/internal/pipeline":  {"internal/beat"},
 	"cluster/internal/pledge":    {},
 	"cluster/internal/raftlog":   {},
-	"cluster/internal/retention": {"fsm"},
+	"cluster/internal/retention": {"fsm", "internal/beat"},
 	"cluster/internal/rounds":    {},
 	"cluster/internal/seal":      {},
 	"cluster/internal/segments":  {"cluster/internal/durable", "fsm"},
@@ -95,6 +95,8 @@ var allowed = map[string][]string{
 	"loadtest/ledger":            {},
 	"loadtest/fault":             {},
 	"internal/diagnosis":         {"naming"},
+	"internal/beat":              {},
+	"internal/socket":            {},
 	"internal/patience":          {},
 	"internal/session":           {"core", "failover"},
 	"loadtest/link":              {},
@@ -111,7 +113,7 @@ var allowed = map[string][]string{
 	"cmd/pyro-cluster/agents":    {"acl", "agents", "core", "core/expose", "events", "failover", "naming"},
 	"cmd/pyro-cluster/contracts": {"core"},
 	"cmd/pyro-cluster/topics":    {"events"},
-	"internal/memory":            {},
+	"internal/memory":            {"internal/beat"},
 	"cmd/pyro-cluster/exports":   {"cluster/backups", "core/python", "internal/pyrodb", "naming"},
 	"cmd/pyro-cluster/manual":    {},
 	"cmd/pyro-cluster/notify":    {},

@@ -23,6 +23,23 @@ func isShortASCII[T string | []byte](s T) bool {
 	return all&0x8080808080808080 == 0
 }
 
+// IsGraphicASCII reports whether s has at least eight bytes, none of which is a blank, a control
+// character or beyond ASCII.
+func IsGraphicASCII(s string) bool {
+	if len(s) < 8 {
+		return false
+	}
+	// A byte below '!' gets its highest bit by the subtraction, and one above '~' has it before or
+	// after the addition.  A carry into the next byte comes only from a byte that is found itself.
+	const ones = 0x0101010101010101
+	found := func(w uint64) uint64 { return w | (w - '!'*ones) | (w + ones) }
+	all := found(word(s[len(s)-8:]))
+	for ; len(s) > 8; s = s[8:] {
+		all |= found(word(s))
+	}
+	return all&(0x80*ones) == 0
+}
+
 // word returns the first eight bytes of s.  The compiler makes one instruction of it.
 func word[T string | []byte](s T) uint64 {
 	_ = s[7]

@@ -33,3 +33,18 @@ func BenchmarkIsUTF8(b *testing.B) {
 		})
 	}
 }
+
+func TestIsGraphicASCII(t *testing.T) {
+	t.Parallel()
+	for _, filler := range []string{"!", "~"} {
+		for c := range 256 {
+			for at := range 19 {
+				s := bytes.Repeat([]byte(filler), 19)
+				s[at] = byte(c)
+				if got, want := IsGraphicASCII(string(s)), '!' <= c && c <= '~'; got != want {
+					t.Fatalf("%q: got %v, want %v", s, got, want)
+				}
+			}
+		}
+	}
+}

@@ -1,8 +1,10 @@
-// Package interrupt ends a read from a connection when the context of its caller ends.
+// Package interrupt ends a read from a connection, or a write to it, when the context of its caller
+// ends.
 package interrupt
 
 import (
 	"context"
+	"net"
 	"sync"
 	"time"
 
@@ -87,4 +89,22 @@ func (r *Reads) stopLocked() {
 		r.stop()
 		r.stop = nil
 	}
+}
+
+// Write writes to conn until ctx ends; what is left then is in parts.
+func Write(ctx context.Context, conn net.Conn, parts *net.Buffers) (int64, error) {
+	if ctx.Done() != nil {
+		cut := make(chan struct{})
+		stop := context.AfterFunc(ctx, func() {
+			conn.SetWriteDeadline(wire.LongAgo)
+			close(cut)
+		})
+		defer func() {
+			if !stop() {
+				<-cut
+				conn.SetWriteDeadline(time.Time{})
+			}
+		}()
+	}
+	return parts.WriteTo(conn)
 }

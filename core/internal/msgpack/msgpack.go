@@ -144,7 +144,28 @@ func ScanFloat(b []byte) (v float64, size int) {
 
 // ScanText returns the text at the start of b and how many bytes it has with its length; 0 if there
 // is none. It is a part of b.
-func ScanText(b []byte) (text []byte, size int) { return scanBytes(b, IsText) }
+func ScanText(b []byte) (text []byte, size int) {
+	if start, end := shortText(b); end > 0 {
+		return b[start:end], end
+	}
+	return scanBytes(b, IsText)
+}
+
+// shortText returns where the text is that b begins with, if that has less than 256 bytes, as most
+// have.  Else end is 0.
+func shortText(b []byte) (start, end int) {
+	switch {
+	case len(b) < 2:
+	case b[0]&0xe0 == 0xa0:
+		start, end = 1, 1+int(b[0]&0x1f)
+	case b[0] == 0xd9:
+		start, end = 2, 2+int(b[1])
+	}
+	if end > len(b) {
+		return 0, 0
+	}
+	return start, end
+}
 
 // ScanBin is ScanText for bytes.
 func ScanBin(b []byte) (part []byte, size int) { return scanBytes(b, IsBin) }
@@ -309,7 +330,9 @@ func (c *Check) Skip(n uint64, depth int) error {
 	}
 	c.count += int(n)
 	for range n {
-		if err := c.value(depth); err != nil {
+		if _, end := shortText(c.Data[c.Pos:]); end > 0 && c.AnyText {
+			c.Pos += end
+		} else if err := c.value(depth); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 const (
@@ -39,7 +40,8 @@ type Conn struct {
 	ReadBounded  bool    // a read deadline is set
 	writeBounded Instant // the write deadline; 0 if none was set
 
-	pusher *pusher // nil before the first write
+	pusher *socket.Writer // nil before the first write
+	pushed net.Conn       // what pusher writes to; the connection may get another socket
 }
 
 // Memory is the memory for messages that somebody may have.
@@ -276,6 +278,17 @@ func (w *Conn) Write(b []byte) (n int, err error) {
 			return n, err
 		}
 	}
+}
+
+// Push writes as much of b as the socket takes at once, see [socket.Writer.Push].
+func (w *Conn) Push(b []byte) int {
+	if !Scatters(w.Socket) {
+		return 0
+	}
+	if w.pushed != w.Socket {
+		w.pusher, w.pushed = socket.NewWriter(w.Socket), w.Socket
+	}
+	return w.pusher.Push(b)
 }
 
 // Scatters reports whether a connection takes several pieces of memory with one system call, and

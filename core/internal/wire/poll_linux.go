@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 const (
@@ -65,7 +67,7 @@ type poller struct {
 func newPoller(src io.Reader) *poller {
 	p := &poller{}
 	if nc, ok := src.(net.Conn); ok {
-		p.conn, p.read = rawConn(nc), p.poll
+		p.conn, p.read = socket.Raw(nc), p.poll
 		_, p.tcp = nc.(*net.TCPConn)
 	}
 	return p
@@ -139,7 +141,7 @@ func (p *poller) isAmongFew() bool {
 func (p *poller) poll(fd uintptr) bool {
 	start := time.Now()
 	for i := 1; ; i++ {
-		n, err := readNow(fd, p.buf)
+		n, err := socket.ReadNow(fd, p.buf)
 		if err == nil && (i == 1 || time.Since(start) <= p.time) {
 			p.n, p.slow, p.gap = n, 0, 0
 			return true

@@ -2,7 +2,10 @@ package wire
 
 import (
 	"io"
+	"net"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 const (
@@ -15,6 +18,7 @@ const (
 // not: a server has thousands of connections of which most are idle.
 type Buffer struct {
 	src  io.Reader
+	fast *socket.Reader // in place of src, after UseSocket
 	b    []byte
 	r, w int // b[r:w] was read ahead
 	calm int // reads since one that needed a large buffer
@@ -106,7 +110,25 @@ func (rb *Buffer) EndPolling() {
 // read waits until src has something.
 func (rb *Buffer) read(p []byte) (int, error) {
 	rb.EndPolling()
+	if rb.fast != nil {
+		return rb.fast.Read(p)
+	}
 	return rb.src.Read(p)
+}
+
+// UseSocket has the buffer read with a [socket.Reader], if its source is a connection.
+func (rb *Buffer) UseSocket() {
+	if nc, ok := rb.src.(net.Conn); ok {
+		rb.fast = socket.NewReader(nc)
+	}
+}
+
+// FillAfter calls send and reads once, see [socket.Reader.ReadAfter].  It needs UseSocket, and a
+// buffer that is never polled.
+func (rb *Buffer) FillAfter(send func()) error {
+	n, err := rb.fast.ReadAfter(send, rb.Room())
+	rb.Add(n)
+	return err
 }
 
 // Room is where bytes can be read to, by others who then add them.
@@ -166,7 +188,7 @@ func (rb *Buffer) adapt() {
 
 // Split returns a buffer with what was read ahead; the old one keeps its memory.
 func (rb *Buffer) Split() *Buffer {
-	next := &Buffer{src: rb.src, b: make([]byte, len(rb.b)), PollTime: rb.PollTime, poller: rb.poller, Turn: rb.Turn, Calls: rb.Calls}
+	next := &Buffer{src: rb.src, fast: rb.fast, b: make([]byte, len(rb.b)), PollTime: rb.PollTime, poller: rb.poller, Turn: rb.Turn, Calls: rb.Calls}
 	next.w = copy(next.b, rb.b[rb.r:rb.w])
 	return next
 }

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 // socketPair returns the two ends of a connection over loopback.
@@ -73,7 +75,7 @@ func TestPollsAmongFew(t *testing.T) { // not parallel: the count of waits is th
 func lowWater(t *testing.T, nc net.Conn) (bytes int) {
 	t.Helper()
 	var err error
-	failed := rawConn(nc).Control(func(fd uintptr) {
+	failed := socket.Raw(nc).Control(func(fd uintptr) {
 		bytes, err = syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVLOWAT)
 	})
 	if failed != nil || err != nil {

@@ -13,11 +13,6 @@ func NewAsker(net.Conn) *Asker { return nil }
 
 func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) { return 0, 0, false }
 
-type pusher struct{}
-
-// Push writes nothing on this system.
-func (w *Conn) Push([]byte) int { return 0 }
-
 // QuietCheck is not available: a connection that the server closed is noticed by the write that
 // fails.
 func QuietCheck(net.Conn) func() bool { return nil }

@@ -5,6 +5,8 @@ package wire
 import (
 	"net"
 	"syscall"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 // MaxAsk is up to how many bytes a request is sent by an asker.
@@ -30,7 +32,7 @@ type Asker struct {
 
 // NewAsker returns nil for connections without a file descriptor, and those with TLS.
 func NewAsker(nc net.Conn) *Asker {
-	conn := rawConn(nc)
+	conn := socket.Raw(nc)
 	if conn == nil {
 		return nil
 	}
@@ -52,7 +54,7 @@ func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) {
 // next reports whether there is nothing to wait for.
 func (a *Asker) next(fd uintptr) bool {
 	if a.looked {
-		n, err := syscall.Read(int(fd), a.in) // follows a wait, see readNow
+		n, err := syscall.Read(int(fd), a.in) // follows a wait, so it must not be unseen
 		a.got = max(n, 0)
 		return err != syscall.EAGAIN // other errors are found again by who reads on
 	}
@@ -60,65 +62,9 @@ func (a *Asker) next(fd uintptr) bool {
 	if a.stale = !isQuiet(fd); a.stale {
 		return true
 	}
-	n, err := writeNow(fd, a.out)
+	n, err := socket.WriteNow(fd, a.out)
 	a.sent = max(n, 0)
 	return err != nil || n < len(a.out)
-}
-
-// rawConn returns nil for connections without a file descriptor, and those with TLS.
-func rawConn(nc net.Conn) syscall.RawConn {
-	var sc syscall.Conn
-	switch c := nc.(type) {
-	case *net.TCPConn:
-		sc = c
-	case *net.UnixConn:
-		sc = c
-	default:
-		return nil
-	}
-	conn, err := sc.SyscallConn()
-	if err != nil {
-		return nil
-	}
-	return conn
-}
-
-// maxPush is how many bytes Push writes at most, so that it takes no more than a moment.
-const maxPush = 128 << 10
-
-// pusher is the state of [Conn.Push].
-type pusher struct {
-	socket net.Conn // the connection may get another one
-	conn   syscall.RawConn
-	write  func(fd uintptr) bool // kept, so that it is not allocated anew
-	out    []byte
-	sent   int
-}
-
-// Push writes as much of b as the socket takes at once, and never waits for the peer.  It returns
-// how many bytes that were: none if the connection has TLS or no file descriptor.  The rest is for
-// Write, which also finds out about errors.
-func (w *Conn) Push(b []byte) int {
-	if !Scatters(w.Socket) {
-		return 0
-	}
-	if w.pusher == nil || w.pusher.socket != w.Socket {
-		w.pusher = &pusher{socket: w.Socket, conn: rawConn(w.Socket)}
-		w.pusher.write = w.pusher.once
-	}
-	p := w.pusher
-	if p.conn == nil {
-		return 0
-	}
-	p.out, p.sent = b[:min(len(b), maxPush)], 0
-	p.conn.Write(p.write)
-	p.out = nil
-	return max(p.sent, 0)
-}
-
-func (p *pusher) once(fd uintptr) (done bool) {
-	p.sent, _ = writeNow(fd, p.out)
-	return true
 }
 
 // QuietCheck returns a function that reports whether an idle connection is as it should be: open,
@@ -145,6 +91,6 @@ func QuietCheck(nc net.Conn) func() bool {
 }
 
 func isQuiet(fd uintptr) bool {
-	err := peekNow(fd)
+	err := socket.PeekNow(fd)
 	return err == syscall.EAGAIN || err == syscall.EWOULDBLOCK || err == syscall.EINTR
 }

@@ -1,0 +1,65 @@
+// Package socket reads and writes small messages with fewer system calls than package net, and
+// without waking the monitor thread of the Go runtime (sysmon).
+//
+// The monitor sleeps while the program is idle, until the next timer is due.  An ordinary system
+// call wakes it, and it then looks at the program every 20 µs.  That costs about as much as a small
+// message.  A socket never blocks in a system call, so the runtime need not be told of those: they
+// can be unseen.  But no goroutine is preempted while the monitor sleeps.  So a read that ends an
+// idle time may be unseen only if a timer is sure to be due soon.
+package socket
+
+import (
+	"net"
+	"syscall"
+)
+
+// maxUnseen is how many bytes an unseen system call copies at most, so that it takes no more than a
+// moment.
+const maxUnseen = 128 << 10
+
+// Raw returns nil for connections without a file descriptor, and for those with TLS.
+func Raw(nc net.Conn) syscall.RawConn {
+	var sc syscall.Conn
+	switch c := nc.(type) {
+	case *net.TCPConn:
+		sc = c
+	case *net.UnixConn:
+		sc = c
+	default:
+		return nil
+	}
+	conn, err := sc.SyscallConn()
+	if err != nil {
+		return nil
+	}
+	return conn
+}
+
+// Unseen returns a connection whose reads and writes are unseen, if they are small.  It is for a
+// process that always has a timer that is due soon.  One goroutine at a time may read from it, and
+// one may write.
+func Unseen(nc net.Conn) net.Conn {
+	in := NewReader(nc)
+	in.timed = true
+	return &unseenConn{nc, in, NewWriter(nc)}
+}
+
+type unseenConn struct {
+	net.Conn
+	in  *Reader
+	out *Writer
+}
+
+// NetConn returns the connection inside, as that of a tls.Conn does.
+func (c *unseenConn) NetConn() net.Conn { return c.Conn }
+
+func (c *unseenConn) Read(b []byte) (int, error) { return c.in.Read(b) }
+
+func (c *unseenConn) Write(b []byte) (int, error) {
+	n := c.out.Push(b)
+	if n == len(b) {
+		return n, nil
+	}
+	more, err := c.Conn.Write(b[n:])
+	return n + more, err
+}

@@ -1,0 +1,117 @@
+//go:build linux || darwin || freebsd || netbsd || openbsd || dragonfly
+
+package socket
+
+import (
+	"net"
+	"os"
+	"syscall"
+)
+
+// Writer writes to a connection, unseen.  One goroutine at a time may use it.
+type Writer struct {
+	raw  syscall.RawConn
+	step func(fd uintptr) bool // kept, so that it is not allocated anew
+	out  []byte
+	sent int
+}
+
+// NewWriter takes any connection.
+func NewWriter(nc net.Conn) *Writer {
+	w := &Writer{raw: Raw(nc)}
+	w.step = func(fd uintptr) (done bool) {
+		w.sent, _ = WriteNow(fd, w.out)
+		return true
+	}
+	return w
+}
+
+// Push writes as much of b as the socket takes at once, and never waits for the peer.  It returns
+// how many bytes that were: none if the connection has TLS or no file descriptor.  The rest is for
+// the connection's Write, which also finds out about errors.
+func (w *Writer) Push(b []byte) int {
+	if w.raw == nil {
+		return 0
+	}
+	w.out, w.sent = b[:min(len(b), maxUnseen)], 0
+	w.raw.Write(w.step)
+	w.out = nil
+	return max(w.sent, 0)
+}
+
+// Reader reads from a connection.  One goroutine at a time may use it.
+type Reader struct {
+	conn  net.Conn
+	raw   syscall.RawConn
+	timed bool                  // the process always has a timer that is due soon
+	step  func(fd uintptr) bool // kept, so that it is not allocated anew
+
+	send func() // of ReadAfter, until it was called
+	in   []byte
+	got  int
+	err  error
+}
+
+// NewReader takes any connection.  Its reads are unseen while the process is busy with sockets.
+func NewReader(nc net.Conn) *Reader {
+	r := &Reader{conn: nc, raw: Raw(nc)}
+	r.step = r.next
+	return r
+}
+
+// Read does what the connection's Read does.
+func (r *Reader) Read(b []byte) (int, error) { return r.ReadAfter(nil, b) }
+
+// ReadAfter calls send, which writes a request, and reads into b when something has come after
+// that.  Read would first try to read at once, in vain.  What came before the call may lie unread
+// until more comes.
+//
+// send is called in any case, unless it is nil.  It must neither wait for the peer nor close the
+// connection, since Close waits for reads.
+func (r *Reader) ReadAfter(send func(), b []byte) (int, error) {
+	r.send, r.got, r.err = send, 0, nil
+	if r.raw != nil && len(b) > 0 && len(b) <= maxUnseen {
+		// A raw Read begins by forgetting whether the socket was readable.  So send has to run
+		// inside of it, or else a fast answer could be forgotten.
+		r.in = b
+		r.raw.Read(r.step)
+		r.in = nil
+	}
+	r.sendOnce()
+	switch {
+	case r.got > 0:
+		return r.got, nil
+	case r.err != nil: // the system reports it only once
+		return 0, &net.OpError{
+			Op: "read", Net: r.conn.LocalAddr().Network(), Source: r.conn.LocalAddr(), Addr: r.conn.RemoteAddr(),
+			Err: os.NewSyscallError("read", r.err),
+		}
+	}
+	return r.conn.Read(b) // finds the end, a deadline that has passed, or that it is closed
+}
+
+// sendOnce reports whether there was something to send.
+func (r *Reader) sendOnce() bool {
+	send := r.send
+	if r.send = nil; send != nil {
+		send()
+	}
+	return send != nil
+}
+
+// next reports whether there is nothing to wait for.
+func (r *Reader) next(fd uintptr) bool {
+	if r.sendOnce() {
+		return false
+	}
+	var err error
+	if r.timed || process.read() {
+		r.got, err = ReadNow(fd, r.in)
+	} else {
+		r.got, err = syscall.Read(int(fd), r.in)
+	}
+	if err != syscall.EAGAIN && err != syscall.EINTR {
+		r.err = err
+	}
+	return err != syscall.EAGAIN
+}
