@@ -92,7 +92,7 @@ func (c *confirmer) leased() (index uint64, ok bool) {
 	c.mu.Lock()
 	end := c.leaseEnd
 	c.mu.Unlock()
-	return index, time.Now().Before(end) && c.leads()
+	return index, time.Until(end) > 0 && c.leads()
 }
 
 // try returns what round does, if the voters that are asked first answer within hurryAfter.  Where

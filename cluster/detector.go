@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 // detector has a new leader elected as soon as the present one is gone, long before raft's own
@@ -81,7 +82,7 @@ func (d *detector) watchProcess(ctx context.Context, leader peer) {
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, d.timing.election) {
 		if l, err := d.members.link(ctx, leader); err == nil {
 			select {
-			case <-l.done:
+			case <-l.Done():
 			case <-ctx.Done():
 			}
 		}
@@ -117,6 +118,9 @@ func (d *detector) watchSilence(ctx context.Context) {
 	d.awake.Store(int64(replaced.Sub(epoch)))
 	for {
 		wait := max(d.timing.silence()/2-d.silent(), period)
+		if d.raft.State() == raft.Leader {
+			wait = beat.Until(d.timing.silence())
+		}
 		due := time.Now().Add(wait)
 		timer.Reset(wait)
 		var missed *peer
@@ -130,11 +134,11 @@ func (d *detector) watchSilence(ctx context.Context) {
 		if time.Since(due) > period {
 			d.awake.Store(int64(time.Since(epoch)))
 		}
-		// Without the pause two nodes that are no majority would ask each other all the time.
-		if missed != nil && time.Since(replaced) > period {
+		switch leader := d.watch.current(); {
+		case missed != nil && time.Since(replaced) > period: // or else two nodes that are no majority would ask each other all the time
 			d.replace(ctx, *missed, "another node misses it, too")
 			replaced = time.Now()
-		} else if leader := d.watch.current(); missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence() {
+		case missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence():
 			d.replace(ctx, leader, "it is silent")
 		}
 	}

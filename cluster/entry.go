@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 // How long a node waits without progress before it says why it has no leader, and the longest pause
@@ -42,7 +44,7 @@ type explainer struct {
 func (e *explainer) run() {
 	patience, since, checked := entryPatience, time.Now(), false
 	stage := e.stage()
-	for sleep(e.ctx, entryPatience/8, nil) {
+	for beat.Wait(e.ctx, entryPatience/6) {
 		now := e.stage()
 		if now != stage {
 			patience, since, stage = entryPatience, time.Now(), now

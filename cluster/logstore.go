@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/journal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -41,6 +42,7 @@ type logStore struct {
 	// overlaps reports whether entries may be written in the background now; nil means never.
 	overlaps   func() bool
 	background overlap.Writer
+	end        pipeline.End
 
 	writing stopwatch.Watch // runs while entries are written
 	meter   journal.Meter
@@ -199,6 +201,9 @@ func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{
 // StoreLogs may return before a leader's commands are on the disk, see package overlap.  It always
 // waits for a configuration, which may leave the leader as the only voter.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
+	if len(logs) > 0 {
+		defer s.end.Set(logs[len(logs)-1].Index)
+	}
 	if len(logs) > 0 && logs[0].Type == raft.LogCommand && s.overlaps != nil && s.overlaps() {
 		return s.background.Begin(logs, s.write)
 	}

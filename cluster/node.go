@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
@@ -164,13 +165,15 @@ func (n *Node) startRaft() (err error) {
 		ctx:        n.ctx,
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,
-		commit:     n.members.commit,
-		written:    &n.disk.store.background,
-		snapshot:   n.disk.snapshots.end,
-		holds:      n.arbiter.roster.hold,
-		rpcs:       make(chan raft.RPC),
-		ballots:    ballot.New(n.disk.store),
-		news:       make(chan raft.RPC),
+		leader: pipeline.Leader{
+			Commit: n.members.commit, End: &n.disk.store.end, Stop: n.ctx.Done(), IdlePeriod: min(n.opts.timing.election/2, 250*time.Millisecond),
+		},
+		written:  &n.disk.store.background,
+		snapshot: n.disk.snapshots.end,
+		holds:    n.arbiter.roster.hold,
+		rpcs:     make(chan raft.RPC),
+		ballots:  ballot.New(n.disk.store),
+		news:     make(chan raft.RPC),
 	}
 	n.stream.wg.Go(func() { n.transport.pump(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
 	n.disk.snapshots.logs, n.disk.snapshots.events, n.disk.snapshots.fail = n.disk.store, n.disk.events, n.fail

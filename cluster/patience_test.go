@@ -169,9 +169,8 @@ func TestCandidateEncouragesNobody(t *testing.T) {
 func TestImpatientCaller(t *testing.T) {
 	t.Parallel()
 	near, far := net.Pipe()
-	l := newLink(near, &handshakeReply{}, time.Minute)
-	l.watched = true
-	go l.read()
+	l := newLink(near, &handshakeReply{}, time.Minute, time.Minute)
+	go l.Run()
 	answer := make(chan struct{})
 	go requestServer(time.Minute, func(ctx context.Context, _ requestKind, body []byte) ([]byte, error) {
 		<-answer
@@ -192,7 +191,7 @@ func TestImpatientCaller(t *testing.T) {
 		t.Errorf("patient caller: got %v, want an answer", err)
 	}
 	near.Close()
-	<-l.done
+	<-l.Done()
 }
 
 // A connection that the network has forgotten ends also if all callers are impatient.
@@ -200,10 +199,8 @@ func TestImpatientCallersOfForgottenLink(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		l := newLink(near, &handshakeReply{}, time.Second)
-		l.watched = true
-		go l.read()
-		go l.watch(time.Second)
+		l := newLink(near, &handshakeReply{}, time.Second, time.Second)
+		go l.Run()
 		go io.Copy(io.Discard, far)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
@@ -211,7 +208,7 @@ func TestImpatientCallersOfForgottenLink(t *testing.T) {
 		if _, err := l.call(ctx, requestApply, nil, nil); !errors.Is(err, errLost) {
 			t.Errorf("got %v, want errLost", err)
 		}
-		<-l.done
+		<-l.Done()
 		if took := time.Since(start); took > 10*time.Second {
 			t.Errorf("the connection ended after %v", took)
 		}

@@ -11,7 +11,7 @@ import (
 
 // replaceDead asks the voters how they are, and removes one that was replaced.
 func (t *term) replaceDead(d *dead.Voters) error {
-	if t.opts.ReplaceDead <= 0 {
+	if !d.Due() {
 		return nil
 	}
 	// Not longer: a voter whose machine is lost must not keep the others from what they need.

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -111,53 +110,15 @@ func errorOf(c code, text string) error {
 	return &answerError{errAnswer, fmt.Sprintf("cluster: answer of unknown code %d: %s", c, text)}
 }
 
-// link is a connection to another node for requests.  Many requests can be under way at once.
+// link is a connection to another node for requests.
 type link struct {
-	conn    net.Conn
-	peer    handshakeReply
-	w       frames.Writer
-	done    chan struct{} // closed when reading has ended
-	watched bool          // watch finds out when the connection is dead
-
-	mu      sync.Mutex // guards what follows
-	number  uint64
-	pending map[uint64]chan frames.Frame
-	heard   uint64 // answers so far
-	closed  bool
+	*frames.Link
+	peer handshakeReply
 }
 
-func newLink(conn net.Conn, peer *handshakeReply, timeout time.Duration) *link {
-	return &link{
-		conn: conn, peer: *peer, w: frames.Writer{Conn: conn, Timeout: timeout},
-		done: make(chan struct{}), pending: map[uint64]chan frames.Frame{},
-	}
-}
-
-// read hands out answers until the connection ends.
-func (l *link) read() {
-	defer close(l.done)
-	defer l.conn.Close()
-	r := bufio.NewReader(l.conn)
-	for {
-		f, err := frames.Read(r)
-		l.mu.Lock()
-		if err != nil {
-			l.closed = true
-			for _, c := range l.pending {
-				close(c)
-			}
-			clear(l.pending)
-			l.mu.Unlock()
-			return
-		}
-		c := l.pending[f.Number]
-		delete(l.pending, f.Number)
-		l.heard++
-		l.mu.Unlock()
-		if c != nil {
-			c <- f // has room for the one answer
-		}
-	}
+func newLink(conn net.Conn, peer *handshakeReply, timeout, patience time.Duration) *link {
+	ping := frames.Frame{Kind: byte(requestTerm), Body: binary.BigEndian.AppendUint32(nil, maxWaitMs)}
+	return &link{frames.NewLink(conn, timeout, patience, ping), *peer}
 }
 
 // errLost means that the connection broke, or time ran out, while a request was under way.  The
@@ -169,112 +130,22 @@ var errLost = errors.New("cluster: no answer from the other node")
 // may have run.
 func (l *link) call(ctx context.Context, kind requestKind, body []byte,
 	giveUp <-chan struct{}) ([]byte, error) {
-	c := make(chan frames.Frame, 1)
-	l.mu.Lock()
-	if l.closed {
-		l.mu.Unlock()
-		return nil, fmt.Errorf("%w: connection closed", errNotRun)
-	}
-	l.number++
-	number, heard := l.number, l.heard
-	l.pending[number] = c
-	l.mu.Unlock()
-
 	ms := int64(maxWaitMs)
 	if deadline, ok := ctx.Deadline(); ok {
 		ms = min(max(time.Until(deadline).Milliseconds(), 1), maxWaitMs)
 	}
 	var wait [4]byte
 	binary.BigEndian.PutUint32(wait[:], uint32(ms))
-	if err := l.w.Write(number, byte(kind), wait[:], body); err != nil {
-		l.forget(number)
-		l.conn.Close()
+	switch f, err := l.Call(ctx, giveUp, byte(kind), wait[:], body); {
+	case err == frames.ErrNotSent:
+		return nil, fmt.Errorf("%w: %w", errNotRun, err)
+	case err != nil:
 		return nil, fmt.Errorf("%w: %w", errLost, err)
-	}
-	select {
-	case f, ok := <-c:
-		if !ok {
-			return nil, fmt.Errorf("%w: connection closed", errLost)
-		}
-		if code(f.Kind) == codeOK {
-			return f.Body, nil
-		}
+	case code(f.Kind) != codeOK:
 		return nil, errorOf(code(f.Kind), string(f.Body))
-	case <-giveUp:
-		l.forget(number)
-		return nil, fmt.Errorf("%w: given up", errLost)
-	case <-ctx.Done():
-		// If no answer has come since the request was sent, the connection may be dead.  Or the
-		// caller is impatient, and the other node merely busy: to close the connection would fail
-		// the requests of all others.  So the answer stays due, which has watch look whether the
-		// connection lives.
-		if !l.watched && l.forget(number) == heard && ctx.Err() == context.DeadlineExceeded {
-			l.conn.Close()
-		}
-		return nil, fmt.Errorf("%w: %w", errLost, context.Cause(ctx))
+	default:
+		return f.Body, nil
 	}
-}
-
-// watch closes a connection that the network has forgotten.  Calls that are under way then fail,
-// and their callers send them again over a new one.
-//
-// It looks once in each period.  When answers are due and none has come for a period, it sends a
-// question that is answered at once.  When nothing has come for two more periods, it closes the
-// connection.
-func (l *link) watch(period time.Duration) {
-	tick := time.NewTicker(period)
-	defer tick.Stop()
-	seen := uint64(0)
-	for silent := 0; ; {
-		select {
-		case <-tick.C:
-		case <-l.done:
-			return
-		}
-		l.mu.Lock()
-		heard, due := l.heard, len(l.pending) > 0
-		l.mu.Unlock()
-		if !due || heard != seen {
-			silent, seen = 0, heard
-			continue
-		}
-		switch silent++; silent {
-		case 1:
-			l.ping()
-		case 3:
-			l.conn.Close()
-			return
-		}
-	}
-}
-
-// ping sends a question that the other side answers without waiting for anything.  read takes the
-// answer, which nobody waits for.
-func (l *link) ping() {
-	l.mu.Lock()
-	l.number++
-	number := l.number
-	if !l.closed {
-		l.pending[number] = make(chan frames.Frame, 1)
-	}
-	l.mu.Unlock()
-	if l.w.Write(number, byte(requestTerm), binary.BigEndian.AppendUint32(nil, maxWaitMs)) != nil {
-		l.conn.Close()
-	}
-}
-
-// forget gives a request up, and returns how many answers the link has had.
-func (l *link) forget(number uint64) (heard uint64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.pending, number)
-	return l.heard
-}
-
-func (l *link) alive() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.closed
 }
 
 // links holds the connections of a node to others.  It makes them when they are needed, and keeps
@@ -282,7 +153,7 @@ func (l *link) alive() bool {
 type links struct {
 	stream  *stream
 	timeout time.Duration // of connecting
-	// patience is the period of [link.watch].  With 0 no connection is watched.
+	// patience is that of [frames.NewLink].  With 0 no connection is watched.
 	patience time.Duration
 	wg       sync.WaitGroup
 
@@ -329,7 +200,7 @@ func (p *links) get(ctx context.Context, address, id string) (*link, error) {
 func (d *dialing) over() bool {
 	select {
 	case <-d.ready:
-		return d.err != nil || !d.link.alive()
+		return d.err != nil || !d.link.IsAlive()
 	default:
 		return false
 	}
@@ -344,13 +215,9 @@ func (p *links) dial(d *dialing, address, id string) {
 		close(d.ready)
 		return
 	}
-	d.link = newLink(conn, reply, p.timeout)
-	d.link.watched = p.patience > 0
+	d.link = newLink(conn, reply, p.timeout, p.patience)
 	close(d.ready)
-	if d.link.watched {
-		p.wg.Go(func() { d.link.watch(p.patience) })
-	}
-	d.link.read()
+	d.link.Run()
 }
 
 // call sends a request to the node at that address; see [link.call].

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 // Bounds of the port that nodes share.
@@ -115,7 +116,7 @@ func (s *stream) track(conn net.Conn) (*trackedConn, bool) {
 		conn.Close()
 		return nil, false
 	}
-	c := &trackedConn{Conn: conn, stream: s}
+	c := &trackedConn{Conn: socket.Unseen(conn), stream: s} // the timers of raft and of the detector are never far
 	s.conns[c] = false
 	return c, true
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 // errAlone is the error of a transfer when no other voter answers.
@@ -179,7 +180,7 @@ func (t *term) awaitNext(ctx context.Context) error {
 // watchDisk hands leadership over while a write to this node's log hangs.  Heartbeats need no disk,
 // so without this the others would follow a leader for ever that can write nothing.
 func (t *term) watchDisk() {
-	for sleep(t.ctx, t.opts.timing.election/2, nil) {
+	for beat.Wait(t.ctx, t.opts.timing.election/2) {
 		if !t.diskHangs() {
 			continue
 		}

@@ -313,9 +313,8 @@ func TestForgottenLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, forgotten := range []bool{true, false} {
 			here, there := net.Pipe()
-			l := newLink(here, &handshakeReply{}, time.Second)
-			go l.read()
-			go l.watch(time.Second)
+			l := newLink(here, &handshakeReply{}, time.Second, time.Second)
+			go l.Run()
 			go requestServer(time.Second, func(ctx context.Context, kind requestKind, _ []byte) ([]byte, error) {
 				if forgotten || kind != requestTerm {
 					<-ctx.Done()
@@ -330,7 +329,7 @@ func TestForgottenLink(t *testing.T) {
 			}
 			cancel()
 			here.Close()
-			<-l.done
+			<-l.Done()
 		}
 	})
 }

@@ -50,7 +50,7 @@ type namedTransport struct {
 
 	gotEntries atomic.Int64 // when a leader last sent some, in nanoseconds after epoch
 
-	commit   pipeline.Commit
+	leader   pipeline.Leader
 	written  *overlap.Writer
 	snapshot func() snapshotEnd // the end of this node's newest snapshot
 	rpcs     chan raft.RPC
@@ -237,7 +237,7 @@ func (t *namedTransport) AppendEntriesPipeline(id raft.ServerID,
 	if err != nil {
 		return nil, err
 	}
-	return pipeline.New(p, min(t.election/2, 250*time.Millisecond), t.commit, func(req *raft.AppendEntriesRequest) error { return t.acknowledged(id, req) }), nil
+	return pipeline.New(p, t.leader, func(req *raft.AppendEntriesRequest) error { return t.acknowledged(id, req) }), nil
 }
 
 // acknowledged notes which entries a node said that it has on disk.  Only committed ones count,

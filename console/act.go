@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -384,14 +385,7 @@ func (p *Page) stayOut(ctx context.Context) {
 	if p.opts.Load == nil {
 		return
 	}
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
-	for handedOver := time.Now(); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for handedOver := time.Now(); beat.Wait(ctx, time.Second); {
 		now := p.watch.picture.Load()
 		if now == nil || !now.began.After(handedOver) || p.opts.Load.Out() == "" {
 			continue

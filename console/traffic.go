@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 // Traffic is what a node has done since it began.
@@ -131,14 +133,10 @@ type methodCount struct {
 
 // record takes samples until ctx ends.
 func (p *Page) record(ctx context.Context) {
-	ticker := time.NewTicker(sampleEvery)
-	defer ticker.Stop()
 	for {
 		p.traffic.take(time.Now(), p.opts.Traffic())
-		select {
-		case <-ctx.Done():
+		if !beat.Wait(ctx, sampleEvery) {
 			return
-		case <-ticker.C:
 		}
 	}
 }

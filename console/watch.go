@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -111,7 +112,7 @@ func (p *Page) lookAround(ctx context.Context) {
 		if p.watch.read.isRecently() || p.watch.asked.isRecently() {
 			timer.Reset(lookPause)
 		} else {
-			timer.Reset(idlePause)
+			timer.Reset(beat.Until(idlePause))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 const (
@@ -18,14 +19,7 @@ const (
 
 // reassign gives the callbacks of nodes that do not answer to others, while this node leads.
 func (c *callbacks) reassign() {
-	ticker := time.NewTicker(reassignPeriod)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-c.ctx.Done():
-			return
-		}
+	for beat.Wait(c.ctx, c.peers.pace(reassignPeriod)) {
 		if c.cluster.IsLeader() {
 			c.assign(c.ctx, c.orphans(time.Now()), "its node does not answer")
 		}

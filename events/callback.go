@@ -137,7 +137,10 @@ func (c *callbacks) refresh(first bool) {
 		}
 	}
 	c.router.mu.Unlock()
-	c.peers.refreshed = version
+	c.peers.refreshed, c.peers.callbacks = version, len(seen) > 0
+	for _, p := range c.peers.nodes {
+		p.signal() // its link may have been idle
+	}
 	c.peers.announce()
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 const (
@@ -107,18 +108,18 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 	callbacks := &couriers{cursors: cs, proxy: proxy}
 	defer callbacks.end()
 	defer cs.resign()
-	ticker := time.NewTicker(leadPoll)
-	defer ticker.Stop()
 	for looked, swept := (time.Time{}), (time.Time{}); ; {
-		select {
-		case <-ticker.C:
-		case <-cs.ctx.Done():
+		period := leadPoll
+		if !cs.cluster.LocalView().HasTopics() {
+			period = courierPoll
+		}
+		if !beat.Wait(cs.ctx, period) {
 			return
 		}
 		if !cs.cluster.IsLeader() {
 			cs.resign()
 		}
-		if time.Since(looked) >= courierPoll {
+		if time.Since(looked) > courierPoll-leadPoll/2 {
 			callbacks.look()
 			looked = time.Now()
 		}

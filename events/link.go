@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 const (
@@ -73,10 +75,12 @@ func (l *link) abandon(b linkBatch) {
 // link ends.
 func (l *link) waitToSend(ctx context.Context) bool {
 	ps, p := l.peer.all, l.peer
+	idle := ps.pace(heartbeat)
 	ps.mu.Lock()
-	idle := heartbeat
 	if len(p.blocked) > 0 {
 		idle = roomPoll
+	} else if p.refreshed < ps.refreshed {
+		idle = heartbeat // the end of a subscription may wait for it
 	}
 	// The answer to the last batch may have told that there is more to say.
 	due := p.told != ps.interest.version || !p.answers
@@ -84,7 +88,7 @@ func (l *link) waitToSend(ctx context.Context) bool {
 	if ctx.Err() == nil && (due || len(l.parcels) > 0 || l.hasMore()) {
 		return true
 	}
-	timer := time.NewTimer(idle)
+	timer := time.NewTimer(beat.Until(idle))
 	defer timer.Stop()
 	select {
 	case <-p.wake:

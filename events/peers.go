@@ -16,6 +16,7 @@ const (
 	silentAfter  = time.Second            // of failing: what waits for the node is dropped, and its interest forgotten
 	deadAfter    = 500 * time.Millisecond // of failing: other nodes take over the callbacks of the node
 	toldTimeout  = time.Second
+	idlePeriod   = time.Second // of all looks at other nodes while nobody here subscribes
 )
 
 // peers are the other nodes. Each of them learns which topics the streams of this node want, and
@@ -29,6 +30,7 @@ type peers struct {
 	nodes     map[string]*peer
 	interest  interest
 	refreshed uint64        // version of the replicated subscribers that this node knows
+	callbacks bool          // there are such subscribers
 	moved     chan struct{} // closed and replaced when another node learned something, or refreshed changed
 }
 
@@ -147,6 +149,16 @@ func (ps *peers) want(patterns []Pattern, blocking bool, by int) uint64 {
 		p.signal()
 	}
 	return ps.interest.version
+}
+
+// pace returns period, or idlePeriod if no subscriber could miss another node.
+func (ps *peers) pace(period time.Duration) time.Duration {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if len(ps.interest.patterns) == 0 && !ps.callbacks {
+		return idlePeriod
+	}
+	return period
 }
 
 // answering returns the nodes that answer.

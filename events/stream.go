@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 const (
@@ -188,14 +189,7 @@ func (s *streams) end() {
 
 // reap ends streams that nobody reads any more.
 func (s *streams) reap() {
-	ticker := time.NewTicker(reapInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-s.ctx.Done():
-			return
-		}
+	for beat.Wait(s.ctx, reapInterval) {
 		for _, id := range s.silent(time.Now()) {
 			s.close(id)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 const (
@@ -90,7 +91,7 @@ func (p *Prober) Run(ctx context.Context) error {
 			r.round(ctx)
 		} else {
 			r.forget()
-			wait(ctx, r.Interval)
+			beat.Wait(ctx, r.Interval)
 		}
 	}
 	r.probes.Wait()

@@ -5,6 +5,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 // After much work, such as loading many names, a heap may hold as much garbage as live data.  A
@@ -31,18 +33,11 @@ func (u usage) isWasteful(before usage) bool {
 
 // GiveBack works until ctx ends.
 func GiveBack(ctx context.Context) {
-	ticker := time.NewTicker(calmInterval)
-	defer ticker.Stop()
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
 	}
-	for before := (usage{}); ; {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for before := (usage{}); beat.Wait(ctx, calmInterval); {
 		metrics.Read(samples)
 		now := usage{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Uint64()}
 		if now.isWasteful(before) {

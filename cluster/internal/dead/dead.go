@@ -15,6 +15,7 @@ import (
 type Voters struct {
 	after time.Duration // zero or less keeps dead voters
 	now   func() time.Time
+	heard time.Time                   // when Hear was called last
 	since map[raft.ServerID]time.Time // when the leader first missed each voter that does not answer
 }
 
@@ -22,6 +23,12 @@ type Voters struct {
 // time after; zero or less keeps them.
 func New(after time.Duration) *Voters {
 	return &Voters{after: after, now: time.Now, since: map[raft.ServerID]time.Time{}}
+}
+
+// Due reports whether it is time to ask the voters again: twenty times within the time after which
+// they leave, and at least every five seconds.  That is never if they stay.
+func (v *Voters) Due() bool {
+	return v.after > 0 && v.now().Sub(v.heard) >= min(v.after/20, 5*time.Second)
 }
 
 // Hear learns which voters answer.
@@ -35,7 +42,7 @@ func (v *Voters) Hear(voters []raft.Server, answers map[string]bool) {
 			missing[s.ID] = v.since[s.ID]
 		}
 	}
-	v.since = missing
+	v.since, v.heard = missing, v.now()
 }
 
 // For returns for how long a voter has been dead.

@@ -4,14 +4,16 @@ package lessor
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 const (
-	tick         = 200 * time.Millisecond // how late a lease may end
+	tick         = 250 * time.Millisecond // how late a lease may end
 	maxEndLeases = 500                    // in one command
 )
 
@@ -25,12 +27,12 @@ type Lessor struct {
 	apply func(context.Context, fsm.Command) (fsm.Result, error)
 	now   func() time.Time // with a monotonic clock, so that a change of the time of day does nothing
 
-	mu      sync.Mutex        // guards what follows
-	stalled time.Duration     // how long this process did not run; that time counts for no lease
-	tenures map[string]tenure // by lease
-	ending  map[string]bool   // leases that are being ended
-	seen    *fsm.View         // by the last call of overdue; nil before the first
-	due     time.Time         // no tenure ends before it
+	mu      sync.Mutex         // guards what follows
+	stalled time.Duration      // how long this process did not run; that time counts for no lease
+	tenures map[string]*tenure // by lease
+	ending  map[string]bool    // leases that are being ended
+	seen    *fsm.View          // whose leases the tenures are; nil if there is no such view
+	due     time.Time          // no tenure ends before it
 }
 
 // tenure is the time that a lease has left.
@@ -43,19 +45,12 @@ type tenure struct {
 // New returns a Lessor that has just begun to lead.  It runs commands with apply.
 func New(view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) *Lessor {
 	return &Lessor{view: view, apply: apply, now: time.Now,
-		tenures: map[string]tenure{}, ending: map[string]bool{}}
+		tenures: map[string]*tenure{}, ending: map[string]bool{}}
 }
 
 // Run ends leases until ctx ends.
 func (l *Lessor) Run(ctx context.Context) {
-	timer := time.NewTicker(tick)
-	defer timer.Stop()
-	for last := l.now(); ; last = l.now() {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
+	for last := l.now(); beat.Wait(ctx, tick); last = l.now() {
 		l.wake(l.now().Sub(last))
 		if ended := l.overdue(); len(ended) > 0 {
 			c := fsm.Command{Kind: fsm.KindEndLeases, Names: ended, Reason: "nobody renewed the lease"}
@@ -80,34 +75,41 @@ func (l *Lessor) overdue() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now().Add(-l.stalled)
-	var ids []string
-	v, count := l.view(), 0
-	unchanged := l.seen != nil && v.SameLeases(l.seen)
-	if l.seen = v; unchanged && now.Before(l.due) {
+	if v := l.view(); !l.knows(v) {
+		l.learn(v, now)
+	} else if now.Before(l.due) {
 		return nil // renewals only make leases longer
 	}
+	var ids []string
 	l.due = now.Add(time.Hour)
-	for lease := range v.Leases() {
-		count++
-		t := l.tenures[lease.ID]
-		if t.granted != lease.Granted || t.ttl != lease.TTL { // granted since the last look, or in an earlier term
-			t = tenure{lease.Granted, lease.TTL, now.Add(lease.TTL)}
-			l.tenures[lease.ID] = t
-		}
+	for id, t := range l.tenures {
 		if t.end.Before(l.due) {
 			l.due = t.end
 		}
 		if now.After(t.end) && len(ids) < maxEndLeases {
-			ids = append(ids, lease.ID)
-			l.ending[lease.ID] = true
+			ids = append(ids, id)
+			l.ending[id] = true
 		}
 	}
-	if count == len(l.tenures) {
-		return ids
-	}
-	// Leases may also end by the will of their owners.
-	maps.DeleteFunc(l.tenures, func(id string, _ tenure) bool { _, ok := v.Lease(id); return !ok })
+	slices.Sort(ids)
 	return ids
+}
+
+// knows reports whether the tenures are those of the leases in v.
+func (l *Lessor) knows(v *fsm.View) bool { return l.seen != nil && v.SameLeases(l.seen) }
+
+// learn makes the tenures those of the leases in v.
+func (l *Lessor) learn(v *fsm.View, now time.Time) {
+	count := 0
+	for lease := range v.Leases() {
+		count++
+		if t := l.tenures[lease.ID]; t == nil || t.granted != lease.Granted || t.ttl != lease.TTL { // granted since the last look, or in an earlier term
+			l.tenures[lease.ID] = &tenure{lease.Granted, lease.TTL, now.Add(lease.TTL)}
+		}
+	}
+	if l.seen = v; count != len(l.tenures) { // leases may also end by the will of their owners
+		maps.DeleteFunc(l.tenures, func(id string, _ *tenure) bool { _, ok := v.Lease(id); return !ok })
+	}
 }
 
 // forget lets leases be renewed again that could not be ended.
@@ -124,13 +126,20 @@ func (l *Lessor) Renew(ids []string) (gone []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v, now := l.view(), l.now().Add(-l.stalled)
+	known := l.knows(v) // then no lease is searched for, which would be most of the work
 	for _, id := range ids {
-		lease, ok := v.Lease(id)
-		if !ok || l.ending[id] {
-			gone = append(gone, id)
-			continue
+		var t *tenure
+		if known {
+			t = l.tenures[id]
+		} else if lease, ok := v.Lease(id); ok && !l.ending[id] {
+			t = &tenure{granted: lease.Granted, ttl: lease.TTL}
+			l.tenures[id], l.seen = t, nil
 		}
-		l.tenures[id] = tenure{lease.Granted, lease.TTL, now.Add(lease.TTL)}
+		if t == nil || l.ending[id] {
+			gone = append(gone, id)
+		} else {
+			t.end = now.Add(t.ttl)
+		}
 	}
 	return gone
 }

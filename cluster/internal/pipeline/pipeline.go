@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 // Pipeline is raft's pipeline for log entries, changed in four places (raft v1.7.3: replication.go,
@@ -27,8 +29,8 @@ import (
 // entry has followed for a moment.
 //
 // Raft sends a request each time that CommitTimeout is over, also when it has nothing to say.  That
-// would be most of the work of an idle cluster, so the pipeline leaves most of them out after
-// [IdleAfter].
+// would be most of the work of an idle cluster, so after [IdleAfter] the pipeline has each of them
+// wait until its period is over, or there is a new entry.
 type Pipeline struct {
 	raft.AppendPipeline
 	success func(*raft.AppendEntriesRequest) error
@@ -37,20 +39,27 @@ type Pipeline struct {
 	closed  chan struct{}
 	close   func()
 
-	idlePeriod time.Duration
-	commit     Commit
-	idle       *time.Timer // runs tell
+	leader Leader
+	idle   *time.Timer // runs tell
 
-	sending sync.Mutex // held while a request is sent; guards the next three
+	sending sync.Mutex // held while a request is sent; guards the next two
 	// next is the request without entries that may follow the latest one.  It has the commit index
 	// that the follower was told.
-	next       raft.AppendEntriesRequest
-	sent, news time.Time     // of the latest request, and of the latest that told the follower something
-	accepted   atomic.Uint64 // the last entry that the follower has accepted
+	next     raft.AppendEntriesRequest
+	news     time.Time     // of the latest request that told the follower something
+	accepted atomic.Uint64 // the last entry that the follower has accepted
 }
 
-// Commit returns raft's commit index, and its term as of a moment after that.
-type Commit func() (index, term uint64)
+// Leader is what a pipeline knows of its node.
+type Leader struct {
+	// Commit returns raft's commit index, and its term as of a moment after that.
+	Commit func() (index, term uint64)
+	End    *End
+	Stop   <-chan struct{} // closed when the node stops
+	// IdlePeriod is between two requests to an idle follower.  They find a connection that has
+	// ended, and tell a follower that was restarted what is committed.
+	IdlePeriod time.Duration
+}
 
 // tellAfter is how long a commit waits for an entry that takes it along.
 const tellAfter = 2 * time.Millisecond
@@ -64,16 +73,12 @@ const IdleAfter = time.Second
 const maxHeld = 256
 
 // New takes over p, and calls success for each request that the follower accepted.  Raft gets the
-// answer when success has returned, and a refusal if that was with an error.  It asks commit what
-// to tell the follower when no entry follows.  Raft closes every pipeline, which ends the
-// goroutines.
-//
-// idlePeriod is between two requests to an idle follower.  They find a connection that has ended,
-// and tell a follower that was restarted what is committed.
-func New(p raft.AppendPipeline, idlePeriod time.Duration, commit Commit, success func(*raft.AppendEntriesRequest) error) *Pipeline {
+// answer when success has returned, and a refusal if that was with an error.  Raft closes every
+// pipeline, which ends the goroutines.
+func New(p raft.AppendPipeline, leader Leader, success func(*raft.AppendEntriesRequest) error) *Pipeline {
 	closed := make(chan struct{})
 	w := &Pipeline{
-		AppendPipeline: p, success: success, commit: commit, idlePeriod: idlePeriod, news: time.Now(),
+		AppendPipeline: p, success: success, leader: leader, news: time.Now(),
 		answers: make(chan raft.AppendFuture), unsent: make(chan raft.AppendFuture, 1),
 		closed: closed, close: sync.OnceFunc(func() { close(closed) }),
 	}
@@ -88,18 +93,40 @@ func New(p raft.AppendPipeline, idlePeriod time.Duration, commit Commit, success
 func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	LimitBytes(req)
+	if p.isIdle(req) && !p.rest(req.PrevLogEntry) {
+		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
+	}
+	p.sending.Lock()
+	defer p.sending.Unlock()
+	return p.sendLocked(req, resp), nil
+}
+
+// isIdle reports whether neither req nor any request of the last [IdleAfter] has told the follower
+// something.
+func (p *Pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.next.LeaderCommitIndex {
 		p.news = time.Now()
-	} else if time.Since(p.news) > IdleAfter && time.Since(p.sent) < p.idlePeriod {
-		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
 	}
-	return p.sendLocked(req, resp), nil
+	return time.Since(p.news) > IdleAfter
+}
+
+// rest returns true when the idle period is over.  It returns false before that if raft has
+// something better to do: to send the entries after last, or to stop.
+func (p *Pipeline) rest(last uint64) bool {
+	select {
+	case <-beat.After(p.leader.IdlePeriod):
+		return true
+	case <-p.leader.End.after(last):
+	case <-p.leader.Stop:
+	case <-p.closed:
+	}
+	return false
 }
 
 func (p *Pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) raft.AppendFuture {
-	p.next, p.sent = *req, time.Now()
+	p.next = *req
 	if n := len(req.Entries); n > 0 {
 		p.next.PrevLogEntry, p.next.PrevLogTerm, p.next.Entries = req.Entries[n-1].Index, req.Entries[n-1].Term, nil
 	}
@@ -126,7 +153,7 @@ func (p *Pipeline) tell() {
 	default:
 	}
 	req := p.next
-	index, term := p.commit()
+	index, term := p.leader.Commit()
 	if term != req.Term || req.PrevLogEntry != p.accepted.Load() {
 		return // a later leader may have committed other entries, or an answer is still to come
 	}
@@ -181,8 +208,7 @@ func (p *Pipeline) forward(held <-chan raft.AppendFuture) {
 			return
 		}
 		if refused {
-			p.idle.Stop()
-			p.AppendPipeline.Close()
+			p.Close()
 			return
 		}
 	}

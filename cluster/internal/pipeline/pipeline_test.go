@@ -16,6 +16,10 @@ import (
 
 const idlePeriod = 250 * time.Millisecond
 
+func leader(commit func() (index, term uint64)) Leader {
+	return Leader{Commit: commit, End: new(End), IdlePeriod: idlePeriod}
+}
+
 // TestPipelineEndsWhenRefused sends as raft does after it has stopped taking answers because a
 // follower refused: that must fail soon.
 func TestPipelineEndsWhenRefused(t *testing.T) {
@@ -49,7 +53,7 @@ func TestPipelineEndsWhenRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := New(inner, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { return nil })
+	p := New(inner, leader(nil), func(*raft.AppendEntriesRequest) error { return nil })
 	defer p.Close()
 	send := func() error {
 		_, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
@@ -94,7 +98,7 @@ func (brokenPipeline) Close() error                       { return nil }
 // refusal takes its place.
 func TestPipelineUnsent(t *testing.T) {
 	t.Parallel()
-	p := New(brokenPipeline{}, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { t.Error("counts as accepted"); return nil })
+	p := New(brokenPipeline{}, leader(nil), func(*raft.AppendEntriesRequest) error { t.Error("counts as accepted"); return nil })
 	defer p.Close()
 	req := &raft.AppendEntriesRequest{Term: 7}
 	for range 3 {
@@ -158,7 +162,7 @@ func (w *willingPipeline) Close() error                       { return nil }
 func TestAcceptanceThatDoesNotCount(t *testing.T) {
 	t.Parallel()
 	follower, full := &willingPipeline{answers: make(chan raft.AppendFuture)}, errors.New("disk full")
-	p := New(follower, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { return full })
+	p := New(follower, leader(nil), func(*raft.AppendEntriesRequest) error { return full })
 	defer p.Close()
 	sent, _ := p.AppendEntries(&raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}}, nil)
 	follower.answers <- sent
@@ -172,7 +176,7 @@ func TestAnswersAreHeld(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		follower, disk := &willingPipeline{answers: make(chan raft.AppendFuture)}, make(chan error)
-		p := New(follower, idlePeriod, nil, func(*raft.AppendEntriesRequest) error { return <-disk })
+		p := New(follower, leader(nil), func(*raft.AppendEntriesRequest) error { return <-disk })
 		defer p.Close()
 		var sent []raft.AppendFuture
 		for range maxHeld {
@@ -194,7 +198,7 @@ func TestFollowerIsToldOfCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var index, term atomic.Uint64
 		follower := &willingPipeline{answers: make(chan raft.AppendFuture)}
-		p := New(follower, idlePeriod, func() (uint64, uint64) { return index.Load(), term.Load() }, func(*raft.AppendEntriesRequest) error { return nil })
+		p := New(follower, leader(func() (uint64, uint64) { return index.Load(), term.Load() }), func(*raft.AppendEntriesRequest) error { return nil })
 		defer p.Close()
 		send := func(entry uint64) raft.AppendFuture {
 			f, _ := p.AppendEntries(&raft.AppendEntriesRequest{
@@ -242,7 +246,7 @@ func TestIdleFollowerGetsLess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const every = 25 * time.Millisecond
 		follower := &willingPipeline{}
-		p := New(follower, idlePeriod, nil, nil)
+		p := New(follower, leader(nil), nil)
 		defer p.Close()
 		for _, step := range []struct {
 			name    string
@@ -257,14 +261,54 @@ func TestIdleFollowerGetsLess(t *testing.T) {
 			{"after a commit", nil, 1, every},
 		} {
 			follower.sent = nil
-			for range IdleAfter / every {
+			for end := time.Now().Add(IdleAfter); time.Now().Before(end); {
 				p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, Entries: step.entries, LeaderCommitIndex: step.commit}, nil)
 				step.entries = nil
 				time.Sleep(every) // within the bubble
 			}
-			if got, want := len(follower.sent), int(IdleAfter/step.want); got != want {
+			// The last request of an idle step waits beyond the end of the step.
+			if got, want := len(follower.sent), int(IdleAfter/step.want); got != want && got != want+1 {
 				t.Errorf("%s: got %d requests, want %d", step.name, got, want)
 			}
 		}
 	})
+}
+
+// Raft's goroutine waits in an idle pipeline, and must not be kept from anything by that.
+func TestRestEndsAtOnce(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name   string
+		before bool // it happens before raft's request comes
+		happen func(p *Pipeline, stop chan struct{})
+	}{
+		{"an entry", false, func(p *Pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
+		{"an entry that raft has not seen yet", true, func(p *Pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
+		{"the node stops", false, func(_ *Pipeline, stop chan struct{}) { close(stop) }},
+		{"the pipeline is closed", false, func(p *Pipeline, _ chan struct{}) { p.Close() }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				follower, l, stop := &willingPipeline{}, leader(nil), make(chan struct{})
+				l.Stop = stop
+				l.End.Set(7)
+				p := New(follower, l, nil)
+				defer p.Close()
+				time.Sleep(2 * IdleAfter) // within the bubble
+				want := time.Duration(0)
+				if tt.before {
+					tt.happen(p, stop)
+				} else {
+					want = idlePeriod / 10
+					time.AfterFunc(want, func() { tt.happen(p, stop) })
+				}
+				began := time.Now()
+				p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 7}, nil)
+				if got := time.Since(began); got != want || len(follower.sent) > 0 {
+					t.Errorf("waited for %v and sent %d requests, want %v and none", got, len(follower.sent), want)
+				}
+			})
+		})
+	}
 }

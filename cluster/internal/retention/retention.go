@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 
 // Expire has events dropped that are too old, until ctx ends.  Only the leader does so.
 func Expire(ctx context.Context, view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) {
-	for pause(ctx, expireTick) {
+	for beat.Wait(ctx, expireTick) {
 		now := time.Now().UnixNano()
 		for t := range view().Topics("") {
 			if t.Expired(now) {
@@ -46,11 +47,9 @@ type Room struct {
 
 // Run looks at the disk until ctx ends.
 func (r *Room) Run(ctx context.Context) {
-	tick := time.NewTicker(roomTick)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-beat.After(roomTick):
 		case <-r.Grown:
 		case <-ctx.Done():
 			return
@@ -97,13 +96,3 @@ func isFull(was bool, size, free int64) bool {
 
 // Reserve returns how much of a disk of a size must be free for events to be taken.
 func Reserve(size int64) int64 { return min(size/reserveShare, MaxReserve) }
-
-// pause waits for d.  It returns false at once if ctx ends before.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

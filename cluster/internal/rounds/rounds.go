@@ -4,6 +4,7 @@ package rounds
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -116,6 +117,7 @@ func (r *Group) join() *round {
 
 func (r *Group) loop() {
 	for {
+		runtime.Gosched() // callers that can run join first: a run costs as much as several of them
 		r.mu.Lock()
 		current := r.next
 		if current == nil {
