@@ -2,6 +2,7 @@ package naming
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"iter"
@@ -131,15 +132,30 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	toLeader.Pick, toLeader.AttemptTimeout = c.session.Pick, leaderPatience
 	c.writes = failover.New(ObjectID, failover.Static(names...), toLeader)
 	c.Coordinator, c.Operator = Coordinator{client: c}, Operator{c}
-	c.leases = newRenewer(func(ctx context.Context, ids []string) (gone []string, err error) {
-		return gone, c.ask(ctx, c.names, "renew", &gone, texts(ids))
-	})
+	c.leases = newRenewer(c.renewals())
 	waiting := c.opts.proxyOptions(map[string]expose.Contract{"changes": expose.ReadOnly, "members_after": expose.ReadOnly, "lock": expose.Idempotent})
 	waiting.AttemptTimeout, waiting.NoHedging = watchWait+time.Second, true
 	c.watches = failover.New(ObjectID, failover.Static(names...), waiting)
 	waiting.Pick = c.session.Pick
 	c.followers = failover.New(ObjectID, failover.Static(names...), waiting)
 	return c, nil
+}
+
+// renewals returns the function that renews leases.  It keeps to one node, so that a client that
+// does nothing else needs no connection to each.  But calls by key are slow to leave a node that
+// hangs, too slow for a short lease.  So for a minute after an error each call picks its node.
+func (c *Client) renewals() func(ctx context.Context, ids []string) (gone []string, err error) {
+	one, failed := c.names.ByKey(rand.Text()), time.Time{}
+	return func(ctx context.Context, ids []string) (gone []string, err error) {
+		var nodes core.Caller = one
+		if time.Since(failed) < time.Minute {
+			nodes = c.names
+		}
+		if err = c.ask(ctx, nodes, "renew", &gone, texts(ids)); err != nil {
+			failed = time.Now()
+		}
+		return gone, err
+	}
 }
 
 // Addresses returns where the nodes are that the client asks.  The event servers are there, too:
@@ -230,7 +246,7 @@ func (o *ClientOptions) bounded(ctx context.Context) (context.Context, context.C
 }
 
 // ask makes a call within the client's timeout.
-func (c *Client) ask(ctx context.Context, p *failover.Proxy, method string, out any, args ...any) error {
+func (c *Client) ask(ctx context.Context, p core.Caller, method string, out any, args ...any) error {
 	ctx, cancel := c.opts.bounded(ctx)
 	defer cancel()
 	return withMeaning(p.Call(ctx, method, out, args...))
@@ -434,7 +450,7 @@ func (c *Client) List(ctx context.Context, q Query) (iter.Seq2[string, Entry], e
 	defer call.Free()
 	call.Args.Value(filters[0])
 	call.Args.Value(filters[1])
-	call.Args.Bool(true)
+	call.Args.String(inBlocks)
 	return c.entries(ctx, call)
 }
 
@@ -448,7 +464,7 @@ func (c *Client) ListAt(ctx context.Context, revision uint64, prefix string) (it
 	return c.entries(ctx, call)
 }
 
-// entries makes a call whose result is a dict of names.
+// entries makes a call whose result is a dict of names, or blocks of them.
 func (c *Client) entries(ctx context.Context, call *core.Invocation) (iter.Seq2[string, Entry], error) {
 	err := c.invoke(ctx, c.names, call)
 	if errors.Is(err, python.SerializeError) {
@@ -457,48 +473,12 @@ func (c *Client) entries(ctx context.Context, call *core.Invocation) (iter.Seq2[
 	if err != nil {
 		return nil, err
 	}
-	d := &call.Result
-	d.ShareTexts()
-	// An Entry takes much more memory than its texts, so each is made when its turn has come.
-	tags := make([]int32, d.Dict())         // how many each name has
-	texts := make([]string, 0, 3*len(tags)) // each name, its URI, and its tags
-	for i := range tags {
-		texts = append(texts, d.String())
-		d.Tuple(2)
-		texts = append(texts, d.String())
-		n := d.List()
-		for range n {
-			texts = append(texts, d.String())
-		}
-		slices.Sort(texts[len(texts)-n:])
-		if tags[i] = int32(n); d.Err() != nil {
-			break
-		}
+	blocks, err := readBlocks(&call.Result)
+	if err != nil {
+		return nil, err
 	}
-	if d.Err() != nil {
-		return nil, d.Err()
-	}
-	return func(yield func(string, Entry) bool) {
-		rest := texts
-		var room []string // for tags: an entry that is kept must not keep all texts
-		for _, n := range tags {
-			if int(n) > len(room) {
-				room = make([]string, max(n, 64))
-			}
-			own := room[:n:n]
-			room = room[copy(own, rest[2:]):]
-			if n == 0 {
-				own = nil
-			}
-			name := rest[0]
-			uri, err := python.ParseURI(rest[1])
-			if rest = rest[2+n:]; err != nil {
-				c.opts.Logger.Warn("entry left out", "name", name, "error", err)
-			} else if !yield(name, Entry{Name: name, URI: uri, Tags: own}) {
-				return
-			}
-		}
-	}, nil
+	bad := func(name string, err error) { c.opts.Logger.Warn("entry left out", "name", name, "error", err) }
+	return func(yield func(string, Entry) bool) { eachEntry(blocks, yield, bad) }, nil
 }
 
 // invokeBySerpent makes a call whose result the name server cannot send in msgpack: a stock one has

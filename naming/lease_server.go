@@ -66,7 +66,7 @@ func (s leaseServant) renew(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	ctx, cancel := forStore(ctx)
 	defer cancel()
 	ended := []any{}
 	for some := range slices.Chunk(ids, maxRenewed) {

@@ -481,6 +481,7 @@ func tagSet(tags []string) python.Set {
 type listing struct {
 	names    iter.Seq[found] // always the same names
 	withTags bool
+	blocks   bool // the caller has asked for [inBlocks]
 	pyro4    bool // the caller is a program of Pyro4
 }
 
@@ -499,6 +500,10 @@ func (l *listing) MarshalPython() (any, error) {
 
 // WriteMsgpack implements [python.MsgpackMarshaler].
 func (l *listing) WriteMsgpack(w *python.MsgpackWriter) {
+	if l.blocks {
+		l.writeBlocks(w)
+		return
+	}
 	count, bytes := 0, 5
 	for f := range l.names {
 		count++
@@ -521,6 +526,19 @@ func (l *listing) WriteMsgpack(w *python.MsgpackWriter) {
 		for _, tag := range f.tags {
 			w.Text(tag)
 		}
+	}
+}
+
+func (l *listing) writeBlocks(w *python.MsgpackWriter) {
+	var made blockWriter
+	for f := range l.names {
+		made.add(f)
+	}
+	blocks := made.end()
+	w.Grow(len(blocks) * blockBytes * 9 / 8)
+	w.List(len(blocks))
+	for _, block := range blocks {
+		w.Text(block)
 	}
 }
 
@@ -569,7 +587,7 @@ func (s *Server) listMatching(ctx context.Context, prefix, regex, withTags any) 
 	if err != nil {
 		return nil, err
 	}
-	return &listing{names: s.all(v, from), withTags: python.Truth(withTags), pyro4: isPyro4(ctx)}, nil
+	return &listing{names: s.all(v, from), withTags: python.Truth(withTags), blocks: withTags == any(inBlocks), pyro4: isPyro4(ctx)}, nil
 }
 
 // listed returns the names that are accepted.
@@ -595,7 +613,7 @@ func (s *Server) listed(ctx context.Context, withTags any, accept func(found) (b
 			names = append(names, f)
 		}
 	}
-	return &listing{names: slices.Values(names), withTags: python.Truth(withTags), pyro4: isPyro4(ctx)}, nil
+	return &listing{names: slices.Values(names), withTags: python.Truth(withTags), blocks: withTags == any(inBlocks), pyro4: isPyro4(ctx)}, nil
 }
 
 func prefixArg(v any) (string, error) {

@@ -99,6 +99,12 @@ func (d *Decoder) String() string {
 	return v
 }
 
+// IsList reports whether the next value is a list that came in msgpack.
+func (d *Decoder) IsList() bool {
+	_, size := msgpack.ScanArray(d.B)
+	return size > 0 && d.Failed == nil
+}
+
 // ShareTexts makes the strings that are read from now on share memory, in blocks of a few
 // kilobytes.  That is faster for many short ones.  A string that is kept keeps its block.
 func (d *Decoder) ShareTexts() { d.shares = true }

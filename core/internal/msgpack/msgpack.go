@@ -180,7 +180,12 @@ func scanBytes(b []byte, want Kind) (part []byte, size int) {
 
 // ScanArray returns how many values the array at the start of b has, and how many bytes that takes;
 // 0 if there is none.
-func ScanArray(b []byte) (count, size int) { return scanCount(b, IsArray) }
+func ScanArray(b []byte) (count, size int) {
+	if len(b) > 0 && b[0]&0xf0 == 0x90 {
+		return int(b[0] & 0x0f), 1
+	}
+	return scanCount(b, IsArray)
+}
 
 // ScanMap is ScanArray for the pairs of a map.
 func ScanMap(b []byte) (count, size int) { return scanCount(b, IsMap) }
