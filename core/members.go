@@ -36,7 +36,7 @@ func (m *members) declare(contracts map[string]expose.Contract) {
 	m.Contracts = contracts
 	for name, c := range contracts {
 		if known := m.methods.Named(name); known != nil {
-			known.Repeatable = !known.Oneway && (c.Repeat() == expose.Idempotent || c.Repeat() == expose.ReadOnly)
+			known.ReadOnly = c.Repeat() == expose.ReadOnly
 		}
 		m.limited = m.limited || c.Deadline() > 0
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// rowGap is for how long after a reply a call that may be repeated does not look whether the server
-// has closed the connection.  The end of a connection takes about as long to come over a network,
-// so no caller can count on that look.
-const rowGap = 50 * time.Microsecond
+// justAnswered is for how long after a reply a read-only call does not look whether the server has
+// closed the connection.  The look costs a system call.  And it is of little use so soon: the news
+// of a close needs that long to cross a network.
+const justAnswered = 50 * time.Microsecond
 
 // callPacked makes a call in a packed message, and stores its error in err. It returns false if
 // nothing was sent: the call has to go in a message of its own, or on another connection.
@@ -43,8 +43,8 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		}
 	}
 	oneway := v.flags&wire.FlagOneway != 0 || method.Oneway && !m.c.proxy.opts.AwaitOneway
-	inRow := method.Repeatable && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < rowGap
-	if !(oneway && m.flushing.Load()) && !inRow && !m.isQuiet() {
+	trusted := method.ReadOnly && !oneway && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < justAnswered
+	if !(oneway && m.flushing.Load()) && !trusted && !m.isQuiet() {
 		return false
 	}
 	m.mu.Lock()
@@ -83,7 +83,7 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		*err = m.brokenBy(ctx, s, e)
 		return !m.release(ctx, *err)
 	}
-	if method.Repeatable {
+	if method.ReadOnly {
 		m.answered.Store(int64(wire.Now()))
 	}
 	if s.Bad == nil && m.in.IsPacked(&s.Head) && carried.Reply == nil {

@@ -18,7 +18,7 @@ type replyReader struct {
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
 
 	interrupt interrupt.Reads // for callers that lead
-	send      func()          // push, allocated once; nil if callers have to write before they begin to read
+	send      func()          // the method value r.push; nil if the connection has TLS or is polled
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
 	rest   int            // steps for which there are no waves
@@ -64,8 +64,8 @@ func (r *replyReader) dropStream(s *slot) {
 }
 
 // askLocked has the request of s written, unlocks the connection, and waits for the reply.  others
-// is what [slot.begin] has returned.  A caller that is alone writes when it is ready to read, which
-// spares it a read that finds nothing.
+// is what [slot.begin] has returned.  A caller that is alone takes the lead first, and writes from
+// inside its read.  That saves the system call with which a read would find no reply yet.
 func (r *replyReader) askLocked(ctx context.Context, s *slot, others bool) error {
 	m := r.m
 	if others || r.send == nil || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
@@ -95,7 +95,7 @@ func (r *replyReader) push() {
 		}
 		m.wroteLocked(out, nil)
 	}
-	if len(m.out) > 0 || m.retired { // to end the connection would wait for the caller's own read
+	if len(m.out) > 0 || m.retired { // writeLocked closes a retired connection, and Close would wait for the read that has called push
 		go m.writeRest()
 	} else {
 		m.writeLocked() // only gives up the right to write

@@ -145,7 +145,8 @@ const (
 //
 // Nothing is sent twice.  An idle connection that the server has closed meanwhile is replaced
 // before the call is written, so that a restart of the server between two calls goes unnoticed.
-// One that was idle for 30 s is asked with PING first, as a firewall may have forgotten it.
+// (Read-only calls that follow each other within 50 µs do without that check.)  A connection that
+// was idle for 30 s is asked with PING first, as a firewall may have forgotten it.
 //
 // When a server of this project answers neither calls nor PING on a shared connection for half a
 // second, or a third of SilenceTimeout if that is less, new calls use another connection.  Calls

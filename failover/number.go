@@ -89,7 +89,7 @@ func (n *Numbers) Next() (number Number, end func()) {
 func (n *Numbers) end(s *numbering, sequence uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if sequence >= s.floor { // or else it has ended before, and another call may have its place
+	if sequence >= s.floor { // end may be called twice, and by then the place may be that of another call
 		s.underWay[sequence%MaxUnderWay] = false
 	}
 	for s.floor <= s.last && !s.underWay[s.floor%MaxUnderWay] {

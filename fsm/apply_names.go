@@ -10,7 +10,7 @@ func (t *txn) register(c *Command) Code {
 	groups := groupsOf(tags)
 	asMember := slices.Contains(groups, c.Name)
 	isEntry := false
-	if c.Safe { // only then does it matter, and searching is most of the work
+	if c.Safe { // otherwise an entry is overwritten, and searching for it is most of the work
 		_, isEntry = t.entries.get(c.Name)
 	}
 	_, isGroup := t.groups.get(c.Name)

@@ -1,6 +1,7 @@
 package socket
 
 import (
+	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -8,23 +9,38 @@ import (
 const (
 	busyReads  = 16 // so many within busyWithin make a process busy
 	busyWithin = 2 * time.Millisecond
-	busyPeriod = 10 * time.Millisecond // the longest that the monitor sleeps while it is busy
+	busyPeriod = 10 * time.Millisecond // the longest that the monitor of a busy process sleeps
 )
 
 // activity keeps a timer running while a process reads from its sockets all the time.  The timer
-// wakes the monitor in place of the reads.
+// wakes the monitor, so the reads need not.
 type activity struct {
-	timed atomic.Bool  // the timer runs
-	used  atomic.Bool  // there was a read since it was set
-	reads atomic.Int64 // while it did not run
-	since atomic.Int64 // when the latest busyReads of them began, in nanoseconds since 1970
+	pledges atomic.Int32 // calls of [Timed] that have not ended
+	timed   atomic.Bool  // the timer runs
+	used    atomic.Bool  // there was a read since it was set
+	reads   atomic.Int64 // counted while the timer does not run
+	since   atomic.Int64 // when the latest busyReads of them began, in nanoseconds since 1970
 }
 
-// process is that of all sockets, since there is one monitor.
+// process counts the reads of all sockets, since a process has one monitor.
 var process activity
+
+// Timed says that the process always has a timer that is due within a fraction of a second, until
+// end is called.  All reads of a [Reader] are unseen meanwhile, and a goroutine that a read starts
+// may keep its processor until that timer.  So Timed does nothing if there is only one processor.
+func Timed() (end func()) {
+	if runtime.GOMAXPROCS(0) == 1 {
+		return func() {}
+	}
+	process.pledges.Add(1)
+	return func() { process.pledges.Add(-1) }
+}
 
 // read counts a read, and reports whether it may be unseen.
 func (a *activity) read() bool {
+	if a.pledges.Load() > 0 {
+		return true
+	}
 	if a.timed.Load() {
 		if !a.used.Load() {
 			a.used.Store(true)
@@ -37,7 +53,7 @@ func (a *activity) read() bool {
 			time.AfterFunc(busyPeriod, a.look)
 		}
 	}
-	return false // so the monitor learns of the timer
+	return false // an ordinary read wakes the monitor, which then learns of the timer
 }
 
 // look sets the timer again if there were reads.

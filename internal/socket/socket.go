@@ -28,34 +28,29 @@ func Raw(nc net.Conn) syscall.RawConn {
 	default:
 		return nil
 	}
-	conn, err := sc.SyscallConn()
+	raw, err := sc.SyscallConn()
 	if err != nil {
 		return nil
 	}
-	return conn
+	return raw
 }
 
-// Unseen returns a connection whose reads and writes are unseen, if they are small.  It is for a
-// process that always has a timer that is due soon.  One goroutine at a time may read from it, and
-// one may write.
-func Unseen(nc net.Conn) net.Conn {
-	in := NewReader(nc)
-	in.timed = true
-	return &unseenConn{nc, in, NewWriter(nc)}
-}
+// Wrap returns a connection that reads with a [Reader] and writes with a [Writer].  One goroutine
+// at a time may read from it, and one may write.
+func Wrap(nc net.Conn) net.Conn { return &conn{nc, NewReader(nc), NewWriter(nc)} }
 
-type unseenConn struct {
+type conn struct {
 	net.Conn
 	in  *Reader
 	out *Writer
 }
 
 // NetConn returns the connection inside, as that of a tls.Conn does.
-func (c *unseenConn) NetConn() net.Conn { return c.Conn }
+func (c *conn) NetConn() net.Conn { return c.Conn }
 
-func (c *unseenConn) Read(b []byte) (int, error) { return c.in.Read(b) }
+func (c *conn) Read(b []byte) (int, error) { return c.in.Read(b) }
 
-func (c *unseenConn) Write(b []byte) (int, error) {
+func (c *conn) Write(b []byte) (int, error) {
 	n := c.out.Push(b)
 	if n == len(b) {
 		return n, nil

@@ -13,8 +13,7 @@ func (*Writer) Push([]byte) int { return 0 }
 
 // Reader reads as its connection does on this system.
 type Reader struct {
-	conn  net.Conn
-	timed bool
+	conn net.Conn
 }
 
 func NewReader(nc net.Conn) *Reader { return &Reader{conn: nc} }

@@ -97,7 +97,7 @@ func TestPushNeverWaits(t *testing.T) {
 		want = append(want, part[:n]...)
 	}
 	near.Close()
-	if got, err := io.ReadAll(socket.Unseen(far)); err != nil || len(want) == 0 || !bytes.Equal(got, want) {
+	if got, err := io.ReadAll(socket.Wrap(far)); err != nil || len(want) == 0 || !bytes.Equal(got, want) {
 		t.Errorf("got %d bytes and %v, want the %d that were pushed", len(got), err, len(want))
 	}
 }

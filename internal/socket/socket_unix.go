@@ -41,10 +41,9 @@ func (w *Writer) Push(b []byte) int {
 
 // Reader reads from a connection.  One goroutine at a time may use it.
 type Reader struct {
-	conn  net.Conn
-	raw   syscall.RawConn
-	timed bool                  // the process always has a timer that is due soon
-	step  func(fd uintptr) bool // kept, so that it is not allocated anew
+	conn net.Conn
+	raw  syscall.RawConn
+	step func(fd uintptr) bool // kept, so that it is not allocated anew
 
 	send func() // of ReadAfter, until it was called
 	in   []byte
@@ -52,7 +51,8 @@ type Reader struct {
 	err  error
 }
 
-// NewReader takes any connection.  Its reads are unseen while the process is busy with sockets.
+// NewReader takes any connection.  Its reads are unseen while the process is busy with sockets, or
+// [Timed].
 func NewReader(nc net.Conn) *Reader {
 	r := &Reader{conn: nc, raw: Raw(nc)}
 	r.step = r.next
@@ -62,9 +62,9 @@ func NewReader(nc net.Conn) *Reader {
 // Read does what the connection's Read does.
 func (r *Reader) Read(b []byte) (int, error) { return r.ReadAfter(nil, b) }
 
-// ReadAfter calls send, which writes a request, and reads into b when something has come after
-// that.  Read would first try to read at once, in vain.  What came before the call may lie unread
-// until more comes.
+// ReadAfter calls send, which writes a request, waits until something comes, and reads it into b.
+// Unlike Read, it does not try to read before it waits.  So bytes that came earlier, and even the
+// end of the connection, may go unnoticed until more comes.
 //
 // send is called in any case, unless it is nil.  It must neither wait for the peer nor close the
 // connection, since Close waits for reads.
@@ -90,7 +90,7 @@ func (r *Reader) ReadAfter(send func(), b []byte) (int, error) {
 	return r.conn.Read(b) // finds the end, a deadline that has passed, or that it is closed
 }
 
-// sendOnce reports whether there was something to send.
+// sendOnce calls send if that is still to be done, and reports whether it was.
 func (r *Reader) sendOnce() bool {
 	send := r.send
 	if r.send = nil; send != nil {
@@ -99,13 +99,13 @@ func (r *Reader) sendOnce() bool {
 	return send != nil
 }
 
-// next reports whether there is nothing to wait for.
+// next sends, or else reads.  It reports whether there is nothing to wait for.
 func (r *Reader) next(fd uintptr) bool {
 	if r.sendOnce() {
 		return false
 	}
 	var err error
-	if r.timed || process.read() {
+	if process.read() {
 		r.got, err = ReadNow(fd, r.in)
 	} else {
 		r.got, err = syscall.Read(int(fd), r.in)

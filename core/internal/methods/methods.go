@@ -12,12 +12,12 @@ import (
 
 // Method is one of them.
 type Method struct {
-	Name       string
-	Oneway     bool
-	Kept       bool   // the server keeps the answers, or would if it had room
-	Repeatable bool   // its contract is idempotent or read-only
-	Number     int    // in packed messages
-	Target     []byte // the start of its requests in msgpack, see [msgpack.AppendTarget]
+	Name     string
+	Oneway   bool
+	Kept     bool   // the server keeps the answers, or would if it had room
+	ReadOnly bool   // by its contract
+	Number   int    // in packed messages
+	Target   []byte // the start of its requests in msgpack, see [msgpack.AppendTarget]
 }
 
 // Table finds methods by their names. The zero value has none.
@@ -46,7 +46,7 @@ func place(name string) uint {
 	return n % uint(len(Table{}.recent))
 }
 
-// Named returns what Find does, for those who look at many methods once.
+// Named returns what Find does, and leaves the cache of recent methods alone.
 func (t *Table) Named(name string) *Method { return t.byName[name] }
 
 // Find returns what is known of a method; nil if there is none. Mostly that takes no search in a

@@ -54,7 +54,7 @@ func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) {
 // next reports whether there is nothing to wait for.
 func (a *Asker) next(fd uintptr) bool {
 	if a.looked {
-		n, err := syscall.Read(int(fd), a.in) // follows a wait, so it must not be unseen
+		n, err := syscall.Read(int(fd), a.in) // an ordinary system call, see package socket
 		a.got = max(n, 0)
 		return err != syscall.EAGAIN // other errors are found again by who reads on
 	}
