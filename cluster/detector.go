@@ -16,6 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 // detector has a new leader elected as soon as the present one is gone, long before raft's own
@@ -111,6 +112,7 @@ func (d *detector) refuses(ctx context.Context, p peer) bool {
 // itself, this node stood still or is starved: messages of the leader may lie in its sockets, and
 // the time begins anew.
 func (d *detector) watchSilence(ctx context.Context) {
+	defer socket.Timed()()
 	period := d.timing.silence() / 8
 	timer := time.NewTimer(period)
 	defer timer.Stop()
@@ -153,7 +155,7 @@ func (d *detector) silent() time.Duration {
 		return 0 // this node has no leader to miss
 	}
 	if heard.Sub(epoch)-time.Duration(d.transport.gotEntries.Load()) > pipeline.IdleAfter/2 {
-		heard = heard.Add(max(d.timing.election/5-2*commitTimeout, 0))
+		heard = heard.Add(max(d.timing.heartbeat()-2*commitTimeout, 0))
 	}
 	return min(time.Since(heard), time.Since(epoch)-time.Duration(d.awake.Load()))
 }

@@ -59,13 +59,14 @@ func (l *leadership) leads(id raft.ServerID) bool {
 }
 
 // run starts a term when raft says on led that this node leads, and ends it when raft says that it
-// does not, until ctx ends.
-func (l *leadership) run(ctx context.Context, led <-chan bool) {
+// does not, until ctx ends.  It calls changed first.
+func (l *leadership) run(ctx context.Context, led <-chan bool, changed func()) {
 	stop := func() {}
 	defer func() { stop() }()
 	for {
 		select {
 		case leads := <-led:
+			changed()
 			stop()
 			stop = func() {}
 			if leads {
@@ -157,8 +158,8 @@ func (l *leadership) handleApply(ctx context.Context, entry []byte) ([]byte, err
 }
 
 // handleReadIndex gives a follower the index that its reads must wait for.  The leader's lease is
-// enough if the body is not empty.
-func (l *leadership) handleReadIndex(ctx context.Context, body []byte) ([]byte, error) {
+// enough if the body is not empty, and v may be.
+func (l *leadership) handleReadIndex(ctx context.Context, v voucher, body []byte) ([]byte, error) {
 	t, err := l.awaitTerm(ctx)
 	if err != nil {
 		return nil, err
@@ -167,7 +168,7 @@ func (l *leadership) handleReadIndex(ctx context.Context, body []byte) ([]byte, 
 	if len(body) > 0 {
 		reads = t.leaseReads
 	}
-	index, err := reads.Do(ctx)
+	index, err := t.readIndex(ctx, v, reads)
 	return binary.AppendUvarint(nil, index), err
 }
 

@@ -6,10 +6,10 @@ import (
 )
 
 // renew renews leases, and then confirms that this node still leads.  So whoever leads next begins
-// to count after this renewal.
-func (t *term) renew(ctx context.Context, ids []string) (gone []string, err error) {
+// to count after the renewal was asked for.
+func (t *term) renew(ctx context.Context, v voucher, ids []string) (gone []string, err error) {
 	gone = t.leases.Renew(ids)
-	if _, err := t.reads.Do(ctx); err != nil {
+	if _, err := t.readIndex(ctx, v, t.reads); err != nil {
 		return nil, err
 	}
 	return gone, nil
@@ -25,10 +25,10 @@ func (n *Node) Renew(ctx context.Context, ids []string) (gone []string, err erro
 	body := appendStrings(nil, ids)
 	err = n.forward.retry(ctx, func(ctx context.Context) error {
 		local := func(ctx context.Context, t *term) (_ []byte, err error) {
-			gone, err = t.renew(ctx, ids)
+			gone, err = t.renew(ctx, voucher{}, ids)
 			return nil, err
 		}
-		answer, err := n.forward.onLeader(ctx, requestRenew, body, local)
+		answer, err := n.forward.vouching(ctx, requestRenew, body, local)
 		if err != nil || answer == nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (n *Node) Renew(ctx context.Context, ids []string) (gone []string, err erro
 }
 
 // handleRenew renews leases for a follower.
-func (l *leadership) handleRenew(ctx context.Context, body []byte) ([]byte, error) {
+func (l *leadership) handleRenew(ctx context.Context, v voucher, body []byte) ([]byte, error) {
 	t, err := l.awaitTerm(ctx)
 	if err != nil {
 		return nil, err
@@ -48,6 +48,6 @@ func (l *leadership) handleRenew(ctx context.Context, body []byte) ([]byte, erro
 	if err != nil {
 		return nil, fmt.Errorf("cluster: leases to renew: %w", err)
 	}
-	gone, err := t.renew(ctx, ids)
+	gone, err := t.renew(ctx, v, ids)
 	return appendStrings([]byte{}, gone), err
 }

@@ -71,7 +71,7 @@ func (m *members) runs() bool {
 	}
 }
 
-// commit implements [pipeline.Commit].
+// commit is for [pipeline.Leader].
 func (m *members) commit() (index, term uint64) {
 	if !m.runs() {
 		return 0, 0

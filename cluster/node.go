@@ -166,14 +166,15 @@ func (n *Node) startRaft() (err error) {
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,
 		leader: pipeline.Leader{
-			Commit: n.members.commit, End: &n.disk.store.end, Stop: n.ctx.Done(), IdlePeriod: min(n.opts.timing.election/2, 250*time.Millisecond),
+			Commit: n.members.commit, End: &n.disk.store.end, Stop: n.ctx.Done(), IdlePeriod: time.Second,
 		},
-		written:  &n.disk.store.background,
-		snapshot: n.disk.snapshots.end,
-		holds:    n.arbiter.roster.hold,
-		rpcs:     make(chan raft.RPC),
-		ballots:  ballot.New(n.disk.store),
-		news:     make(chan raft.RPC),
+		heartbeats: pipeline.Heartbeats{Period: n.opts.timing.heartbeat(), End: &n.disk.store.end},
+		written:    &n.disk.store.background,
+		snapshot:   n.disk.snapshots.end,
+		holds:      n.arbiter.roster.hold,
+		rpcs:       make(chan raft.RPC),
+		ballots:    ballot.New(n.disk.store),
+		news:       make(chan raft.RPC),
 	}
 	n.stream.wg.Go(func() { n.transport.pump(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
 	n.disk.snapshots.logs, n.disk.snapshots.events, n.disk.snapshots.fail = n.disk.store, n.disk.events, n.fail
@@ -195,7 +196,7 @@ func (n *Node) startRaft() (err error) {
 		return compact.Snapshot{Index: n.disk.snapshots.end().index, StateBytes: n.machine.stateBytes.Load(), EventBytes: n.machine.eventBytes()}
 	}, n.disk.logger)
 	n.wg.Go(func() { n.compactor.Run(n.ctx) })
-	n.wg.Go(func() { n.leadership.run(n.ctx, led) })
+	n.wg.Go(func() { n.leadership.run(n.ctx, led, n.disk.store.end.Stir) })
 	n.wg.Go(func() { n.watch.follow(n.ctx, n.raft) })
 	n.wg.Go(func() { n.detector.run(n.ctx) })
 	return nil
@@ -275,10 +276,13 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 			return n.leadership.handleApply(ctx, body)
 		},
 		requestReadIndex: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
-			return n.leadership.handleReadIndex(ctx, body)
+			return n.leadership.handleReadIndex(ctx, voucher{}, body)
 		},
 		requestRenew: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
-			return n.leadership.handleRenew(ctx, body)
+			return n.leadership.handleRenew(ctx, voucher{}, body)
+		},
+		requestVouched: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
+			return n.leadership.handleVouched(ctx, from, body)
 		},
 		requestRemove: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
 			return nil, n.leadership.handleNamed(ctx, body, (*term).remove)

@@ -86,7 +86,7 @@ func (r *reader) askIndex(ctx context.Context, body []byte) (uint64, error) {
 		index, err = t.reads.Do(ctx)
 		return nil, err
 	}
-	answer, err := r.forward.onLeader(ctx, requestReadIndex, body, local)
+	answer, err := r.forward.vouching(ctx, requestReadIndex, body, local)
 	if err != nil || answer == nil {
 		return index, err
 	}

@@ -51,6 +51,8 @@ const (
 	requestEvents requestKind = 19
 	// requestWanted asks a node how many segments it lacks that another one may have.
 	requestWanted requestKind = 20
+	// requestVouched is a requestReadIndex or a requestRenew with a [voucher].
+	requestVouched requestKind = 21
 )
 
 // code is the outcome of a request.

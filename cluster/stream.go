@@ -116,7 +116,7 @@ func (s *stream) track(conn net.Conn) (*trackedConn, bool) {
 		conn.Close()
 		return nil, false
 	}
-	c := &trackedConn{Conn: socket.Unseen(conn), stream: s} // the timers of raft and of the detector are never far
+	c := &trackedConn{Conn: socket.Wrap(conn), stream: s}
 	s.conns[c] = false
 	return c, true
 }

@@ -18,14 +18,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 )
 
-// namedTransport is raft's transport, with six additions.
+// namedTransport is raft's transport, with seven additions.
 //
 // It puts the id of the node that is meant beside the address, and the preamble carries that id.
 // Else a node that answers at another's former address would count as the other node, and some node
 // even twice.  It uses the addresses that nodes told since the configuration was written.  It
 // keeps this node's pledge to its leader.  It lets no heartbeat change the term beside raft's own
 // goroutine.  It holds answers back until this node has the entries on its own disk (package
-// overlap).  And it makes up for checks that raft lacks (fit and skip).
+// overlap).  It has an idle leader wake less often (package pipeline).  And it makes up for checks
+// that raft lacks (fit and skip).
 type namedTransport struct {
 	*raft.NetworkTransport
 	// current returns the address at which a node is now.
@@ -50,14 +51,15 @@ type namedTransport struct {
 
 	gotEntries atomic.Int64 // when a leader last sent some, in nanoseconds after epoch
 
-	leader   pipeline.Leader
-	written  *overlap.Writer
-	snapshot func() snapshotEnd // the end of this node's newest snapshot
-	rpcs     chan raft.RPC
-	ballots  *ballot.Store
-	handle   func(raft.RPC)                // raft's way to handle heartbeats
-	news     chan raft.RPC                 // heartbeats of a new term
-	holds    func(id string, index uint64) // hears up to which committed entry a node has the log on disk
+	leader     pipeline.Leader
+	heartbeats pipeline.Heartbeats
+	written    *overlap.Writer
+	snapshot   func() snapshotEnd // the end of this node's newest snapshot
+	rpcs       chan raft.RPC
+	ballots    *ballot.Store
+	handle     func(raft.RPC)                // raft's way to handle heartbeats
+	news       chan raft.RPC                 // heartbeats of a new term
+	holds      func(id string, index uint64) // hears up to which committed entry a node has the log on disk
 }
 
 // Consumer implements raft.Transport.
@@ -260,6 +262,14 @@ func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesR
 // request goes again, to the new address.  Raft would record the answer while it writes that
 // address, which is a data race (v1.7.3: replication.go, updateLastAppended).
 func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
+	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0 {
+		return t.heartbeats.Send(id, t.leader.Stop, func() error { return t.appendEntries(id, a, req, resp) })
+	}
+	return t.appendEntries(id, a, req, resp)
+}
+
+func (t *namedTransport) appendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if err := t.written.Err(); err != nil {
 		return err // without heartbeats raft stops leading, and the others elect a node that can write

@@ -16,6 +16,7 @@ func New(opts Options) *Page {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
 	p := &Page{opts: opts, started: time.Now(), streams: make(chan struct{}, maxStreams)}
+	p.watch.sooner = make(chan struct{}, 1)
 	rand.Read(p.tokens.key[:])
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", p.showCluster)

@@ -152,7 +152,7 @@ func TestMarks(t *testing.T) {
 		step := func(f func()) {
 			synctest.Wait()
 			f()
-			time.Sleep(2 * time.Second)
+			time.Sleep(3 * time.Second)
 		}
 		dies := func(dead bool) func() {
 			return func() { n.Change("n2", func(h *naming.NodeHealth) { h.Alive = !dead }) }
@@ -197,8 +197,8 @@ func TestReports(t *testing.T) {
 			return other.Looks() - before
 		}
 		time.Sleep(10*time.Second + 500*time.Millisecond) // between two looks
-		if got := looks(10); got != 10 {
-			t.Errorf("nobody reads: got %d looks in 10 s, want 10", got)
+		if got := looks(10); got != 5 {
+			t.Errorf("nobody reads: got %d looks in 10 s, want 5", got)
 		}
 		got := textOf(get(p, "/").Body.String())
 		if !strings.Contains(got, "node2 10.0.0.2:9090 follows 0 0 0 70 GB of 200 GB v1 node3 10.0.0.3:9090 follows 0 – – – v1") {
@@ -208,8 +208,8 @@ func TestReports(t *testing.T) {
 			t.Errorf("somebody reads at the other node: got %d looks in 4 s, want more than 10", got)
 		}
 		time.Sleep(10 * time.Second)
-		if got := looks(10); got != 10 {
-			t.Errorf("nobody reads any more: got %d looks in 10 s, want 10", got)
+		if got := looks(10); got != 5 {
+			t.Errorf("nobody reads any more: got %d looks in 10 s, want 5", got)
 		}
 	})
 }

@@ -84,7 +84,7 @@ const (
 
 // frame returns the frame of a page for a request.
 func (p *Page) frame(r *http.Request, heading, tab string) *frame {
-	p.watch.read.isNow()
+	p.watch.hurry(&p.watch.read)
 	f := &frame{Title: heading, Tab: tab, Refresh: pageRefresh, MaySign: p.opts.SignIn != nil, Here: r.URL.RequestURI(), Who: p.who(r)}
 	f.Note = p.notes.take(r.URL.Query().Get("note"))
 	now := p.watch.picture.Load()

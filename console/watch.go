@@ -19,7 +19,7 @@ const (
 	// A page shows what happened within two seconds.  That is lookPause, patience and the time
 	// until the script asks again, together.
 	lookPause = 300 * time.Millisecond // between two looks while somebody reads a page
-	idlePause = time.Second            // otherwise
+	idlePause = 2 * time.Second        // otherwise
 	readFor   = 5 * time.Second        // since the last request
 	patience  = 700 * time.Millisecond // with a node that does not answer
 
@@ -33,6 +33,7 @@ type watch struct {
 	picture atomic.Pointer[picture] // nil before the first look
 	read    moment                  // when somebody last read a page here
 	asked   moment                  // when somebody last read one at another node
+	sooner  chan struct{}           // of size 1; ends an idle pause
 	marks   marks
 }
 
@@ -83,6 +84,17 @@ type moment struct{ nanoseconds atomic.Int64 } // since 1970
 func (m *moment) isNow()           { m.nanoseconds.Store(time.Now().UnixNano()) }
 func (m *moment) isRecently() bool { return time.Since(time.Unix(0, m.nanoseconds.Load())) < readFor }
 
+// hurry notes in m that somebody reads a page.  The first reader after a while gets a look at once.
+func (w *watch) hurry(m *moment) {
+	wasIdle := !m.isRecently()
+	if m.isNow(); wasIdle {
+		select {
+		case w.sooner <- struct{}{}:
+		default:
+		}
+	}
+}
+
 func (w *watch) sees() []naming.NodeHealth {
 	if now := w.picture.Load(); now != nil {
 		return now.sees
@@ -100,6 +112,7 @@ func (p *Page) lookAround(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-timer.C:
+		case <-p.watch.sooner:
 		}
 		before := p.watch.picture.Load()
 		now := p.look(ctx, before)
@@ -217,7 +230,7 @@ func (p *Page) Message(others messageFunc) messageFunc {
 		switch string(body) {
 		case question:
 		case urgentQuestion:
-			p.watch.asked.isNow()
+			p.watch.hurry(&p.watch.asked)
 		default:
 			return others(ctx, from, body)
 		}

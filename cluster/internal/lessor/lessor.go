@@ -20,8 +20,9 @@ const (
 // Lessor counts the time of leases while this node leads, and ends those that nobody renewed.
 //
 // Only the leader knows when a lease was renewed.  So a new leader counts each lease from the
-// moment at which it first sees the lease in its own term, which is after every renewal that was
-// answered before.  No lease ends too early by that, though it may end late.
+// moment at which it first sees the lease in its own term, which is after every renewal was
+// sent that an earlier leader has answered.  No lease ends too early by that, though it may end
+// late.
 type Lessor struct {
 	view  func() *fsm.View
 	apply func(context.Context, fsm.Command) (fsm.Result, error)
@@ -77,7 +78,7 @@ func (l *Lessor) overdue() []string {
 	now := l.now().Add(-l.stalled)
 	if v := l.view(); !l.knows(v) {
 		l.learn(v, now)
-	} else if now.Before(l.due) {
+	} else if l.seen = v; now.Before(l.due) { // an old view would keep its memory
 		return nil // renewals only make leases longer
 	}
 	var ids []string

@@ -93,7 +93,7 @@ func New(p raft.AppendPipeline, leader Leader, success func(*raft.AppendEntriesR
 func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	LimitBytes(req)
-	if p.isIdle(req) && !p.rest(req.PrevLogEntry) {
+	if p.isIdle(req) && !p.rest(req) {
 		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
 	}
 	p.sending.Lock()
@@ -102,23 +102,28 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 }
 
 // isIdle reports whether neither req nor any request of the last [IdleAfter] has told the follower
-// something.
+// something, or was sent while an entry waited for its commit.
 func (p *Pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
 	p.sending.Lock()
 	defer p.sending.Unlock()
-	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.next.LeaderCommitIndex {
+	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.next.LeaderCommitIndex || req.LeaderCommitIndex < req.PrevLogEntry {
 		p.news = time.Now()
 	}
 	return time.Since(p.news) > IdleAfter
 }
 
-// rest returns true when the idle period is over.  It returns false before that if raft has
-// something better to do: to send the entries after last, or to stop.
-func (p *Pipeline) rest(last uint64) bool {
+// rest waits until the idle period is over, and reports whether req is to be sent then.  The wait
+// ends early if raft has something better to do: to send a new entry, or to stop.  So the node
+// calls [End.Stir] when it leads no more.
+func (p *Pipeline) rest(req *raft.AppendEntriesRequest) bool {
+	moved := p.leader.End.after(req.PrevLogEntry)
+	if moved == nil {
+		return true
+	}
 	select {
 	case <-beat.After(p.leader.IdlePeriod):
 		return true
-	case <-p.leader.End.after(last):
+	case <-moved:
 	case <-p.leader.Stop:
 	case <-p.closed:
 	}

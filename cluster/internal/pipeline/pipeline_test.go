@@ -284,6 +284,7 @@ func TestRestEndsAtOnce(t *testing.T) {
 	}{
 		{"an entry", false, func(p *Pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
 		{"an entry that raft has not seen yet", true, func(p *Pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
+		{"it is stirred", false, func(p *Pipeline, _ chan struct{}) { p.leader.End.Stir() }},
 		{"the node stops", false, func(_ *Pipeline, stop chan struct{}) { close(stop) }},
 		{"the pipeline is closed", false, func(p *Pipeline, _ chan struct{}) { p.Close() }},
 	} {
@@ -295,6 +296,8 @@ func TestRestEndsAtOnce(t *testing.T) {
 				l.End.Set(7)
 				p := New(follower, l, nil)
 				defer p.Close()
+				req := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 7, LeaderCommitIndex: 7}
+				p.AppendEntries(req, nil)
 				time.Sleep(2 * IdleAfter) // within the bubble
 				want := time.Duration(0)
 				if tt.before {
@@ -304,9 +307,9 @@ func TestRestEndsAtOnce(t *testing.T) {
 					time.AfterFunc(want, func() { tt.happen(p, stop) })
 				}
 				began := time.Now()
-				p.AppendEntries(&raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 7}, nil)
-				if got := time.Since(began); got != want || len(follower.sent) > 0 {
-					t.Errorf("waited for %v and sent %d requests, want %v and none", got, len(follower.sent), want)
+				p.AppendEntries(req, nil)
+				if got := time.Since(began); got != want {
+					t.Errorf("waited for %v, want %v", got, want)
 				}
 			})
 		})

@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
+)
+
+// voucher is the word of a follower that it had not gone beyond a term when it sent a request.
+// That is what a round would ask it, see [confirmer].  So where the leader and one follower are a
+// majority, as among three nodes, the follower's reads and renewals need no round.  The zero value
+// vouches for nothing.
+type voucher struct {
+	id   string
+	term uint64
+}
+
+// vouching is onLeader with this node's voucher.  All callers whom the request serves must have
+// come before.
+func (f *forwarder) vouching(ctx context.Context, kind requestKind, body []byte,
+	local func(context.Context, *term) ([]byte, error)) ([]byte, error) {
+	head := append(binary.AppendUvarint(nil, f.members.raft.CurrentTerm()), byte(kind))
+	answer, err := f.onLeader(ctx, requestVouched, append(head, body...), local)
+	if errors.Is(err, errAnswer) { // an older version does not know the request
+		return f.onLeader(ctx, kind, body, local)
+	}
+	return answer, err
+}
+
+// handleVouched answers a request that comes with a voucher.
+func (l *leadership) handleVouched(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
+	f := fields{b: body}
+	v, kind, body := voucher{from.id, f.uint()}, requestKind(f.byte()), f.rest()
+	switch kind {
+	case requestReadIndex:
+		return l.handleReadIndex(ctx, v, body)
+	case requestRenew:
+		return l.handleRenew(ctx, v, body)
+	}
+	return nil, fmt.Errorf("cluster: voucher with a request of kind %d", kind)
+}
+
+// readIndex returns what [confirmer.round] does: at once if v makes a majority with this node, and
+// else by reads.
+func (t *term) readIndex(ctx context.Context, v voucher, reads *rounds.Group) (uint64, error) {
+	index := t.raft.CommitIndex()
+	vouches := func(other *voter) bool { return string(other.id) == v.id && v.term <= t.number }
+	if v.id != "" && t.confirm.majority(t.members.servers(), vouches) && !t.confirm.lost() && t.leads() {
+		return index, nil
+	}
+	return reads.Do(ctx)
+}
