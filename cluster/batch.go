@@ -66,10 +66,10 @@ type batcher struct {
 	now     func() time.Time
 	observe func(took time.Duration, commands int) // hears of entries that landed; may be nil
 
-	queue  chan *proposal
-	pauses chan chan struct{} // run stands still until a channel that it got here is closed
-	ended  chan struct{}      // closed when run has ended; commands in the queue then never run
-	timers sync.Pool          // of *time.Timer, for begin
+	queue   chan *proposal
+	pauses  chan chan struct{}            // run stands still until a channel that it got here is closed
+	ended   chan struct{}                 // closed when run has ended; commands in the queue then never run
+	overdue atomic.Pointer[chan struct{}] // what late returns at present, or nil
 
 	flying atomic.Int32    // entries in flight
 	wanted atomic.Int64    // commands that run waits for; 0 if it does not
@@ -128,14 +128,6 @@ func (b *batcher) begin(c *fsm.Command, size int) (_ fsm.Result, done bool, p *p
 		return fsm.Result{}, false, nil
 	}
 	b.arrived()
-	timer, ok := b.timers.Get().(*time.Timer)
-	if ok {
-		timer.Reset(soon)
-	} else {
-		timer = time.NewTimer(soon)
-	}
-	defer b.timers.Put(timer)
-	defer timer.Stop()
 	select {
 	case o := <-p.done:
 		if o.err == nil {
@@ -143,9 +135,24 @@ func (b *batcher) begin(c *fsm.Command, size int) (_ fsm.Result, done bool, p *p
 		}
 		p.done <- o
 	case <-b.ended:
-	case <-timer.C:
+	case <-b.late():
 	}
 	return fsm.Result{}, false, p
+}
+
+// late returns a channel that is closed after soon, or half as much later.  Many commands share
+// one, and so its timer.
+func (b *batcher) late() <-chan struct{} {
+	for {
+		if c := b.overdue.Load(); c != nil {
+			return *c
+		}
+		c := make(chan struct{})
+		if b.overdue.CompareAndSwap(nil, &c) {
+			time.AfterFunc(soon/2, func() { b.overdue.Store(nil) })
+			time.AfterFunc(soon*3/2, func() { close(c) })
+		}
+	}
 }
 
 // wait returns the outcome of a command in the queue.

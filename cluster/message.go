@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -90,7 +91,11 @@ func (p *progress) parse(b []byte) error {
 }
 
 func appendStrings(b []byte, list []string) []byte {
-	b = binary.AppendUvarint(b, uint64(len(list)))
+	size := binary.MaxVarintLen32
+	for _, s := range list {
+		size += 1 + len(s)
+	}
+	b = binary.AppendUvarint(slices.Grow(b, size), uint64(len(list)))
 	for _, s := range list {
 		b = appendString(b, s)
 	}
@@ -101,7 +106,7 @@ func appendStrings(b []byte, list []string) []byte {
 func parseStrings(b []byte) ([]string, error) {
 	f := fields{b: b}
 	n := f.uint()
-	var list []string
+	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // ids of leases are longer
 	for ; n > 0 && f.err == nil; n-- {
 		list = append(list, f.string())
 	}

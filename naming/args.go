@@ -135,10 +135,17 @@ const maxLeaseID = 64 // bytes
 // leaseArg is the id of a lease.
 func leaseArg(v any) (string, error) {
 	id, err := nameArg("lease", v)
-	if err == nil && (id == "" || len(id) > maxLeaseID) {
-		err = python.ValueError.New("the id of a lease has %d bytes, want from 1 to %d", len(id), maxLeaseID)
+	if err == nil {
+		err = checkLeaseID(id)
 	}
 	return id, err
+}
+
+func checkLeaseID(id string) error {
+	if id == "" || len(id) > maxLeaseID {
+		return python.ValueError.New("the id of a lease has %d bytes, want from 1 to %d", len(id), maxLeaseID)
+	}
+	return nil
 }
 
 // optionalLease is the id of a lease, or None.

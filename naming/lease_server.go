@@ -1,6 +1,7 @@
 package naming
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"slices"
@@ -22,7 +23,7 @@ type leaseServant struct{ *Server }
 func (s leaseServant) methods() []expose.Method {
 	return []expose.Method{
 		{Name: "grant", Params: []expose.Param{{Name: "ttl"}, {Name: "lease", Optional: true}}, Func: s.grant},
-		{Name: "renew", Params: []expose.Param{{Name: "leases"}}, Contract: expose.Idempotent, Func: s.renew},
+		{Name: "renew", Params: []expose.Param{{Name: "leases"}}, Contract: expose.Idempotent, Direct: s.renew},
 		{Name: "revoke", Params: []expose.Param{{Name: "lease"}}, Contract: expose.Idempotent, Func: s.revoke},
 	}
 }
@@ -51,20 +52,10 @@ func (s leaseServant) grant(ctx context.Context, args []any) (any, error) {
 }
 
 // renew begins the time of leases anew, and returns those that have ended.
-func (s leaseServant) renew(ctx context.Context, args []any) (any, error) {
-	items := []any{args[0]}
-	if _, one := args[0].(string); !one {
-		var err error
-		if items, err = python.Members(args[0]); err != nil {
-			return nil, err
-		}
-	}
-	ids := make([]string, len(items))
-	for i, item := range items {
-		var err error
-		if ids[i], err = leaseArg(item); err != nil {
-			return nil, err
-		}
+func (s leaseServant) renew(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+	ids, err := leasesArg(args)
+	if err != nil {
+		return err
 	}
 	ctx, cancel := forStore(ctx)
 	defer cancel()
@@ -72,11 +63,38 @@ func (s leaseServant) renew(ctx context.Context, args []any) (any, error) {
 	for some := range slices.Chunk(ids, maxRenewed) {
 		gone, err := s.store.Renew(ctx, some)
 		if err != nil {
-			return nil, unavailable(err)
+			return unavailable(err)
 		}
 		ended = append(ended, texts(gone)...)
 	}
-	return ended, nil
+	result.Value(ended)
+	return nil
+}
+
+// leasesArg reads the id of one lease, or any collection of them.  The list of a Go client, which
+// may have thousands, is read without boxing.
+func leasesArg(args *expose.Decoder) (ids []string, err error) {
+	if args.IsList() {
+		args.ShareTexts()
+		ids = make([]string, args.List())
+		for i := range ids {
+			if ids[i] = args.String(); args.Err() == nil && err == nil {
+				err = checkLeaseID(ids[i])
+			}
+		}
+		return ids, cmp.Or(args.Err(), err)
+	}
+	var v any
+	args.Value(&v)
+	items := []any{v}
+	if _, one := v.(string); !one {
+		items, err = python.Members(v)
+	}
+	ids = make([]string, len(items))
+	for i := 0; i < len(items) && err == nil; i++ {
+		ids[i], err = leaseArg(items[i])
+	}
+	return ids, cmp.Or(args.Err(), err)
 }
 
 // revoke ends a lease and all that it keeps.  It returns whether there was such a lease.

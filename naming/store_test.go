@@ -192,7 +192,7 @@ func (s *subject) call(t *testing.T, method string, args ...any) (any, error) {
 			t.Fatalf("%s: no argument for %s", method, p.Name)
 		}
 	}
-	result, err := m.Func(t.Context(), bound)
+	result, err := m.Run(t.Context(), bound)
 	if l, ok := result.(*listing); ok {
 		return l.asMap(t), err
 	}

@@ -134,7 +134,7 @@ func (l *Lessor) Renew(ids []string) (gone []string) {
 			t = l.tenures[id]
 		} else if lease, ok := v.Lease(id); ok && !l.ending[id] {
 			t = &tenure{granted: lease.Granted, ttl: lease.TTL}
-			l.tenures[id], l.seen = t, nil
+			l.tenures[lease.ID], l.seen = t, nil
 		}
 		if t == nil || l.ending[id] {
 			gone = append(gone, id)
