@@ -140,7 +140,7 @@ func (b *batcher) begin(c *fsm.Command, size int) (_ fsm.Result, done bool, p *p
 	return fsm.Result{}, false, p
 }
 
-// late returns a channel that is closed after soon, or half as much later.  Many commands share
+// late returns a channel that is closed after 1 to 1.5 times soon.  Many commands share
 // one, and so its timer.
 func (b *batcher) late() <-chan struct{} {
 	for {

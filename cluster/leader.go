@@ -157,8 +157,8 @@ func (l *leadership) handleApply(ctx context.Context, entry []byte) ([]byte, err
 	return appendResult(nil, r), nil
 }
 
-// handleReadIndex gives a follower the index that its reads must wait for.  The leader's lease is
-// enough if the body is not empty, and v may be.
+// handleReadIndex gives a follower the index that its reads must wait for.  That takes no round if
+// the follower's voucher makes a majority, or if the body is not empty and the leader has a lease.
 func (l *leadership) handleReadIndex(ctx context.Context, v voucher, body []byte) ([]byte, error) {
 	t, err := l.awaitTerm(ctx)
 	if err != nil {

@@ -71,7 +71,7 @@ func (m *members) runs() bool {
 	}
 }
 
-// commit is for [pipeline.Leader].
+// commit returns what the field Commit of [pipeline.Leader] must.
 func (m *members) commit() (index, term uint64) {
 	if !m.runs() {
 		return 0, 0

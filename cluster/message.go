@@ -106,7 +106,7 @@ func appendStrings(b []byte, list []string) []byte {
 func parseStrings(b []byte) ([]string, error) {
 	f := fields{b: b}
 	n := f.uint()
-	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // ids of leases are longer
+	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // room for n, unless n is a lie
 	for ; n > 0 && f.err == nil; n-- {
 		list = append(list, f.string())
 	}

@@ -80,7 +80,7 @@ func (l *link) waitToSend(ctx context.Context) bool {
 	if len(p.blocked) > 0 {
 		idle = roomPoll
 	} else if p.refreshed < ps.refreshed {
-		idle = heartbeat // the end of a subscription may wait for it
+		idle = heartbeat // waitTold learns from the answer that the node has caught up
 	}
 	// The answer to the last batch may have told that there is more to say.
 	due := p.told != ps.interest.version || !p.answers

@@ -2,7 +2,7 @@
 //
 // To wake an idle process costs more than most such work: some hundred microseconds on a virtual
 // machine.  So each period ends at a multiple of its length on the clock, and one waking serves all
-// periods that end there.  So choose periods that are multiples of each other.
+// periods that end there.  Choose periods that are multiples of each other.
 package beat
 
 import (

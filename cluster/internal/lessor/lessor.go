@@ -20,9 +20,8 @@ const (
 // Lessor counts the time of leases while this node leads, and ends those that nobody renewed.
 //
 // Only the leader knows when a lease was renewed.  So a new leader counts each lease from the
-// moment at which it first sees the lease in its own term, which is after every renewal was
-// sent that an earlier leader has answered.  No lease ends too early by that, though it may end
-// late.
+// moment at which it first sees the lease in its own term.  Every renewal that an earlier leader
+// has answered was sent before that.  So no lease ends too early, though it may end late.
 type Lessor struct {
 	view  func() *fsm.View
 	apply func(context.Context, fsm.Command) (fsm.Result, error)
@@ -78,7 +77,7 @@ func (l *Lessor) overdue() []string {
 	now := l.now().Add(-l.stalled)
 	if v := l.view(); !l.knows(v) {
 		l.learn(v, now)
-	} else if l.seen = v; now.Before(l.due) { // an old view would keep its memory
+	} else if l.seen = v; now.Before(l.due) { // seen is replaced, since an old view keeps much memory
 		return nil // renewals only make leases longer
 	}
 	var ids []string
@@ -134,7 +133,7 @@ func (l *Lessor) Renew(ids []string) (gone []string) {
 			t = l.tenures[id]
 		} else if lease, ok := v.Lease(id); ok && !l.ending[id] {
 			t = &tenure{granted: lease.Granted, ttl: lease.TTL}
-			l.tenures[lease.ID], l.seen = t, nil
+			l.tenures[lease.ID], l.seen = t, nil // the tenures are those of no view now
 		}
 		if t == nil || l.ending[id] {
 			gone = append(gone, id)

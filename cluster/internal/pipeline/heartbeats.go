@@ -23,7 +23,7 @@ type Heartbeats struct {
 // since the follower's last heartbeat longer than Period.
 //
 // A heartbeat whose packet is lost holds up the next ones until TCP repeats it.  So when there is
-// no answer by the next beat, the pipelines speak for the leader, over their own connections.  They
+// no answer within Period, the pipelines speak for the leader, over their own connections.  They
 // also do after an error, and after a late answer: the follower may have been restarted.
 func (h *Heartbeats) Send(id raft.ServerID, stop <-chan struct{}, send func() error) error {
 	if h.Period <= 0 {
@@ -36,7 +36,7 @@ func (h *Heartbeats) Send(id raft.ServerID, stop <-chan struct{}, send func() er
 		}
 	}
 	h.sent.Store(id, time.Now())
-	late := time.AfterFunc(beat.Until(h.Period), h.End.Stir)
+	late := time.AfterFunc(h.Period, h.End.Stir)
 	err := send()
 	if !late.Stop() || err != nil {
 		h.End.Stir()
