@@ -75,7 +75,6 @@ func (s leaseServant) renew(ctx context.Context, args *expose.Decoder, result *e
 // may have thousands, is read without boxing.
 func leasesArg(args *expose.Decoder) (ids []string, err error) {
 	if args.IsList() {
-		args.ShareTexts()
 		ids = make([]string, args.List())
 		for i := range ids {
 			if ids[i] = args.String(); args.Err() == nil && err == nil {

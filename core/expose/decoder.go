@@ -107,7 +107,8 @@ func (d *Decoder) IsList() bool {
 
 // ShareTexts makes the strings that are read from now on share memory, in blocks of a few
 // kilobytes.  That is faster for many short ones.  A string that is kept keeps its block.
-func (d *Decoder) ShareTexts() { d.shares = true }
+// It is for results, and does nothing for arguments: their decoder serves one call after the other.
+func (d *Decoder) ShareTexts() { d.shares = d.Method == nil }
 
 // text returns a copy of the text of size bytes that ends n bytes after the start of what is
 // unread.

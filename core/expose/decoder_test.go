@@ -32,3 +32,16 @@ func TestShareTexts(t *testing.T) {
 		}
 	}
 }
+
+// A daemon uses one decoder for many calls.  None may get the texts of an earlier one.
+func TestShareTextsOfArguments(t *testing.T) {
+	t.Parallel()
+	d := Decoder{Method: &Method{Name: "m"}}
+	for _, want := range []string{"the first text", "second"} {
+		d.B, d.Left = append([]byte{0xa0 | byte(len(want))}, want...), 1
+		d.ShareTexts()
+		if got := d.String(); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
