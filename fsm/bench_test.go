@@ -44,7 +44,7 @@ func BenchmarkApplyRegister(b *testing.B) {
 			i := 0
 			for b.Loop() {
 				if i%len(entries) == 0 && session != "" { // else they would be repetitions
-					s.view.Store(withoutSessions(s.View()))
+					s.publishLocked(withoutSessions(s.View())) // nobody else has s
 				}
 				if _, err := s.Apply(uint64(i), entries[i%len(entries)]); err != nil {
 					b.Fatal(err)

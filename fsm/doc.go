@@ -9,7 +9,7 @@
 // names a regular expression matches.
 //
 // [State] holds the current state.  One goroutine calls [State.Apply], for one log entry after the
-// other.  [State.View] gives readers an immutable view in constant time.  [State.Observe] tells
+// other.  [State.View] gives readers an immutable view without copying.  [State.Observe] tells
 // what each log entry changed, [View.Since] what has changed since a revision.
 package fsm
 

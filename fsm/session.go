@@ -1,6 +1,9 @@
 package fsm
 
-import "time"
+import (
+	"iter"
+	"time"
+)
 
 // Bounds of what sessions keep.  They are part of the state machine: whoever changes one changes
 // what a log means.
@@ -22,7 +25,78 @@ type session struct {
 	floor   uint64 // commands with lower numbers are forgotten
 	queued  uint64 // key in sessions.queue
 	used    int64  // when it got that key, at most sessionRenew before its last use
-	results tree[uint64, Result]
+	results results
+}
+
+// results are those of a session, by sequence number.  Most clients have one command under way at a
+// time, so the result with the highest number is kept outside of the tree, which then stays empty.
+type results struct {
+	earlier  tree[uint64, Result]
+	last     Result
+	sequence uint64 // of last
+	hasLast  bool   // false if there are no results
+}
+
+func (r *results) len() int {
+	if !r.hasLast {
+		return 0
+	}
+	return r.earlier.len() + 1
+}
+
+func (r *results) get(sequence uint64) (Result, bool) {
+	if r.hasLast && sequence == r.sequence {
+		return r.last, true
+	}
+	return r.earlier.get(sequence)
+}
+
+// add adds the result for a sequence number that has none.
+func (r *results) add(sequence uint64, result Result) {
+	switch {
+	case r.hasLast && sequence < r.sequence:
+		r.earlier = r.earlier.put(sequence, result)
+		return
+	case r.hasLast:
+		r.earlier = r.earlier.put(r.sequence, r.last)
+	}
+	r.sequence, r.last, r.hasLast = sequence, result, true
+}
+
+// oldest returns the lowest sequence number.  There must be a result.
+func (r *results) oldest() uint64 {
+	if r.earlier.len() == 0 {
+		return r.sequence
+	}
+	sequence, _ := r.earlier.first()
+	return sequence
+}
+
+// dropBelow removes the results with lower numbers than floor.
+func (r *results) dropBelow(floor uint64) {
+	if r.sequence < floor {
+		*r = results{earlier: tree[uint64, Result]{edit: r.earlier.edit}}
+	}
+	for r.earlier.len() > 0 && r.oldest() < floor {
+		r.earlier = r.earlier.remove(r.oldest())
+	}
+}
+
+func (r *results) all() iter.Seq2[uint64, Result] {
+	return func(yield func(uint64, Result) bool) {
+		if r.hasLast && (r.earlier.root == nil || r.earlier.root.all(yield)) {
+			yield(r.sequence, r.last)
+		}
+	}
+}
+
+// resultsOf returns the results of a tree.
+func resultsOf(t tree[uint64, Result]) (r results) {
+	r.earlier.edit = editBuild
+	for sequence, result := range t.all() {
+		r.add(sequence, result)
+	}
+	return r
 }
 
 // sessions is immutable, and so are the trees in it.
@@ -39,7 +113,7 @@ func (s *sessions) lookup(id string) session {
 	if p, ok := s.byID.get(id); ok {
 		found = *p
 	}
-	found.results.edit = s.byID.edit
+	found.results.earlier.edit = s.byID.edit
 	return found
 }
 
@@ -80,28 +154,21 @@ func (s *sessions) sweep(now int64) (done bool) {
 
 func (s *sessions) dropFirst() {
 	ticket, id := s.queue.first()
-	s.results -= s.lookup(id).results.len()
+	dropped := s.lookup(id)
+	s.results -= dropped.results.len()
 	s.queue = s.queue.remove(ticket)
 	s.byID = s.byID.remove(id)
 }
 
 // remember adds a result, and forgets the oldest one if there are too many.
 func (p *session) remember(sequence uint64, r Result) {
-	p.results = p.results.put(sequence, r)
-	if p.results.len() > maxSessionResults {
-		oldest, _ := p.results.first()
-		p.raise(oldest + 1)
+	if p.results.add(sequence, r); p.results.len() > maxSessionResults {
+		p.raise(p.results.oldest() + 1)
 	}
 }
 
 // raise forgets the results below floor.
 func (p *session) raise(floor uint64) {
 	p.floor = max(p.floor, floor)
-	for p.results.len() > 0 {
-		oldest, _ := p.results.first()
-		if oldest >= p.floor {
-			return
-		}
-		p.results = p.results.remove(oldest)
-	}
+	p.results.dropBelow(p.floor)
 }

@@ -73,7 +73,7 @@ func TestSessionsResultsBounded(t *testing.T) {
 	// one by one takes long.
 	full := session{}
 	for sequence := range uint64(maxSessionResults) {
-		full.results = full.results.put(sequence, Result{})
+		full.results.add(sequence, Result{})
 	}
 	var s sessions
 	const fit = maxResults / maxSessionResults
@@ -83,7 +83,7 @@ func TestSessionsResultsBounded(t *testing.T) {
 	if s.byID.len() != fit || s.results != maxResults {
 		t.Fatalf("%d sessions with %d results, want %d with %d", s.byID.len(), s.results, fit, maxResults)
 	}
-	one := session{results: treeOf([]pair[uint64, Result]{{1, Result{}}})}
+	one := session{results: results{sequence: 1, hasLast: true}}
 	s.put("last", one, 0)
 	if _, there := s.byID.get("0"); there || s.byID.len() != fit || s.results != maxResults-maxSessionResults+1 {
 		t.Errorf("first is there: %t; %d sessions with %d results", there, s.byID.len(), s.results)

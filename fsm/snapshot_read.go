@@ -224,11 +224,11 @@ func (sr *snapshotReader) keep(v *View) {
 func (sr *snapshotReader) session() (string, *session) {
 	var s sessionRecord
 	get(sr, codeSession, &s)
-	s.results = readTree(sr, s.count, func() (uint64, Result) {
+	s.results = resultsOf(readTree(sr, s.count, func() (uint64, Result) {
 		var r resultRecord
 		get(sr, sr.codeResult, &r)
 		return r.sequence, r.Result
-	})
+	}))
 	return s.id, &s.session
 }
 

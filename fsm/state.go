@@ -5,27 +5,43 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
+	"sync"
 	"sync/atomic"
 )
 
 // State is the state machine.  One goroutine calls Apply and Restore.  Any goroutine may call View.
+//
+// A view that a reader has is never changed, so an entry of the log copies the nodes of trees that
+// it changes.  Those copies and their garbage are a tenth of what a registration costs a cluster.
+// But many nodes have no reader for hundreds of entries in a row.  Then an entry changes the nodes
+// in place that the entries before it have made, see [State.begin].
 type State struct {
-	view     atomic.Pointer[View]   // replaced as a whole, once per log entry
 	observer func(changes []Change) // nil if nobody observes
 	store    func(writes []Write)   // nil if nobody keeps events
 	edits    uint64                 // the mark of the latest log entry, see tree
+	unread   int                    // how many views in a row no reader has got
 	tags     *tagCache
 	room     []Command // empty; for the commands of the next entry, which take much memory
+
+	mu     sync.Mutex           // held to set latest or lent, and while latest is changed in place
+	latest *View                // replaced as a whole, once per log entry
+	lent   atomic.Pointer[View] // latest if a reader has got it, else nil
 }
+
+// leastUnread is how many views in a row must have had no reader before an entry changes one in
+// place.  So readers that come often never wait.
+const leastUnread = 4
+
+// quickNames is how many names such an entry may register, which takes a few milliseconds.
+const quickNames = 1000
 
 // keepCommands is for how many commands a State keeps room at most.
 const keepCommands = 1024
 
 // New returns the empty state.
 func New() *State {
-	s := &State{edits: editBuild, tags: new(tagCache)}
-	s.view.Store(&View{})
-	return s
+	return &State{edits: editBuild, tags: new(tagCache), latest: &View{}}
 }
 
 // Apply runs the commands of one log entry, and returns their results in the order of the commands.
@@ -43,22 +59,29 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 		s.room = commands[:0]
 		defer clear(commands)
 	}
-	names := 0 // that are registered
+	names := 0    // that are registered
+	plain := true // nothing else is done, and none of them joins a group
 	for i := range commands {
-		if names += len(commands[i].Registrations); commands[i].Kind == KindRegister {
+		switch c := &commands[i]; c.Kind {
+		case KindRegister:
 			names++
-		}
-		if commands[i].Kind == KindRemoveMatching {
+			plain = plain && groupsOf(c.Tags) == nil
+		case KindRegisterAll:
+			names += len(c.Registrations)
+			plain = plain && !slices.ContainsFunc(c.Registrations, func(r Registration) bool { return groupsOf(r.Tags) != nil })
+		case KindRemoveMatching:
 			return nil, fmt.Errorf("fsm: apply entry %d: command %d: a regular expression in the log: %w",
 				index, i, ErrUnknownCommand)
+		default:
+			plain = false
 		}
 	}
-	t := &txn{View: *s.view.Load(), tags: s.tags}
+	inPlace := s.begin(plain && names <= quickNames)
+	t := &txn{View: *s.latest, tags: s.tags}
 	if s.observer != nil {
 		t.changes = new(make([]Change, 0, names))
 	}
 	t.index = index
-	s.edits++
 	t.edit(s.edits)
 	results := make([]Result, len(commands))
 	for i := range commands {
@@ -71,15 +94,53 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 	if s.store != nil && len(t.writes) > 0 {
 		s.store(t.writes)
 	}
-	s.view.Store(&t.View)
+	if !inPlace {
+		s.mu.Lock()
+	}
+	s.publishLocked(&t.View)
+	s.mu.Unlock()
 	if s.observer != nil && len(*t.changes) > 0 {
 		s.observer(*t.changes)
 	}
 	return results, nil
 }
 
-// View returns the state as of the last applied entry.
-func (s *State) View() *View { return s.view.Load() }
+// begin sets the mark for a log entry.  It returns true, with s.mu held, if the entry keeps the
+// mark of the one before: no reader has a node with that mark, and none gets one until the entry
+// ends.  So the entry has to be quick enough for readers to wait for.
+func (s *State) begin(isQuick bool) (inPlace bool) {
+	if isQuick && s.unread >= leastUnread {
+		if s.mu.Lock(); s.lent.Load() == nil {
+			return true
+		}
+		s.mu.Unlock()
+	}
+	s.edits++
+	return false
+}
+
+func (s *State) publishLocked(v *View) {
+	if s.unread++; s.lent.Swap(nil) != nil {
+		s.unread = 0
+	}
+	s.latest = v
+}
+
+// View returns the state as of the last applied entry.  If nobody has asked during several entries,
+// it may wait for the one that is being applied, if that only registers up to 1,000 plain names.
+func (s *State) View() *View {
+	if v := s.lent.Load(); v != nil {
+		return v
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lent.Store(s.latest)
+	return s.latest
+}
+
+// Peek is View for the goroutine that applies, and does not count as a reader.  The view is valid
+// only until the next Apply.
+func (s *State) Peek() *View { return s.latest }
 
 // Restore replaces the state by a snapshot that [View.Persist] wrote, after it has read and checked
 // all of it.  On error the state is unchanged.  The error wraps [ErrCorrupt], or
@@ -92,7 +153,9 @@ func (s *State) Restore(r io.Reader) error {
 	if sr.err != nil {
 		return fmt.Errorf("fsm: read snapshot: byte %d: %w", sr.offset, sr.err)
 	}
-	s.view.Store(v)
+	s.mu.Lock()
+	s.publishLocked(v)
+	s.mu.Unlock()
 	if s.observer != nil {
 		s.observer([]Change{{Kind: ChangeRestored, Revision: v.revision, Time: v.time}})
 	}

@@ -185,6 +185,66 @@ func TestViewIsImmutable(t *testing.T) {
 	}
 }
 
+// Entries that nobody reads change trees in place.  A view that a reader has got stays as it was
+// all the same, whenever the reader comes, and the state is that of a node whose views are all
+// read.
+func TestUnreadViews(t *testing.T) {
+	t.Parallel()
+	entry := func(i int) []byte {
+		var commands []Command
+		var tags []string
+		if i%17 == 0 {
+			tags = []string{"group:g"}
+		}
+		for client := range 20 {
+			commands = append(commands, Command{
+				Kind: KindRegister, Name: fmt.Sprint("n", client, ".", i%50), URI: fmt.Sprint("PYRO:o@h:", i), Tags: tags,
+				Session: fmt.Sprint("s", client), Sequence: uint64(i), Floor: uint64(max(i-client%3, 0)),
+			})
+		}
+		if i%23 == 0 {
+			commands = append(commands, Command{Kind: KindRemovePrefix, Name: "n1"})
+		}
+		return encode(t, commands...)
+	}
+	const entries = 200
+	read, unread := New(), New()
+	var want [entries + 1][]byte
+	for i := 1; i <= entries; i++ {
+		if _, err := read.Apply(uint64(i), entry(i)); err != nil {
+			t.Fatal(err)
+		}
+		want[i] = persist(t, read.View())
+	}
+	var kept []*View
+	var mu sync.Mutex // guards kept
+	var readers sync.WaitGroup
+	for i, next, gap := 1, 1, 1; i <= entries; i++ {
+		data := entry(i)
+		if i == next { // it comes before the entry, while that is applied, or after it
+			readers.Go(func() {
+				v := unread.View()
+				mu.Lock()
+				defer mu.Unlock()
+				kept = append(kept, v)
+			})
+			next, gap = next+gap, gap+1
+		}
+		if _, err := unread.Apply(uint64(i), data); err != nil {
+			t.Fatal(err)
+		}
+		readers.Wait()
+	}
+	if unread.edits > read.edits*3/4 {
+		t.Errorf("%d of %d entries have copied nodes, want fewer", unread.edits, read.edits)
+	}
+	for _, v := range append(kept, unread.View()) {
+		if i := v.Index(); i > 0 && !bytes.Equal(persist(t, v), want[i]) {
+			t.Errorf("the view after entry %d differs from that of a node with readers", i)
+		}
+	}
+}
+
 // The package is pure (see its comment): no import and no construct that could make two replicas
 // differ.
 func TestPure(t *testing.T) {
@@ -194,7 +254,7 @@ func TestPure(t *testing.T) {
 		t.Fatal(err)
 	}
 	allowed := []string{
-		"bufio", "bytes", "cmp", "encoding/binary", "errors", "fmt", "hash", "hash/crc32", "io", "iter", "math", "slices", "strconv", "strings", "sync/atomic",
+		"bufio", "bytes", "cmp", "encoding/binary", "errors", "fmt", "hash", "hash/crc32", "io", "iter", "math", "slices", "strconv", "strings", "sync", "sync/atomic",
 		"time", "github.com/vmihailenco/msgpack/v5",
 	}
 	for _, path := range pkg.Imports {

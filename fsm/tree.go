@@ -13,8 +13,8 @@ import (
 // While a log entry is applied, edit is set, and the nodes that have the same mark are changed in
 // place: the first command that comes to a node copies it, and the others find the copy.  So after
 // put or remove, use the new tree alone, and do not change a tree while you iterate over it.  Views
-// for readers have no mark, and the next log entry has another one, so what a reader can see stays
-// as it is.  (Clojure calls this a transient.)
+// for readers have no mark, and once a reader has got one the next log entry has another mark, so
+// what a reader can see stays as it is.  (Clojure calls this a transient.)
 //
 // It is a B+ tree: values are in the leaves.  Whatever the order of the keys, all leaves are
 // equally deep, so a client that chooses the names cannot make the tree slow.

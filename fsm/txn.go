@@ -12,7 +12,7 @@ type txn struct {
 	events        []byte  // the data of writes, one after the other
 }
 
-// edit lets the transaction change the nodes in place that it has made itself, in the trees that
+// edit lets the transaction change the nodes in place that have its mark, in the trees that
 // many commands of one log entry change.  Other trees are copied each time, which is right as well.
 func (t *txn) edit(mark uint64) {
 	t.entries.edit, t.groups.edit = mark, mark
