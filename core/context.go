@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/trace"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
 // Annotations are named byte strings that travel beside a payload, in both directions.  Ids have
@@ -174,6 +174,19 @@ func RequestAnnotation(ctx context.Context, id string) (data string, ok bool) {
 	return "", false
 }
 
+// CallerName returns "principal@address" of the client whose call ctx belongs to, or the address
+// alone if the client has no principal.  It costs less than [CallInfoFrom].  It returns "" outside
+// of a served call.
+func CallerName(ctx context.Context) string {
+	switch call := ctx.Value(annotatedKey{}).(type) {
+	case *directCall:
+		return call.conn.name.Of(call.conn.principal, call.conn.peer)
+	case *servedCall:
+		return new(connect.Name).Of(call.info.Principal, call.info.Peer)
+	}
+	return ""
+}
+
 // SetPrincipal says who the client is, within [DaemonOptions.ValidateHandshake]: the calls of its
 // connection have it in their [CallInfo].  Elsewhere it does nothing.
 func SetPrincipal(ctx context.Context, name string) {
@@ -188,22 +201,12 @@ func SetPrincipal(ctx context.Context, name string) {
 	}
 }
 
-// isReserved reports whether an annotation is one that core itself sends.
-func isReserved(id string) bool {
-	switch id {
-	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities, wire.AnnotationDrain, wire.AnnotationDeadline,
-		annotationForwarded, trace.AnnotationParent, trace.AnnotationState:
-		return true
-	}
-	return false
-}
-
 // AnnotateReply adds an annotation to the reply of the call that ctx belongs to, a copy of data.
 // It is ignored once the method returned, outside of a served call, and if id is not four ASCII
 // characters or is one that core itself sends.
 func AnnotateReply(ctx context.Context, id string, data []byte) {
 	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
-	if !ok || len(id) != 4 || !wire.IsASCII(id) || isReserved(id) {
+	if !ok || !outgoing.IsFree(id) {
 		return
 	}
 	call.mu.Lock()
@@ -262,7 +265,3 @@ func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
 	out.CorrelationID, out.HasID = id, true
 	return ctx
 }
-
-// annotationForwarded is in the CONNECT of a daemon that passes on calls.  Its data is the address
-// of the client.  A daemon that gets it passes nothing on, so that no call goes in circles.
-const annotationForwarded = "PCFW"

@@ -206,9 +206,9 @@ type Daemon struct {
 	ln      *listener.Closing
 	opts    DaemonOptions
 	clients *share.Table
-	base    python.URI   // of every object, but for its id
-	mark    inside.Mark  // around all functions of the program that the daemon runs
-	unknown CallObserver // of calls of objects that are not here; nil without an Observer
+	base    python.URI     // of every object, but for its id
+	workers inside.Workers // its mark is around all functions of the program that the daemon runs
+	unknown CallObserver   // of calls of objects that are not here; nil without an Observer
 
 	objects  sync.Map                    // id to *object
 	version  atomic.Uint64               // of objects, changes with each change
@@ -260,7 +260,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 		ln:      &listener.Closing{Listener: ln},
 		opts:    opts,
 		base:    base,
-		mark:    inside.New(),
+		workers: inside.Workers{Mark: inside.New()},
 		stopped: make(chan struct{}),
 		served:  make(chan struct{}),
 		conns:   make(map[*serverConn]struct{}),
@@ -404,7 +404,7 @@ func (d *Daemon) Serve(ctx context.Context) (err error) {
 }
 
 // inside runs f, which runs functions of the program.
-func (d *Daemon) inside(f func()) { d.mark.Run(f) }
+func (d *Daemon) inside(f func()) { d.workers.Mark.Run(f) }
 
 func (d *Daemon) serve(ctx context.Context) error {
 	d.mu.Lock()
@@ -587,7 +587,7 @@ func (d *Daemon) Shutdown(ctx context.Context) error {
 	if idle {
 		return errors.Join(err, d.Close())
 	}
-	if ctx.Err() == nil && d.mark.IsAround() {
+	if ctx.Err() == nil && d.workers.Mark.IsAround() {
 		if deadline, ok := ctx.Deadline(); ok {
 			d.closeAt(deadline)
 		}
@@ -643,6 +643,7 @@ func (d *Daemon) stop() (conns []*serverConn, serving bool) {
 	}
 	d.closed = true
 	close(d.stopped)
+	d.workers.Close()
 	return slices.Collect(maps.Keys(d.conns)), d.serving
 }
 

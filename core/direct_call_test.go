@@ -147,7 +147,7 @@ func TestCorrelationIDOfOneway(t *testing.T) {
 // message, in one of its own, or on a plain connection.
 func TestRequestAnnotation(t *testing.T) {
 	t.Parallel()
-	if _, ok := RequestAnnotation(t.Context(), "NOTE"); ok || IsServed(t.Context()) {
+	if _, ok := RequestAnnotation(t.Context(), "NOTE"); ok || IsServed(t.Context()) || CallerName(t.Context()) != "" {
 		t.Error("got an annotation, or a call, outside of a call")
 	}
 	_, proxies := serveDirect(t, func(ctx context.Context, _ *expose.Decoder, result *expose.Encoder) error {
@@ -157,6 +157,9 @@ func TestRequestAnnotation(t *testing.T) {
 		note, ok := RequestAnnotation(ctx, "NOTE")
 		if data, known := CallInfoFrom(ctx).Annotations["NOTE"]; string(data) != note || known != ok {
 			t.Errorf("got %.20q, %t, but CallInfo has %.20q, %t", note, ok, data, known)
+		}
+		if got, want := CallerName(ctx), CallInfoFrom(ctx).Peer.String(); got != want {
+			t.Errorf("got the caller %q, want %q", got, want)
 		}
 		if note == "answer" {
 			AnnotateReply(ctx, "BACK", []byte("yes"))

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -123,7 +124,7 @@ func (v *Visitor) Contracts() map[string]expose.Contract { return v.meta.Contrac
 // visitor returns a client whose CONNECT is m as a visitor, or nil if its calls may not be passed
 // on.
 func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any) *Visitor {
-	if m.HasAnnotation(annotationForwarded) || c.d.opts.Forward == nil {
+	if m.HasAnnotation(outgoing.AnnotationForwarded) || c.d.opts.Forward == nil {
 		return nil
 	}
 	return &Visitor{conn: c, serializer: s, handshake: handshake,

@@ -8,8 +8,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
 // ClientInfo is a client whose connection has ended.
@@ -41,7 +41,7 @@ func (d *Daemon) callFailed(ctx context.Context, err error) {
 func (d *Daemon) annotated(ctx context.Context, own Annotations) (all Annotations) {
 	d.guard("ReplyAnnotations", func() {
 		for id, data := range d.opts.ReplyAnnotations(ctx) {
-			if len(id) != 4 || !wire.IsASCII(id) || isReserved(id) {
+			if !outgoing.IsFree(id) {
 				continue
 			}
 			if all == nil {

@@ -192,15 +192,15 @@ func TestShutdownOfAnother(t *testing.T) {
 	}
 	first.inside(func() {
 		second.inside(func() {
-			if !first.mark.IsAround() || !second.mark.IsAround() || third.mark.IsAround() {
-				t.Errorf("got %v, %v, %v, want true, true, false", first.mark.IsAround(), second.mark.IsAround(), third.mark.IsAround())
+			if !first.workers.Mark.IsAround() || !second.workers.Mark.IsAround() || third.workers.Mark.IsAround() {
+				t.Errorf("got %v, %v, %v, want true, true, false", first.workers.Mark.IsAround(), second.workers.Mark.IsAround(), third.workers.Mark.IsAround())
 			}
 		})
-		if second.mark.IsAround() {
+		if second.workers.Mark.IsAround() {
 			t.Error("a function that has returned is still known")
 		}
 		done := make(chan bool)
-		go func() { done <- first.mark.IsAround() }()
+		go func() { done <- first.workers.Mark.IsAround() }()
 		if <-done {
 			t.Error("a goroutine of its own counts as called by the method")
 		}

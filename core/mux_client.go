@@ -67,7 +67,7 @@ type muxConn struct {
 
 	checking sync.Mutex // held while a goroutine looks whether the connection can be used
 
-	answered atomic.Int64 // the [wire.Instant] of the latest reply to a read-only method
+	answered atomic.Int64 // the [wire.Instant] of the latest reply to a read-only or numbered call
 
 	in       replyReader // only the leader may touch it
 	scatters bool        // what is written may be in several pieces of memory, and writing may be interrupted

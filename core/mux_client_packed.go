@@ -4,13 +4,15 @@ import (
 	"context"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/interrupt"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 )
 
-// justAnswered is for how long after a reply a read-only call does not look whether the server has
-// closed the connection.  The look costs a system call.  And it is of little use so soon: the news
-// of a close needs that long to cross a network.
+// justAnswered is for how long after a reply a read-only or numbered call does not look whether the
+// server has closed the connection.  The look costs a system call.  And it is of little use so
+// soon: the news of a close needs that long to cross a network.
 const justAnswered = 50 * time.Microsecond
 
 // callPacked makes a call in a packed message, and stores its error in err. It returns false if
@@ -34,7 +36,7 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		return false
 	}
 	patience := int64(0)
-	if ctx.Done() != nil { // or else it neither ends nor has a deadline
+	if interrupt.CanEnd(ctx) { // or else it has no deadline
 		if ctx.Err() != nil {
 			return false
 		}
@@ -43,7 +45,8 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		}
 	}
 	oneway := v.flags&wire.FlagOneway != 0 || method.Oneway && !m.c.proxy.opts.AwaitOneway
-	trusted := method.ReadOnly && !oneway && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < justAnswered
+	repeatable := method.ReadOnly || carried.Has(once.Annotation)
+	trusted := repeatable && !oneway && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < justAnswered
 	if !(oneway && m.flushing.Load()) && !trusted && !m.isQuiet() {
 		return false
 	}
@@ -83,7 +86,7 @@ func (m *muxConn) callPacked(ctx context.Context, v *Invocation, err *error) boo
 		*err = m.brokenBy(ctx, s, e)
 		return !m.release(ctx, *err)
 	}
-	if method.ReadOnly {
+	if repeatable {
 		m.answered.Store(int64(wire.Now()))
 	}
 	if s.Bad == nil && m.in.IsPacked(&s.Head) && carried.Reply == nil {

@@ -106,7 +106,7 @@ func (r *replyReader) push() {
 // writes the request first.
 func (r *replyReader) leadUntil(ctx context.Context, s *slot, send func()) {
 	defer r.handOver()
-	if ctx.Done() != nil {
+	if interrupt.CanEnd(ctx) {
 		r.interrupt.Begin(ctx)
 		defer r.interrupt.End()
 	}

@@ -57,7 +57,6 @@ func newMuxServer(c *serverConn) *muxServer {
 
 // serve returns when the connection has ended and none of its calls runs.
 func (s *muxServer) serve() {
-	s.d.watchdog.Enter()
 	s.lead(s.newTurn(), 1)
 	<-s.ended
 	s.d.watchdog.Leave(&s.Leader) // from here on nobody takes the lead, so that calls only become fewer
@@ -319,8 +318,7 @@ func (s *muxServer) takeOver(number uint64) {
 	s.calls.Go(func() { s.d.inside(func() { s.lead(t, number+1) }) })
 }
 
-// job is a call on a goroutine of its own.  It needs little of that one's stack, which need not
-// grow then.
+// job is a call on a goroutine of its own.
 type job struct {
 	turn
 	s       *muxServer
@@ -328,8 +326,7 @@ type job struct {
 	bytes   []byte // memory of the message
 	place   int    // among the client's calls
 	timed   bool   // for the method's pace
-	work    func() // begin, allocated once
-	inner   func() // run, allocated once
+	work    func() // run, allocated once
 }
 
 var jobs sync.Pool
@@ -350,7 +347,7 @@ func (s *muxServer) start(r *incoming) bool {
 	j, ok := jobs.Get().(*job)
 	if !ok {
 		j = new(job)
-		j.work, j.inner = j.begin, j.run
+		j.work = j.run
 	}
 	j.s, j.serverConn, j.result.Replacer, j.request, j.place = s, s.serverConn, s.d.replacer(), *r, place
 	j.hold()
@@ -368,11 +365,9 @@ func (s *muxServer) start(r *incoming) bool {
 	s.sample = s.sample*6364136223846793005 + 1442695040888963407 // Knuth, The Art of Computer Programming 2, 3.3.4
 	j.timed = s.sample>>32%watchdog.TimedCalls == 0
 	s.calls.Add(1)
-	go j.work()
+	s.d.workers.Go(j.work)
 	return true
 }
-
-func (j *job) begin() { j.s.d.mark.RunLong(j.inner) }
 
 func (j *job) run() {
 	s := j.s
@@ -399,9 +394,9 @@ func (j *job) release() {
 	if j.given() {
 		j.bytes = nil
 	}
-	out, bytes, work, inner, calls, ids := buffers.KeepSmall(j.out), buffers.KeepSmall(j.bytes), j.work, j.inner, j.calls, j.ids
+	out, bytes, work, calls, ids := buffers.KeepSmall(j.out), buffers.KeepSmall(j.bytes), j.work, j.calls, j.ids
 	*j = job{}
-	j.out, j.bytes, j.work, j.inner, j.calls, j.ids = out, bytes, work, inner, calls, ids
+	j.out, j.bytes, j.work, j.calls, j.ids = out, bytes, work, calls, ids
 	jobs.Put(j)
 	s.calls.Done()
 }

@@ -76,7 +76,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 	}
 	var numbered once.Memory
 	for _, m := range servant.Methods {
-		known := &method{Method: m, pace: new(watchdog.Pace)}
+		known := &method{Method: m, pace: watchdog.NewPace(m.Waits)}
 		o.methods[m.Name] = known
 		if m.Oneway {
 			o.meta.Oneway = append(o.meta.Oneway, m.Name)

@@ -94,7 +94,7 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 		a.Annotate(wire.AnnotationAbilities, wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress))
 	}
 	if v := c.proxy.visitor; v != nil {
-		a.Annotate(annotationForwarded, []byte(v.conn.peer.String()))
+		a.Annotate(outgoing.AnnotationForwarded, []byte(v.conn.peer.String()))
 	}
 	a.Annotate(wire.AnnotationKept, keepAnswersFor)
 	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {

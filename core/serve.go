@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/itemstream"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/share"
@@ -31,6 +32,7 @@ type serverConn struct {
 	ctx        context.Context      // of all calls
 	tls        *tls.ConnectionState // nil without TLS
 	principal  string               // see SetPrincipal
+	name       connect.Name         // see CallerName
 	session    session
 	share      *share.Conn                               // of what the daemon can do; nil if there is none for it
 	welcome    bool                                      // the handshake is done

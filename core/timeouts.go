@@ -1,8 +1,6 @@
 package core
 
-import (
-	"time"
-)
+import "time"
 
 // closeTimeout is how long a peer may take for what was sent without waiting when a proxy is
 // closed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
+	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -73,9 +74,11 @@ func (b *Broker) Running() bool { return b.isRunning() }
 
 // Changes takes what an entry of the log changed. It does not wait: raft calls it.
 func (b *Broker) Changes(changes []fsm.Change) {
-	select {
-	case b.callbacks.changed <- struct{}{}:
-	default:
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind != fsm.ChangeNameSet }) {
+		select {
+		case b.callbacks.changed <- struct{}{}:
+		default:
+		}
 	}
 	b.rights.note(changes)
 	b.changes.add(changes)

@@ -37,7 +37,7 @@ func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 		return fsm.Result{}, errNotRunning()
 	}
 	if info := core.CallInfoFrom(ctx); info != nil {
-		number, err := session.Of(info)
+		number, err := session.Of(ctx)
 		if err != nil {
 			return fsm.Result{}, err
 		}

@@ -370,15 +370,16 @@ func TestRightsOfCallbacksWithdrawn(t *testing.T) {
 			{mayNot, "without"},
 			{may, "again"},
 		} {
+			time.Sleep(time.Minute - time.Millisecond) // not in the instant in which the broker looks at the rules
 			w.allow(scene.rules)
-			time.Sleep(time.Minute)
+			time.Sleep(time.Minute + time.Millisecond)
 			for _, topic := range []string{"joe.a", "joe.kept"} {
 				if err := ann.Publish(t.Context(), topic, scene.message); err != nil {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(time.Minute)
 		}
+		time.Sleep(time.Minute)
 		for _, tt := range []struct {
 			name string
 			got  []string

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // deadlines bound calls, and attempts at them.  A timer for each of them would cost as much as the
@@ -45,11 +47,11 @@ func (d *deadlines) bound(ctx context.Context, now, limit time.Time) (context.Co
 	if done != nil {
 		places = &d.ending
 		if own, ok := ctx.Deadline(); ok && own.Before(latest) || ctx.Err() != nil {
-			return context.WithDeadline(ctx, limit)
+			return patience.Until(ctx, limit)
 		}
 	}
 	if left <= 0 {
-		return context.WithDeadline(ctx, limit)
+		return patience.Until(ctx, limit)
 	}
 	place := &places[bits.Len64(uint64(left))]
 	shared := place.Load()
@@ -59,7 +61,7 @@ func (d *deadlines) bound(ctx context.Context, now, limit time.Time) (context.Co
 		place.Store(shared)
 	}
 	if shared.callers != done || shared.at.After(latest) || done != nil && shared.calls.Add(1) <= fewCalls && !shared.busy {
-		return context.WithDeadline(ctx, limit)
+		return patience.Until(ctx, limit)
 	}
 	shared.begun.Do(func() {
 		parent := context.Background()

@@ -85,15 +85,16 @@ type view struct {
 	version    uint64
 	installed  int64
 	candidates []candidate
-	near       int // the first of them get all calls while one of them is well
+	members    []Member // of the candidates, for a [Picker]; nil without one
+	near       int      // the first of them get all calls while one of them is well
 }
 
 type candidate struct {
 	*replica
 	tier   int // 0 is called first, see pick
 	weight int
-	hash   uint64  // of the member, for calls by key
-	member *Member // for a [Picker]
+	hash   uint64 // of the member, for calls by key
+	member *Member
 }
 
 // fetch is a question to the resolver; any number of callers wait for the answer.
@@ -227,6 +228,9 @@ func (p *Proxy) installLocked(g Group) (gone []*replica) {
 		})
 	}
 	next.chooseNear(p.opts.Subset, p.id)
+	for i := 0; p.opts.Pick != nil && i < len(next.candidates); i++ {
+		next.members = append(next.members, *next.candidates[i].member)
+	}
 	p.view.Store(next)
 	for uri, r := range known {
 		if !listed[uri] && p.retireLocked(r) {

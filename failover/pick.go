@@ -122,8 +122,7 @@ func (c *candidate) yields(other *candidate, now int64) bool {
 
 // pickBy chooses the replica for an attempt by the caller's policy; nil if all were tried.
 func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *replica {
-	const few = 8
-	members, replicas := make([]Member, 0, min(len(v.candidates), few)), make([]*replica, 0, few)
+	places := make([]int, 0, 8) // of the candidates that are equally good
 	best := math.MaxInt
 	for i := range v.candidates {
 		if v.isEnough(i, best) {
@@ -138,16 +137,24 @@ func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *rep
 			continue
 		}
 		if tier < best {
-			best = tier
-			members, replicas = members[:0], replicas[:0]
+			best, places = tier, places[:0]
 		}
-		members, replicas = append(members, *c.member), append(replicas, c.replica)
+		places = append(places, i)
 	}
-	if len(members) == 0 {
+	n := len(places)
+	if n == 0 {
 		return nil
 	}
-	if i := choose(members); i >= 0 && i < len(replicas) {
-		return replicas[i]
+	members := v.members[:n:n]
+	if places[n-1] != n-1 { // mostly they are the first ones, which need no copy
+		members = make([]Member, n)
+		for i, place := range places {
+			members[i] = v.members[place]
+		}
 	}
-	return replicas[0]
+	i := choose(members)
+	if i < 0 || i >= n {
+		i = 0
+	}
+	return v.candidates[places[i]].replica
 }

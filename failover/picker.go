@@ -17,7 +17,7 @@ import (
 // zone, if there are any, without those that the call has tried. There is at least one. They are in
 // the order in which the [Resolver] lists them. An index out of range stands for the first member.
 // Many goroutines call a Picker at once, on the way of every attempt, so it has to be quick. It
-// must not keep the slice.
+// must neither change the slice nor keep it.
 //
 // Calls by key ([Proxy.ByKey]) do not ask it.
 type Picker func(members []Member) int

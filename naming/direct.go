@@ -81,7 +81,7 @@ type directServant struct{ *Server }
 func (s directServant) methods() []expose.Method {
 	return []expose.Method{
 		{Name: "entry", Params: []expose.Param{{Name: "name"}}, Contract: expose.ReadOnly, Direct: s.entry},
-		{Name: "register_all", Params: []expose.Param{{Name: "names"}, {Name: "safe"}}, Direct: s.registerAll},
+		{Name: "register_all", Params: []expose.Param{{Name: "names"}, {Name: "safe"}}, Direct: s.registerAll, Waits: true},
 	}
 }
 

@@ -23,7 +23,7 @@ type leaseServant struct{ *Server }
 func (s leaseServant) methods() []expose.Method {
 	return []expose.Method{
 		{Name: "grant", Params: []expose.Param{{Name: "ttl"}, {Name: "lease", Optional: true}}, Func: s.grant},
-		{Name: "renew", Params: []expose.Param{{Name: "leases"}}, Contract: expose.Idempotent, Direct: s.renew},
+		{Name: "renew", Params: []expose.Param{{Name: "leases"}}, Contract: expose.Idempotent, Direct: s.renew, Waits: true},
 		{Name: "revoke", Params: []expose.Param{{Name: "lease"}}, Contract: expose.Idempotent, Func: s.revoke},
 	}
 }

@@ -229,21 +229,15 @@ const (
 
 // identify notes who sent the command and why, and the number that its client gave it.
 func identify(ctx context.Context, c *fsm.Command) error {
-	info := core.CallInfoFrom(ctx)
-	if info == nil {
+	if !core.IsServed(ctx) {
 		return nil
 	}
-	if info.Peer != nil {
-		c.Actor = info.Peer.String()
-	}
-	if info.Principal != "" {
-		c.Actor = info.Principal + "@" + c.Actor
-	}
-	c.Reason = cmp.Or(string(info.Annotations[reasonAnnotation]), c.Reason)
+	reason, _ := core.RequestAnnotation(ctx, reasonAnnotation)
+	c.Actor, c.Reason = cmp.Or(core.CallerName(ctx), c.Actor), cmp.Or(reason, c.Reason)
 	if len(c.Reason) > maxReasonBytes {
 		return python.ValueError.New("a reason of %d bytes: want at most %d", len(c.Reason), maxReasonBytes)
 	}
-	number, err := session.Of(info)
+	number, err := session.Of(ctx)
 	if err != nil {
 		return err
 	}

@@ -57,6 +57,11 @@ type Method struct {
 	// [python.Dict], those with text keys as well.  Direct needs it to read a Dict or an
 	// [python.Ordered].
 	Ordered bool
+	// Waits says that the method mostly waits, for a disk or another server.  On a connection that
+	// calls share it then runs on a goroutine of its own from its first call on, until it proves to
+	// be short.  Without Waits the daemon finds that out by itself, once a call has held up its
+	// connection for some milliseconds.
+	Waits bool
 	// Signature and Doc are for people who ask what the object offers, see [Details].  An empty
 	// Signature is made from Params.
 	Signature, Doc string

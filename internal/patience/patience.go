@@ -18,11 +18,26 @@ type patience struct {
 	over   bool // cancel was called
 }
 
-// Limit is context.WithTimeout for calls that mostly never look at Done or Err.  It costs neither a
-// timer nor the locks of ctx until somebody does.
+// Limit is context.WithTimeout for calls that mostly never look at Done.  It costs neither a timer
+// nor the locks of ctx until somebody does.
 func Limit(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	p := &patience{Context: ctx, deadline: time.Now().Add(d)}
+	return Until(ctx, time.Now().Add(d))
+}
+
+// Until is [Limit] with a deadline.
+func Until(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
+	p := &patience{Context: ctx, deadline: deadline}
 	return p, p.end
+}
+
+// Parts returns what [Limit] or [Until] made ctx of, for code that has a cheaper timer, such as the
+// deadline of a socket.  That code does not hear of the CancelFunc.  For any other context, Parts
+// returns ctx itself and the zero time.
+func Parts(ctx context.Context) (parent context.Context, deadline time.Time) {
+	if p, ok := ctx.(*patience); ok {
+		return p.Context, p.deadline
+	}
+	return ctx, time.Time{}
 }
 
 func (p *patience) end() {
@@ -52,7 +67,20 @@ func (p *patience) Deadline() (time.Time, bool) {
 }
 
 func (p *patience) Done() <-chan struct{} { return p.begun().Done() }
-func (p *patience) Err() error            { return p.begun().Err() }
+
+// Err is never nil after the deadline, so it agrees with the timers of those who use [Parts].
+func (p *patience) Err() error {
+	p.mu.Lock()
+	untouched := p.timed == nil && !p.over
+	p.mu.Unlock()
+	switch {
+	case time.Until(p.deadline) <= 0:
+		<-p.Done() // its timer is about to fire, if it has not yet
+	case untouched && p.Context.Err() == nil:
+		return nil
+	}
+	return p.begun().Err()
+}
 
 // Value asks the context with the timer if there is one: package context finds the cause of its end
 // that way, and whom to tell.

@@ -26,11 +26,15 @@ func TestLimit(t *testing.T) {
 				ctx, cancel := Limit(caller, time.Second)
 				defer cancel()
 				if early {
-					if err := ctx.Err(); err != nil {
-						t.Errorf("%s: at the beginning: got %v", name, err)
-					}
+					ctx.Done()
+				}
+				if err := ctx.Err(); err != nil {
+					t.Errorf("%s: at the beginning: got %v", name, err)
 				}
 				test.end(cancelCaller, cancel)
+				if ctx.Err() == nil {
+					t.Errorf("%s, asked before: %t: got no error at the end", name, early)
+				}
 				derived, stop := context.WithCancel(ctx)
 				defer stop()
 				<-derived.Done()

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
@@ -91,13 +92,17 @@ type Number struct {
 	Sequence, Floor uint64
 }
 
-// Of returns the number of a call.  The error is an exception for its caller.
-func Of(info *core.CallInfo) (Number, error) {
-	n, ok, err := failover.NumberOf(info)
-	if !ok || err != nil {
+// Of returns the number of the call that ctx belongs to.  The error is an exception for its caller.
+func Of(ctx context.Context) (Number, error) {
+	data, ok := core.RequestAnnotation(ctx, once.Annotation)
+	if !ok {
+		return Number{}, nil
+	}
+	n, err := once.Parse([]byte(data))
+	if err != nil {
 		return Number{}, err
 	}
-	return Number{string(n.Session[:]), n.Sequence, n.Floor}, nil
+	return Number{data[:len(n.Session)], n.Sequence, n.Floor}, nil
 }
 
 // TellLeader lets the reply of a call say where the leader is, unless address is empty.

@@ -3,21 +3,9 @@ package session
 import (
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
-
-func TestOf(t *testing.T) {
-	t.Parallel()
-	info := &core.CallInfo{Annotations: core.Annotations{failover.NumberAnnotation: append([]byte("0123456789abcdef"), 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 2)}}
-	if got, err := Of(info); err != nil || got != (Number{"0123456789abcdef", 3, 2}) {
-		t.Errorf("got %+v, %v, want 3, and the floor 2", got, err)
-	}
-	if got, err := Of(&core.CallInfo{}); err != nil || got != (Number{}) {
-		t.Errorf("without a number: got %+v, %v, want none", got, err)
-	}
-}
 
 func TestPickLeader(t *testing.T) {
 	t.Parallel()

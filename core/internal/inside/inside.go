@@ -28,26 +28,6 @@ func New() Mark { return Mark(last.Add(1)) }
 // Run runs f, which runs functions of the program.
 func (m Mark) Run(f func()) { markNumber(uint32(m), f) }
 
-// RunLong is Run at the beginning of a goroutine, for functions that take their time and need more
-// stack than a goroutine has at first.  That would grow in several steps otherwise, and each of
-// them copies all frames that are there: a tenth of what a registration costs the leader.
-func (m Mark) RunLong(f func()) {
-	growStack()
-	m.Run(f)
-}
-
-// growStack has a large frame, for which the stack grows when it is called.  It does not touch the
-// frame: to clear it would push as many other bytes out of the processor's cache.
-//
-//go:noinline
-func growStack() byte {
-	if last.Load() != 0 { // always, since there is a mark
-		return 0
-	}
-	var room [12 << 10]byte
-	return room[last.Load()&1] // so that the compiler does not leave room out
-}
-
 // The frames of a mark, from the outermost: markNumber, one of markZero and markOne for each bit
 // from the lowest on, and markEnd. They must not be inlined, or else the compiler could leave them
 // out.

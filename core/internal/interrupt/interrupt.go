@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // Reads interrupts the reads of one connection, by its read deadline.  One goroutine at a time may
@@ -25,14 +26,26 @@ type Reads struct {
 	stays   bool            // the watch is to outlast End
 	reading bool            // somebody is between Begin and End
 	cut     bool            // the deadline is in the past
+	limited bool            // Begin has set the deadline
 	closed  bool
 }
 
-// Begin makes reads fail with a time-out from the end of ctx on.  ctx must be able to end.
+// CanEnd reports whether ctx.Done is not nil.  It starts no timer of package patience.
+func CanEnd(ctx context.Context) bool {
+	parent, deadline := patience.Parts(ctx)
+	return !deadline.IsZero() || parent.Done() != nil
+}
+
+// Begin makes reads fail with a time-out from the end of ctx on.  The deadline of a context of
+// package patience becomes that of the connection, and only its parent is watched.
 func (r *Reads) Begin(ctx context.Context) {
+	ctx, deadline := patience.Parts(ctx)
 	done := ctx.Done()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.limited = !deadline.IsZero(); r.limited {
+		r.Conn.SetReadDeadline(deadline)
+	}
 	if r.stays = done == r.done && !r.closed; !r.stays {
 		r.stopLocked()
 	}
@@ -48,7 +61,7 @@ func (r *Reads) Begin(ctx context.Context) {
 func (r *Reads) End() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.cut {
+	if r.cut || r.limited {
 		r.Conn.SetReadDeadline(time.Time{})
 	}
 	if r.reading, r.cut = false, false; !r.stays {

@@ -2,9 +2,13 @@ package interrupt
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // fakeConn knows whether reads would fail.
@@ -69,6 +73,50 @@ func TestEndOfContext(t *testing.T) {
 			r.End()
 		})
 	}
+}
+
+// lastDeadline remembers the deadline of reads.
+type lastDeadline struct{ atomic.Value }
+
+func (c *lastDeadline) SetReadDeadline(t time.Time) error {
+	c.Store(t)
+	return nil
+}
+
+// The limit of a call is the deadline of its reads alone, and the caller's context is watched once.
+func TestLimit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		conn := &lastDeadline{}
+		r := Reads{Conn: conn}
+		check := func(when string, want time.Time) {
+			t.Helper()
+			if synctest.Wait(); conn.Load() != want {
+				t.Errorf("%s: got the deadline %v, want %v", when, conn.Load(), want)
+			}
+		}
+		inner, leave := context.WithCancel(t.Context())
+		caller := &countedContext{Context: inner}
+		for i := range 10 {
+			limit := time.Now().Add(time.Duration(i+1) * time.Second)
+			ctx, cancel := patience.Until(caller, limit)
+			r.Begin(ctx)
+			check("in a call", limit)
+			if i == 9 {
+				leave()
+				check("when the caller has left", wire.LongAgo)
+			}
+			r.End()
+			check("after a call", time.Time{})
+			cancel()
+		}
+		if caller.begun != 2 {
+			t.Errorf("got %d watches for 10 calls, want 2", caller.begun)
+		}
+		if ctx, _ := patience.Limit(context.Background(), time.Second); !CanEnd(ctx) || CanEnd(context.Background()) {
+			t.Error("want that a context with a limit can end, and that Background cannot")
+		}
+	})
 }
 
 func TestWatchStays(t *testing.T) {

@@ -63,6 +63,12 @@ func (v *Values) Annotate(id string, data []byte) {
 	v.Annotations = append(wire.AppendAnnotation(append(b, before...), id, data), after...)
 }
 
+// Has reports whether there is an annotation with that id.
+func (v *Values) Has(id string) bool {
+	_, ok := wire.FindAnnotation(v.Annotations, id)
+	return ok
+}
+
 // remove takes the annotation with that id out, if there is one.
 func (v *Values) remove(id string) {
 	if before, after := v.around(id); len(before)+len(after) < len(v.Annotations) {
@@ -115,4 +121,19 @@ func (v Values) With(id string, data []byte) *Values {
 // FitsPacked reports whether a call with these values can be a part of a packed message.
 func (v *Values) FitsPacked() bool {
 	return v == &None || !v.HasID && v.Err == nil && len(v.Annotations) <= wire.MaxPackedPart
+}
+
+// AnnotationForwarded is in the CONNECT of a daemon that passes on calls.  Its data is the address
+// of the client.  A daemon that gets it passes nothing on, so that no call goes in circles.
+const AnnotationForwarded = "PCFW"
+
+// IsFree reports whether a program may annotate a reply with an id: it has four ASCII characters,
+// and core does not send it itself.
+func IsFree(id string) bool {
+	switch id {
+	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities,
+		wire.AnnotationDrain, wire.AnnotationDeadline, AnnotationForwarded, trace.AnnotationParent, trace.AnnotationState:
+		return false
+	}
+	return len(id) == 4 && wire.IsASCII(id)
 }

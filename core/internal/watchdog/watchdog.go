@@ -24,6 +24,15 @@ const (
 // since looking at the clock takes a part of a short call.
 const TimedCalls = 4
 
+// NewPace returns the pace of a method that has not run yet.
+func NewPace(isLong bool) *Pace {
+	p := new(Pace)
+	if isLong {
+		p.TookLong()
+	}
+	return p
+}
+
 // IsShort reports whether the method counts as short.
 func (p *Pace) IsShort() bool { return p.calls.Load() >= 0 }
 
@@ -62,7 +71,6 @@ type Watchdog struct {
 	Group *sync.WaitGroup
 
 	mu     sync.Mutex // guards what follows
-	open   int        // connections, with those that are not watched
 	active bool
 	conns  []*Leader // those that are watched
 }
@@ -70,7 +78,6 @@ type Watchdog struct {
 const (
 	watchInterval = time.Millisecond
 	calmInterval  = 10 * time.Millisecond // while clients make one call at a time: a timer that is about to fire costs each of their calls a few µs
-	watchIdle     = 20                    // intervals without a call, after which it stops
 )
 
 // IsWatched reports whether the watchdog looks at Running.
@@ -91,18 +98,10 @@ func (w *Watchdog) Add(l *Leader) {
 	}
 }
 
-// Enter counts a connection, for which Leave has to be called when it has ended.
-func (w *Watchdog) Enter() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.open++
-}
-
 // Leave makes sure that nobody takes the lead of a connection any more.
 func (w *Watchdog) Leave(l *Leader) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.open--
 	l.watched.Store(true) // it is not added again
 	w.conns = slices.DeleteFunc(w.conns, func(other *Leader) bool { return other == l })
 }
@@ -110,16 +109,11 @@ func (w *Watchdog) Leave(l *Leader) {
 func (w *Watchdog) watch() {
 	timer := time.NewTimer(watchInterval)
 	defer timer.Stop()
-	for idle := 0; ; idle++ {
-		<-timer.C
-		calls, crowded := w.look()
-		if calls {
-			idle = 0
-		}
-		if w.stop(idle >= watchIdle) {
+	for {
+		if <-timer.C; w.stop() {
 			return
 		}
-		if calls || crowded {
+		if calls, crowded := w.look(); calls || crowded {
 			timer.Reset(watchInterval)
 		} else {
 			timer.Reset(calmInterval)
@@ -156,11 +150,11 @@ func (w *Watchdog) look() (calls, crowded bool) {
 	return calls, crowded
 }
 
-// stop reports whether to stop watching: no connection is watched, and none was for long or none is
-// left.
-func (w *Watchdog) stop(idle bool) bool {
+// stop reports whether to stop watching, since no call has run since the last look.  So a call that
+// comes alone wakes the process twice.
+func (w *Watchdog) stop() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.active = len(w.conns) > 0 || w.open > 0 && !idle
+	w.active = len(w.conns) > 0
 	return !w.active
 }
