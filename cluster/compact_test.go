@@ -21,7 +21,7 @@ import (
 // Few entries with much in them are a reason for a snapshot, too, and fewer if no more follow.
 func TestSnapshotByBytes(t *testing.T) {
 	t.Parallel()
-	for _, bytes := range []int{2 * compact.SnapshotBytes, compact.SnapshotBytes / 4} {
+	for _, bytes := range []int{compact.SnapshotBytes + 1<<20, 4 << 20} {
 		taken := make(chan error, 100)
 		n := newCluster(t, 1, func(_ int, o *Options) {
 			o.Observer.Snapshot = func(_ time.Duration, _ int64, err error) { taken <- err }
@@ -53,18 +53,18 @@ func TestSnapshotWithEvents(t *testing.T) {
 			publish(t, n, "t", text)
 		}
 	}
-	write(2 * compact.SnapshotBytes)
-	if end := n.disk.snapshots.end(); n.compactor.IsDue(false) || end.index > 0 {
-		t.Errorf("after %d bytes of events: got a snapshot, or one is due; its last entry is %d", 2*compact.SnapshotBytes, end.index)
+	write(compact.SnapshotBytes / 2)
+	if end := n.disk.snapshots.end(); n.compactor.IsDue(true) || end.index > 0 {
+		t.Errorf("after %d bytes of events: got a snapshot, or one is due; its last entry is %d", compact.SnapshotBytes/2, end.index)
 	}
-	write(compact.LargeLog - 2*compact.SnapshotBytes)
+	write(compact.SnapshotBytes / 2)
 	eventually(t, "a snapshot", func() error {
 		if n.disk.snapshots.end().index == 0 {
 			return errors.New("none")
 		}
 		return nil
 	})
-	if got := n.machine.eventBytes(); got > compact.LargeLog/2 {
+	if got := n.machine.eventBytes(); got > compact.SnapshotBytes/2 {
 		t.Errorf("bytes of events after the snapshot: got %d, want those since then", got)
 	}
 }

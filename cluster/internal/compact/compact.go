@@ -18,14 +18,11 @@ import (
 
 const (
 	// SnapshotBytes is how many bytes of entries there are after a snapshot at least before the
-	// next one is taken.  A node that starts applies them within a fraction of a second.  With a
-	// large state there are more: as many as the state has.  So snapshots cost no more than the
-	// log.
-	SnapshotBytes = 16 << 20
-	// Bytes of events do not count for SnapshotBytes, since to apply them is to copy them.  Else a
-	// node with many events would write its whole state all the time.  They count for LargeLog: the
-	// log does not get much larger than that.
-	LargeLog = 64 << 20
+	// next one is taken, while writes go on.  A node that starts applies them in about a second.
+	// Even a small state has a history of some 10 MB, which a lower bound would have the node write
+	// all the time.  With a large state there are more: as many as the state has.  So snapshots
+	// cost no more than the log.
+	SnapshotBytes = 64 << 20
 	// trailingBytes is how many bytes of entries stay in the log before a snapshot, for followers
 	// that are behind.  While there are many events, up to trailingEvents stay beside that: a
 	// follower that is started again needs more then.
@@ -34,7 +31,8 @@ const (
 )
 
 // A node that has nothing to write has time for a snapshot, which makes its next start shorter.  So
-// fewer bytes of entries are enough then: calmBytes, and a calmPart of the state.
+// fewer bytes of entries are enough then: calmBytes, and a calmPart of the state.  Bytes of events
+// do not count for that, since to apply them is only to copy them.
 const (
 	calmAfter = 500 * time.Millisecond // without another entry
 	calmBytes = 1 << 20
@@ -106,11 +104,8 @@ func (c *Compactor) IsDue(isCalm bool) bool {
 
 // isOld reports whether the next snapshot is due, with so many bytes of entries after this one.
 func (s Snapshot) isOld(entries int64, isCalm bool) bool {
-	least := max(SnapshotBytes, s.StateBytes)
-	if isCalm {
-		least = max(calmBytes, s.StateBytes/calmPart)
-	}
-	return entries-s.EventBytes >= least || entries >= max(LargeLog, s.StateBytes)
+	return entries >= max(SnapshotBytes, s.StateBytes) ||
+		isCalm && entries-s.EventBytes >= max(calmBytes, s.StateBytes/calmPart)
 }
 
 // keep tells raft how many entries to keep before the next snapshot, which it may take by itself.

@@ -11,7 +11,7 @@ func TestIsOld(t *testing.T) {
 	}{
 		{"hardly anything was written", 0, mb / 2, 0, false, false},
 		{"a small state", 0, 2 * mb, 0, false, true},
-		{"a small state and a long log", 0, 16 * mb, 0, true, true},
+		{"a small state and a long log", 0, 64 * mb, 0, true, true},
 		{"a large state", 100 * mb, 10 * mb, 0, false, false},
 		{"a large state and more of a log", 100 * mb, 20 * mb, 0, false, true},
 		{"a log as large as the state", 100 * mb, 100 * mb, 0, true, true},
