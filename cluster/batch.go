@@ -43,6 +43,21 @@ func (b *batcher) newProposal(c *fsm.Command, size int) *proposal {
 	return &proposal{command: c, size: size, done: make(chan outcome, 1), ended: b.ended}
 }
 
+// draft is the memory that [Node.Apply] needs for a command.  It is more than all else that a write
+// allocates, so it is used again when the command was answered in time.
+type draft struct {
+	commands [1]fsm.Command
+	proposal
+}
+
+func newDraft() any { return &draft{proposal: proposal{done: make(chan outcome, 1)}} }
+
+// free gives back a draft that nobody else refers to.
+func (d *draft) free(pool *sync.Pool) {
+	clear(d.commands[:])
+	pool.Put(d)
+}
+
 const (
 	queued int32 = iota
 	taken
@@ -93,8 +108,8 @@ func newBatcher(r *raft.Raft, view func() *fsm.View,
 
 // apply runs a command.  The error wraps errNotRun or ErrUnknownOutcome, or is final.
 func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Result, error) {
-	if c.Kind.Format() > b.view().Format() {
-		return fsm.Result{Code: fsm.FormatNeeded}, nil // a node of an earlier version would stop
+	if b.isTooNew(c.Kind) {
+		return fsm.Result{Code: fsm.FormatNeeded}, nil
 	}
 	p := b.newProposal(c, size)
 	select {
@@ -108,6 +123,10 @@ func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Resu
 	return p.wait(ctx)
 }
 
+// isTooNew reports whether a node of an earlier version would stop at a command.  Plain
+// registrations take no view here, which makes them cheaper to apply (see [fsm.State]).
+func (b *batcher) isTooNew(k fsm.Kind) bool { return k.Format() > 0 && k.Format() > b.view().Format() }
+
 // soon is how long nearly all commands take at most.
 const soon = 50 * time.Millisecond
 
@@ -117,11 +136,13 @@ const soon = 50 * time.Millisecond
 //
 // If there is no result yet, or an error, the caller goes on with [proposal.wait].  If the queue is
 // full, begin returns no proposal, and has done nothing.
-func (b *batcher) begin(c *fsm.Command, size int) (_ fsm.Result, done bool, p *proposal) {
-	if c.Kind.Format() > b.view().Format() {
+func (b *batcher) begin(d *draft, size int) (_ fsm.Result, done bool, p *proposal) {
+	if b.isTooNew(d.commands[0].Kind) {
 		return fsm.Result{Code: fsm.FormatNeeded}, true, nil
 	}
-	p = b.newProposal(c, size)
+	p = &d.proposal
+	p.command, p.size, p.ended = &d.commands[0], size, b.ended
+	p.state.Store(queued)
 	select {
 	case b.queue <- p:
 	default:

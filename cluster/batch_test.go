@@ -113,7 +113,9 @@ func TestBeginThenWait(t *testing.T) {
 			done  bool
 		}{{0, nil, true}, {time.Second, nil, false}, {0, broken, false}, {time.Second, broken, false}} {
 			time.AfterFunc(test.after, func() { (<-log.entries).landed <- test.err })
-			_, done, p := b.begin(&fsm.Command{Kind: fsm.KindNoop}, 1)
+			d := newDraft().(*draft)
+			d.commands[0].Kind = fsm.KindNoop
+			_, done, p := b.begin(d, 1)
 			if done != test.done {
 				t.Errorf("after %v, %v: done: got %t", test.after, test.err, done)
 			}

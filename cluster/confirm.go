@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
@@ -361,10 +362,10 @@ func (c *confirmer) receive(v *voter, until time.Time) bool {
 	if err == frames.ErrNotYet {
 		return false
 	}
-	f := fields{b: body}
-	theirs := f.uint()
-	pledged := len(f.b) > 0 && f.bool() // an older version gives no pledges
-	if err != nil || code(kind) != codeOK || f.end() != nil {
+	f := fields.NewReader(body)
+	theirs := f.Uint()
+	pledged := f.More() && f.Bool() // an older version gives no pledges
+	if err != nil || code(kind) != codeOK || f.End() != nil {
 		v.hangUp()
 		return false
 	}

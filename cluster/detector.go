@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
@@ -191,7 +192,7 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	}
 	asking, cancel := context.WithTimeout(ctx, d.timing.silence()/2)
 	defer cancel()
-	question := binary.AppendUvarint(appendString(nil, leader.ID), term)
+	question := binary.AppendUvarint(fields.AppendString(nil, leader.ID), term)
 	agree, own := 1, d.claim()
 	for _, c := range gather(others, func(p peer) (claim, error) { return d.ask(asking, p, question) }) {
 		if c.beats(own) {
@@ -227,9 +228,9 @@ func (d *detector) ask(ctx context.Context, p peer, question []byte) (claim, err
 
 // handleMissing answers another voter that misses the leader of a term.
 func (d *detector) handleMissing(ctx context.Context, body []byte) ([]byte, error) {
-	f := fields{b: body}
-	id, term := f.string(), f.uint()
-	if err := f.end(); err != nil {
+	f := fields.NewReader(body)
+	id, term := f.Text(), f.Uint()
+	if err := f.End(); err != nil {
 		return nil, err
 	}
 	leader, missed := d.misses(ctx, id, term)
@@ -295,7 +296,7 @@ func (c *claim) append(b []byte) []byte {
 }
 
 func (c *claim) parse(b []byte) error {
-	f := fields{b: b}
-	c.term, c.index = f.uint(), f.uint()
-	return f.end()
+	f := fields.NewReader(b)
+	c.term, c.index = f.Uint(), f.Uint()
+	return f.End()
 }

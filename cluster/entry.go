@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
@@ -222,7 +223,7 @@ func (e *explainer) handleReach(ctx context.Context, from *preamble) []byte {
 	conn, _, err := e.stream.connect(ctx, kindProbe, from.address, from.id)
 	if err != nil {
 		text := explain(err)
-		return []byte(text[:min(len(text), maxString)])
+		return []byte(text[:min(len(text), fields.MaxString)])
 	}
 	conn.Close()
 	return nil

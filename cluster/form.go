@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 )
 
@@ -277,7 +278,7 @@ func (f *former) poll(ctx context.Context, p *promise) error {
 		if m.ID == f.self.ID {
 			continue
 		}
-		question := appendString(nil, p.Cluster)
+		question := fields.AppendString(nil, p.Cluster)
 		body, err := f.members.links.call(ctx, m.Address, m.ID, requestRefuse, question, nil)
 		if err != nil || len(body) != 1 {
 			continue

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
 const (
@@ -47,9 +49,9 @@ func (c *checkup) look(ctx context.Context, h *Health) {
 			return
 		}
 	}
-	f := fields{b: body}
-	h.Ready, h.Reason, h.Follows, h.Applied = f.bool(), f.string(), f.string(), f.uint()
-	h.Alive = f.end() == nil
+	f := fields.NewReader(body)
+	h.Ready, h.Reason, h.Follows, h.Applied = f.Bool(), f.Text(), f.Text(), f.Uint()
+	h.Alive = f.End() == nil
 }
 
 // handleHealth says how this node is.
@@ -61,6 +63,6 @@ func (c *checkup) handleHealth(ctx context.Context) []byte {
 	if err != nil {
 		reason = err.Error()
 	}
-	b := appendString(appendString(appendBool(nil, err == nil), reason), c.watch.current().ID)
+	b := fields.AppendString(fields.AppendString(fields.AppendBool(nil, err == nil), reason), c.watch.current().ID)
 	return binary.AppendUvarint(b, c.machine.index())
 }

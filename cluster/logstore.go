@@ -198,13 +198,13 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs may return before a leader's commands are on the disk, see package overlap.  It always
+// StoreLogs may return before a leader's entries are on the disk, see package overlap.  It always
 // waits for a configuration, which may leave the leader as the only voter.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 {
 		defer s.end.Set(logs[len(logs)-1].Index)
 	}
-	if len(logs) > 0 && logs[0].Type == raft.LogCommand && s.overlaps != nil && s.overlaps() {
+	if len(logs) > 0 && logs[0].Type != raft.LogConfiguration && s.overlaps != nil && s.overlaps() {
 		return s.background.Begin(logs, s.write)
 	}
 	if err := s.background.Wait(); err != nil {

@@ -22,7 +22,7 @@ type machine struct {
 	events *segments.Files // nil for a directory that is only read
 	stored error           // of writing the events of the last entry that had some
 	// fail stops the node.  changed is told of each new state.  Raft's goroutine calls both, so
-	// they must be quick.
+	// they must be quick.  changed must not keep the view.
 	fail    func(error)
 	changed func(*fsm.View)
 	now     func() time.Time
@@ -107,7 +107,7 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 }
 
 func (m *machine) advance(index uint64, failed error) {
-	m.changed(m.state.View())
+	m.changed(m.state.Peek())
 	m.mu.Lock()
 	first := failed != nil && m.failed == nil
 	m.failed = failed

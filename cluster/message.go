@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -30,9 +31,9 @@ type status struct {
 
 func (s *status) append(b []byte) []byte {
 	for _, v := range []string{s.ID, s.Address, s.cluster, s.promise, s.leader.ID, s.leader.Address} {
-		b = appendString(b, v)
+		b = fields.AppendString(b, v)
 	}
-	b = appendBool(appendBool(b, s.bound), s.fresh)
+	b = fields.AppendBool(fields.AppendBool(b, s.bound), s.fresh)
 	for _, v := range []uint64{s.round, s.expect, s.term, s.lastIndex, s.applied} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -40,38 +41,40 @@ func (s *status) append(b []byte) []byte {
 }
 
 func (s *status) parse(b []byte) error {
-	f := fields{b: b}
+	f := fields.NewReader(b)
 	for _, v := range []*string{&s.ID, &s.Address, &s.cluster, &s.promise, &s.leader.ID, &s.leader.Address} {
-		*v = f.string()
+		*v = f.Text()
 	}
-	s.bound, s.fresh = f.bool(), f.bool()
+	s.bound, s.fresh = f.Bool(), f.Bool()
 	for _, v := range []*uint64{&s.round, &s.expect, &s.term, &s.lastIndex, &s.applied} {
-		*v = f.uint()
+		*v = f.Uint()
 	}
-	return f.end()
+	return f.End()
 }
 
-func (p *peer) append(b []byte) []byte { return appendString(appendString(b, p.ID), p.Address) }
+func (p *peer) append(b []byte) []byte {
+	return fields.AppendString(fields.AppendString(b, p.ID), p.Address)
+}
 
 // parsePeer parses a message that is a peer and nothing else.
 func parsePeer(b []byte) (peer, error) {
-	f := fields{b: b}
-	p := peer{f.string(), f.string()}
-	return p, f.end()
+	f := fields.NewReader(b)
+	p := peer{f.Text(), f.Text()}
+	return p, f.End()
 }
 
 // parseString parses a message that is a string and nothing else.
 func parseString(b []byte) (string, error) {
-	f := fields{b: b}
-	s := f.string()
-	return s, f.end()
+	f := fields.NewReader(b)
+	s := f.Text()
+	return s, f.End()
 }
 
 // parseUint parses a message that is a number and nothing else.
 func parseUint(b []byte) (uint64, error) {
-	f := fields{b: b}
-	v := f.uint()
-	return v, f.end()
+	f := fields.NewReader(b)
+	v := f.Uint()
+	return v, f.End()
 }
 
 // progress is what a voter tells before it is handed leadership.
@@ -85,9 +88,9 @@ func (p *progress) append(b []byte) []byte {
 }
 
 func (p *progress) parse(b []byte) error {
-	f := fields{b: b}
-	p.lastIndex, p.clock = f.uint(), f.uint()
-	return f.end()
+	f := fields.NewReader(b)
+	p.lastIndex, p.clock = f.Uint(), f.Uint()
+	return f.End()
 }
 
 func appendStrings(b []byte, list []string) []byte {
@@ -97,20 +100,20 @@ func appendStrings(b []byte, list []string) []byte {
 	}
 	b = binary.AppendUvarint(slices.Grow(b, size), uint64(len(list)))
 	for _, s := range list {
-		b = appendString(b, s)
+		b = fields.AppendString(b, s)
 	}
 	return b
 }
 
 // parseStrings parses a message that is a list of strings and nothing else.
 func parseStrings(b []byte) ([]string, error) {
-	f := fields{b: b}
-	n := f.uint()
+	f := fields.NewReader(b)
+	n := f.Uint()
 	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // room for n, unless n is a lie
-	for ; n > 0 && f.err == nil; n-- {
-		list = append(list, f.string())
+	for ; n > 0 && f.Err() == nil; n-- {
+		list = append(list, f.Text())
 	}
-	return list, f.end()
+	return list, f.End()
 }
 
 // withNumber is set in the code of a result whose Number follows.  Earlier versions never ask for
@@ -132,13 +135,13 @@ func appendResult(b []byte, r fsm.Result) []byte {
 }
 
 func parseResult(b []byte) (fsm.Result, error) {
-	f := fields{b: b}
-	code := f.byte()
-	r := fsm.Result{Code: fsm.Code(code &^ withNumber), Count: int(f.int()), Revision: f.uint()}
+	f := fields.NewReader(b)
+	code := f.Byte()
+	r := fsm.Result{Code: fsm.Code(code &^ withNumber), Count: int(f.Int()), Revision: f.Uint()}
 	if code&withNumber != 0 {
-		r.Number = f.uint()
+		r.Number = f.Uint()
 	}
-	err := f.err
-	r.Text = string(f.rest())
+	err := f.Err()
+	r.Text = string(f.Rest())
 	return r, err
 }

@@ -58,6 +58,7 @@ type Node struct {
 	checkup    *checkup
 	repairer   *segments.Repairer
 	responder  *responder
+	drafts     sync.Pool // of *draft
 
 	leaving atomic.Bool     // set when Shutdown has begun
 	ctx     context.Context // ends when the node stops; its cause is why
@@ -77,6 +78,7 @@ func Open(ctx context.Context, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{opts: opts, data: space.Directory{Path: opts.DataDir}, done: make(chan struct{}), opened: time.Now()}
+	n.drafts.New = newDraft
 	n.ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	n.opts.stopping = func() bool { return n.leaving.Load() || n.ctx.Err() != nil }
 	if err := n.open(ctx); err != nil {
@@ -208,7 +210,10 @@ func (n *Node) connect() {
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
 		view: n.LocalView, writing: &n.disk.store.writing,
 	}
-	n.successor = &successor{raft: n.raft, transport: n.transport, opened: n.opened}
+	n.successor = &successor{
+		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
+		opened: n.opened, dials: &n.stream.wg,
+	}
 	n.detector = &detector{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members, watch: n.watch,
 		timing: n.opts.timing, log: n.opts.Logger, missed: make(chan peer, 1),
@@ -292,6 +297,9 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 		},
 		requestProgress: func(context.Context, *preamble, []byte) ([]byte, error) {
 			return n.successor.progress().append(nil), nil
+		},
+		requestPrepare: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+			return nil, n.successor.handlePrepare(ctx, body)
 		},
 		requestLead: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
 			return nil, n.successor.handleLead(ctx, from, body)
@@ -464,7 +472,14 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	n.leaving.Store(true)
 	if t, err := n.leadership.term(); err == nil {
 		ctx, cancel := context.WithTimeout(ctx, 4*n.opts.timing.election)
-		if err := t.transfer(ctx, ""); err != nil && !errors.Is(err, errAlone) {
+		switch err := t.transfer(ctx, ""); {
+		case err == nil:
+			// The next leader takes no writes before its first entry is committed.  This node has
+			// the whole log, so it helps with that.  It stops whether or not that works.
+			helping, cancel := context.WithTimeout(ctx, n.opts.timing.election/4)
+			_ = n.reads.catchUp(helping)
+			cancel()
+		case !errors.Is(err, errAlone):
 			n.opts.Logger.Warn("cluster: leadership was not handed over", "err", err)
 		}
 		cancel()
@@ -486,7 +501,9 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 		c.Session, c.Sequence, c.Floor, end = n.sessions.Begin()
 		defer end()
 	}
-	command := []fsm.Command{c} // is large, and from here on not copied
+	d := n.drafts.Get().(*draft)
+	d.commands[0] = c // is large, and from here on not copied
+	command := d.commands[:]
 	size, err := fsm.EntrySize(command)
 	if err != nil {
 		return fsm.Result{}, err
@@ -503,10 +520,12 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	}
 	leading, err := n.leadership.term()
 	if err != nil {
-		return n.forward.apply(ctx, &command[0], nil)
+		d.free(&n.drafts)
+		return n.forward.apply(ctx, new(c), nil)
 	}
-	result, done, p := leading.batcher.begin(&command[0], size)
+	result, done, p := leading.batcher.begin(d, size)
 	if done {
+		d.free(&n.drafts)
 		return result, nil
 	}
 	return n.forward.apply(ctx, &command[0], p)

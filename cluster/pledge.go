@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 )
 
@@ -16,13 +17,13 @@ func handleTerm(p *pledge.Pledge, r *raft.Raft, body []byte) ([]byte, error) {
 	if len(body) == 0 {
 		return binary.AppendUvarint(nil, r.CurrentTerm()), nil
 	}
-	f := fields{b: body}
-	term, ms := f.uint(), f.uint()
-	if err := f.end(); err != nil {
+	f := fields.NewReader(body)
+	term, ms := f.Uint(), f.Uint()
+	if err := f.End(); err != nil {
 		return nil, err
 	}
 	given := r.CurrentTerm() == term && ms <= maxWaitMs && p.Give(time.Duration(ms)*time.Millisecond)
 	// The term is read after the pledge was given.  If raft begins an election of its own just now,
 	// either the answer has the new term, or the election waits for the end of the pledge.
-	return appendBool(binary.AppendUvarint(nil, r.CurrentTerm()), given), nil
+	return fields.AppendBool(binary.AppendUvarint(nil, r.CurrentTerm()), given), nil
 }

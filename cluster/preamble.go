@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 )
 
@@ -25,7 +26,6 @@ const (
 	preambleMagic   = "PCLN"
 	protocolVersion = 2
 	maxPreamble     = 4 << 10
-	maxString       = 512
 )
 
 // connKind says what a connection is for.
@@ -105,37 +105,37 @@ func (r *handshakeReply) err(cluster string) error {
 func (p *preamble) append(b []byte) []byte {
 	b = append(b, byte(p.kind))
 	for _, s := range []string{p.group, p.cluster, p.id, p.address, p.target} {
-		b = appendString(b, s)
+		b = fields.AppendString(b, s)
 	}
-	return appendBool(appendLineage(b, p.lineage, p.last), p.begins)
+	return fields.AppendBool(appendLineage(b, p.lineage, p.last), p.begins)
 }
 
 func (p *preamble) parse(b []byte) error {
-	f := fields{b: b}
-	p.kind = connKind(f.byte())
+	f := fields.NewReader(b)
+	p.kind = connKind(f.Byte())
 	for _, s := range []*string{&p.group, &p.cluster, &p.id, &p.address, &p.target} {
-		*s = f.string()
+		*s = f.Text()
 	}
-	p.lineage, p.last, p.begins = f.lineage(), f.uint(), f.bool()
-	return f.end()
+	p.lineage, p.last, p.begins = readLineage(f), f.Uint(), f.Bool()
+	return f.End()
 }
 
 func (r *handshakeReply) append(b []byte) []byte {
 	b = append(b, byte(r.status))
 	for _, s := range []string{r.cluster, r.id, r.text} {
-		b = appendString(b, s)
+		b = fields.AppendString(b, s)
 	}
 	return appendLineage(b, r.lineage, r.last)
 }
 
 func (r *handshakeReply) parse(b []byte) error {
-	f := fields{b: b}
-	r.status = handshakeStatus(f.byte())
+	f := fields.NewReader(b)
+	r.status = handshakeStatus(f.Byte())
 	for _, s := range []*string{&r.cluster, &r.id, &r.text} {
-		*s = f.string()
+		*s = f.Text()
 	}
-	r.lineage, r.last = f.lineage(), f.uint()
-	return f.end()
+	r.lineage, r.last = readLineage(f), f.Uint()
+	return f.End()
 }
 
 func writeHello(w io.Writer, body []byte) error {
@@ -164,90 +164,17 @@ func readHello(r io.Reader) (version byte, body []byte, err error) {
 	return h[4], body, err
 }
 
-// fields parses what the append functions wrote.  After the first error all values are zero.
-type fields struct {
-	b   []byte
-	err error
-}
-
-var errFields = errors.New("malformed message")
-
-func (f *fields) fail() { f.b, f.err = nil, errFields }
-
-func (f *fields) byte() byte {
-	if len(f.b) < 1 {
-		f.fail()
-		return 0
-	}
-	v := f.b[0]
-	f.b = f.b[1:]
-	return v
-}
-
-func (f *fields) bool() bool { return f.byte() == 1 }
-
-func (f *fields) uint() uint64 {
-	v, n := binary.Uvarint(f.b)
-	if n <= 0 {
-		f.fail()
-		return 0
-	}
-	f.b = f.b[n:]
-	return v
-}
-
-func (f *fields) int() int64 {
-	v, n := binary.Varint(f.b)
-	if n <= 0 {
-		f.fail()
-		return 0
-	}
-	f.b = f.b[n:]
-	return v
-}
-
-func (f *fields) string() string {
-	n := f.uint()
-	if n > maxString || n > uint64(len(f.b)) {
-		f.fail()
-		return ""
-	}
-	s := string(f.b[:n])
-	f.b = f.b[n:]
-	return s
-}
-
-func (f *fields) lineage() lineage {
-	n := f.uint()
+func readLineage(f *fields.Reader) lineage {
+	n := f.Uint()
 	if n > maxLineage {
-		f.fail()
+		f.Fail()
 		return nil
 	}
 	var l lineage
 	for range n {
-		l = append(l, f.uint())
+		l = append(l, f.Uint())
 	}
 	return l
-}
-
-// rest returns the bytes that are left.  The caller may keep them.
-func (f *fields) rest() []byte {
-	b := f.b
-	f.b = nil
-	return b
-}
-
-func (f *fields) end() error {
-	if f.err == nil && len(f.b) > 0 {
-		f.fail()
-	}
-	return f.err
-}
-
-// appendString cuts strings that are longer than a node would accept.
-func appendString(b []byte, s string) []byte {
-	s = s[:min(len(s), maxString)]
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
 func appendLineage(b []byte, l lineage, last uint64) []byte {
@@ -256,11 +183,4 @@ func appendLineage(b []byte, l lineage, last uint64) []byte {
 		b = binary.AppendUvarint(b, i)
 	}
 	return binary.AppendUvarint(b, last)
-}
-
-func appendBool(b []byte, v bool) []byte {
-	if v {
-		return append(b, 1)
-	}
-	return append(b, 0)
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
 // promise binds a fresh node to one cluster that is about to be formed, or that the node joins.  It
@@ -50,7 +52,7 @@ type promiseRequest struct {
 const maxExpect = 64
 
 func (r *promiseRequest) append(b []byte) []byte {
-	b = appendString(appendString(b, r.promise.Cluster), r.promise.Coordinator)
+	b = fields.AppendString(fields.AppendString(b, r.promise.Cluster), r.promise.Coordinator)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, r.expect), r.round)
 	for _, m := range r.promise.Members {
 		b = m.append(b)
@@ -59,13 +61,13 @@ func (r *promiseRequest) append(b []byte) []byte {
 }
 
 func (r *promiseRequest) parse(b []byte) error {
-	f := fields{b: b}
-	r.promise.Cluster, r.promise.Coordinator = f.string(), f.string()
-	r.expect, r.round = f.uint(), f.uint()
-	for len(f.b) > 0 && len(r.promise.Members) < maxExpect {
-		r.promise.Members = append(r.promise.Members, peer{f.string(), f.string()})
+	f := fields.NewReader(b)
+	r.promise.Cluster, r.promise.Coordinator = f.Text(), f.Text()
+	r.expect, r.round = f.Uint(), f.Uint()
+	for f.More() && len(r.promise.Members) < maxExpect {
+		r.promise.Members = append(r.promise.Members, peer{f.Text(), f.Text()})
 	}
-	return f.end()
+	return f.End()
 }
 
 // stance is a node's answer when another one asks it to refuse a promise.

@@ -53,6 +53,8 @@ const (
 	requestWanted requestKind = 20
 	// requestVouched is a requestReadIndex or a requestRenew with a [voucher].
 	requestVouched requestKind = 21
+	// requestPrepare tells a voter which node is about to get a requestLead.
+	requestPrepare requestKind = 22
 )
 
 // code is the outcome of a request.

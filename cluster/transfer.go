@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
@@ -87,7 +88,7 @@ func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err err
 // Raft has a transfer of its own, which is not used.  It takes no writes until the other side has
 // answered, however long that takes, and that may be for ever (v1.7.3: raft.go,
 // leadershipTransfer).  Here nothing depends on the other side.  Whatever goes wrong is safe, since
-// all that the voter does is to stand for election.
+// nodes only move to a later term, and the voter stands for election.
 func (t *term) handOver(ctx context.Context, p peer) error {
 	id := p.ID
 	defer t.confirm.suspendLease()()
@@ -112,6 +113,7 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 			"try again when that node is ready",
 			id, last-to.lastIndex, t.id)
 	}
+	t.prepare(ctx, id)
 	waiting, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
 	resume, err := t.batcher.pause(waiting)
@@ -130,13 +132,30 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 	return t.awaitNext(ctx)
 }
 
+// prepare tells all voters, this one too, that a node is about to stand for election.  A node of an
+// earlier version refuses the request, and one that hangs is not waited for long.  The election
+// works without it, and only takes longer.
+func (t *term) prepare(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election/20)
+	defer cancel()
+	self := peer{t.id, t.members.addressOf(raft.ServerID(t.id))}
+	body := fields.AppendString(binary.AppendUvarint(nil, t.number), id)
+	gather(append(t.otherVoters(""), self), func(p peer) ([]byte, error) {
+		return t.members.call(ctx, p, requestPrepare, body, nil)
+	})
+}
+
+// eagerQuestions is how often elect asks a voter for its progress without a pause.  Writes wait
+// meanwhile, and the shortest pause is longer than a fast disk needs for the last entry.
+const eagerQuestions = 16
+
 // elect has a voter stand for election.  It returns nil when this node is deposed, or the other one
 // says that it leads.
 func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	// The voter needs all of this node's log.  An entry in flight may not be in that log yet, and
 	// never gets there while the disk hangs.
-	for t.batcher.flying.Load() > 0 && !t.diskHangs() || to.lastIndex < t.raft.LastIndex() {
-		if !sleep(ctx, time.Millisecond, nil) {
+	for asked := 0; t.batcher.flying.Load() > 0 && !t.diskHangs() || to.lastIndex < t.raft.LastIndex(); asked++ {
+		if asked >= eagerQuestions && !sleep(ctx, time.Millisecond, nil) {
 			return errors.New("it did not get the end of the log in time")
 		}
 		if to, err = t.progressOf(ctx, to.peer); err != nil {

@@ -169,6 +169,55 @@ func TestTransferToNodeThatLags(t *testing.T) {
 	register(t, nodes[0], "after")
 }
 
+// To prepare a hand-over puts the next term on all disks and deposes nobody.
+func TestPrepare(t *testing.T) {
+	t.Parallel()
+	nodes := newQuietCluster(t, 3)
+	leader := leaderOf(t, nodes...)
+	next := others(nodes, leader)[0]
+	term, err := leader.leadership.term()
+	if err != nil {
+		t.Fatal(err)
+	}
+	reserved := func() error {
+		for _, n := range nodes {
+			if got, err := n.disk.store.GetUint64([]byte("CurrentTerm")); got != term.number+1 {
+				return fmt.Errorf("%s has term %d on its disk (%v), want %d", n.ID(), got, err, term.number+1)
+			}
+		}
+		return nil
+	}
+	eventually(t, "the next term is reserved", func() error {
+		term.prepare(t.Context(), next.ID())
+		return reserved()
+	})
+	if register(t, next, "a"); !term.leads() {
+		t.Fatal("the leader was deposed")
+	}
+	if err := term.transfer(t.Context(), next.ID()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "all are in the next term", reserved)
+}
+
+// A transfer that is refused reserves no term, by which a node would depose the leader after its
+// next start.
+func TestRefusedTransferKeepsTerm(t *testing.T) {
+	t.Parallel()
+	nodes := newQuietCluster(t, 3)
+	leader := leaderOf(t, nodes...)
+	down, up := others(nodes, leader)[0], others(nodes, leader)[1]
+	down.Close()
+	if err := leader.TransferLeadership(t.Context(), down.ID()); err == nil {
+		t.Fatal("a node that is down has taken over")
+	}
+	for _, n := range []*Node{leader, up} {
+		if got, err := n.disk.store.GetUint64([]byte("CurrentTerm")); got != n.raft.CurrentTerm() {
+			t.Errorf("%s has term %d on its disk (%v), want %d", n.ID(), got, err, n.raft.CurrentTerm())
+		}
+	}
+}
+
 // A node that was stopped when it was asked to lead finds the question later, when the others have
 // a leader that they are content with.
 func TestLateRequestToLead(t *testing.T) {

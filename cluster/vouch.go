@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
 )
 
@@ -32,8 +33,8 @@ func (f *forwarder) vouching(ctx context.Context, kind requestKind, body []byte,
 
 // handleVouched answers a request that comes with a voucher.
 func (l *leadership) handleVouched(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
-	f := fields{b: body}
-	v, kind, body := voucher{from.id, f.uint()}, requestKind(f.byte()), f.rest()
+	f := fields.NewReader(body)
+	v, kind, body := voucher{from.id, f.Uint()}, requestKind(f.Byte()), f.Rest()
 	switch kind {
 	case requestReadIndex:
 		return l.handleReadIndex(ctx, v, body)

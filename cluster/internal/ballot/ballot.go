@@ -30,6 +30,9 @@ type Store struct {
 
 	changing sync.RWMutex  // held while current changes, and by those who want that it stays
 	current  atomic.Uint64 // raft's term
+
+	writing sync.Mutex // held while a term is written; guards next
+	next    uint64     // one more than the highest term that this Store has put on the disk
 }
 
 // New returns a store of what is on the disk.
@@ -61,10 +64,28 @@ func (s *Store) setCurrent(term uint64) error {
 	}
 	s.changing.Lock()
 	defer s.changing.Unlock()
-	if err := s.StableStore.SetUint64([]byte(currentTerm), term); err != nil {
+	if err := s.Reserve(term); err != nil {
 		return err
 	}
 	s.current.Store(term)
+	return nil
+}
+
+// Reserve puts a term on the disk before raft gets to it, so that an election need not wait for
+// that write.  The term is at least raft's present one.
+//
+// That is safe, since a node may move to a later term at any time.  If the election does not come,
+// the node begins in that term after its next start, which may cost the cluster one election.
+func (s *Store) Reserve(term uint64) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	if term < s.next {
+		return nil
+	}
+	if err := s.StableStore.SetUint64([]byte(currentTerm), term); err != nil {
+		return err
+	}
+	s.next = term + 1
 	return nil
 }
 

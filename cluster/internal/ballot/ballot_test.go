@@ -96,3 +96,29 @@ func TestDuring(t *testing.T) {
 		t.Errorf("afterwards: got term %d, %v after %d writes, want 6 after 2", got, err, disk.writes)
 	}
 }
+
+// A reserved term costs no further write when raft gets there, and the term on the disk never
+// falls.
+func TestReserve(t *testing.T) {
+	t.Parallel()
+	disk := &counting{StableStore: raft.NewInmemStore()}
+	s := New(disk)
+	set := func(term uint64) error { return s.SetUint64([]byte(currentTerm), term) }
+	for _, step := range []struct {
+		do            func(uint64) error
+		term          uint64
+		raft, written uint64
+		writes        int
+	}{
+		{set, 3, 3, 3, 1}, {s.Reserve, 4, 3, 4, 2}, {set, 3, 3, 4, 2}, {set, 4, 4, 4, 2},
+		{set, 6, 6, 6, 3}, {s.Reserve, 5, 6, 6, 3},
+	} {
+		if err := step.do(step.term); err != nil {
+			t.Fatal(err)
+		}
+		written, _ := disk.GetUint64([]byte(currentTerm))
+		if written != step.written || disk.writes != step.writes || !s.During(step.raft, func() {}) {
+			t.Errorf("%+v: got term %d on the disk after %d writes, and %d for raft", step, written, disk.writes, s.current.Load())
+		}
+	}
+}
