@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
@@ -118,11 +119,11 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 		return err
 	}
 	for {
-		changed := n.watch.changes.channel()
+		changed := n.watch.changes.Channel()
 		if handedOver() {
 			return nil
 		}
-		if !sleep(ctx, 100*time.Millisecond, changed) {
+		if !await.Sleep(ctx, 100*time.Millisecond, changed) {
 			return gaveUp(ctx, false, nil)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -30,7 +31,7 @@ type announcer struct {
 // the configuration may change at any time.
 func (a *announcer) stayKnown(ctx context.Context) {
 	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		changed := a.watch.changes.channel()
+		changed := a.watch.changes.Channel()
 		configured, member := a.members.server(a.self.ID)
 		// Raft (v1.7.3) may still name a leader when this node has stood for election against it in
 		// vain.
@@ -42,7 +43,7 @@ func (a *announcer) stayKnown(ctx context.Context) {
 		default: // also if this node was removed, since the others then tell it so
 			a.announce(ctx)
 		}
-		if !sleep(ctx, pause, changed) {
+		if !await.Sleep(ctx, pause, changed) {
 			return
 		}
 	}
@@ -65,7 +66,7 @@ func (a *announcer) announce(ctx context.Context) {
 	}
 	var elsewhere atomic.Pointer[error] // set if a node of Join belongs to another cluster
 	var found atomic.Bool               // set if another node of this cluster answered
-	each(targets, func(p peer) {
+	await.Each(targets, func(p peer) {
 		answer, err := a.members.call(ctx, p, requestAnnounce, body, nil)
 		var st status
 		switch {
@@ -90,12 +91,12 @@ func (a *announcer) announce(ctx context.Context) {
 // publish puts this node's addresses into the log, if they have changed.
 func (a *announcer) publish(ctx context.Context) {
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
-		changed := a.watch.changes.channel()
+		changed := a.watch.changes.Channel()
 		_, member := a.members.server(a.self.ID)
 		if member && a.watch.current().ID != "" && a.publishOnce(ctx) {
 			return
 		}
-		if !sleep(ctx, pause, changed) {
+		if !await.Sleep(ctx, pause, changed) {
 			return
 		}
 	}

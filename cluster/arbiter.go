@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -161,7 +162,7 @@ func (a *arbiter) introduce(ctx context.Context, members []peer, links *links) e
 			silent[m.ID] = true
 		}
 	}
-	each(targets, func(p peer) {
+	await.Each(targets, func(p peer) {
 		l, err := links.get(asking, p.Address, p.ID)
 		if err != nil {
 			return

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
@@ -176,7 +177,7 @@ func (c *confirmer) awaitPledges(ctx context.Context) bool {
 		if left <= 0 {
 			return true
 		}
-		if !pause(ctx, left) {
+		if !await.Pause(ctx, left) {
 			return false
 		}
 	}
@@ -297,7 +298,7 @@ func (c *confirmer) poll(v *voter) {
 		c.mu.Unlock()
 		for tries := 0; c.awaits(v, number); tries++ {
 			// No pause after the first try: its connection may lead to a process that has ended.
-			if !c.askVoter(v) && tries > 0 && !sleep(c.ctx, 10*time.Millisecond, nil) {
+			if !c.askVoter(v) && tries > 0 && !await.Sleep(c.ctx, 10*time.Millisecond, nil) {
 				return
 			}
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
@@ -58,7 +59,7 @@ func (d *detector) run(ctx context.Context) {
 	wg.Go(func() { d.watchSilence(ctx) })
 	wg.Go(func() { d.findFirst(ctx) })
 	for ctx.Err() == nil {
-		changed := d.watch.changes.channel()
+		changed := d.watch.changes.Channel()
 		leader := d.watch.current()
 		following, stop := context.WithCancel(ctx)
 		if leader.ID != "" && leader.ID != d.self {
@@ -74,7 +75,7 @@ func (d *detector) run(ctx context.Context) {
 
 // findFirst returns when this node has heard of a leader since it was opened, and has one elected.
 func (d *detector) findFirst(ctx context.Context) {
-	for wait := 10 * time.Millisecond; d.watch.seen.Load() == 0 && pause(ctx, wait); wait = min(2*wait, d.timing.election) {
+	for wait := 10 * time.Millisecond; d.watch.seen.Load() == 0 && await.Pause(ctx, wait); wait = min(2*wait, d.timing.election) {
 		d.replace(ctx, peer{}, "nobody has led since it was started")
 	}
 }
@@ -91,7 +92,7 @@ func (d *detector) watchProcess(ctx context.Context, leader peer) {
 		if d.refuses(ctx, leader) {
 			d.replace(ctx, leader, "its port refuses")
 		}
-		if !pause(ctx, wait) {
+		if !await.Pause(ctx, wait) {
 			return
 		}
 	}
@@ -194,7 +195,7 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	defer cancel()
 	question := binary.AppendUvarint(fields.AppendString(nil, leader.ID), term)
 	agree, own := 1, d.claim()
-	for _, c := range gather(others, func(p peer) (claim, error) { return d.ask(asking, p, question) }) {
+	for _, c := range await.Gather(others, func(p peer) (claim, error) { return d.ask(asking, p, question) }) {
 		if c.beats(own) {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -42,7 +43,7 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 		if events, damage = read(); damage == nil {
 			return events, nil
 		}
-		if !sleep(ctx, 50*time.Millisecond, nil) {
+		if !await.Sleep(ctx, 50*time.Millisecond, nil) {
 			return nil, fmt.Errorf("cluster: read topic %q: %w: %w", topic, context.Cause(ctx), cmp.Or(err, error(damage)))
 		}
 	}

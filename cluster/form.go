@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
@@ -58,7 +59,7 @@ func (f *former) run() {
 			return
 		}
 		f.note(f.step())
-		if !sleep(f.ctx, pause, nil) {
+		if !await.Sleep(f.ctx, pause, nil) {
 			return
 		}
 	}

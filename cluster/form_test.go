@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
@@ -48,7 +49,7 @@ func TestOverlappingSetsFormOneCluster(t *testing.T) {
 			}
 			seen := map[string]bool{}
 			for range 12 {
-				sleep(t.Context(), time.Duration(1+rand.N(120))*time.Millisecond, nil)
+				await.Sleep(t.Context(), time.Duration(1+rand.N(120))*time.Millisecond, nil)
 				i := rand.N(len(nodes))
 				nodes[i].Close()
 				nodes[i] = reopen(t, nodes[i])

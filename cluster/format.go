@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -24,7 +25,7 @@ func (t *term) raiseFormat() bool {
 			others = append(others, peer{string(s.ID), string(s.Address)})
 		}
 	}
-	formats := gather(others, func(p peer) (uint8, error) { return t.members.links.format(ctx, p) })
+	formats := await.Gather(others, func(p peer) (uint8, error) { return t.members.links.format(ctx, p) })
 	if len(formats) < len(others) {
 		return false
 	}

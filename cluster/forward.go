@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -43,7 +44,7 @@ func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) 
 		if ctx.Err() != nil {
 			return gaveUp(ctx, unknown, last)
 		}
-		changed := f.watch.changes.channel()
+		changed := f.watch.changes.Channel()
 		attempt, cancel := context.WithTimeout(ctx, f.timing.request)
 		err := try(attempt)
 		cancel()
@@ -57,7 +58,7 @@ func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) 
 			return err
 		}
 		last = err
-		if !sleep(ctx, pause, changed) {
+		if !await.Sleep(ctx, pause, changed) {
 			return gaveUp(ctx, unknown, last)
 		}
 	}
@@ -91,7 +92,7 @@ func (f *forwarder) onLeader(ctx context.Context, kind requestKind, body []byte,
 		return nil, errNotRun
 	}
 	// A leader that hangs is given up as soon as there is another one.
-	changed := f.watch.changes.channel()
+	changed := f.watch.changes.Channel()
 	if f.watch.current() != leader {
 		return nil, errNotRun
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -36,9 +37,9 @@ func (l *leadership) term() (*term, error) {
 // request waits here.
 func (l *leadership) awaitTerm(ctx context.Context) (*term, error) {
 	for {
-		changed := l.config.watch.changes.channel()
+		changed := l.config.watch.changes.Channel()
 		t, err := l.term()
-		if err == nil || l.config.raft.State() != raft.Leader || !sleep(ctx, 50*time.Millisecond, changed) {
+		if err == nil || l.config.raft.State() != raft.Leader || !await.Sleep(ctx, 50*time.Millisecond, changed) {
 			return t, err
 		}
 	}
@@ -102,11 +103,11 @@ func (l *leadership) runTerm(ctx context.Context) {
 		t.raiseFormat() // before anybody asks for what it allows
 	}
 	l.current.Store(t)
-	l.config.watch.changes.wake()
+	l.config.watch.changes.Wake()
 	l.config.opts.Logger.Info("cluster: this node leads", "term", number)
 	t.maintain()
 	l.current.Store(nil)
-	l.config.watch.changes.wake()
+	l.config.watch.changes.Wake()
 	t.wait()
 }
 
@@ -132,7 +133,7 @@ func (l *leadership) firstEntry(ctx context.Context) (uint64, error) {
 		if !errors.Is(err, errNotRun) || l.config.raft.State() != raft.Leader {
 			return 0, err
 		}
-		sleep(ctx, 10*time.Millisecond, nil) // raft was busy
+		await.Sleep(ctx, 10*time.Millisecond, nil) // raft was busy
 	}
 	return 0, context.Cause(ctx)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
@@ -108,7 +109,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.messages = newLinks(n.stream, n.opts.timing.request)
 	n.copies = newLinks(n.stream, n.opts.timing.request)
 	n.members = newMembers(n.links)
-	n.watch = &leaderWatch{changes: newBroadcast()}
+	n.watch = &leaderWatch{}
 	n.arbiter = &arbiter{
 		self: n.self, last: n.disk.last, opts: &n.opts, dir: dir, stream: n.stream,
 		view: n.LocalView, fail: n.fail,
@@ -163,7 +164,7 @@ func (n *Node) startRaft() (err error) {
 		configured: n.members.addressOf,
 		overlooked: n.members.overlooked,
 		patient:    n.leadership.leads,
-		wait:       func() bool { return pause(n.ctx, 50*time.Millisecond) },
+		wait:       func() bool { return await.Pause(n.ctx, 50*time.Millisecond) },
 		ctx:        n.ctx,
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,

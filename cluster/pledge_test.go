@@ -13,6 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -97,7 +98,7 @@ func TestLeaseHistory(t *testing.T) {
 					attempt, cancel := context.WithTimeout(t.Context(), quick.election)
 					do(attempt, client*1_000_000+i)
 					cancel()
-					pause(ctx, time.Millisecond) // what the checker can judge in a second
+					await.Pause(ctx, time.Millisecond) // what the checker can judge in a second
 				}
 			})
 		}

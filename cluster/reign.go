@@ -15,7 +15,7 @@ import (
 // other node has led since the term began.  The promise holds as far as that of [Node.LeaseView].
 func (n *Node) Lead(ctx context.Context) (term context.Context, until func(context.Context) (time.Time, error), err error) {
 	for {
-		changed := n.watch.changes.channel()
+		changed := n.watch.changes.Channel()
 		if t, err := n.leadership.term(); err == nil && t.leads() {
 			return t.ctx, t.leadsUntil, nil
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
@@ -43,7 +44,7 @@ func (t *term) transfer(ctx context.Context, id string) error {
 // transferToBest tries one voter after the other, that with the longest log first.  The best one
 // may fall silent after it was asked, so one attempt is not enough.
 func (t *term) transferToBest(ctx context.Context) error {
-	candidates := gather(t.otherVoters(""), func(p peer) (candidate, error) {
+	candidates := await.Gather(t.otherVoters(""), func(p peer) (candidate, error) {
 		return t.progressOf(ctx, p)
 	})
 	slices.SortFunc(candidates, func(a, b candidate) int {
@@ -140,7 +141,7 @@ func (t *term) prepare(ctx context.Context, id string) {
 	defer cancel()
 	self := peer{t.id, t.members.addressOf(raft.ServerID(t.id))}
 	body := fields.AppendString(binary.AppendUvarint(nil, t.number), id)
-	gather(append(t.otherVoters(""), self), func(p peer) ([]byte, error) {
+	await.Gather(append(t.otherVoters(""), self), func(p peer) ([]byte, error) {
 		return t.members.call(ctx, p, requestPrepare, body, nil)
 	})
 }
@@ -155,7 +156,7 @@ func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	// The voter needs all of this node's log.  An entry in flight may not be in that log yet, and
 	// never gets there while the disk hangs.
 	for asked := 0; t.batcher.flying.Load() > 0 && !t.diskHangs() || to.lastIndex < t.raft.LastIndex(); asked++ {
-		if asked >= eagerQuestions && !sleep(ctx, time.Millisecond, nil) {
+		if asked >= eagerQuestions && !await.Sleep(ctx, time.Millisecond, nil) {
 			return errors.New("it did not get the end of the log in time")
 		}
 		if to, err = t.progressOf(ctx, to.peer); err != nil {
@@ -167,7 +168,7 @@ func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	if _, err := t.members.call(ctx, to.peer, requestLead, body, nil); err != nil {
 		return err
 	}
-	for sleep(ctx, 5*time.Millisecond, t.ctx.Done()) {
+	for await.Sleep(ctx, 5*time.Millisecond, t.ctx.Done()) {
 		// Raft here does not notice that it was deposed while it hangs in a write to its disk.
 		if t.ctx.Err() != nil || t.leadsBeyond(ctx, to.peer) {
 			return nil
@@ -186,11 +187,11 @@ func (t *term) leadsBeyond(ctx context.Context, p peer) bool {
 // awaitNext returns nil when this node knows the next leader.
 func (t *term) awaitNext(ctx context.Context) error {
 	for {
-		changed := t.watch.changes.channel()
+		changed := t.watch.changes.Channel()
 		if now := t.watch.current().ID; now != "" && now != t.id {
 			return nil
 		}
-		if !sleep(ctx, 100*time.Millisecond, changed) {
+		if !await.Sleep(ctx, 100*time.Millisecond, changed) {
 			return fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
@@ -134,7 +135,7 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 				continue
 			}
 			holding.Go(func() {
-				pause(ctx, t.pledge.Left())
+				await.Pause(ctx, t.pledge.Left())
 				select {
 				case held <- rpc:
 				case <-ctx.Done():
@@ -293,7 +294,7 @@ func (t *namedTransport) appendEntries(id raft.ServerID, a raft.ServerAddress,
 func (t *namedTransport) RequestVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	// Raft is in the new term, so that this node gives its old leader no further pledge.
-	if !pause(t.ctx, t.pledge.Left()) {
+	if !await.Pause(t.ctx, t.pledge.Left()) {
 		return context.Cause(t.ctx)
 	}
 	return pastPool(func() error { return t.NetworkTransport.RequestVote(id, t.named(id, a), req, resp) })

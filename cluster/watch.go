@@ -6,12 +6,14 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 )
 
 // leaderWatch knows which node leads the cluster.
 type leaderWatch struct {
-	changes broadcast     // wakes at a new leader, and when this node begins or ends a term
-	seen    atomic.Uint64 // counts the leaders since the node was opened
+	changes await.Broadcast // wakes at a new leader, and when this node begins or ends a term
+	seen    atomic.Uint64   // counts the leaders since the node was opened
 
 	mu     sync.Mutex // guards leader
 	leader peer
@@ -45,7 +47,7 @@ func (w *leaderWatch) follow(ctx context.Context, r *raft.Raft) {
 			if leader.ID != "" {
 				w.seen.Add(1)
 			}
-			w.changes.wake()
+			w.changes.Wake()
 		}
 		select {
 		case <-c:

@@ -57,7 +57,7 @@ var allowed = map[string][]string{
 	"events/topic":   {"core/python/re"},
 	"replica":        {"core", "core/expose", "core/python", "events", "failover", "naming"},
 	"agents":         {"acl", "agents/internal/sandbox", "agents/internal/wasm", "core", "core/expose", "core/python", "events", "failover", "naming"},
-	"cluster":        {"cluster/internal/ballot", "cluster/internal/compact", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/fields", "cluster/internal/frames", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/overlap", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener", "internal/patience", "internal/beat", "internal/socket"},
+	"cluster":        {"cluster/internal/await", "cluster/internal/ballot", "cluster/internal/compact", "cluster/internal/dead", "cluster/internal/dialer", "cluster/internal/durable", "cluster/internal/fields", "cluster/internal/frames", "cluster/internal/journal", "cluster/internal/lessor", "cluster/internal/overlap", "cluster/internal/pipeline", "cluster/internal/pledge", "cluster/internal/raftlog", "cluster/internal/retention", "cluster/internal/rounds", "cluster/internal/seal", "cluster/internal/segments", "cluster/internal/sessions", "cluster/internal/snapfile", "cluster/internal/space", "cluster/internal/stopwatch", "fsm", "internal/flock", "internal/boltcheck", "internal/listener", "internal/patience", "internal/beat", "internal/socket"},
 	"tracing":        {"core", "core/python", "failover"},
 	"metrics":        {"core", "core/python", "failover"}, // for programs that use the library: no raft comes with it
 	"metrics/node":   {"cluster", "events", "fsm", "replica/conductor"},
@@ -69,6 +69,7 @@ var allowed = map[string][]string{
 	"agents/internal/wasm":    {},
 
 	"cluster/backups":            {"cluster", "cluster/internal/retention", "cluster/internal/space", "fsm"},
+	"cluster/internal/await":     {},
 	"cluster/internal/ballot":    {},
 	"cluster/internal/compact":   {"cluster/internal/journal"},
 	"cluster/internal/dead":      {},

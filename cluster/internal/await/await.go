@@ -1,0 +1,90 @@
+// Package await has the ways in which the goroutines of a node wait: for a time, for a change, and
+// for the answers of several nodes.
+package await
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+// Broadcast wakes every goroutine that waits for a change.  The zero value is ready.
+type Broadcast struct {
+	mu sync.Mutex
+	c  chan struct{} // nil if nobody waits
+}
+
+// Wake tells of a change.
+func (b *Broadcast) Wake() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.c != nil {
+		close(b.c)
+		b.c = nil
+	}
+}
+
+// Channel returns a channel that is closed at the next change.  Take it before you look at the
+// state that may change, or you miss a change in between.
+func (b *Broadcast) Channel() <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.c == nil {
+		b.c = make(chan struct{})
+	}
+	return b.c
+}
+
+// Sleep waits for a random time between d/2 and 3d/2, or until wake is closed.  It returns false if
+// ctx has ended.  The time is random so that nodes that started together do not act together.
+func Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	t := time.NewTimer(d/2 + rand.N(d))
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// Pause waits for exactly d.  It returns false at once if ctx ends before.
+func Pause(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// Gather calls f for all items at once, and once for equal ones.  When all calls have returned it
+// returns the results of those without an error.
+func Gather[K comparable, T any](items []K, f func(K) (T, error)) []T {
+	var mu sync.Mutex
+	var results []T
+	set := map[K]bool{}
+	for _, item := range items {
+		set[item] = true
+	}
+	Each(set, func(item K) {
+		if r, err := f(item); err == nil {
+			mu.Lock()
+			results = append(results, r)
+			mu.Unlock()
+		}
+	})
+	return results
+}
+
+// Each calls f for all items at once, and returns when all calls have returned.
+func Each[K comparable](items map[K]bool, f func(K)) {
+	var wg sync.WaitGroup
+	for item := range items {
+		wg.Go(func() { f(item) })
+	}
+	wg.Wait()
+}
