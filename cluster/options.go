@@ -81,6 +81,8 @@ type Options struct {
 	// ReplaceDead is how long a voter must have been dead before the leader removes it, which it
 	// does only when a live node has taken its place.  Zero or less keeps dead nodes.
 	ReplaceDead time.Duration
+	// ReplaceDeadDryRun has the leader only log which node it would remove, once for each.
+	ReplaceDeadDryRun bool
 
 	// Prepare is called by the leader for commands that need the current state before they enter
 	// the log (fsm.KindRemoveMatching).  The state v is exactly the one that the returned command

@@ -32,7 +32,13 @@ func (t *term) replaceDead(d *dead.Voters) error {
 	if !ok {
 		return nil
 	}
-	t.opts.Logger.Warn("cluster: a node that has been dead for long is removed: a live one has taken its place",
-		"member", id, "dead for", d.For(id).Round(time.Second), "voters", len(voters))
+	log := t.opts.Logger.With("member", id, "dead for", d.For(id).Round(time.Second), "voters", len(voters))
+	if t.opts.ReplaceDeadDryRun {
+		if d.IsNews(id) {
+			log.Warn("cluster: dry run: a node that has been dead for long would be removed: a live one has taken its place")
+		}
+		return nil
+	}
+	log.Warn("cluster: a node that has been dead for long is removed: a live one has taken its place")
 	return t.remove(t.ctx, string(id))
 }

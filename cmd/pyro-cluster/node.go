@@ -76,7 +76,8 @@ type nodeConfig struct {
 	certificates                      func() []metricsnode.Certificate // of which metrics tell when they expire; may be nil
 	insecure                          bool
 	pprof                             bool
-	replaceDead                       time.Duration      // see cluster.Options.ReplaceDead
+	replaceDead                       time.Duration // see cluster.Options.ReplaceDead
+	replaceDeadDryRun                 bool
 	removeDead                        time.Duration      // see naming.Reaper; 0 keeps dead members
 	autoclean                         time.Duration      // see naming.Cleaner; 0 keeps all names
 	consistency                       naming.Consistency // for clients that choose none
@@ -374,7 +375,7 @@ func (n *node) clusterOptions() cluster.Options {
 		Version:     programVersion(),
 		Expect:      n.cfg.expect,
 		PollTime:    n.cfg.clients.PollTime,
-		ReplaceDead: n.cfg.replaceDead,
+		ReplaceDead: n.cfg.replaceDead, ReplaceDeadDryRun: n.cfg.replaceDeadDryRun,
 		Join:        n.cfg.join,
 		Profile:     n.cfg.profile,
 		TLSSource:   n.cfg.tls,

@@ -134,6 +134,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.IntVar(&f.node.backupKeep, "backup-keep", 24, "`number` of backups to keep in --backup-dir; fewer if the disk has no room for the next")
 	flags.BoolVar(&f.node.backupNoEvents, "backup-no-events", false, "leave the events of durable topics out of them, and so the state of replicated objects")
 	flags.DurationVar(&f.node.replaceDead, "replace-dead", defaultReplaceDead, "`how long` a node may be dead before the leader removes it, which needs a live node that has taken its place; 0 keeps it")
+	flags.BoolVar(&f.node.replaceDeadDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
 	flags.DurationVar(&f.node.autoclean, "autoclean", 0, "`how often` to look for names whose server has been out of reach for 20s, and remove them (Pyro5's NS_AUTOCLEAN); 0 never does")
 	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "time-outs for nodes in one network, in between, or far apart")
 	flags.StringVar(&f.consistency, "consistency", "linearizable", "for clients that do not choose, "+consistencyUsage)

@@ -17,12 +17,13 @@ type Voters struct {
 	now   func() time.Time
 	heard time.Time                   // when Hear was called last
 	since map[raft.ServerID]time.Time // when the leader first missed each voter that does not answer
+	told  map[raft.ServerID]time.Time // since, as of the latest call of IsNews for a voter
 }
 
 // New returns Voters of whom none is known to be dead.  They leave when they have been dead for the
 // time after; zero or less keeps them.
 func New(after time.Duration) *Voters {
-	return &Voters{after: after, now: time.Now, since: map[raft.ServerID]time.Time{}}
+	return &Voters{after: after, now: time.Now, told: map[raft.ServerID]time.Time{}}
 }
 
 // Due reports whether it is time to ask the voters again: twenty times within the time after which
@@ -47,6 +48,13 @@ func (v *Voters) Hear(voters []raft.Server, answers map[string]bool) {
 
 // For returns for how long a voter has been dead.
 func (v *Voters) For(id raft.ServerID) time.Duration { return v.now().Sub(v.since[id]) }
+
+// IsNews reports whether this is the first such call for a voter since it was missed.
+func (v *Voters) IsNews(id raft.ServerID) bool {
+	before := v.told[id]
+	v.told[id] = v.since[id]
+	return !before.Equal(v.since[id])
+}
 
 // Replaced returns the voter that is to leave, if there is one.
 func (v *Voters) Replaced(voters []raft.Server) (id raft.ServerID, ok bool) {

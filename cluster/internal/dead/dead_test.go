@@ -53,3 +53,25 @@ func TestReplaced(t *testing.T) {
 		}
 	}
 }
+
+// Voters are asked twenty times before one leaves, and each death is news once.
+func TestDueAndNews(t *testing.T) {
+	t.Parallel()
+	v, now := New(20*time.Second), time.Now()
+	v.now = func() time.Time { return now }
+	for i, step := range []struct{ answers, news bool }{{false, true}, {false, false}, {true, false}, {false, true}} {
+		if !v.Due() {
+			t.Errorf("step %d: not due after a second", i)
+		}
+		if v.Hear([]raft.Server{{ID: "a"}}, map[string]bool{"a": step.answers}); v.Due() {
+			t.Errorf("step %d: due again at once", i)
+		}
+		if got := !step.answers && v.IsNews("a"); got != step.news {
+			t.Errorf("step %d: news: got %t, want %t", i, got, step.news)
+		}
+		now = now.Add(time.Second)
+	}
+	if New(0).Due() {
+		t.Error("due although dead voters stay")
+	}
+}
