@@ -48,7 +48,9 @@ type Change struct {
 type WatchOptions struct {
 	Name   string // an entry or a group with its members
 	Prefix string
-	Tag    string // entries and groups that have the tag, or had it before the change
+	// Tag selects entries and groups that have the tag, or had it before the change.  A change of a
+	// member is selected if its group had the tag at that time.
+	Tag string
 	// After is a revision.  The watch begins with the first change after it; zero means with what
 	// changes from now on.  [Client.Revision] returns the present one.
 	After uint64
@@ -362,12 +364,13 @@ func (s *selection) since(v *fsm.View, after uint64) (list []changeRecord, revis
 	if err != nil {
 		return nil, 0, forgotten(v, after)
 	}
+	tagged := s.tagged(v, all)
 	for i := range all {
 		c := &all[i]
 		if len(list) >= maxChanges && c.Revision != all[i-1].Revision {
 			return list, all[i-1].Revision, nil
 		}
-		if !s.wants(c) {
+		if !s.wants(c) || s.tag != "" && !tagged[i] {
 			continue
 		}
 		if r := describe(c); r.Action != "" {
@@ -377,10 +380,42 @@ func (s *selection) since(v *fsm.View, after uint64) (list []changeRecord, revis
 	return list, max(v.Revision(), after), nil
 }
 
+// wants reports whether the name of a change is selected.
 func (s *selection) wants(c *fsm.Change) bool {
+	return (s.sees == nil || s.sees(c.Name)) && (s.name == "" || c.Name == s.name) && strings.HasPrefix(c.Name, s.prefix)
+}
+
+// tagged reports for each of the latest changes of v whether the tag selects it.  It returns nil if
+// the selection has no tag.
+//
+// A change of a member does not have the tags of its group.  They are the old tags in the next
+// change that tags or ends the group, or those in v if no such change follows.  So tagged goes
+// through the changes backward.
+func (s *selection) tagged(v *fsm.View, changes []fsm.Change) []bool {
+	if s.tag == "" {
+		return nil
+	}
 	hasTag := func(e *fsm.Entry) bool { return e != nil && slices.Contains(e.Tags, s.tag) }
-	return (s.sees == nil || s.sees(c.Name)) && (s.name == "" || c.Name == s.name) && strings.HasPrefix(c.Name, s.prefix) &&
-		(s.tag == "" || hasTag(c.Entry) || hasTag(c.OldEntry))
+	selected := make([]bool, len(changes))
+	next := map[string]*fsm.Change{} // by name: the next change that tags it or ends its group
+	for i := len(changes) - 1; i >= 0; i-- {
+		c := &changes[i]
+		if c.Kind == fsm.ChangeNameTags || c.Kind == fsm.ChangeMemberLeft && c.OldEntry != nil {
+			next[c.Name] = c
+		}
+		switch later := next[c.Name]; {
+		case c.Member == nil && c.OldMember == nil:
+			selected[i] = hasTag(c.Entry) || hasTag(c.OldEntry)
+		case later == nil:
+			g, _ := v.Group(c.Name)
+			selected[i] = slices.Contains(g.Tags, s.tag)
+		default:
+			// A server that registers its group's name joins first and tags the group then, in one
+			// command.
+			selected[i] = hasTag(later.OldEntry) || later.Revision == c.Revision && hasTag(later.Entry)
+		}
+	}
+	return selected
 }
 
 // ChangeOf returns a change of the registry as callers of [Client.History] see it.  It returns

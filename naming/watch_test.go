@@ -76,6 +76,60 @@ func TestWatch(t *testing.T) {
 	}
 }
 
+// A watch by tag has the changes of members while their group has the tag, wherever it begins and
+// whatever becomes of the group later.
+func TestWatchTagOfGroup(t *testing.T) {
+	t.Parallel()
+	store := newFakeStore().latest(t)
+	c := newClient(t, ClientOptions{}, startNode(t, store).address)
+	do := func(c fsm.Command) func() { return func() { store.do(t, c) } }
+	member := func(kind fsm.Kind, group, id string) func() {
+		return do(fsm.Command{Kind: kind, Name: group, Member: fsm.Member{ID: id, URI: uriB}})
+	}
+	tag := func(tags ...string) func() { return do(fsm.Command{Kind: fsm.KindSetTags, Name: "g", Tags: tags}) }
+	steps := []struct {
+		do   func()
+		want []string
+	}{
+		{member(fsm.KindJoin, "g", "1"), nil},
+		{tag("x"), []string{"tagged g"}},
+		{member(fsm.KindJoin, "g", "2"), []string{"joined g2"}},
+		{member(fsm.KindJoin, "other", "1"), nil},
+		{func() { store.suspect(t, "g", "2") }, []string{"suspected g2"}},
+		{member(fsm.KindLeave, "g", "2"), []string{"left g2"}},
+		{tag("y"), []string{"tagged g"}},
+		{member(fsm.KindJoin, "g", "3"), nil},
+		{tag("x", "y"), []string{"tagged g"}},
+		{do(fsm.Command{Kind: fsm.KindRemove, Names: []string{"g"}}), []string{"left g1", "left g3"}},
+		{member(fsm.KindJoin, "g", "4"), nil}, // another group with the same name
+		{do(registerAs("g", "x")), []string{"registered g"}},
+		{do(registerAs("py", "group:py", "x")), []string{"joined py" + uriA, "tagged py"}},
+		{member(fsm.KindJoin, "py", "5"), []string{"joined py5"}},
+	}
+	var before []uint64 // the revision before each step
+	for last, step := range steps {
+		before = append(before, store.state.View().Revision())
+		step.do()
+		var want []string
+		for first := last; first >= 0; first-- {
+			want = slices.Concat(steps[first].want, want)
+			changes, err := c.History(t.Context(), WatchOptions{Tag: "x", After: before[first]})
+			var got []string
+			for _, change := range changes {
+				got = append(got, change.Action+" "+change.Name+change.Member)
+			}
+			if err != nil || !slices.Equal(got, want) {
+				t.Fatalf("steps %d to %d: got %q, %v, want %q", first, last, got, err, want)
+			}
+		}
+		if len(want) > 0 {
+			if got := follow(t, c, len(want), WatchOptions{Tag: "x", After: before[0]}); !slices.Equal(got, want) {
+				t.Fatalf("watch until step %d: got %q, want %q", last, got, want)
+			}
+		}
+	}
+}
+
 // A watch that waits goes on at another node when its own one fails, and misses nothing.
 func TestWatchChangesNodes(t *testing.T) {
 	t.Parallel()

@@ -60,7 +60,7 @@ Locks and elections are no names: see "pyro-cluster ns locks" and "pyro-cluster 
 		},
 	}
 	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "names that begin with this `text`")
-	cmd.Flags().StringVar(&opts.Tag, "tag", "", "names with this `tag`")
+	cmd.Flags().StringVar(&opts.Tag, "tag", "", "names with this `tag`, and members of groups with it")
 	cmd.Flags().Uint64Var(&opts.After, "after", 0, "begin after this revision `number`; 0 begins now")
 	cmd.Flags().IntVar(&count, "count", 0, "end after this `number` of changes; 0 means never")
 	return cmd
@@ -146,7 +146,7 @@ or by the cluster itself.`,
 		},
 	}
 	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "names that begin with this `text`")
-	cmd.Flags().StringVar(&opts.Tag, "tag", "", "names with this `tag`")
+	cmd.Flags().StringVar(&opts.Tag, "tag", "", "names with this `tag`, and members of groups with it")
 	cmd.Flags().Uint64Var(&opts.After, "after", 0, "changes after this revision `number`")
 	return cmd
 }
