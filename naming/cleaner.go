@@ -20,8 +20,9 @@ const (
 	cleanAfter = 20 * time.Second
 )
 
-// Cleaner removes names whose server has been out of reach for 20 s (Pyro5's NS_AUTOCLEAN).  It
-// leaves object groups alone, which [Prober] and [Reaper] look after.
+// Cleaner removes names whose server has been out of reach for 20 s (Pyro5's NS_AUTOCLEAN).  A
+// member that such a name has made by a tag leaves its group with it.  [Prober] and [Reaper] look
+// after all other members.
 //
 // As in Pyro5 it takes a name for alive if any Pyro server answers at its address.  Names without
 // an address stay, and so do names that are registered anew meanwhile.

@@ -70,6 +70,58 @@ func TestReaper(t *testing.T) {
 	}
 }
 
+// A stock Python server that is dead leaves its group by itself, and the history says why.  The
+// reaper takes out one that registered the group's name, autoclean one with a name of its own.
+func TestDeadPythonServerLeaves(t *testing.T) {
+	t.Parallel()
+	probe := func(_ context.Context, uri python.URI) error {
+		if uri.Host == "h1" {
+			return errRefused
+		}
+		return nil
+	}
+	reap := func(ctx context.Context, s Store, l Leadership) error {
+		return (&Reaper{Store: s, Leader: l, After: 10 * time.Minute, probe: probe}).Run(ctx)
+	}
+	clean := func(ctx context.Context, s Store, l Leadership) error {
+		return (&Cleaner{Store: s, Leader: l, Every: 10 * time.Second, probe: probe}).Run(ctx)
+	}
+	for _, tt := range []struct {
+		name, registers, member string
+		run                     func(context.Context, Store, Leadership) error
+		want                    []string
+	}{
+		{"the group's name", "g", uri1, reap, []string{"left " + uri1 + " by reaper: the member was dead for 10m0s"}},
+		{"a name of its own", "g-1", "g-1", reap, nil},
+		{"a name of its own, with autoclean", "g-1", "g-1", clean, []string{"left g-1 by autoclean: its server has been out of reach for 20s"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				store, leader := newFakeStore().latest(t), &leadership{}
+				leader.Store(true)
+				store.do(t, fsm.Command{Kind: fsm.KindRegister, Name: tt.registers, URI: uri1, Tags: []string{"group:g"}})
+				store.do(t, fsm.Command{Kind: fsm.KindRegister, Name: "g", URI: uri2, Tags: []string{"group:g"}})
+				store.suspect(t, "g", tt.member)
+				died := store.state.View().Revision()
+				ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
+				defer cancel()
+				if err := tt.run(ctx, store, leader); err != context.DeadlineExceeded {
+					t.Errorf("run: got %v, want the context's cause", err)
+				}
+				changes, _, err := (&selection{name: "g"}).since(store.state.View(), died)
+				var got []string
+				for _, c := range changes {
+					got = append(got, c.Action+" "+c.Member+" by "+c.Actor+": "+c.Reason)
+				}
+				if err != nil || !slices.Equal(got, tt.want) {
+					t.Errorf("history: got %q, %v, want %q", got, err, tt.want)
+				}
+			})
+		})
+	}
+}
+
 func membersOf(s *fakeStore, group string) []string {
 	g, _ := s.state.View().Group(group)
 	var ids []string
