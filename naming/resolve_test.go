@@ -1,0 +1,80 @@
+package naming
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// patientStore tells that somebody waits for a change.  Only a change ends that wait, or the end of
+// the test.
+type patientStore struct {
+	*fakeStore
+	t     *testing.T
+	waits atomic.Bool
+}
+
+func (s *patientStore) Next(_ context.Context, revision uint64) (*fsm.View, error) {
+	s.waits.Store(true)
+	return s.fakeStore.Next(s.t.Context(), revision)
+}
+
+// countingResolver counts the answers that a proxy gets from a client.
+type countingResolver struct {
+	*Client
+	polled, followed atomic.Int32
+}
+
+func (r *countingResolver) Group(ctx context.Context, name string) (failover.Group, error) {
+	defer r.polled.Add(1)
+	return r.Client.Group(ctx, name)
+}
+
+func (r *countingResolver) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
+	g, err := r.Client.GroupAfter(ctx, name, version)
+	if err == nil {
+		r.followed.Add(1)
+	}
+	return g, err
+}
+
+// A proxy hears of a new member by the one question that waits at the name server.
+func TestProxyFollowsGroup(t *testing.T) {
+	t.Parallel()
+	store := &patientStore{fakeStore: newFakeStore().latest(t), t: t}
+	join := func(id string) {
+		d := listen(t, core.DaemonOptions{})
+		who := expose.Method{Name: "who", Func: func(context.Context, []any) (any, error) { return id, nil }}
+		if _, err := d.Register("o", &expose.Servant{Methods: []expose.Method{who}}, expose.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		serve(t, d, make(chan struct{}))
+		store.do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: id, URI: d.URI("o").String()}})
+	}
+	join("old")
+	resolver := &countingResolver{Client: newClient(t, ClientOptions{}, startNode(t, store).address)}
+	p := failover.New("g", resolver, failover.Options{Refresh: time.Hour})
+	defer p.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	callUntil := func(what string, done func(who string) bool) {
+		t.Helper()
+		for who := ""; !done(who); {
+			if err := p.Call(ctx, "who", &who); err != nil {
+				t.Fatalf("until %s: %v", what, err)
+			}
+		}
+	}
+	callUntil("the proxy waits for a change", func(string) bool { return store.waits.Load() })
+	join("new")
+	callUntil("the new member answers", func(who string) bool { return who == "new" })
+	if polled, followed := resolver.polled.Load(), resolver.followed.Load(); polled != 1 || followed != 1 {
+		t.Errorf("got %d answers of Group and %d of GroupAfter, want one of each", polled, followed)
+	}
+}
