@@ -1,8 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
+	"time"
 )
 
 // renew renews leases, and then confirms that this node still leads.  So whoever leads next begins
@@ -50,4 +54,30 @@ func (l *leadership) handleRenew(ctx context.Context, v voucher, body []byte) ([
 	}
 	gone, err := t.renew(ctx, v, ids)
 	return appendStrings([]byte{}, gone), err
+}
+
+// timeLeft confirms that this node still leads, and answers a requestTimeLeft.
+func (t *term) timeLeft(ctx context.Context, id string) ([]byte, error) {
+	_, err := t.readIndex(ctx, voucher{}, t.reads)
+	return binary.AppendUvarint(nil, uint64(t.leases.Left(id))), err
+}
+
+// TimeLeft implements naming.Store.  It asks the leader how long a lease lasts if nobody renews it.
+// It returns 0 if the lease has ended or never was.
+//
+// The errors are those of [Node.Renew], and [errors.ErrUnsupported] if the leader runs a version
+// that does not know the request.
+func (n *Node) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
+	ctx, cancel := n.forward.bounded(ctx)
+	defer cancel()
+	var answer []byte
+	err := n.forward.retry(ctx, func(ctx context.Context) (err error) {
+		answer, err = n.forward.onLeader(ctx, requestTimeLeft, []byte(id), func(ctx context.Context, t *term) ([]byte, error) { return t.timeLeft(ctx, id) })
+		return err
+	})
+	if errors.Is(err, errAnswer) {
+		return 0, fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
+	}
+	left, malformed := parseUint(answer)
+	return time.Duration(left), cmp.Or(err, malformed)
 }

@@ -60,6 +60,28 @@ func TestLeaseInCluster(t *testing.T) {
 	}
 }
 
+// Every node tells the time that the leader counts for a lease.
+func TestTimeLeft(t *testing.T) {
+	t.Parallel()
+	nodes := newCluster(t, 3)
+	grant := fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: time.Hour}}
+	if r, err := nodes[0].Apply(t.Context(), grant); err != nil || r.Code != fsm.OK {
+		t.Fatalf("grant: %+v, %v", r, err)
+	}
+	for i, n := range nodes {
+		eventually(t, "the time runs", func() error {
+			left, err := n.TimeLeft(t.Context(), "l")
+			if err != nil || left <= 0 || left >= time.Hour {
+				return fmt.Errorf("node %d: got %v, %v, want less than the TTL", i, left, err)
+			}
+			return nil
+		})
+		if left, err := n.TimeLeft(t.Context(), "none"); left != 0 || err != nil {
+			t.Errorf("node %d, no such lease: got %v, %v, want 0", i, left, err)
+		}
+	}
+}
+
 // While a node runs an earlier version, nothing enters the log that it could not read.
 func TestFormatWaitsForAllNodes(t *testing.T) {
 	t.Parallel()

@@ -287,6 +287,13 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 		requestRenew: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
 			return n.leadership.handleRenew(ctx, voucher{}, body)
 		},
+		requestTimeLeft: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+			t, err := n.leadership.awaitTerm(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return t.timeLeft(ctx, string(body))
+		},
 		requestVouched: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
 			return n.leadership.handleVouched(ctx, from, body)
 		},

@@ -55,6 +55,8 @@ const (
 	requestVouched requestKind = 21
 	// requestPrepare tells a voter which node is about to get a requestLead.
 	requestPrepare requestKind = 22
+	// requestTimeLeft has the id of a lease.  The answer is its time left in nanoseconds.
+	requestTimeLeft requestKind = 23
 )
 
 // code is the outcome of a request.

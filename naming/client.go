@@ -92,7 +92,7 @@ var nameContracts = map[string]expose.Contract{
 	"register": expose.Idempotent, "register_all": expose.Idempotent, "set_metadata": expose.Idempotent, "remove": expose.Idempotent,
 	"join": expose.Idempotent, "leave": expose.Idempotent,
 	"leave_dead": expose.Idempotent, "groups": expose.ReadOnly,
-	"grant": expose.Idempotent, "renew": expose.Idempotent, "revoke": expose.Idempotent,
+	"grant": expose.Idempotent, "renew": expose.Idempotent, "revoke": expose.Idempotent, "time_left": expose.ReadOnly,
 	"unlock": expose.Idempotent, "locks": expose.ReadOnly, "holder": expose.ReadOnly, "transact": expose.Idempotent,
 }
 

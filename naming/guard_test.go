@@ -67,7 +67,11 @@ func TestRights(t *testing.T) {
 	may = fakeGuard{"lock:job"}
 	refused("may not register:other", "revoke", lease)
 	refused("may not register:other", "grant", 1.0, lease)
+	refused("may not register:other", "time_left", lease)
 	may = fakeGuard{"lock:job", "register:other"}
+	if left := s.must(t, "time_left", lease); left != 5.0 {
+		t.Errorf("the owner asks for the time left: got %v, want 5 seconds", left)
+	}
 	if ended := s.must(t, "revoke", lease); ended != true {
 		t.Errorf("the owner revokes the lease: got %v", ended)
 	}

@@ -73,11 +73,31 @@ func (c *Coordinator) Grant(ctx context.Context, ttl time.Duration) (*Lease, err
 	return l, nil
 }
 
+// TimeLeft asks the cluster how long the lease with that id lasts if nobody renews it.  The lease
+// may be another program's, if the caller has the rights to revoke it.  A change of the leader can
+// make the lease last longer.
+//
+// The error is [ErrLeaseEnded] if the lease has ended or never was, and [ErrOldNodes] if the name
+// server does not know the question.
+func (c *Coordinator) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
+	var seconds *float64
+	switch err := c.client.read(ctx, "time_left", &seconds, id); {
+	case errors.Is(err, python.AttributeError):
+		return 0, fmt.Errorf("%w: %w", ErrOldNodes, err)
+	case err != nil:
+		return 0, err
+	case seconds == nil:
+		return 0, fmt.Errorf("%w: %s", ErrLeaseEnded, id)
+	}
+	return time.Duration(*seconds * float64(time.Second)), nil
+}
+
 // ID returns the name by which the name server knows the lease.  Programs in other languages can
 // use it.
 func (l *Lease) ID() string { return l.id }
 
-// Left returns how long the lease surely lasts if it is not renewed.
+// Left returns how long the lease surely lasts if it is not renewed.  That is the owner's own
+// estimate; [Coordinator.TimeLeft] asks the cluster.
 func (l *Lease) Left() time.Duration {
 	l.client.leases.mu.Lock()
 	defer l.client.leases.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ func (s leaseServant) methods() []expose.Method {
 		{Name: "grant", Params: []expose.Param{{Name: "ttl"}, {Name: "lease", Optional: true}}, Func: s.grant},
 		{Name: "renew", Params: []expose.Param{{Name: "leases"}}, Contract: expose.Idempotent, Direct: s.renew, Waits: true},
 		{Name: "revoke", Params: []expose.Param{{Name: "lease"}}, Contract: expose.Idempotent, Func: s.revoke},
+		{Name: "time_left", Params: []expose.Param{{Name: "lease"}}, Contract: expose.ReadOnly, Func: s.timeLeft},
 	}
 }
 
@@ -107,6 +109,30 @@ func (s leaseServant) revoke(ctx context.Context, args []any) (any, error) {
 	}
 	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{id}, Reason: "the lease was revoked"})
 	return r.Count > 0, err
+}
+
+// timeLeft returns for how many seconds a lease lasts if nobody renews it, or None if it has ended.
+// It takes the same rights as revoke.
+func (s leaseServant) timeLeft(ctx context.Context, args []any) (any, error) {
+	id, err := leaseArg(args[0])
+	if err != nil {
+		return nil, err
+	}
+	if err := s.permitChange(ctx, id); err != nil {
+		return nil, err
+	}
+	ctx, cancel := forStore(ctx)
+	defer cancel()
+	switch left, err := s.store.TimeLeft(ctx, id); {
+	case errors.Is(err, errors.ErrUnsupported):
+		return nil, python.NamingError.New("%sthe time left of a lease", textOldNodes)
+	case err != nil:
+		return nil, unavailable(err)
+	case left == 0:
+		return nil, nil
+	default:
+		return left.Seconds(), nil
+	}
 }
 
 // permitChange returns nil if the caller may change all that a lease keeps.  Whoever may have a

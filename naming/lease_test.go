@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -295,5 +296,37 @@ func TestLeaseAfterUpgrade(t *testing.T) {
 	}
 	if v := store.state.View(); v.Count() != 0 {
 		t.Errorf("%d names are left after the server has left", v.Count())
+	}
+}
+
+func TestTimeLeft(t *testing.T) {
+	t.Parallel()
+	ctx, store := t.Context(), newFakeStore().latest(t)
+	c := newClient(t, ClientOptions{}, startNode(t, store).address)
+	store.do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: 5 * time.Second}})
+	if left, err := c.TimeLeft(ctx, "l"); left != 2500*time.Millisecond || err != nil {
+		t.Errorf("got %v, %v, want 2.5s", left, err)
+	}
+	if left, err := c.TimeLeft(ctx, "none"); !errors.Is(err, ErrLeaseEnded) {
+		t.Errorf("no such lease: got %v, %v, want %v", left, err, ErrLeaseEnded)
+	}
+	if left, err := c.TimeLeft(ctx, ""); !errors.Is(err, python.ValueError) {
+		t.Errorf("no id: got %v, %v, want a ValueError", left, err)
+	}
+	store.fail(errors.ErrUnsupported)
+	if left, err := c.TimeLeft(ctx, "l"); !errors.Is(err, ErrOldNodes) {
+		t.Errorf("a leader of an earlier version: got %v, %v, want %v", left, err, ErrOldNodes)
+	}
+
+	d := listen(t, core.DaemonOptions{})
+	old := NewServer(store, ServerOptions{}).Servant()
+	old.Methods = slices.DeleteFunc(old.Methods, func(m expose.Method) bool { return m.Name == "time_left" })
+	if _, err := d.Register(ObjectID, old, expose.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	serve(t, d, make(chan struct{}))
+	store.fail(nil)
+	if left, err := newClient(t, ClientOptions{}, d.Addr().String()).TimeLeft(ctx, "l"); !errors.Is(err, ErrOldNodes) {
+		t.Errorf("a name server without the method: got %v, %v, want %v", left, err, ErrOldNodes)
 	}
 }

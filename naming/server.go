@@ -57,6 +57,9 @@ type Store interface {
 	Next(ctx context.Context, revision uint64) (*fsm.View, error)
 	// Renew renews leases, and returns the ids of those that have ended.
 	Renew(ctx context.Context, ids []string) (gone []string, err error)
+	// TimeLeft returns how long a lease lasts if nobody renews it, or 0 if it has ended.  The error
+	// is [errors.ErrUnsupported] if the node that counts the time cannot tell it.
+	TimeLeft(ctx context.Context, id string) (time.Duration, error)
 }
 
 // ServerOptions set up a [Server].

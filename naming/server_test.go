@@ -385,6 +385,7 @@ func TestEveryArgumentByKeyword(t *testing.T) {
 		"grant":         {"ttl", "lease"},
 		"renew":         {"leases"},
 		"revoke":        {"lease"},
+		"time_left":     {"lease"},
 		"lock":          {"name", "lease", "value", "wait", "stay"},
 		"unlock":        {"name", "lease"},
 		"locks":         {"prefix"},

@@ -103,6 +103,16 @@ func (s *fakeStore) Renew(_ context.Context, ids []string) (gone []string, err e
 	return gone, nil
 }
 
+// TimeLeft has no clock either: a lease always has half of its TTL left.
+func (s *fakeStore) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
+	v, err := s.View(ctx)
+	if err != nil {
+		return 0, err
+	}
+	l, _ := v.Lease(id)
+	return l.TTL / 2, nil
+}
+
 func (s *fakeStore) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

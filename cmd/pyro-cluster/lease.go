@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"time"
 
@@ -10,6 +12,35 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
+
+// leaseRow is the time left of a lease as it is printed.
+type leaseRow struct {
+	Lease   string  `json:"lease"`
+	Seconds float64 `json:"seconds_left"`
+}
+
+func newNSLease(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "lease LEASE",
+		Short:   "Print how long a lease lasts if nobody renews it",
+		Long:    `lease prints the time that a lease has left, as the leader counts it.  "pyro-cluster ns locks" shows the leases of locks.`,
+		Example: "  pyro-cluster ns lease 7GQ4ZJ2MXK5WBN3RTD6YHCVAEF",
+		Args:    exactly("LEASE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+				left, err := c.TimeLeft(ctx, args[0])
+				if errors.Is(err, naming.ErrLeaseEnded) {
+					return &failure{exitNotFound, fmt.Errorf("the lease %s has ended, or never was", args[0]), `see "pyro-cluster ns locks"`}
+				}
+				if err != nil {
+					return err
+				}
+				left = left.Round(time.Millisecond)
+				return g.print(cmd.OutOrStdout(), leaseRow{args[0], left.Seconds()}, func(w io.Writer) { fmt.Fprintln(w, left) })
+			})
+		},
+	}
+}
 
 func addLeaseFlag(cmd *cobra.Command, ttl *time.Duration) {
 	cmd.Flags().DurationVar(ttl, "lease", 0, "go on until stopped, and keep it for as long; `how long` it stays after a sudden end")

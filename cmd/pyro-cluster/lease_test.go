@@ -1,8 +1,10 @@
 package main
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 )
 
 // startAlone starts a cluster of one node, which ends with the test, and returns its address.
@@ -32,5 +34,24 @@ func TestRegisterWithLease(t *testing.T) {
 	}
 	if got := must(t, "ns", "list", "--ns", ns); strings.Contains(got, "bank") || strings.Contains(got, "tills") {
 		t.Errorf("after the commands: got names\n%s", got)
+	}
+}
+
+func TestLeaseTimeLeft(t *testing.T) {
+	t.Parallel()
+	ns := startAlone(t)
+	must(t, "call", "PYRONAME:Pyro.NameServer", "grant", "3600", "mine", "--ns", ns)
+	text := must(t, "ns", "lease", "mine", "--ns", ns)
+	if left, err := time.ParseDuration(text); err != nil || left <= 0 || left > time.Hour {
+		t.Errorf("got %q, want a time of up to an hour", text)
+	}
+	var r leaseRow
+	text = must(t, "ns", "lease", "mine", "-o", "json", "--ns", ns)
+	if err := json.Unmarshal([]byte(text), &r); err != nil || r.Lease != "mine" || r.Seconds <= 0 || r.Seconds > 3600 {
+		t.Errorf("as JSON: got %s, %v, want up to 3600 seconds", text, err)
+	}
+	must(t, "call", "PYRONAME:Pyro.NameServer", "revoke", "mine", "--ns", ns)
+	if r := cli(t, "ns", "lease", "mine", "--ns", ns); r.code != exitNotFound || !strings.Contains(r.stderr, "mine has ended") {
+		t.Errorf("revoked: got %+v, want exit 4, and that it has ended", r)
 	}
 }

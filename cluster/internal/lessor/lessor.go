@@ -143,3 +143,19 @@ func (l *Lessor) Renew(ids []string) (gone []string) {
 	}
 	return gone
 }
+
+// Left returns how long a lease lasts if nobody renews it.  It returns 0 only if the lease has
+// ended or never was: a lease whose time is just over can be renewed until the next tick.
+func (l *Lessor) Left(id string) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	lease, ok := l.view().Lease(id)
+	if !ok || l.ending[id] {
+		return 0
+	}
+	t := l.tenures[id]
+	if t == nil || t.granted != lease.Granted || t.ttl != lease.TTL {
+		return lease.TTL // its time begins with the next tick
+	}
+	return max(t.end.Sub(l.now().Add(-l.stalled)), time.Millisecond)
+}

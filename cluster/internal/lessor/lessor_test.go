@@ -208,3 +208,37 @@ func TestLeaseGrantedAgain(t *testing.T) {
 		t.Errorf("got %q, want no lease to end", got)
 	}
 }
+
+func TestLeft(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := leases(t, "a", "b")
+		l := New(s.View, s.apply)
+		check := func(when, id string, want time.Duration) {
+			t.Helper()
+			if got := l.Left(id); got != want {
+				t.Errorf("%s: got %v left of %s, want %v", when, got, id, want)
+			}
+		}
+		check("at a new leader", "a", 10*time.Second)
+		check("never granted", "x", 0)
+		l.overdue()
+		time.Sleep(6 * time.Second)
+		l.Renew([]string{"b"})
+		check("after 6 s", "a", 4*time.Second)
+		check("renewed", "b", 10*time.Second)
+		time.Sleep(3 * time.Second)
+		l.wake(tick + 2*time.Second)
+		check("after 9 s, in 2 of which the process stood still", "a", 3*time.Second)
+		time.Sleep(4 * time.Second)
+		check("before the tick that ends it", "a", time.Millisecond)
+		l.overdue()
+		check("while it is being ended", "a", 0)
+		check("beside one that ends", "b", 5*time.Second)
+		grant := fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "b", TTL: time.Minute}}
+		if _, err := s.apply(t.Context(), grant); err != nil {
+			t.Fatal(err)
+		}
+		check("granted again", "b", time.Minute)
+	})
+}
