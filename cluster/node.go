@@ -234,7 +234,7 @@ func (n *Node) connect() {
 	if n.checkup.ready == nil {
 		n.checkup.ready = n.Ready
 	}
-	n.repairer = n.newRepairer()
+	n.repairer = newRepairer(n)
 	n.responder.handlers = n.handlers()
 }
 

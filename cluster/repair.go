@@ -10,7 +10,7 @@ import (
 
 // newRepairer makes the part that gets events from other nodes which this one lacks.  It has
 // connections of its own, so that large answers do not delay what the cluster itself sends.
-func (n *Node) newRepairer() *segments.Repairer {
+func newRepairer(n *Node) *segments.Repairer {
 	return &segments.Repairer{
 		Files: n.disk.events, View: n.LocalView, Log: n.opts.Logger,
 		CatchUp: func(ctx context.Context) error { _, err := n.View(ctx); return err },
