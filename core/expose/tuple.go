@@ -73,6 +73,9 @@ func (d *Decoder) begin(width int, wanted func() string) int {
 
 // flatItems returns the keys and values of a dict that was read in order.
 func flatItems(v any) (list []any, ok bool) {
+	if m, ok := v.(map[string]any); ok && len(m) == 0 { // as serpent reads an empty dict
+		return nil, true
+	}
 	d, ok := v.(python.Dict)
 	for _, item := range d {
 		list = append(list, item.Key, item.Value)
