@@ -2,8 +2,10 @@ package naming
 
 import (
 	"errors"
+	"iter"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -13,6 +15,7 @@ import (
 // most of what it costs.  So clients of this project ask for blocks: a list of texts, each with
 // dozens of entries.  They ask by giving inBlocks for the parameter return_metadata.  Other name
 // servers take that for true and send the dict, as does this one in other formats than msgpack.
+// A list of more than one page is an item stream in every format, see [pageBytes].
 //
 //	entry = text text ( number ":" text... | "=" )    name, URI, and so many tags
 //	text  = number ":" bytes                          so many bytes
@@ -26,6 +29,7 @@ const blockBytes = 3 << 10
 // blockWriter makes blocks.  The zero value is ready.
 type blockWriter struct {
 	blocks []string
+	bytes  int // in blocks
 	next   []byte
 	tags   []string // of the last entry in next
 }
@@ -49,6 +53,7 @@ func (w *blockWriter) add(f found) {
 // end returns the blocks with all entries so far.
 func (w *blockWriter) end() []string {
 	if len(w.next) > 0 {
+		w.bytes += len(w.next)
 		w.blocks, w.next = append(w.blocks, string(w.next)), w.next[:0]
 	}
 	return w.blocks
@@ -106,23 +111,48 @@ func readBlocks(d *expose.Decoder) ([]string, error) {
 		return readDict(d)
 	}
 	blocks := make([]string, d.List())
-	var r blockReader
 	for i := range blocks {
 		blocks[i] = d.String()
-		for r.rest = blocks[i]; r.rest != ""; {
-			r.next()
-		}
 	}
-	if r.broken {
-		return nil, errors.New("naming: list: the answer has a malformed block")
+	if err := checkBlocks(blocks); err != nil {
+		return nil, err
 	}
 	return blocks, d.Err()
 }
 
-// readDict makes blocks of a dict of names, each with a tuple of its URI and its tags.
+// checkBlocks returns an error if a block cannot be read.
+func checkBlocks(blocks []string) error {
+	var r blockReader
+	for _, block := range blocks {
+		for r.rest = block; r.rest != ""; {
+			r.next()
+		}
+	}
+	if r.broken {
+		return errors.New("naming: list: the answer has a malformed block")
+	}
+	return nil
+}
+
+// foundIn goes through the entries in blocks.
+func foundIn(blocks []string) iter.Seq[found] {
+	return func(yield func(found) bool) {
+		var r blockReader
+		for _, block := range blocks {
+			for r.rest = block; r.rest != ""; {
+				if name, uri := r.next(); !yield(found{name, uri, slices.Clone(r.tags)}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// readDict makes blocks of a dict of names, each with a tuple of its URI and its tags.  It sorts
+// the names, since a stock name server has an order of its own.
 func readDict(d *expose.Decoder) ([]string, error) {
 	d.ShareTexts()
-	var w blockWriter
+	var names []found
 	for n := d.Dict(); n > 0 && d.Err() == nil; n-- {
 		f := found{name: d.String()}
 		d.Tuple(2)
@@ -131,6 +161,11 @@ func readDict(d *expose.Decoder) ([]string, error) {
 			f.tags = append(f.tags, d.String())
 		}
 		slices.Sort(f.tags)
+		names = append(names, f)
+	}
+	slices.SortFunc(names, func(a, b found) int { return strings.Compare(a.name, b.name) })
+	var w blockWriter
+	for _, f := range names {
 		w.add(f)
 	}
 	return w.end(), d.Err()
@@ -138,8 +173,8 @@ func readDict(d *expose.Decoder) ([]string, error) {
 
 // eachEntry calls yield for the entries in blocks until it returns false.  It calls bad for those
 // whose URIs cannot be read.  An [Entry] takes much more memory than its part of a block, so each
-// is made when its turn has come.
-func eachEntry(blocks []string, yield func(string, Entry) bool, bad func(name string, err error)) {
+// is made when its turn has come.  The result is false if yield has returned false.
+func eachEntry(blocks []string, yield func(string, Entry) bool, bad func(name string, err error)) bool {
 	var r blockReader
 	var room []string // for the tags of several entries
 	for _, block := range blocks {
@@ -158,8 +193,9 @@ func eachEntry(blocks []string, yield func(string, Entry) bool, bad func(name st
 				tags, room = append(room[:0:n], r.tags...), room[n:]
 			}
 			if !yield(name, Entry{Name: name, URI: uri, Tags: tags}) {
-				return
+				return false
 			}
 		}
 	}
+	return true
 }

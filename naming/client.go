@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"iter"
 	"log/slog"
 	"maps"
 	"net"
@@ -434,65 +433,6 @@ func entryOf(name string, answer any) (Entry, error) {
 		}
 	}
 	return e, nil
-}
-
-// List returns the names that q selects, in the order of the names; a stock name server has an
-// order of its own.  An entry whose URI cannot be read is left out and logged.
-func (c *Client) List(ctx context.Context, q Query) (iter.Seq2[string, Entry], error) {
-	if q.fields() > 1 {
-		return nil, python.ValueError.New("you can only filter on one thing at a time")
-	}
-	method, filters := "list", [2]any{q.Prefix, q.Regex}
-	if len(q.All)+len(q.Any) > 0 {
-		method, filters = "yplookup", [2]any{texts(q.All), texts(q.Any)}
-	}
-	call := core.NewInvocation(method)
-	defer call.Free()
-	call.Args.Value(filters[0])
-	call.Args.Value(filters[1])
-	call.Args.String(inBlocks)
-	return c.entries(ctx, call)
-}
-
-// ListAt returns the names that began with prefix at a revision.  The error is [ErrForgotten] if
-// the name server does not remember it.
-func (c *Client) ListAt(ctx context.Context, revision uint64, prefix string) (iter.Seq2[string, Entry], error) {
-	call := core.NewInvocation("list_at")
-	defer call.Free()
-	call.Args.Value(revision)
-	call.Args.Value(prefix)
-	return c.entries(ctx, call)
-}
-
-// entries makes a call whose result is a dict of names, or blocks of them.
-func (c *Client) entries(ctx context.Context, call *core.Invocation) (iter.Seq2[string, Entry], error) {
-	err := c.invoke(ctx, c.names, call)
-	if errors.Is(err, python.SerializeError) {
-		err = c.invokeBySerpent(ctx, call)
-	}
-	if err != nil {
-		return nil, err
-	}
-	blocks, err := readBlocks(&call.Result)
-	if err != nil {
-		return nil, err
-	}
-	bad := func(name string, err error) { c.opts.Logger.Warn("entry left out", "name", name, "error", err) }
-	return func(yield func(string, Entry) bool) { eachEntry(blocks, yield, bad) }, nil
-}
-
-// invokeBySerpent makes a call whose result the name server cannot send in msgpack: a stock one has
-// a frozenset for names without tags, which only serpent takes.
-func (c *Client) invokeBySerpent(ctx context.Context, call *core.Invocation) error {
-	uris, err := nodeURIs(c.Addresses())
-	if err != nil {
-		return err
-	}
-	opts := c.opts.proxyOptions(nameContracts)
-	opts.Proxy.Serializer = "serpent"
-	names := failover.New(ObjectID, failover.Static(uris...), opts)
-	defer names.Close()
-	return c.invoke(ctx, names, call)
 }
 
 // newEntry returns an entry.  The tags must be sorted.

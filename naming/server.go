@@ -103,6 +103,7 @@ type Server struct {
 	journal     *journal
 	consistency Consistency
 	leader      func() string // may be nil
+	pageBytes   int           // [pageBytes], but in tests
 
 	draining context.Context // ends with Drain; no call runs in it
 	drain    context.CancelCauseFunc
@@ -117,7 +118,7 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	}
 	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: rights{opts.Guard}, log: log, journal: newJournal(log), consistency: opts.Consistency, leader: opts.Leader,
-		draining: draining, drain: drain,
+		pageBytes: pageBytes, draining: draining, drain: drain,
 	}
 	server.router.Store(&opts.URI)
 	return server
@@ -478,8 +479,8 @@ func tagSet(tags []string) python.Set {
 type listing struct {
 	names    iter.Seq[found] // always the same names
 	withTags bool
-	blocks   bool // the caller has asked for [inBlocks]
-	pyro4    bool // the caller is a program of Pyro4
+	blocks   []string // the same names, for a caller that has asked for [inBlocks]
+	pyro4    bool     // the caller is a program of Pyro4
 }
 
 // MarshalPython implements [python.Marshaler].
@@ -497,7 +498,7 @@ func (l *listing) MarshalPython() (any, error) {
 
 // WriteMsgpack implements [python.MsgpackMarshaler].
 func (l *listing) WriteMsgpack(w *python.MsgpackWriter) {
-	if l.blocks {
+	if l.blocks != nil {
 		l.writeBlocks(w)
 		return
 	}
@@ -527,14 +528,9 @@ func (l *listing) WriteMsgpack(w *python.MsgpackWriter) {
 }
 
 func (l *listing) writeBlocks(w *python.MsgpackWriter) {
-	var made blockWriter
-	for f := range l.names {
-		made.add(f)
-	}
-	blocks := made.end()
-	w.Grow(len(blocks) * blockBytes * 9 / 8)
-	w.List(len(blocks))
-	for _, block := range blocks {
+	w.Grow(len(l.blocks) * blockBytes * 9 / 8)
+	w.List(len(l.blocks))
+	for _, block := range l.blocks {
 		w.Text(block)
 	}
 }
@@ -562,8 +558,7 @@ func (s *Server) listMatching(ctx context.Context, prefix, regex, withTags any) 
 		if err != nil {
 			return nil, err
 		}
-		accept := p.timed()
-		return s.listed(ctx, withTags, func(f found) (bool, error) { return accept(f.name) })
+		return s.listed(ctx, withTags, filter{pattern: &p})
 	}
 	from := ""
 	if python.Truth(prefix) {
@@ -573,44 +568,19 @@ func (s *Server) listMatching(ctx context.Context, prefix, regex, withTags any) 
 		}
 		from = text
 	}
-	sees, err := s.guard.seen(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if sees != nil {
-		return s.listed(ctx, withTags, func(f found) (bool, error) { return strings.HasPrefix(f.name, from), nil })
-	}
-	v, err := s.read(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &listing{names: s.all(v, from), withTags: python.Truth(withTags), blocks: withTags == any(inBlocks), pyro4: isPyro4(ctx)}, nil
+	return s.listed(ctx, withTags, filter{prefix: from})
 }
 
-// listed returns the names that are accepted.
-func (s *Server) listed(ctx context.Context, withTags any, accept func(found) (bool, error)) (any, error) {
+// listed returns those of the selected names that the caller may see.
+func (s *Server) listed(ctx context.Context, withTags any, sel filter) (any, error) {
 	v, err := s.read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	sees, err := s.guard.seen(ctx)
-	if err != nil {
+	if sel.sees, err = s.guard.seen(ctx); err != nil {
 		return nil, err
 	}
-	var names []found
-	for f := range s.all(v, "") {
-		if sees != nil && !sees(f.name) {
-			continue
-		}
-		ok, err := accept(f)
-		if err != nil {
-			return nil, err
-		}
-		if ok {
-			names = append(names, f)
-		}
-	}
-	return &listing{names: slices.Values(names), withTags: python.Truth(withTags), blocks: withTags == any(inBlocks), pyro4: isPyro4(ctx)}, nil
+	return sel.answer(ctx, s.all(v, sel.prefix), withTags, s.pageBytes)
 }
 
 func prefixArg(v any) (string, error) {
@@ -648,13 +618,13 @@ func (s *Server) listTagged(ctx context.Context, all, some, withTags any) (any, 
 		if err != nil {
 			return nil, err
 		}
-		return s.listed(ctx, withTags, func(f found) (bool, error) { return others == 0 && common(tags, f.tags) == len(tags), nil })
+		return s.listed(ctx, withTags, filter{accept: func(f found) bool { return others == 0 && common(tags, f.tags) == len(tags) }})
 	case python.Truth(some):
 		tags, _, err := searchArg("metadata_any", some)
 		if err != nil {
 			return nil, err
 		}
-		return s.listed(ctx, withTags, func(f found) (bool, error) { return common(tags, f.tags) > 0, nil })
+		return s.listed(ctx, withTags, filter{accept: func(f found) bool { return common(tags, f.tags) > 0 }})
 	}
 	return &listing{names: slices.Values[[]found](nil)}, nil
 }

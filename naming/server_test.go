@@ -393,7 +393,7 @@ func TestEveryArgumentByKeyword(t *testing.T) {
 		"transact":      {"conditions", "steps", "lease"},
 		"revision":      nil,
 		"changes":       {"after", "name", "prefix", "tag", "wait"},
-		"list_at":       {"revision", "prefix"},
+		"list_at":       {"revision", "prefix", "form"},
 		"members_after": {"group", "version", "wait"},
 		"rules":         nil,
 		"set_rules":     {"text", "revision"},

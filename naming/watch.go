@@ -299,7 +299,7 @@ func (h historyServant) methods() []expose.Method {
 		read("changes", h.changes, expose.Param{Name: "after"}, text("name"), text("prefix"), text("tag"),
 			expose.Param{Name: "wait", Optional: true, Default: 0}),
 		read("members_after", h.membersAfter, expose.Param{Name: "group"}, expose.Param{Name: "version"}, expose.Param{Name: "wait"}),
-		read("list_at", h.listAt, expose.Param{Name: "revision"}, text("prefix")),
+		paged(read("list_at", h.listAt, expose.Param{Name: "revision"}, text("prefix"), text("form"))),
 	}
 }
 
@@ -503,7 +503,8 @@ func (h historyServant) groupAfter(ctx context.Context, name string, version uin
 	return fsm.Group{}, err
 }
 
-// listAt returns names as they were at a revision, in the form of the method list.
+// listAt returns names as they were at a revision, in the form of the method list: a dict,
+// or with the form [inBlocks] what list returns for that.
 func (h historyServant) listAt(ctx context.Context, args []any) (any, error) {
 	var revision uint64
 	var prefix string
@@ -525,11 +526,10 @@ func (h historyServant) listAt(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	var names []found
-	for f := range h.all(past, prefix) {
-		if f.name != ObjectID && (sees == nil || sees(f.name)) { // the own name is not in the history
-			names = append(names, f)
-		}
+	notOwn := func(f found) bool { return f.name != ObjectID } // the own name is not in the history
+	var withTags any = true
+	if args[2] == any(inBlocks) {
+		withTags = inBlocks
 	}
-	return &listing{names: slices.Values(names), withTags: true, pyro4: isPyro4(ctx)}, nil
+	return filter{sees: sees, accept: notOwn}.answer(ctx, h.all(past, prefix), withTags, h.pageBytes)
 }

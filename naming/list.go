@@ -1,0 +1,177 @@
+package naming
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+)
+
+// listAttempts is how often [Client.List] begins a list that breaks off.
+const listAttempts = 3
+
+// List returns the names that q selects at one revision, in the order of the names.  An entry whose
+// URI cannot be read is left out and logged.
+//
+// The whole list is in memory when List returns, so the iterator cannot fail and may be used again.
+// For lists of any length there is [Client.Entries].
+func (c *Client) List(ctx context.Context, q Query) (iter.Seq2[string, Entry], error) {
+	return lister{c, q.invoke}.whole(ctx)
+}
+
+// ListAt is List for the names that began with prefix at a revision.  The error is [ErrForgotten]
+// if the name server does not remember it.
+func (c *Client) ListAt(ctx context.Context, revision uint64, prefix string) (iter.Seq2[string, Entry], error) {
+	return lister{c, pastQuery{revision, prefix}.invoke}.whole(ctx)
+}
+
+// Entries is List in bounded memory: a long list comes in pages while the loop runs, all from one
+// node and of one revision.  (A stock name server sends all at once.)  Each use of the iterator
+// asks anew.  If ctx has no deadline, each page may take as long as one operation of the client.
+//
+// An error is the last thing that the iterator yields.  It may follow entries, for instance when
+// the node fails: the list is not complete then.
+func (c *Client) Entries(ctx context.Context, q Query) iter.Seq2[Entry, error] {
+	return lister{c, q.invoke}.entries(ctx)
+}
+
+// EntriesAt is [Client.ListAt] in bounded memory, in the way of [Client.Entries].
+func (c *Client) EntriesAt(ctx context.Context, revision uint64, prefix string) iter.Seq2[Entry, error] {
+	return lister{c, pastQuery{revision, prefix}.invoke}.entries(ctx)
+}
+
+// invoke asks for the names that q selects.
+func (q Query) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
+	switch {
+	case q.fields() > 1:
+		return python.ValueError.New("you can only filter on one thing at a time")
+	case len(q.All)+len(q.Any) > 0:
+		return invokeList(ctx, c, read, "yplookup", texts(q.All), texts(q.Any), inBlocks)
+	}
+	return invokeList(ctx, c, read, "list", q.Prefix, q.Regex, inBlocks)
+}
+
+// pastQuery selects the names that began with a prefix at a revision.
+type pastQuery struct {
+	revision uint64
+	prefix   string
+}
+
+func (q pastQuery) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
+	err := invokeList(ctx, c, read, "list_at", q.revision, q.prefix, inBlocks)
+	if errors.Is(err, python.TypeError) && !errors.Is(err, errBrokenOff) { // a node of an earlier version
+		err = invokeList(ctx, c, read, "list_at", q.revision, q.prefix)
+	}
+	return err
+}
+
+// invokeList makes a call that lists names, and has read take its result.
+func invokeList(ctx context.Context, c *Client, read func(*core.Invocation) error, method string, args ...any) error {
+	call := core.NewInvocation(method)
+	defer call.Free()
+	for _, arg := range args {
+		call.Args.Value(arg)
+	}
+	err := c.invoke(ctx, c.names, call)
+	if errors.Is(err, python.SerializeError) {
+		err = invokeBySerpent(ctx, c, call)
+	}
+	if err != nil {
+		return err
+	}
+	return read(call)
+}
+
+// invokeBySerpent makes a call whose result the name server cannot send in msgpack: a stock one has
+// a frozenset for names without tags, which only serpent takes.
+func invokeBySerpent(ctx context.Context, c *Client, call *core.Invocation) error {
+	uris, err := nodeURIs(c.Addresses())
+	if err != nil {
+		return err
+	}
+	opts := c.opts.proxyOptions(nameContracts)
+	opts.Proxy.Serializer = "serpent"
+	names := failover.New(ObjectID, failover.Static(uris...), opts)
+	defer names.Close()
+	return c.invoke(ctx, names, call)
+}
+
+// errBrokenOff marks the errors of a list that the node has begun to send.
+var errBrokenOff = errors.New("naming: the list broke off")
+
+// lister reads the answers to one query.
+type lister struct {
+	c      *Client
+	invoke func(ctx context.Context, c *Client, read func(*core.Invocation) error) error
+}
+
+// whole gets all pages, within the time of one operation.
+func (l lister) whole(ctx context.Context) (iter.Seq2[string, Entry], error) {
+	ctx, cancel := l.c.opts.bounded(ctx)
+	defer cancel()
+	for attempt := 1; ; attempt++ {
+		var blocks []string
+		err := l.pages(ctx, func(page []string) bool { blocks = append(blocks, page...); return true })
+		if err == nil {
+			return func(yield func(string, Entry) bool) { eachEntry(blocks, yield, l.leftOut) }, nil
+		}
+		if !errors.Is(err, errBrokenOff) || attempt == listAttempts || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+}
+
+// entries gets each page when the loop has come to it.
+func (l lister) entries(ctx context.Context) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		each := func(_ string, e Entry) bool { return yield(e, nil) }
+		if err := l.pages(ctx, func(page []string) bool { return eachEntry(page, each, l.leftOut) }); err != nil {
+			yield(Entry{}, err)
+		}
+	}
+}
+
+func (l lister) leftOut(name string, err error) {
+	l.c.opts.Logger.Warn("entry left out", "name", name, "error", err)
+}
+
+// pages asks for the list, and passes its pages to yield.  It returns nil when all have come, or
+// when yield returns false.
+func (l lister) pages(ctx context.Context, yield func(page []string) bool) error {
+	return l.invoke(ctx, l.c, func(call *core.Invocation) error {
+		stream, ok := call.Result.Decoded.(*core.Stream)
+		if !ok {
+			page, err := readBlocks(&call.Result)
+			if err == nil {
+				yield(page)
+			}
+			return err
+		}
+		defer stream.Close(ctx)
+		for {
+			page, err := l.nextPage(ctx, stream)
+			switch {
+			case err == io.EOF:
+				return nil
+			case err != nil:
+				return fmt.Errorf("%w: %w", errBrokenOff, err)
+			case !yield(page):
+				return nil
+			}
+		}
+	})
+}
+
+func (l lister) nextPage(ctx context.Context, stream *core.Stream) (page []string, err error) {
+	ctx, cancel := l.c.opts.bounded(ctx)
+	defer cancel()
+	if err := stream.Next(ctx, &page); err != nil {
+		return nil, err
+	}
+	return page, checkBlocks(page)
+}

@@ -1,0 +1,183 @@
+package naming
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// pagedNames is how many names manyNames makes: many blocks of them.
+const pagedNames = 1000
+
+// manyNames returns a store with the names n0000 and up.  Every second one has the tag "even".
+func manyNames(t *testing.T) (store *fakeStore, revision uint64) {
+	t.Helper()
+	store = newFakeStore().latest(t)
+	for i := range pagedNames {
+		revision = store.do(t, registerAs(fmt.Sprintf("n%04d", i), []string{"even", "odd"}[i%2])).Revision
+	}
+	return store, revision
+}
+
+// everyNth returns every step-th of the names of manyNames.
+func everyNth(step int) (names []string) {
+	for i := 0; i < pagedNames; i += step {
+		names = append(names, fmt.Sprintf("n%04d", i))
+	}
+	return names
+}
+
+// seeingGuard lets callers see the names for which sees returns true, while their call lasts.
+type seeingGuard struct {
+	openGuard
+	sees func(name string) bool
+}
+
+func (g seeingGuard) Allowed(ctx context.Context, _ string) (func(string) bool, error) {
+	return func(name string) bool { return name != "*" && ctx.Err() == nil && g.sees(name) }, nil
+}
+
+// startPaging starts a node whose pages are single blocks.  It asks sees for each name that it is
+// about to send, unless that is nil.
+func startPaging(t *testing.T, s Store, sees func(name string) bool) *node {
+	t.Helper()
+	d := listen(t, core.DaemonOptions{})
+	opts := ServerOptions{URI: d.URI(ObjectID)}
+	if sees != nil {
+		opts.Guard = seeingGuard{sees: sees}
+	}
+	server := NewServer(s, opts)
+	server.pageBytes = 1
+	if _, err := d.Register(ObjectID, server.Servant(), expose.Options{}); err != nil {
+		t.Fatal(err)
+	}
+	n := &node{Daemon: d, names: server, address: d.Addr().String(), stopped: make(chan struct{})}
+	serve(t, d, n.stopped)
+	return n
+}
+
+// namesAfter returns the names of a list, and calls first when the first one has come.
+func namesAfter(entries iter.Seq2[Entry, error], first func()) (names []string, _ error) {
+	for e, err := range entries {
+		if err != nil {
+			return names, err
+		}
+		if names = append(names, e.Name); len(names) == 1 && first != nil {
+			first()
+		}
+	}
+	return names, nil
+}
+
+func TestPages(t *testing.T) {
+	t.Parallel()
+	store, revision := manyNames(t)
+	address := startPaging(t, store, nil).address
+	for _, serializer := range []string{"msgpack", "serpent", "json"} {
+		c := newClient(t, ClientOptions{Proxy: core.ProxyOptions{Serializer: serializer}}, address)
+		for _, tc := range []struct {
+			q    Query
+			want []string
+		}{
+			{Query{}, append([]string{ObjectID}, everyNth(1)...)},
+			{Query{Prefix: "n"}, everyNth(1)},
+			{Query{Prefix: "n000"}, everyNth(1)[:10]},
+			{Query{Prefix: "none"}, nil},
+			{Query{Regex: "n.*[05]$"}, everyNth(5)},
+			{Query{All: []string{"even"}}, everyNth(2)},
+			{Query{Any: []string{"even", "odd"}}, everyNth(1)},
+		} {
+			if got, err := namesAfter(c.Entries(t.Context(), tc.q), nil); err != nil || !slices.Equal(got, tc.want) {
+				t.Errorf("%s: Entries(%+v): got %d names, %v, want %d in order", serializer, tc.q, len(got), err, len(tc.want))
+			}
+			list, err := c.List(t.Context(), tc.q)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got []string
+			for name := range list {
+				got = append(got, name)
+			}
+			if !slices.Equal(got, tc.want) {
+				t.Errorf("%s: List(%+v): got %d names, want %d in order", serializer, tc.q, len(got), len(tc.want))
+			}
+		}
+		if got, err := namesAfter(c.EntriesAt(t.Context(), revision-1, ""), nil); err != nil || !slices.Equal(got, everyNth(1)[:pagedNames-1]) {
+			t.Errorf("%s: EntriesAt: got %d names, %v, want all but the last", serializer, len(got), err)
+		}
+	}
+}
+
+// Later pages are made when they are asked for, of the first one's revision, and with the caller's
+// rights.
+func TestPagesOfOneView(t *testing.T) {
+	t.Parallel()
+	store, _ := manyNames(t)
+	var atEnd atomic.Bool
+	c := newClient(t, ClientOptions{}, startPaging(t, store, func(name string) bool {
+		atEnd.Store(name == "n0999")
+		return strings.HasSuffix(name, "0") || strings.HasSuffix(name, "5")
+	}).address)
+	got, err := namesAfter(c.Entries(t.Context(), Query{Prefix: "n"}), func() {
+		if atEnd.Load() {
+			t.Error("the node is at the end of the list when the client is at its beginning")
+		}
+		store.do(t, fsm.Command{Kind: fsm.KindRemovePrefix, Name: "n09"})
+		store.do(t, registerAs("n5000"))
+	})
+	if want := everyNth(5); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+}
+
+func TestPagesBreakOff(t *testing.T) {
+	t.Parallel()
+	store, _ := manyNames(t)
+	n := startPaging(t, store, nil)
+	c := newClient(t, ClientOptions{}, n.address)
+	for range c.Entries(t.Context(), Query{}) {
+		break // nothing is yielded after this
+	}
+	got, err := namesAfter(c.Entries(t.Context(), Query{}), n.kill)
+	if !errors.Is(err, errBrokenOff) || len(got) == 0 || len(got) >= pagedNames {
+		t.Errorf("the node is killed: got %d names, %v, want some and an error", len(got), err)
+	}
+}
+
+// List begins anew when a list breaks off, but not for ever, and never returns a part.
+func TestListBeginsAnew(t *testing.T) {
+	t.Parallel()
+	store, _ := manyNames(t)
+	var faults atomic.Int64
+	c := newClient(t, ClientOptions{}, startPaging(t, store, func(name string) bool {
+		if name == "n0900" && faults.Add(-1) >= 0 {
+			panic("a fault in the middle of a list")
+		}
+		return true
+	}).address)
+	faults.Store(listAttempts)
+	if _, err := c.List(t.Context(), Query{Prefix: "n"}); !errors.Is(err, errBrokenOff) {
+		t.Errorf("each attempt fails: got %v, want %v", err, errBrokenOff)
+	}
+	faults.Store(listAttempts - 1)
+	list, err := c.List(t.Context(), Query{Prefix: "n"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for name := range list {
+		got = append(got, name)
+	}
+	if !slices.Equal(got, everyNth(1)) {
+		t.Errorf("got %d names, want %d in order", len(got), pagedNames)
+	}
+}

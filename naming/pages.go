@@ -1,0 +1,104 @@
+package naming
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// pageBytes is about how many bytes of blocks one reply has at most.  A longer list is an item
+// stream of pages, each a list of blocks.  The stream holds one view of the registry, which never
+// changes, and makes a page only when the client asks for it.
+const pageBytes = 2 << 20
+
+// paged marks a method that may answer with pages.  They are made after the method has returned,
+// and the guard needs its context for them.
+func paged(m expose.Method) expose.Method {
+	m.Streams = true
+	return m
+}
+
+// filter says which names are in a list.  A zero field leaves nothing out.
+type filter struct {
+	prefix  string
+	pattern *pattern
+	accept  func(found) bool
+	sees    func(name string) bool // the caller's rights
+}
+
+// answer returns the result of a method that lists.  All of names must have the prefix.
+func (s filter) answer(ctx context.Context, names iter.Seq[found], withTags any, pageBytes int) (any, error) {
+	l := &listing{names: names, withTags: python.Truth(withTags), pyro4: isPyro4(ctx)}
+	if withTags == any(inBlocks) {
+		var first []string
+		last, err := s.paginate(names, pageBytes, func(page []string) bool { first = page; return false })
+		if err != nil {
+			return nil, err
+		}
+		if first != nil {
+			return s.stream(names, pageBytes), nil // which makes the first page again
+		}
+		l.names, l.blocks = foundIn(last), last
+	} else if s.pattern != nil || s.accept != nil || s.sees != nil {
+		var selected []found
+		takes := s.matcher()
+		for f := range names {
+			if ok, err := takes(f); err != nil {
+				return nil, err
+			} else if ok {
+				selected = append(selected, f)
+			}
+		}
+		l.names = slices.Values(selected)
+	}
+	return l, nil
+}
+
+// matcher returns a function that reports whether a name is selected.  The time that the pattern
+// may take runs from now.
+func (s filter) matcher() func(found) (bool, error) {
+	matches := func(string) (bool, error) { return true, nil }
+	if s.pattern != nil {
+		matches = s.pattern.timed()
+	}
+	return func(f found) (bool, error) {
+		if s.sees != nil && !s.sees(f.name) || s.accept != nil && !s.accept(f) {
+			return false, nil
+		}
+		return matches(f.name)
+	}
+}
+
+// paginate passes each full page to yield, and returns the blocks that remain.  It stops, and
+// returns none, when yield returns false.
+func (s filter) paginate(names iter.Seq[found], pageBytes int, yield func(page []string) bool) (last []string, err error) {
+	var w blockWriter
+	takes := s.matcher()
+	for f := range names {
+		if ok, err := takes(f); err != nil {
+			return nil, err
+		} else if !ok {
+			continue
+		}
+		if w.add(f); w.bytes >= pageBytes {
+			if !yield(w.end()) {
+				return nil, nil
+			}
+			w, takes = blockWriter{}, s.matcher() // the client's time is not the pattern's
+		}
+	}
+	return w.end(), nil
+}
+
+// stream returns the item stream of the pages.
+func (s filter) stream(names iter.Seq[found], pageBytes int) iter.Seq2[any, error] {
+	return func(yield func(any, error) bool) {
+		last, err := s.paginate(names, pageBytes, func(page []string) bool { return yield(page, nil) })
+		if err != nil || last != nil {
+			yield(last, err)
+		}
+	}
+}
