@@ -30,19 +30,14 @@ func listRowOf(e naming.Entry, groups map[string]naming.GroupHealth) listRow {
 	return r
 }
 
-// printNames prints a list.  The URI of a group is that of any member, which would mislead people:
-// they see how many are alive.
-func (g *globals) printNames(w io.Writer, rows []listRow) error {
-	return g.print(w, rows, func(w io.Writer) {
-		row(w, "NAME", "KIND", "URI", "TAGS")
-		for _, r := range rows {
-			uri := r.URI
-			if r.GroupHealth != nil {
-				uri = fmt.Sprintf("%d/%d alive", r.Alive, r.Members)
-			}
-			row(w, r.Name, r.Kind, uri, tagList(r.Tags))
-		}
-	})
+// cells returns the line of a table.  The URI of a group is that of any member, which would mislead
+// people: they see how many are alive.
+func (r listRow) cells() []any {
+	uri := r.URI
+	if r.GroupHealth != nil {
+		uri = fmt.Sprintf("%d/%d alive", r.Alive, r.Members)
+	}
+	return []any{r.Name, r.Kind, uri, tagList(r.Tags)}
 }
 
 // memberRow is a member of a group as it is printed.

@@ -153,21 +153,9 @@ or by the cluster itself.`,
 
 // listAt prints the names of an earlier revision.
 func (g *globals) listAt(cmd *cobra.Command, revision uint64, prefix string) error {
-	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
-		names, err := c.ListAt(ctx, revision, prefix)
-		if err != nil {
-			return historyError(err, g.nodes)
-		}
-		rows := []nameRow{}
-		for _, e := range names {
-			rows = append(rows, rowOf(e))
-		}
-		return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-			row(w, "NAME", "URI", "TAGS")
-			for _, r := range rows {
-				row(w, r.Name, r.URI, tagList(r.Tags))
-			}
-		})
+	return g.withClient(cmd, func(_ context.Context, c *naming.Client) error {
+		entries := c.EntriesAt(cmd.Context(), revision, prefix) // each page has a --timeout of its own
+		return historyError(printEntries(g, cmd.OutOrStdout(), entries, rowOf, "NAME", "URI", "TAGS"), g.nodes)
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -45,12 +44,16 @@ func rowOf(e naming.Entry) nameRow {
 	return nameRow{e.Name, e.URI.String(), append([]string{}, e.Tags...)} // never null in JSON
 }
 
+func (r nameRow) cells() []any { return []any{r.Name, r.URI, tagList(r.Tags)} }
+
 func newNSList(g *globals) *cobra.Command {
 	var q naming.Query
 	var revision uint64
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List names",
+		Long: `list prints names in their order, as they were at one moment.  A long list is printed while it comes, and --timeout is that of each part.  If it
+breaks off, the exit code is not 0.`,
 		Example: `  pyro-cluster ns list
   pyro-cluster ns list --prefix shop.
   pyro-cluster ns list --revision 1042
@@ -96,20 +99,13 @@ func addTagFlags(cmd *cobra.Command, q *naming.Query) {
 // list prints the names that q selects, sorted.
 func (g *globals) list(cmd *cobra.Command, q naming.Query) error {
 	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
-		names, err := c.List(ctx, q)
-		if err != nil {
-			return err
-		}
-		entries := maps.Collect(names)
 		groups, err := c.Groups(ctx, q.Prefix)
 		if err != nil {
 			return err
 		}
-		rows := make([]listRow, 0, len(entries))
-		for _, name := range slices.Sorted(maps.Keys(entries)) {
-			rows = append(rows, listRowOf(entries[name], groups))
-		}
-		return g.printNames(cmd.OutOrStdout(), rows)
+		entries := c.Entries(cmd.Context(), q) // each page has a --timeout of its own
+		rowOf := func(e naming.Entry) listRow { return listRowOf(e, groups) }
+		return printEntries(g, cmd.OutOrStdout(), entries, rowOf, "NAME", "KIND", "URI", "TAGS")
 	})
 }
 
@@ -302,11 +298,10 @@ func (rm remover) removeMatching(q naming.Query, yes bool) error {
 func (rm remover) confirmRemoval(q naming.Query) error {
 	found := 0
 	err := rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
-		names, err := c.List(ctx, q)
-		if err != nil {
-			return err
-		}
-		for range names {
+		for _, err := range c.Entries(ctx, q) {
+			if err != nil {
+				return err
+			}
 			found++
 		}
 		return nil

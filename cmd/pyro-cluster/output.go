@@ -1,6 +1,9 @@
 package main
 
 import (
+	"bufio"
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -35,6 +38,59 @@ func printJSON(w io.Writer, value any) error {
 	e.SetIndent("", "  ")
 	e.SetEscapeHTML(false)
 	return e.Encode(value)
+}
+
+// alignedRows is how many lines of a long table are held back, so that their columns are aligned.
+const alignedRows = 20_000
+
+// printEntries is print for a list of any length: it writes the names while they come.  After an
+// error JSON lacks its end, so that no program takes a part for the whole.
+func printEntries[R interface{ cells() []any }](g *globals, w io.Writer, entries iter.Seq2[naming.Entry, error], rowOf func(naming.Entry) R, head ...any) error {
+	out := bufio.NewWriter(w)
+	if g.output == "json" {
+		return printJSONList(out, entries, rowOf)
+	}
+	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	flush := func() error { return cmp.Or(t.Flush(), out.Flush()) }
+	row(t, head...)
+	n := 0
+	for e, err := range entries {
+		if err != nil {
+			return err
+		}
+		row(t, rowOf(e).cells()...)
+		if n++; n%alignedRows == 0 {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return flush()
+}
+
+// printJSONList writes what printJSON writes for a slice of the rows.
+func printJSONList[R any](out *bufio.Writer, entries iter.Seq2[naming.Entry, error], rowOf func(naming.Entry) R) error {
+	var item bytes.Buffer
+	encoder := json.NewEncoder(&item)
+	encoder.SetIndent("  ", "  ")
+	encoder.SetEscapeHTML(false)
+	before, end := "[\n  ", "[]\n"
+	for e, err := range entries {
+		if err != nil {
+			return err
+		}
+		item.Reset()
+		item.WriteString(before)
+		if err := encoder.Encode(rowOf(e)); err != nil {
+			return err
+		}
+		if _, err := out.Write(bytes.TrimSuffix(item.Bytes(), []byte("\n"))); err != nil {
+			return err
+		}
+		before, end = ",\n  ", "\n]\n"
+	}
+	out.WriteString(end) // Flush has its error
+	return out.Flush()
 }
 
 // row writes the cells of one line of a table.  A tab or newline inside a cell would shift the
