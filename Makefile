@@ -111,6 +111,11 @@ screenshots: ## those of docs/console.md, two minutes
 test-agents: ## a thousand agents hop between five hosts that are killed and paused, a minute
 	go test -count=1 -timeout 10m -v -run TestAgentsSurvive ./internal/roam -roam.agents 1000
 
+.PHONY: test-million
+test-million: ## a node loads a million names, is killed, and lists them in bounded memory, Linux
+	go vet -tags million ./internal/chaos
+	go test -tags million -count=1 -timeout 5m -v -run TestMillionNames ./internal/chaos
+
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
 	$(NAMESPACE) --net go test -tags machines -count=1 -timeout 5m ./internal/machines

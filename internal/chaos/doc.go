@@ -24,6 +24,10 @@
 // has 10,000 durable topics with a subscription each, while topics and names come and go.  What the
 // nodes need must not grow.
 //
+//	make test-million
+//
+// has a node load a million names, and list them after it was killed, in bounded memory.
+//
 // With -chaos.machines, as "make chaos" has it, each node has a machine and a disk of its own (see
 // packages machines and powercut).  Then there are two more lists of kinds: partitions of the
 // network (partitions), and cuts of the power (powerCuts), which TestPowerCut repeats.

@@ -245,7 +245,12 @@ func (w *eventWorld) latencies(subscribers []*eventSubscriber) string {
 // queuedAt asks a node how many events wait in its queues.
 func queuedAt(t *testing.T, address string) int {
 	t.Helper()
-	const metric = "pyro_events_queued "
+	return metricOf(t, address, "pyro_events_queued")
+}
+
+// metricOf returns the value of a metric without labels, of the node at an address for clients.
+func metricOf(t *testing.T, address, metric string) int {
+	t.Helper()
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		t.Fatal(err)
@@ -267,7 +272,7 @@ func queuedAt(t *testing.T, address string) int {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
-		if value, ok := strings.CutPrefix(line, metric); ok {
+		if value, ok := strings.CutPrefix(line, metric+" "); ok {
 			n, err := strconv.Atoi(strings.TrimSpace(value))
 			if err != nil {
 				t.Fatal(err)
