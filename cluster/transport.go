@@ -317,8 +317,8 @@ func (t *namedTransport) ping(s raft.Server) {
 	})
 }
 
-// pastPool asks a node, as for its vote, until a new connection was tried.  Raft's idle connections may lead to a
-// process that has ended since.  Raft would take the error for a refusal, and the election might
+// pastPool asks a node until a new connection was tried.  Raft's idle connections may lead to a
+// process that has ended since.  Raft would take the error for a refusal, and an election might
 // fail for want of that vote.  To ask twice does no harm.
 func pastPool(ask func() error) (err error) {
 	for range maxPool + 1 {

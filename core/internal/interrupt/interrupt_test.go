@@ -96,6 +96,7 @@ func TestLimit(t *testing.T) {
 			}
 		}
 		inner, leave := context.WithCancel(t.Context())
+		defer leave()
 		caller := &countedContext{Context: inner}
 		for i := range 10 {
 			limit := time.Now().Add(time.Duration(i+1) * time.Second)
