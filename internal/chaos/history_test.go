@@ -53,6 +53,9 @@ type response struct {
 	refused bool // registerSafe: the name exists; lookup and remove: it does not
 	port    int  // lookup
 	seen    seen // lookup: what an exchange can ask for
+
+	ended bool   // leaseModel: the lease has ended
+	fence uint64 // leaseModel: of the lock that the client got
 }
 
 // model is the name server as clients are promised it: each name is a register of its own, and
@@ -102,6 +105,7 @@ var model = porcupine.Model{
 
 // history is what all clients did and saw.
 type history struct {
+	name  string // for messages and files
 	start time.Time
 	mu    sync.Mutex // guards ops
 	ops   []porcupine.Operation
@@ -124,19 +128,25 @@ func (h *history) run(ctx context.Context, t *testing.T, client int, addresses [
 		if in.action == exchange {
 			in.seen = latest[in.name]
 		}
-		call := time.Since(h.start)
-		out := do(context.WithoutCancel(ctx), t, ns, in)
+		out := h.record(client, in, func() response { return do(context.WithoutCancel(ctx), t, ns, in) })
 		if in.action == lookup && !out.unknown {
 			latest[in.name] = out.seen
 		}
-		ret := int64(time.Since(h.start))
-		if out.unknown {
-			ret = math.MaxInt64
-		}
-		h.mu.Lock()
-		h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call), Output: out, Return: ret})
-		h.mu.Unlock()
 	}
+}
+
+// record runs an operation, and notes it with the times of its call and of its return.
+func (h *history) record(client int, in any, operation func() response) response {
+	call := time.Since(h.start)
+	out := operation()
+	ret := int64(time.Since(h.start))
+	if out.unknown {
+		ret = math.MaxInt64
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call), Output: out, Return: ret})
+	return out
 }
 
 // uriOf returns what is registered for a port, which goes into the object id, since ports are
@@ -187,7 +197,7 @@ func do(ctx context.Context, t *testing.T, ns *naming.Client, in request) respon
 }
 
 // judge checks that the history is linearizable.
-func (h *history) judge(t *testing.T) {
+func (h *history) judge(t *testing.T, model porcupine.Model) {
 	t.Helper()
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -197,9 +207,9 @@ func (h *history) judge(t *testing.T) {
 			unknown++
 		}
 	}
-	t.Logf("history: %d operations, %d of unknown outcome", len(h.ops), unknown)
+	t.Logf("%s: %d operations, %d of unknown outcome", h.name, len(h.ops), unknown)
 	if len(h.ops) == 0 || unknown > len(h.ops)/10 {
-		t.Errorf("history: %d operations, %d of them unknown: that judges nothing", len(h.ops), unknown)
+		t.Errorf("%s: %d operations, %d of them unknown: that judges nothing", h.name, len(h.ops), unknown)
 	}
 	mustBeLinearizable(t, model, h.ops)
 }
@@ -211,9 +221,10 @@ func mustBeLinearizable(t *testing.T, model porcupine.Model, ops []porcupine.Ope
 	if result == porcupine.Ok {
 		return
 	}
-	path := filepath.Join(t.ArtifactDir(), "history.html")
-	picture, err := os.Create(path)
+	var path string
+	picture, err := os.CreateTemp(t.ArtifactDir(), "history-*.html") // a test may have several
 	if err == nil {
+		path = picture.Name()
 		err = errors.Join(porcupine.Visualize(model, info, picture), picture.Close())
 	}
 	t.Errorf("the history is not linearizable (%s): see %s (%v); go test -artifacts keeps it", result, path, err)
@@ -223,7 +234,7 @@ func mustBeLinearizable(t *testing.T, model porcupine.Model, ops []porcupine.Ope
 func (h *history) keep(t *testing.T) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	path := filepath.Join(t.ArtifactDir(), "history.txt")
+	path := filepath.Join(t.ArtifactDir(), h.name+".txt")
 	f, err := os.Create(path)
 	if err != nil {
 		t.Error(err)
@@ -233,7 +244,7 @@ func (h *history) keep(t *testing.T) {
 	for _, op := range h.ops {
 		fmt.Fprintf(w, "client %d from %v to %v: %+v -> %+v\n", op.ClientId, time.Duration(op.Call), time.Duration(op.Return), op.Input, op.Output)
 	}
-	t.Logf("history: see %s (%v); go test -artifacts keeps it", path, errors.Join(w.Flush(), f.Close()))
+	t.Logf("%s: see %s (%v); go test -artifacts keeps it", h.name, path, errors.Join(w.Flush(), f.Close()))
 }
 
 // TestModel holds the judge itself to a few histories that it must tell apart.

@@ -272,6 +272,7 @@ type trial struct {
 	*spawn.Cluster
 	ns      *naming.Client
 	history history
+	leases  leases
 	ledger  ledger
 	locks   *locks
 	watches *watches
@@ -291,13 +292,17 @@ func startTrial(t *testing.T) *trial {
 // startClients starts the clients of a cluster, which end with the test.
 func startClients(t *testing.T, c *spawn.Cluster, seed uint64) *trial {
 	t.Helper()
-	tr := &trial{Cluster: c, history: history{start: time.Now()}, ledger: ledger{gaps: newGaps(), names: map[string]python.URI{}}, locks: newLocks(), durable: newDurables(t, c.Addresses())}
+	tr := &trial{Cluster: c, history: history{name: "history", start: time.Now()}, ledger: ledger{gaps: newGaps(), names: map[string]python.URI{}}, locks: newLocks(), durable: newDurables(t, c.Addresses())}
+	tr.leases.history = history{name: "leases", start: time.Now()}
 	tr.ns = connect(t, tr.Addresses())
 	tr.watches = startWatches(t, tr.ns, tr.Addresses())
 	ctx, cancel := context.WithCancel(t.Context())
 	tr.cancel = cancel
 	for i := range 4 {
 		tr.clients.Go(func() { tr.history.run(ctx, t, i+1, tr.Addresses(), rand.New(rand.NewPCG(seed, uint64(i)))) })
+	}
+	for i := range lessees {
+		tr.clients.Go(func() { tr.leases.run(ctx, t, i, tr.Addresses(), rand.New(rand.NewPCG(seed, uint64(300+i)))) })
 	}
 	tr.clients.Go(func() { tr.ledger.run(ctx, t, 1, tr.Addresses()) })
 	for i := range 3 {
@@ -339,10 +344,12 @@ func (tr *trial) judge(t *testing.T) {
 	}
 	eventually(t, "enough durable events to judge", tr.durable.isEnough)
 	eventually(t, "enough writes under locks to judge", tr.locks.isEnough)
+	eventually(t, "enough leases to judge", tr.leases.isEnough)
 	tr.cancel()
 	tr.clients.Wait()
 	tr.ledger.audit(t, tr.Cluster)
-	tr.history.judge(t)
+	tr.history.judge(t, model)
+	tr.leases.judge(t, leaseModel)
 	tr.locks.judge(t)
 	tr.durable.judge(t, tr.Cluster)
 	tr.watches.judge(t, tr.ns, &tr.history)

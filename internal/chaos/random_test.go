@@ -102,6 +102,7 @@ func strikeWorlds(t *testing.T, kinds []kind) {
 // long run kinds come by chance, and connections may be forgotten while something else goes wrong.
 func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 	w := startWorld(t, program, seed)
+	states := startSampling(t, w.Addresses())
 	for _, i := range w.random.Perm(len(kinds)) {
 		k := kinds[i]
 		if *randomDuration > 0 {
@@ -112,6 +113,7 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 		}
 		w.strike(t, k)
 	}
+	states.judge(t)
 	w.goesOn(t, 100) // enough to judge
 	w.objects.judge(t)
 	if w.archive != nil {
@@ -163,6 +165,7 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 	t.Cleanup(func() {
 		if t.Failed() {
 			w.history.keep(t)
+			w.leases.keep(t)
 		}
 	})
 	// A first fault that forgets connections needs some to forget.

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,19 +24,14 @@ type replicated struct {
 	sum             [sha256.Size]byte // of all that the state machine has
 }
 
-// stateOf reads the state of the node at an address, by way of a backup.
-func stateOf(t *testing.T, address string) (replicated, error) {
-	c, err := naming.NewClient([]string{address}, naming.ClientOptions{})
-	if err != nil {
-		return replicated{}, err
-	}
-	defer c.Close()
-	path := filepath.Join(t.TempDir(), "backup")
+// stateOf reads the state of the one node that c knows, by way of a backup in the file path.  With
+// events the node must also hand out those of durable topics, which are no part of the sum.
+func stateOf(ctx context.Context, c *naming.Client, path string, events bool) (replicated, error) {
 	f, err := os.Create(path)
 	if err != nil {
 		return replicated{}, err
 	}
-	if err := errors.Join(naming.Backup(t.Context(), c, f, true), f.Close()); err != nil {
+	if err := errors.Join(naming.Backup(ctx, c, f, events), f.Close()); err != nil {
 		return replicated{}, err
 	}
 	b, err := backups.Read(path)
@@ -57,7 +54,9 @@ func judgeStates(t *testing.T, c *spawn.Cluster) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 		states = states[:0]
 		for _, address := range c.Addresses() {
-			s, err := stateOf(t, address)
+			ns := connect(t, []string{address})
+			s, err := stateOf(t.Context(), ns, filepath.Join(t.TempDir(), "backup"), true)
+			ns.Close()
 			if err != nil {
 				t.Fatalf("state of %s: %v", address, err)
 			}
@@ -72,4 +71,135 @@ func judgeStates(t *testing.T, c *spawn.Cluster) {
 		return
 	}
 	t.Errorf("the nodes never stood at the same entry of the log: %v", states)
+}
+
+const (
+	// sampleBeat is the time between two samples of a node's state.
+	sampleBeat = 200 * time.Millisecond
+	// sampleRest is how many times as long as a sample took the next one waits at least.  States
+	// grow, and reading them must not take the processors from the nodes.
+	sampleRest = 3
+	// samplePatience bounds a sample of a node that hangs, is down or is cut off.
+	samplePatience = 2 * time.Second
+)
+
+// samples are states that nodes had while faults ran, and a judge of them.
+type samples struct {
+	stop func() // returns when no more samples come
+
+	mu       sync.Mutex        // guards what follows
+	first    map[uint64]sample // by the index of the log
+	taken    int
+	compared int // with one of another node
+	errs     []error
+}
+
+// sample is a state that a node had.
+type sample struct {
+	node int
+	replicated
+}
+
+// startSampling reads the states of all nodes again and again, until judge or the end of the test.
+func startSampling(t *testing.T, addresses []string) *samples {
+	ctx, cancel := context.WithCancel(t.Context())
+	var samplers sync.WaitGroup
+	s := &samples{first: map[uint64]sample{}, stop: func() { cancel(); samplers.Wait() }}
+	for node, address := range addresses {
+		path := filepath.Join(t.TempDir(), "backup")
+		samplers.Go(func() { s.run(ctx, t, node, address, path) })
+	}
+	t.Cleanup(s.stop)
+	return s
+}
+
+// run takes samples of one node until ctx ends.  Clients write all the time, so nodes stand at the
+// same entry of the log only if they are asked at the same moment: at a multiple of the beat.  A
+// sampler that rests doubles its beat, and so still meets the others.
+func (s *samples) run(ctx context.Context, t *testing.T, node int, address, path string) {
+	ns := connect(t, []string{address})
+	defer ns.Close()
+	for beat := sampleBeat; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Until(time.Now().Truncate(beat).Add(beat))):
+		}
+		start := time.Now()
+		reading, cancel := context.WithTimeout(ctx, samplePatience)
+		state, err := stateOf(reading, ns, path, false)
+		cancel()
+		if err != nil {
+			continue // a fault; judge fails if no samples are left to compare
+		}
+		s.add(sample{node, state})
+		for beat = sampleBeat; beat < min(sampleRest*time.Since(start), 4*sampleBeat); {
+			beat *= 2
+		}
+	}
+}
+
+// add compares a sample with the first one at the same entry of the log.
+func (s *samples) add(next sample) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.taken++
+	first, ok := s.first[next.index]
+	if !ok {
+		s.first[next.index] = next
+		return
+	}
+	if first.node != next.node {
+		s.compared++
+	}
+	if first.replicated != next.replicated {
+		s.errs = append(s.errs, fmt.Errorf("after entry %d of the log node%d has revision %d and sum %x, node%d revision %d and sum %x",
+			next.index, first.node+1, first.revision, first.sum, next.node+1, next.revision, next.sum))
+	}
+}
+
+// err tells of states that differ, or that no two nodes were compared.
+func (s *samples) err() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.compared == 0 {
+		return fmt.Errorf("no two nodes stood at the same entry of the log in %d samples: that judges nothing", s.taken)
+	}
+	return errors.Join(s.errs[:min(len(s.errs), 10)]...)
+}
+
+// judge ends the sampling, and judges.
+func (s *samples) judge(t *testing.T) {
+	t.Helper()
+	s.stop()
+	t.Logf("states: %d samples while faults ran, %d compared with those of another node", s.taken, s.compared)
+	if err := s.err(); err != nil {
+		t.Errorf("states: %v", err)
+	}
+}
+
+// TestSamples holds the judge itself to a few samples that it must tell apart.
+func TestSamples(t *testing.T) {
+	t.Parallel()
+	at := func(node int, index uint64, sum byte) sample {
+		return sample{node, replicated{index: index, sum: [sha256.Size]byte{sum}}}
+	}
+	for _, test := range []struct {
+		name    string
+		samples []sample
+		want    bool
+	}{
+		{"the same bytes", []sample{at(0, 1, 1), at(0, 2, 2), at(1, 1, 1)}, true},
+		{"other bytes", []sample{at(0, 1, 1), at(1, 1, 1), at(2, 1, 2)}, false},
+		{"never at the same entry", []sample{at(0, 1, 1), at(1, 2, 1)}, false},
+		{"one node alone", []sample{at(0, 1, 1), at(0, 1, 1)}, false},
+	} {
+		s := samples{first: map[uint64]sample{}}
+		for _, next := range test.samples {
+			s.add(next)
+		}
+		if err := s.err(); (err == nil) != test.want {
+			t.Errorf("%s: got %v, want success %t", test.name, err, test.want)
+		}
+	}
 }

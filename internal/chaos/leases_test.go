@@ -1,0 +1,303 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+const (
+	lessees   = 3 // clients with leases; each has one at a time
+	roomNames = 2
+	// roomTime is how long new leases go to the same room.  Porcupine checks each room by itself,
+	// so its work for a room does not grow with the length of the test.
+	roomTime = 5 * time.Second
+	// longTTL outlasts each test: these leases end only when they are revoked.  Leases that run out
+	// are those of [locks].
+	longTTL = 24 * time.Hour
+)
+
+// leaseAction is what a client does with a lease.
+type leaseAction string
+
+const (
+	grant        leaseAction = "grant"
+	revoke       leaseAction = "revoke"
+	registerKept leaseAction = "register" // overwrites; the lease keeps the name
+	lookupKept   leaseAction = "lookup"
+	tryLock      leaseAction = "try lock"
+	unlock       leaseAction = "unlock"
+)
+
+// leaseRequest is an operation in a room: a few names and one lock, and the leases that keep them.
+// No lease keeps anything in two rooms.
+type leaseRequest struct {
+	action leaseAction
+	room   int
+	lease  leaseID
+	name   int // below roomNames
+	port   int // what is registered, never the same twice and never 0
+}
+
+// leaseID is the nth lease of a client.  n begins at 1, so the zero value is no lease.
+type leaseID struct{ client, n int }
+
+// room is the state of leaseModel.
+type room struct {
+	leases [lessees]leaseID // that have not ended
+	names  [roomNames]keptName
+	holder leaseID // of the lock
+	fence  uint64  // the highest that a client was told
+}
+
+// keptName is what is registered; the zero value is nothing.
+type keptName struct {
+	port  int
+	lease leaseID
+}
+
+// leaseModel is what clients are promised of leases and locks.  A lease that ends takes its names
+// and its lock with it at one moment, and keeps nothing new.  A lock has one holder, whose fence is
+// higher than all before.  Operations of unknown outcome are treated as in [model].
+var leaseModel = porcupine.Model{
+	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
+		byRoom := map[int][]porcupine.Operation{}
+		for _, op := range history {
+			room := op.Input.(leaseRequest).room
+			byRoom[room] = append(byRoom[room], op)
+		}
+		return slices.Collect(maps.Values(byRoom))
+	},
+	Init: func() any { return room{} },
+	Step: func(state, input, output any) (bool, any) {
+		r, out := state.(room), output.(response)
+		ok := r.step(input.(leaseRequest), out)
+		return ok || out.unknown, r
+	},
+	DescribeOperation: model.DescribeOperation,
+}
+
+// step applies an operation, and reports whether out is the right answer to it.
+func (r *room) step(in leaseRequest, out response) bool {
+	lives := r.leases[in.lease.client] == in.lease
+	switch in.action {
+	case grant:
+		if !out.unknown { // else nobody has the id of the lease, and nobody can see it
+			r.leases[in.lease.client] = in.lease
+		}
+	case revoke:
+		if lives {
+			r.leases[in.lease.client] = leaseID{}
+		}
+		for i, name := range r.names {
+			if name.lease == in.lease {
+				r.names[i] = keptName{}
+			}
+		}
+		fallthrough
+	case unlock:
+		if r.holder == in.lease {
+			r.holder = leaseID{}
+		}
+	case registerKept:
+		if !lives {
+			return out.ended
+		}
+		r.names[in.name] = keptName{in.port, in.lease}
+	case lookupKept:
+		return out.port == r.names[in.name].port
+	case tryLock:
+		switch {
+		case !lives:
+			return out.ended
+		case r.holder == in.lease:
+			return out == response{fence: r.fence}
+		case r.holder != leaseID{}:
+			return out.refused
+		}
+		grows := out.fence > r.fence
+		r.holder, r.fence = in.lease, max(r.fence, out.fence)
+		return grows
+	}
+	return !out.ended
+}
+
+// leases is what clients did and saw that keep names and locks by leases.
+type leases struct {
+	history
+	locked, ended atomic.Int64 // how often a client got a lock, and was told that its lease had ended
+}
+
+// isEnough reports whether there are enough locks and revoked leases to judge.
+func (l *leases) isEnough() bool { return l.locked.Load() >= 5 && l.ended.Load() >= 5 }
+
+// lessee is a client with its latest lease.
+type lessee struct {
+	*leases
+	ns     *naming.Client
+	random *rand.Rand
+	pace   <-chan time.Time
+	calls  int
+
+	room  int
+	id    leaseID
+	lease *naming.Lease
+	lock  *naming.Lock // the latest that the lease got
+}
+
+// run uses one lease after the other until ctx ends, as one client.
+func (l *leases) run(ctx context.Context, t *testing.T, client int, addresses []string, random *rand.Rand) {
+	c := &lessee{leases: l, ns: connect(t, addresses), random: random, pace: time.Tick(20 * time.Millisecond)}
+	defer c.ns.Close()
+	for n := 1; ctx.Err() == nil; n++ {
+		c.room, c.id, c.lock = int(time.Since(l.start)/roomTime), leaseID{client, n}, nil
+		c.useLease(ctx, t)
+	}
+}
+
+// useLease gets a lease, works with it, revokes it, and tries whether it has ended.
+func (c *lessee) useLease(ctx context.Context, t *testing.T) {
+	if c.call(ctx, t, grant).unknown {
+		return
+	}
+	actions := []leaseAction{registerKept, lookupKept, lookupKept, tryLock}
+	for range c.random.IntN(12) {
+		action := actions[c.random.IntN(len(actions))]
+		if action == tryLock && c.lock != nil && c.random.IntN(3) > 0 {
+			action = unlock
+		}
+		out := c.call(ctx, t, action)
+		if action == tryLock && out.fence == 0 {
+			// A Lock that fails withdraws its claim, and does not tell what became of that.  The
+			// lease tries no more, so this matters only if the claim may have got the lock.
+			actions = actions[:len(actions)-1]
+			if out.unknown {
+				c.record(c.id.client, leaseRequest{action: unlock, room: c.room, lease: c.id}, func() response { return out })
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+	}
+	for c.call(ctx, t, revoke).unknown { // the model has one lease for each client
+		if ctx.Err() != nil {
+			return
+		}
+	}
+	if c.call(ctx, t, registerKept).ended {
+		c.ended.Add(1)
+	}
+	c.call(ctx, t, lookupKept)
+}
+
+// call runs and records an operation.  The end of ctx does not cut it short.
+func (c *lessee) call(ctx context.Context, t *testing.T, action leaseAction) response {
+	<-c.pace
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), chaosPatience)
+	defer cancel()
+	c.calls++
+	in := leaseRequest{action, c.room, c.id, c.random.IntN(roomNames), c.id.client*100_000_000 + c.calls}
+	return c.record(c.id.client, in, func() response { return c.do(ctx, t, in) })
+}
+
+// do runs one operation.
+func (c *lessee) do(ctx context.Context, t *testing.T, in leaseRequest) response {
+	name := fmt.Sprintf("chaos.room.%d.%d", in.room, in.name)
+	var err error
+	switch in.action {
+	case grant:
+		c.lease, err = c.ns.Grant(ctx, longTTL)
+	case revoke:
+		err = c.lease.Revoke(ctx)
+	case registerKept:
+		err = c.ns.Register(ctx, name, uriOf(in.port), naming.RegisterOptions{Lease: c.lease})
+	case lookupKept:
+		return do(ctx, t, c.ns, request{action: lookup, name: name, port: in.port})
+	case tryLock:
+		var lock *naming.Lock
+		if lock, err = c.ns.Lock(ctx, fmt.Sprint("chaos.room.", in.room), naming.LockOptions{Lease: c.lease, Wait: -1}); err == nil {
+			c.lock = lock
+			c.locked.Add(1)
+			return response{fence: lock.Fence}
+		}
+	case unlock:
+		err = c.lock.Unlock(ctx)
+	}
+	switch {
+	case err == nil:
+		return response{}
+	case errors.Is(err, naming.ErrLeaseEnded):
+		return response{ended: true}
+	case errors.Is(err, naming.ErrLocked):
+		return response{refused: true}
+	}
+	return response{unknown: true}
+}
+
+// TestLeaseModel holds the judge itself to a few histories that it must tell apart.  Each begins
+// with the grants of the leases a and b, and has one operation after the other.
+func TestLeaseModel(t *testing.T) {
+	t.Parallel()
+	type step struct {
+		action leaseAction
+		lease  leaseID
+		port   int
+		out    response
+	}
+	a, b := leaseID{0, 1}, leaseID{1, 1}
+	unknown, ended, refused := response{unknown: true}, response{ended: true}, response{refused: true}
+	registers := func(l leaseID, port int, out response) step { return step{registerKept, l, port, out} }
+	finds := func(port int) step { return step{lookupKept, b, 0, response{port: port}} }
+	locks := func(l leaseID, fence uint64) step { return step{tryLock, l, 0, response{fence: fence}} }
+	does := func(action leaseAction, l leaseID, out response) step { return step{action, l, 0, out} }
+	var ok response
+	for _, test := range []struct {
+		name  string
+		steps []step
+		want  bool
+	}{
+		{"a name goes with its lease", []step{registers(a, 1, ok), finds(1), does(revoke, a, ok), finds(0), registers(a, 2, ended)}, true},
+		{"a name outlives its lease", []step{registers(a, 1, ok), does(revoke, a, ok), finds(1)}, false},
+		{"a name goes with a lease that lost it", []step{registers(a, 1, ok), registers(b, 2, ok), does(revoke, a, ok), finds(0)}, false},
+		{"a revoked lease takes a name", []step{does(revoke, a, ok), registers(a, 1, ok)}, false},
+		{"a lease is lost", []step{registers(a, 1, ended)}, false},
+		{"unknown revocation seen later", []step{registers(a, 1, ok), does(revoke, a, unknown), finds(1), finds(0)}, true},
+		{"unknown revocation undone", []step{registers(a, 1, ok), does(revoke, a, unknown), finds(0), registers(a, 2, ok)}, false},
+		{"unknown registration after the revocation", []step{registers(a, 1, unknown), does(revoke, a, ok), finds(1)}, false},
+		{"unknown grant ends another lease", []step{does(grant, leaseID{0, 2}, unknown), registers(a, 1, ended)}, false},
+		{"a lock goes round", []step{locks(a, 5), locks(a, 5), does(tryLock, b, refused), does(unlock, a, ok), locks(b, 7)}, true},
+		{"a lock goes with its lease", []step{locks(a, 5), does(revoke, a, ok), locks(b, 7)}, true},
+		{"a lock outlives its lease", []step{locks(a, 5), does(revoke, a, ok), does(tryLock, b, refused)}, false},
+		{"the lock goes, and the name stays", []step{registers(a, 1, ok), locks(a, 5), does(revoke, a, unknown), locks(b, 7), finds(1)}, false},
+		{"two holders", []step{locks(a, 5), locks(b, 7)}, false},
+		{"unlocked by another", []step{locks(a, 5), does(unlock, b, ok), locks(b, 7)}, false},
+		{"the same fence again", []step{locks(a, 5), does(unlock, a, ok), locks(b, 5)}, false},
+		{"a holder gets another fence", []step{locks(a, 5), locks(a, 7)}, false},
+		{"a revoked lease gets the lock", []step{does(revoke, a, ok), locks(a, 5)}, false},
+		{"unknown claim holds", []step{does(tryLock, a, unknown), does(tryLock, b, refused)}, true},
+		{"unknown claim does not hold", []step{does(tryLock, a, unknown), locks(b, 5)}, true},
+	} {
+		var ops []porcupine.Operation
+		for i, s := range append([]step{does(grant, a, ok), does(grant, b, ok)}, test.steps...) {
+			op := porcupine.Operation{Input: leaseRequest{action: s.action, lease: s.lease, port: s.port}, Output: s.out, Call: int64(2 * i), Return: int64(2*i + 1)}
+			if s.out.unknown {
+				op.Return = math.MaxInt64
+			}
+			ops = append(ops, op)
+		}
+		if got := porcupine.CheckOperations(leaseModel, ops); got != test.want {
+			t.Errorf("%s: linearizable %t, want %t", test.name, got, test.want)
+		}
+	}
+}
