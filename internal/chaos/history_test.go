@@ -128,17 +128,17 @@ func (h *history) run(ctx context.Context, t *testing.T, client int, addresses [
 		if in.action == exchange {
 			in.seen = latest[in.name]
 		}
-		out := h.record(client, in, func() response { return do(context.WithoutCancel(ctx), t, ns, in) })
+		call := time.Since(h.start)
+		out := do(context.WithoutCancel(ctx), t, ns, in)
+		h.record(client, call, in, out)
 		if in.action == lookup && !out.unknown {
 			latest[in.name] = out.seen
 		}
 	}
 }
 
-// record runs an operation, and notes it with the times of its call and of its return.
-func (h *history) record(client int, in any, operation func() response) response {
-	call := time.Since(h.start)
-	out := operation()
+// record notes an operation that has just returned.  call is when it began, counted from h.start.
+func (h *history) record(client int, call time.Duration, in any, out response) {
 	ret := int64(time.Since(h.start))
 	if out.unknown {
 		ret = math.MaxInt64
@@ -146,7 +146,6 @@ func (h *history) record(client int, in any, operation func() response) response
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call), Output: out, Return: ret})
-	return out
 }
 
 // uriOf returns what is registered for a port, which goes into the object id, since ports are

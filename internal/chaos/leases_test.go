@@ -177,14 +177,8 @@ func (c *lessee) useLease(ctx context.Context, t *testing.T) {
 		if action == tryLock && c.lock != nil && c.random.IntN(3) > 0 {
 			action = unlock
 		}
-		out := c.call(ctx, t, action)
-		if action == tryLock && out.fence == 0 {
-			// A Lock that fails withdraws its claim, and does not tell what became of that.  The
-			// lease tries no more, so this matters only if the claim may have got the lock.
-			actions = actions[:len(actions)-1]
-			if out.unknown {
-				c.record(c.id.client, leaseRequest{action: unlock, room: c.room, lease: c.id}, func() response { return out })
-			}
+		if out := c.call(ctx, t, action); action == tryLock && out.fence == 0 {
+			actions = actions[:len(actions)-1] // the lease tries no more, see call
 		}
 		if ctx.Err() != nil {
 			return
@@ -208,7 +202,16 @@ func (c *lessee) call(ctx context.Context, t *testing.T, action leaseAction) res
 	defer cancel()
 	c.calls++
 	in := leaseRequest{action, c.room, c.id, c.random.IntN(roomNames), c.id.client*100_000_000 + c.calls}
-	return c.record(c.id.client, in, func() response { return c.do(ctx, t, in) })
+	call := time.Since(c.start)
+	out := c.do(ctx, t, in)
+	c.record(c.id.client, call, in, out)
+	// A Lock that fails also unlocks, and does not tell what became of that.  The lease tries no
+	// more then, so this matters only if it may have the lock.
+	if action == tryLock && out.unknown {
+		in.action = unlock
+		c.record(c.id.client, call, in, out)
+	}
+	return out
 }
 
 // do runs one operation.

@@ -113,6 +113,10 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 		}
 		w.strike(t, k)
 	}
+	// Whether two samples meet is a matter of chance, so a world that was short gets more faults.
+	for end := time.Now().Add(2 * chaosPatience); !states.hasCompared() && time.Now().Before(end); {
+		w.strike(t, kinds[w.random.IntN(len(kinds))])
+	}
 	states.judge(t)
 	w.goesOn(t, 100) // enough to judge
 	w.objects.judge(t)

@@ -129,6 +129,10 @@ func (s *samples) run(ctx context.Context, t *testing.T, node int, address, path
 		reading, cancel := context.WithTimeout(ctx, samplePatience)
 		state, err := stateOf(reading, ns, path, false)
 		cancel()
+		if errors.Is(err, backups.ErrUnusable) { // it came whole, so no fault explains that
+			t.Errorf("state of node%d: %v", node+1, err)
+			return
+		}
 		if err != nil {
 			continue // a fault; judge fails if no samples are left to compare
 		}
@@ -156,6 +160,13 @@ func (s *samples) add(next sample) {
 		s.errs = append(s.errs, fmt.Errorf("after entry %d of the log node%d has revision %d and sum %x, node%d revision %d and sum %x",
 			next.index, first.node+1, first.revision, first.sum, next.node+1, next.revision, next.sum))
 	}
+}
+
+// hasCompared reports whether two nodes were found at the same entry of the log.
+func (s *samples) hasCompared() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.compared > 0
 }
 
 // err tells of states that differ, or that no two nodes were compared.
