@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// listAttempts is how often [Client.List] begins a list that breaks off.
+// listAttempts is how often a client begins a list that breaks off before its caller has a part.
 const listAttempts = 3
 
 // List returns the names that q selects at one revision, in the order of the names.  An entry whose
@@ -120,18 +120,30 @@ func (l lister) whole(ctx context.Context) (iter.Seq2[string, Entry], error) {
 		if err == nil {
 			return func(yield func(string, Entry) bool) { eachEntry(blocks, yield, l.leftOut) }, nil
 		}
-		if !errors.Is(err, errBrokenOff) || attempt == listAttempts || ctx.Err() != nil {
+		if !mayBeginAnew(ctx, err, attempt) {
 			return nil, err
 		}
 	}
 }
 
+func mayBeginAnew(ctx context.Context, err error, attempt int) bool {
+	return errors.Is(err, errBrokenOff) && attempt < listAttempts && ctx.Err() == nil
+}
+
 // entries gets each page when the loop has come to it.
 func (l lister) entries(ctx context.Context) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		each := func(_ string, e Entry) bool { return yield(e, nil) }
-		if err := l.pages(ctx, func(page []string) bool { return eachEntry(page, each, l.leftOut) }); err != nil {
-			yield(Entry{}, err)
+		begun := false
+		each := func(_ string, e Entry) bool { begun = true; return yield(e, nil) }
+		for attempt := 1; ; attempt++ {
+			err := l.pages(ctx, func(page []string) bool { return eachEntry(page, each, l.leftOut) })
+			if err == nil {
+				return
+			}
+			if begun || !mayBeginAnew(ctx, err, attempt) {
+				yield(Entry{}, err)
+				return
+			}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -56,7 +57,7 @@ func startPaging(t *testing.T, s Store, sees func(name string) bool) *node {
 		opts.Guard = seeingGuard{sees: sees}
 	}
 	server := NewServer(s, opts)
-	server.pageBytes = 1
+	server.pager.pageBytes = 1
 	if _, err := d.Register(ObjectID, server.Servant(), expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
@@ -179,5 +180,48 @@ func TestListBeginsAnew(t *testing.T) {
 	}
 	if !slices.Equal(got, everyNth(1)) {
 		t.Errorf("got %d names, want %d in order", len(got), pagedNames)
+	}
+}
+
+// Entries begins anew, too, as long as its caller has got nothing.
+func TestEntriesBeginAnew(t *testing.T) {
+	t.Parallel()
+	store, _ := manyNames(t)
+	var asked atomic.Int64
+	c := newClient(t, ClientOptions{}, startPaging(t, store, func(name string) bool {
+		if name == "n0000" && asked.Add(1) == 2 { // the first time tells the node that the list is long
+			panic("a fault in the first page")
+		}
+		return true
+	}).address)
+	if got, err := namesAfter(c.Entries(t.Context(), Query{Prefix: "n"}), nil); err != nil || !slices.Equal(got, everyNth(1)) {
+		t.Errorf("got %d names, %v, want %d in order", len(got), err, pagedNames)
+	}
+}
+
+// Clients that do not go on with their lists hold a bounded number of pages.
+func TestLongListsAreBounded(t *testing.T) {
+	t.Parallel()
+	store, _ := manyNames(t)
+	c := newClient(t, ClientOptions{}, startPaging(t, store, nil).address)
+	begin := func() (stop func(), err error) {
+		next, stop := iter.Pull2(c.Entries(t.Context(), Query{}))
+		t.Cleanup(stop)
+		_, err, _ = next()
+		return stop, err
+	}
+	var stop func()
+	for i := range maxLongLists {
+		var err error
+		if stop, err = begin(); err != nil {
+			t.Fatalf("list %d: %v", i, err)
+		}
+	}
+	if _, err := begin(); !errors.Is(err, python.NamingError) {
+		t.Errorf("one list too many: got %v, want a NamingError", err)
+	}
+	stop()
+	if _, err := begin(); err != nil {
+		t.Errorf("after one has ended: %v", err)
 	}
 }

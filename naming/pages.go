@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -13,6 +14,16 @@ import (
 // stream of pages, each a list of blocks.  The stream holds one view of the registry, which never
 // changes, and makes a page only when the client asks for it.
 const pageBytes = 2 << 20
+
+// maxLongLists is how many lists a server sends in pages at a time.  Each of them holds a page and
+// a view for as long as its client takes.
+const maxLongLists = 64
+
+// pager is what the lists of a server share.
+type pager struct {
+	pageBytes int          // [pageBytes], but in tests
+	open      atomic.Int32 // lists that are being sent in pages
+}
 
 // paged marks a method that may answer with pages.  They are made after the method has returned,
 // and the guard needs its context for them.
@@ -30,16 +41,16 @@ type filter struct {
 }
 
 // answer returns the result of a method that lists.  All of names must have the prefix.
-func (s filter) answer(ctx context.Context, names iter.Seq[found], withTags any, pageBytes int) (any, error) {
+func (s filter) answer(ctx context.Context, names iter.Seq[found], withTags any, p *pager) (any, error) {
 	l := &listing{names: names, withTags: python.Truth(withTags), pyro4: isPyro4(ctx)}
 	if withTags == any(inBlocks) {
 		var first []string
-		last, err := s.paginate(names, pageBytes, func(page []string) bool { first = page; return false })
+		last, err := s.paginate(names, p.pageBytes, func(page []string) bool { first = page; return false })
 		if err != nil {
 			return nil, err
 		}
 		if first != nil {
-			return s.stream(names, pageBytes), nil // which makes the first page again
+			return s.stream(names, p), nil // which makes the first page again
 		}
 		l.names, l.blocks = foundIn(last), last
 	} else if s.pattern != nil || s.accept != nil || s.sees != nil {
@@ -94,9 +105,14 @@ func (s filter) paginate(names iter.Seq[found], pageBytes int, yield func(page [
 }
 
 // stream returns the item stream of the pages.
-func (s filter) stream(names iter.Seq[found], pageBytes int) iter.Seq2[any, error] {
+func (s filter) stream(names iter.Seq[found], p *pager) iter.Seq2[any, error] {
 	return func(yield func(any, error) bool) {
-		last, err := s.paginate(names, pageBytes, func(page []string) bool { return yield(page, nil) })
+		defer p.open.Add(-1)
+		if p.open.Add(1) > maxLongLists {
+			yield(nil, python.NamingError.New("this node sends %d long lists already: try again later", maxLongLists))
+			return
+		}
+		last, err := s.paginate(names, p.pageBytes, func(page []string) bool { return yield(page, nil) })
 		if err != nil || last != nil {
 			yield(last, err)
 		}

@@ -103,7 +103,7 @@ type Server struct {
 	journal     *journal
 	consistency Consistency
 	leader      func() string // may be nil
-	pageBytes   int           // [pageBytes], but in tests
+	pager       pager
 
 	draining context.Context // ends with Drain; no call runs in it
 	drain    context.CancelCauseFunc
@@ -118,7 +118,7 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	}
 	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: rights{opts.Guard}, log: log, journal: newJournal(log), consistency: opts.Consistency, leader: opts.Leader,
-		pageBytes: pageBytes, draining: draining, drain: drain,
+		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain,
 	}
 	server.router.Store(&opts.URI)
 	return server
@@ -580,7 +580,7 @@ func (s *Server) listed(ctx context.Context, withTags any, sel filter) (any, err
 	if sel.sees, err = s.guard.seen(ctx); err != nil {
 		return nil, err
 	}
-	return sel.answer(ctx, s.all(v, sel.prefix), withTags, s.pageBytes)
+	return sel.answer(ctx, s.all(v, sel.prefix), withTags, &s.pager)
 }
 
 func prefixArg(v any) (string, error) {

@@ -531,5 +531,5 @@ func (h historyServant) listAt(ctx context.Context, args []any) (any, error) {
 	if args[2] == any(inBlocks) {
 		withTags = inBlocks
 	}
-	return filter{sees: sees, accept: notOwn}.answer(ctx, h.all(past, prefix), withTags, h.pageBytes)
+	return filter{sees: sees, accept: notOwn}.answer(ctx, h.all(past, prefix), withTags, &h.pager)
 }
