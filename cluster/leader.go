@@ -173,8 +173,7 @@ func (l *leadership) handleReadIndex(ctx context.Context, v voucher, body []byte
 	return binary.AppendUvarint(nil, index), err
 }
 
-// handleNamed runs do, which removes a node or hands leadership to it, for a request whose body is
-// the node's id.
+// handleNamed runs do for a request whose body is an id: that of a node, or of a lease.
 func (l *leadership) handleNamed(ctx context.Context, body []byte,
 	do func(*term, context.Context, string) error) error {
 	id, err := parseString(body)

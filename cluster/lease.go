@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
 // renew renews leases, and then confirms that this node still leads.  So whoever leads next begins
@@ -72,7 +74,8 @@ func (n *Node) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 	defer cancel()
 	var answer []byte
 	err := n.forward.retry(ctx, func(ctx context.Context) (err error) {
-		answer, err = n.forward.onLeader(ctx, requestTimeLeft, []byte(id), func(ctx context.Context, t *term) ([]byte, error) { return t.timeLeft(ctx, id) })
+		local := func(ctx context.Context, t *term) ([]byte, error) { return t.timeLeft(ctx, id) }
+		answer, err = n.forward.onLeader(ctx, requestTimeLeft, fields.AppendString(nil, id), local)
 		return err
 	})
 	if errors.Is(err, errAnswer) {
@@ -80,4 +83,13 @@ func (n *Node) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 	}
 	left, malformed := parseUint(answer)
 	return time.Duration(left), cmp.Or(err, malformed)
+}
+
+// handleTimeLeft tells a follower the time left of a lease.
+func (l *leadership) handleTimeLeft(ctx context.Context, body []byte) (answer []byte, err error) {
+	err = l.handleNamed(ctx, body, func(t *term, ctx context.Context, id string) (err error) {
+		answer, err = t.timeLeft(ctx, id)
+		return err
+	})
+	return answer, err
 }

@@ -288,11 +288,7 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 			return n.leadership.handleRenew(ctx, voucher{}, body)
 		},
 		requestTimeLeft: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
-			t, err := n.leadership.awaitTerm(ctx)
-			if err != nil {
-				return nil, err
-			}
-			return t.timeLeft(ctx, string(body))
+			return n.leadership.handleTimeLeft(ctx, body)
 		},
 		requestVouched: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
 			return n.leadership.handleVouched(ctx, from, body)
