@@ -142,9 +142,10 @@ func (c *turn) startOneway(call *servedCall, o *object, r python.Request, done f
 	}
 	d, client, taken := c.d, c.share, c.taken // c may serve another call then
 	c.taken = 0
-	call.beside = true
-	call.observation = call.observation.detach()
-	run := func() {
+	call.beside, call.observation = true, call.observation.detach()
+	d.running.Add(1)
+	d.workers.Go(func() {
+		defer d.running.Done()
 		defer place.End()
 		defer client.GiveMemory(taken)
 		defer call.observation.report(0)
@@ -163,8 +164,7 @@ func (c *turn) startOneway(call *servedCall, o *object, r python.Request, done f
 			call.observation.ends(CallException)
 			d.logUnseen(call, err)
 		}
-	}
-	d.running.Go(func() { d.inside(run) })
+	})
 	return true
 }
 
