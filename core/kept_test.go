@@ -143,12 +143,12 @@ func TestResolveCallOnItsWay(t *testing.T) {
 				return noticed{nc, wrote}, err
 			}
 			p := proxyFor(t, behind, opts)
-			for range 2 { // the valve reads already when it is closed, and so passes on a last message
+			for range 2 {
 				if err := p.Call(t.Context(), "pay", nil); err != nil {
 					t.Fatal(err)
 				}
-				v.set(true)
 			}
+			v.set(true)
 			<-wrote // of the calls before
 			id := giveUp(t, p, "pay", func() { <-wrote })
 			wantUnresolved(t, "on its way", proxyFor(t, uri, ProxyOptions{}).Resolve(t.Context(), id, nil), CallNotExecuted, true)

@@ -226,12 +226,13 @@ func (v *valve) set(closed bool) {
 
 func (v *valve) passes(r io.Reader) io.Reader {
 	return readerFunc(func(p []byte) (int, error) {
+		n, err := r.Read(p)
 		v.mu.Lock()
+		defer v.mu.Unlock()
 		for v.closed {
 			v.open.Wait()
 		}
-		v.mu.Unlock()
-		return r.Read(p)
+		return n, err
 	})
 }
 
