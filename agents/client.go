@@ -91,9 +91,9 @@ func (c Client) ask(ctx context.Context, id, method string, out any, args ...any
 		if err != nil {
 			return err
 		}
-		uri, err := c.hostOf(ctx, a)
+		host, err := c.Names.Lookup(ctx, a.At)
 		if err == nil {
-			p := core.NewProxy(uri, c.Proxy)
+			p := core.NewProxy(host.URI, c.Proxy)
 			err = p.Call(ctx, method, out, args...)
 			_ = p.Close() // always nil
 		}
@@ -105,21 +105,4 @@ func (c Client) ask(ctx context.Context, id, method string, out any, args ...any
 			return fmt.Errorf("agents: %s() of %s: %w", method, id, err)
 		}
 	}
-}
-
-// hostOf returns a host that can speak for an agent: its host, or any if it has ended and its host
-// has died.
-func (c Client) hostOf(ctx context.Context, a Agent) (python.URI, error) {
-	e, err := c.Names.Lookup(ctx, a.At)
-	if err == nil || !a.Status.isFinal() || !errors.Is(err, naming.ErrUnknownName) {
-		return e.URI, err
-	}
-	hosts, err := c.Names.List(ctx, naming.Query{All: []string{hostTag}})
-	if err != nil {
-		return python.URI{}, err
-	}
-	for _, e := range hosts {
-		return e.URI, nil
-	}
-	return python.URI{}, naming.ErrUnknownName
 }

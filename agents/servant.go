@@ -270,7 +270,10 @@ func (h *Host) lastState(ctx context.Context, e naming.Entry, forget bool) (any,
 		return nil, err
 	}
 	if forget {
-		if _, err := h.forget(ctx, strings.TrimPrefix(e.Name, prefix), e.Revision); err != nil {
+		id := strings.TrimPrefix(e.Name, prefix)
+		if _, err := h.forget(ctx, id, e.Revision); errors.Is(err, naming.ErrConflict) {
+			return nil, errMoved(id) // a host has just taken it over, or forgotten it
+		} else if err != nil {
 			return nil, err
 		}
 	}

@@ -34,30 +34,6 @@ func (t *tenure) sweepAlways(ctx context.Context) error {
 	}
 }
 
-// findOrphans takes the agents whose hosts have been gone for a while: others may not know their
-// signers.
-func (t *tenure) findOrphans(ctx context.Context) error {
-	entries, err := t.names.List(ctx, naming.Query{All: []string{agentTag}})
-	if err != nil {
-		return err
-	}
-	for name, e := range entries {
-		r, err := parseRecord(e.Tags)
-		if err != nil || r.Status.isFinal() {
-			continue
-		}
-		t.mu.Lock()
-		_, lives := t.sites[r.at]
-		t.mu.Unlock()
-		if !lives {
-			if err := t.adoptOne(ctx, strings.TrimPrefix(name, prefix), r.at); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // needed is the first event of each topic that an agent needs.
 type needed struct{ code, state uint64 }
 

@@ -208,11 +208,26 @@ func (t *tenure) followHosts(ctx context.Context) error {
 // A while later it looks for agents whose hosts are gone: those that were to take them may have
 // died, too, or there was none.
 func (t *tenure) inherit(ctx context.Context, from string) {
-	t.adopt(ctx, from)
-	sleep(ctx, t.opts.TTL)
-	if err := t.findOrphans(ctx); err != nil && ctx.Err() == nil {
-		t.opts.Logger.Warn("agents of a host that has died may be taken over later", slog.String("host", from), slog.Any("error", err))
+	warn := func(err error) {
+		if err != nil && ctx.Err() == nil {
+			t.opts.Logger.Warn("agents of a host that has died may be taken over later", slog.String("host", from), slog.Any("error", err))
+		}
 	}
+	warn(t.adopt(ctx, atTag+from, func(a Agent) bool { return from == t.name || t.isMine(a.ID) }))
+	sleep(ctx, t.opts.TTL)
+	warn(t.findOrphans(ctx))
+}
+
+// findOrphans takes the agents whose hosts have been gone for a while: others may not know their
+// signers.  It also takes those that the name of this host had before, and that inherit has missed.
+func (t *tenure) findOrphans(ctx context.Context) error {
+	return t.adopt(ctx, agentTag, func(a Agent) bool {
+		if a.At == t.name {
+			return t.resident(a.ID) == nil
+		}
+		_, lives := t.siteOf(a.At)
+		return !lives
+	})
 }
 
 // readHosts reads which hosts there are, and returns a revision after which changes are to be
@@ -259,34 +274,40 @@ func (t *tenure) isMine(id string) bool {
 // adoptAtOnce is how many agents are taken over at the same time.
 const adoptAtOnce = 32
 
-// adopt takes over agents of a host that has died: all if it had the name of this one, or else
-// those that are for this host to take.
-func (t *tenure) adopt(ctx context.Context, from string) {
-	entries, err := t.names.List(ctx, naming.Query{All: []string{atTag + from}})
+// adopt takes over the agents with a tag that are wanted.  Those that have ended come last.  They
+// do not run again, but their names must lead to a host that can tell their states.
+func (t *tenure) adopt(ctx context.Context, tag string, isWanted func(Agent) bool) error {
+	entries, err := t.names.List(ctx, naming.Query{All: []string{tag}})
 	if err != nil {
-		t.opts.Logger.Warn("the agents of a host that has died are taken over later", slog.String("host", from), slog.Any("error", err))
-		return
+		return err
+	}
+	var alive, ended []Agent
+	for _, e := range entries {
+		switch a, err := agentOf(e); {
+		case err != nil || !isWanted(a):
+		case !a.Status.isFinal():
+			alive = append(alive, a)
+		case a.At != t.name || e.URI != t.uri:
+			ended = append(ended, a)
+		}
 	}
 	var some sync.WaitGroup
 	room := make(chan struct{}, adoptAtOnce)
-	for name := range entries {
-		id := strings.TrimPrefix(name, prefix)
-		if from != t.name && !t.isMine(id) {
-			continue
-		}
+	for _, a := range append(alive, ended...) {
 		room <- struct{}{}
 		some.Go(func() {
 			defer func() { <-room }()
-			if err := t.adoptOne(ctx, id, from); err != nil && ctx.Err() == nil {
-				t.opts.Logger.Warn("an agent is taken over later", slog.String("agent", id), slog.Any("error", err))
+			if err := t.adoptOne(ctx, a.ID, a.At); err != nil && ctx.Err() == nil {
+				t.opts.Logger.Warn("an agent is taken over later", slog.String("agent", a.ID), slog.Any("error", err))
 			}
 		})
 	}
 	some.Wait()
+	return nil
 }
 
-// adoptOne takes over an agent, if it is still where it was.  It begins to run when the watch tells
-// of it.
+// adoptOne takes over an agent, if it is still where it was.  Unless it has ended, it begins to run
+// when the watch tells of it.
 func (t *tenure) adoptOne(ctx context.Context, id, from string) error {
 	e, err := t.names.Lookup(ctx, prefix+id)
 	if errors.Is(err, naming.ErrUnknownName) {
@@ -299,13 +320,17 @@ func (t *tenure) adoptOne(ctx context.Context, id, from string) error {
 	if err != nil {
 		return err
 	}
-	if r.at != from || r.Status.isFinal() || from == t.name && e.Revision > t.revision || t.opts.Signers[r.Signer] == nil {
+	if r.at != from || from == t.name && e.Revision > t.revision {
 		return nil
 	}
 	r.at = t.name
-	r.Tries++
-	if r.Tries > maxTries {
-		r.Status, r.Reason = Failed, fmt.Sprintf("%d hosts died while they ran it from the same state", maxTries)
+	if !r.Status.isFinal() {
+		if t.opts.Signers[r.Signer] == nil {
+			return nil
+		}
+		if r.Tries++; r.Tries > maxTries {
+			r.Status, r.Reason = Failed, fmt.Sprintf("%d hosts died while they ran it from the same state", maxTries)
+		}
 	}
 	var take naming.Transaction
 	take.If(t.name, t.revision)

@@ -3,6 +3,7 @@
     python collect.py collector.signed.wasm 20 site.a site.b site.c
 """
 import collections
+import contextlib
 import sys
 import time
 
@@ -11,6 +12,8 @@ import Pyro5.errors
 
 module, count, sites = sys.argv[1], int(sys.argv[2]), sys.argv[3:]
 ROUNDS = 4
+PATIENCE = 120  # seconds
+Pyro5.config.COMMTIMEOUT = PATIENCE
 
 
 def send(number):
@@ -22,12 +25,17 @@ def send(number):
 
 
 def ask(agent, method, *args):
-    """Calls the host of an agent, wherever that is by now."""
+    """Calls the host of an agent, wherever that is by now.  Raises NamingError if there is no such agent."""
+    deadline = time.monotonic() + PATIENCE
     while True:
+        with Pyro5.api.locate_ns() as names:
+            uri = names.lookup("agent." + agent)  # the name of an agent leads to its host
         try:
-            with Pyro5.api.Proxy("PYRONAME:agent." + agent) as host:  # the name of an agent leads to its host
+            with Pyro5.api.Proxy(uri) as host:
                 return getattr(host, method)(agent, *args)
-        except (Pyro5.errors.NamingError, Pyro5.errors.CommunicationError):
+        except (Pyro5.errors.NamingError, Pyro5.errors.CommunicationError) as e:
+            if time.monotonic() > deadline:
+                raise TimeoutError(f"no host answers for the agent {agent}") from e
             time.sleep(0.2)  # it is on its way, or its host has died
 
 
@@ -36,7 +44,8 @@ print("sent", len(agents), "agents", flush=True)
 things = collections.Counter()
 for agent in agents:
     things.update(ask(agent, "call", "things"))  # waits until the agent has come to rest
-    ask(agent, "end")
+    with contextlib.suppress(Pyro5.errors.NamingError):  # a host has ended it, and died before it could say so
+        ask(agent, "end")
 
 taken = 0
 for site in sites:

@@ -16,22 +16,22 @@ GOOS=wasip1 GOARCH=wasm go build -o "$dir/collector.wasm" ./examples/agents/coll
 PATH=$dir:$PATH
 export PCLUSTER_NS="localhost:$port" PYRO_NS_HOST=localhost PYRO_NS_PORT="$port"
 
-# start runs a program in the background until it has printed a line that begins with a word.
+# start runs a program in the background until it has printed a line that matches a pattern.
 start() {
-	name=$1 word=$2
+	name=$1 pattern=$2
 	shift 2
 	: >"$dir/$name.log"
 	"$@" >"$dir/$name.log" 2>&1 &
 	echo $! >"$dir/$name.pid"
-	until grep -q "^$word" "$dir/$name.log"; do
+	until grep -q "$pattern" "$dir/$name.log"; do
 		kill -0 $! 2>/dev/null || { cat "$dir/$name.log" >&2; exit 1; }
 		sleep 0.1
 	done
 }
-host() { start "$1" serving pyro-cluster agent host "$1" --signers "$dir/joe.pub" --ttl 2s; }
+host() { start "$1" 'the host runs agents' pyro-cluster agent host "$1" --signers "$dir/joe.pub" --ttl 2s; }
 
-start cluster ready pyro-cluster dev --port "$port"
-start stock serving stock site.a site.b site.c
+start cluster ^ready pyro-cluster dev --port "$port"
+start stock ^serving stock site.a site.b site.c
 (cd "$dir" && pyro-cluster agent keygen joe)
 for site in site.a site.b site.c; do host $site; done
 pyro-cluster agent sign "$dir/collector.wasm" --key "$dir/joe.key" --may 'call:stock.*' --out "$dir/collector.signed.wasm"
@@ -53,6 +53,6 @@ for site in site.b site.c; do
 done
 code=0
 wait $collect || code=$?
-tail -n 1 "$dir/collect.log"
+tail -n +2 "$dir/collect.log"
 [ $code = 0 ] && echo "ok:      each agent has what it was sent for"
 exit $code
