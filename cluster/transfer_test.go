@@ -200,6 +200,35 @@ func TestPrepare(t *testing.T) {
 	eventually(t, "all are in the next term", reserved)
 }
 
+// The node that is to lead next connects to the others while the leader still takes writes.
+func TestSuccessorDialsAhead(t *testing.T) {
+	t.Parallel()
+	var dials [3]atomic.Int64
+	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+		o.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			dials[i].Add(1)
+			return new(net.Dialer).DialContext(ctx, network, address)
+		}
+	})
+	leader := leaderOf(t, nodes...)
+	next := others(nodes, leader)[0]
+	term, err := leader.leadership.term()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dialed := &dials[slices.Index(nodes, next)]
+	dialed.Store(0)
+	eventually(t, "the successor dials", func() error {
+		if term.prepare(t.Context(), next.ID()); dialed.Load() == 0 {
+			return errors.New("it has not")
+		}
+		return nil
+	})
+	if !term.leads() {
+		t.Error("the leader was deposed")
+	}
+}
+
 // A transfer that is refused reserves no term, by which a node would depose the leader after its
 // next start.
 func TestRefusedTransferKeepsTerm(t *testing.T) {
