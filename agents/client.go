@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -101,7 +102,7 @@ func (c Client) ask(ctx context.Context, id, method string, out any, args ...any
 		if err == nil || !isElsewhere && core.OutcomeOf(err) != core.CallNotExecuted {
 			return err
 		}
-		if sleep(ctx, lookAgain); ctx.Err() != nil {
+		if !patience.Pause(ctx, lookAgain) {
 			return fmt.Errorf("agents: %s() of %s: %w", method, id, err)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // queue decides when agents run.  Some run at the same time.  A signer has half of the places at
@@ -53,7 +55,7 @@ func (q *queue) enter(ctx context.Context, signer string) (leave func(), err err
 // pace waits until the agents of a signer may cause the next write to the name server.
 func (q *queue) pace(ctx context.Context, signer string) *share {
 	s, begin := q.reserve(signer, time.Now())
-	sleep(ctx, time.Until(begin))
+	patience.Pause(ctx, time.Until(begin))
 	return s
 }
 
@@ -96,16 +98,4 @@ func (q *queue) countLine(signer string, now time.Time) int {
 	}
 	s.lines++
 	return s.lines
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

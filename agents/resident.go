@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/sandbox"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -113,7 +114,7 @@ func (t *tenure) live(ctx, visits context.Context, r *resident) {
 			asked.finish(nil, python.RuntimeError.New("the host could not run the agent: %v", err))
 			if ctx.Err() == nil {
 				t.opts.Logger.Warn("an agent is run again", slog.String("agent", r.id), slog.Any("error", err))
-				sleep(ctx, pause)
+				patience.Pause(ctx, pause)
 				pause = min(2*pause, maxRetryPause)
 			}
 			continue
@@ -148,7 +149,7 @@ func (t *tenure) fetchState(ctx context.Context, r *resident) (err error) {
 			return nil
 		}
 		t.opts.Logger.Warn("the state of an agent cannot be read", slog.String("agent", r.id), slog.Any("error", err))
-		sleep(ctx, pause)
+		patience.Pause(ctx, pause)
 	}
 	return context.Cause(ctx)
 }
@@ -274,7 +275,7 @@ func (t *tenure) commit(ctx context.Context, r *resident, next record, state []b
 			return err
 		default:
 			t.opts.Logger.Warn("the state of an agent is not saved yet", slog.String("agent", r.id), slog.Any("error", err))
-			sleep(ctx, pause)
+			patience.Pause(ctx, pause)
 		}
 	}
 }

@@ -177,7 +177,7 @@ func (c *confirmer) awaitPledges(ctx context.Context) bool {
 		if left <= 0 {
 			return true
 		}
-		if !await.Pause(ctx, left) {
+		if !patience.Pause(ctx, left) {
 			return false
 		}
 	}

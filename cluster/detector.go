@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
@@ -75,7 +76,7 @@ func (d *detector) run(ctx context.Context) {
 
 // findFirst returns when this node has heard of a leader since it was opened, and has one elected.
 func (d *detector) findFirst(ctx context.Context) {
-	for wait := 10 * time.Millisecond; d.watch.seen.Load() == 0 && await.Pause(ctx, wait); wait = min(2*wait, d.timing.election) {
+	for wait := 10 * time.Millisecond; d.watch.seen.Load() == 0 && patience.Pause(ctx, wait); wait = min(2*wait, d.timing.election) {
 		d.replace(ctx, peer{}, "nobody has led since it was started")
 	}
 }
@@ -92,7 +93,7 @@ func (d *detector) watchProcess(ctx context.Context, leader peer) {
 		if d.refuses(ctx, leader) {
 			d.replace(ctx, leader, "its port refuses")
 		}
-		if !await.Pause(ctx, wait) {
+		if !patience.Pause(ctx, wait) {
 			return
 		}
 	}

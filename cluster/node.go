@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
@@ -22,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/sessions"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // Node is a running node.  Its methods are safe for concurrent use.
@@ -164,7 +164,7 @@ func (n *Node) startRaft() (err error) {
 		configured: n.members.addressOf,
 		overlooked: n.members.overlooked,
 		patient:    n.leadership.leads,
-		wait:       func() bool { return await.Pause(n.ctx, 50*time.Millisecond) },
+		wait:       func() bool { return patience.Pause(n.ctx, 50*time.Millisecond) },
 		ctx:        n.ctx,
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,

@@ -12,11 +12,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // namedTransport is raft's transport, with seven additions.
@@ -135,7 +135,7 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 				continue
 			}
 			holding.Go(func() {
-				await.Pause(ctx, t.pledge.Left())
+				patience.Pause(ctx, t.pledge.Left())
 				select {
 				case held <- rpc:
 				case <-ctx.Done():
@@ -294,7 +294,7 @@ func (t *namedTransport) appendEntries(id raft.ServerID, a raft.ServerAddress,
 func (t *namedTransport) RequestVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	// Raft is in the new term, so that this node gives its old leader no further pledge.
-	if !await.Pause(t.ctx, t.pledge.Left()) {
+	if !patience.Pause(t.ctx, t.pledge.Left()) {
 		return context.Cause(t.ctx)
 	}
 	return pastPool(func() error { return t.NetworkTransport.RequestVote(id, t.named(id, a), req, resp) })

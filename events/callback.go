@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // callback is a callback subscriber of the cluster, as this node knows it. The router's lock guards
@@ -83,7 +84,7 @@ func (c *callbacks) follow(begin func()) {
 		if err == nil {
 			break
 		}
-		if !pause(c.ctx, callbackRetry) {
+		if !patience.Pause(c.ctx, callbackRetry) {
 			return
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 	"github.com/pyro-cluster/pyro-cluster/internal/session"
 )
 
@@ -175,7 +176,7 @@ type backoff time.Duration
 func (b *backoff) pause(ctx context.Context) bool {
 	d := max(time.Duration(*b), nodePause)
 	*b = backoff(min(2*d, maxPause))
-	return pause(ctx, d/2+mathrand.N(d/2))
+	return patience.Pause(ctx, d/2+mathrand.N(d/2))
 }
 
 // Close ends all subscriptions, and the calls under way. What PublishAsync left in the buffer is

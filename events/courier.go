@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -134,7 +135,7 @@ func (cs *couriers) start(id cursorID, topic uint64, x *fsm.Cursor) {
 		defer stop()
 		defer c.proxy.Close()
 		defer c.Close()
-		if pause(ctx, time.Until(begin)) {
+		if patience.Pause(ctx, time.Until(begin)) {
 			c.run(ctx)
 		}
 	})
@@ -151,7 +152,7 @@ func (c *courier) run(ctx context.Context) {
 		case errors.Is(err, errElsewhere) || isRefused(err):
 			return
 		case err != nil:
-			pause(ctx, callbackRetry)
+			patience.Pause(ctx, callbackRetry)
 		}
 		for i := range events {
 			c.extend(c.member, []fsm.Range{{First: events[i].Number, Last: events[len(events)-1].Number}})
@@ -193,7 +194,7 @@ func (c *courier) deliver(ctx context.Context, e *fsm.Event) bool {
 			_, _ = c.cursors.run(ctx, removal(c.id)) // or the next courier does it
 			return false
 		}
-		if !pause(ctx, wait) {
+		if !patience.Pause(ctx, wait) {
 			return false
 		}
 		err = nil
@@ -239,7 +240,7 @@ func (c *courier) confirm(ctx context.Context) bool {
 	for !c.leased() {
 		start := time.Now()
 		if _, err := c.cluster.LeaseView(ctx); err != nil {
-			if !pause(ctx, callbackRetry) {
+			if !patience.Pause(ctx, callbackRetry) {
 				return false
 			}
 			continue
@@ -264,7 +265,7 @@ func (c *courier) settle(ctx context.Context) {
 			if err == nil || isRefused(err) {
 				break
 			}
-			if !pause(ctx, callbackRetry) {
+			if !patience.Pause(ctx, callbackRetry) {
 				// Another node leads by now, perhaps. It need not deliver them again.
 				last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastAck)
 				_ = c.acknowledge(last, c.id, rangesOf(numbers))

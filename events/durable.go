@@ -58,7 +58,7 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	ctx, cancel := patience.Limit(ctx, applyTimeout)
 	defer cancel()
 	r, err := d.cluster.Apply(ctx, c)
-	for waited := time.Duration(0); err == nil && r.Code == fsm.FormatNeeded && waited < formatWindow && pause(ctx, formatPoll); waited += formatPoll {
+	for waited := time.Duration(0); err == nil && r.Code == fsm.FormatNeeded && waited < formatWindow && patience.Pause(ctx, formatPoll); waited += formatPoll {
 		r, err = d.cluster.Apply(ctx, c)
 	}
 	if err != nil {

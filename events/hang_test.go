@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // hangListener is a network that carries nothing any more once frozen is closed, as that of a
@@ -73,7 +74,7 @@ func TestPublishAtNodeThatHangs(t *testing.T) {
 					close(hang.frozen)
 					<-hang.thawed
 				} else {
-					pause(ctx, silenceTimeout+time.Second) // as with a slow subscriber of the policy block
+					patience.Pause(ctx, silenceTimeout+time.Second) // as with a slow subscriber of the policy block
 				}
 				return nil, nil
 			}

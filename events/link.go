@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -121,7 +122,7 @@ func (l *link) transfer(ctx context.Context, body []byte) (peerAnswer, error) {
 			return answer, nil
 		}
 		abandoned := ps.failed(l.peer, err)
-		if !pause(ctx, retryPause) {
+		if !patience.Pause(ctx, retryPause) {
 			return peerAnswer{}, context.Cause(ctx)
 		}
 		if abandoned {

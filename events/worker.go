@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -40,7 +41,7 @@ func (w *worker) run() {
 	defer w.calling.Store(false)
 	defer w.queue.discard(dropGone)
 	defer w.proxy.Close()
-	if !pause(w.ctx, time.Until(w.begin)) {
+	if !patience.Pause(w.ctx, time.Until(w.begin)) {
 		return
 	}
 	var one [1]*routed
@@ -85,7 +86,7 @@ func (e *Event) dict() (map[string]any, error) {
 // it may not have.
 func (w *worker) deliver(e *routed, missed loss) bool {
 	may, err := w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
-	for err != nil && pause(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
+	for err != nil && patience.Pause(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
 		may, err = w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
 	}
 	if !may {
@@ -123,7 +124,7 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 		if !again {
 			return delivered
 		}
-		if !pause(w.ctx, wait) {
+		if !patience.Pause(w.ctx, wait) {
 			return false
 		}
 	}
@@ -163,7 +164,7 @@ func (w *worker) confirm() bool {
 		view, err := w.cluster.View(ctx)
 		cancel()
 		if err != nil {
-			if !pause(w.ctx, callbackRetry) {
+			if !patience.Pause(w.ctx, callbackRetry) {
 				return false
 			}
 			continue
@@ -184,7 +185,7 @@ func (w *worker) confirm() bool {
 // drained returns when nothing is left to deliver, or ctx ends.
 func (w *worker) drained(ctx context.Context) {
 	for w.queue.waiting() > 0 || w.calling.Load() {
-		if !pause(ctx, 5*time.Millisecond) {
+		if !patience.Pause(ctx, 5*time.Millisecond) {
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -47,7 +48,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		<-ctx.Done()
 	}
 	since := map[string]time.Time{} // since when servers are out of reach, by location
-	for wait(ctx, max(run.Every, MinAutoclean)) {
+	for patience.Pause(ctx, max(run.Every, MinAutoclean)) {
 		if !run.Leader.IsLeader() {
 			clear(since)
 			continue

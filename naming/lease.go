@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -304,7 +305,7 @@ func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func
 			switch {
 			case err == nil:
 				c.client.opts.Logger.Warn("a lease was lost: what it kept was registered anew")
-			case errors.Is(err, core.ErrClosed) || !wait(life, keepPause):
+			case errors.Is(err, core.ErrClosed) || !patience.Pause(life, keepPause):
 				return
 			default:
 				c.client.opts.Logger.Warn("a lease was lost, and what it kept is not registered yet", slog.Any("error", err))

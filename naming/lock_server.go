@@ -8,6 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // lockPause is the least time between two looks at a lock.  Each change of any name wakes all who
@@ -68,8 +69,8 @@ func (s lockServant) lock(ctx context.Context, args []any) (any, error) {
 }
 
 // awaitLock waits until a claim holds its lock.
-func (s lockServant) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, patience time.Duration, stay bool) (any, error) {
-	waiting, cancel := s.waiting(ctx, patience)
+func (s lockServant) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wait time.Duration, stay bool) (any, error) {
+	waiting, cancel := s.waiting(ctx, wait)
 	defer cancel()
 	for {
 		claim, ok := claimOf(v, c.Name, c.Lease.ID)
@@ -82,7 +83,7 @@ func (s lockServant) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command,
 		next, err := s.store.Next(waiting, v.Revision())
 		if err == nil {
 			v = next
-			wait(waiting, lockPause)
+			patience.Pause(waiting, lockPause)
 			continue
 		}
 		switch {

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -172,7 +173,7 @@ func (r *proberRun) round(ctx context.Context) {
 			r.Logger.LogAttrs(ctx, slog.LevelWarn, "no probing: the registry cannot be read", slog.Any("error", err))
 		}
 		r.forget()
-		wait(ctx, time.Until(start.Add(r.Interval)))
+		patience.Pause(ctx, time.Until(start.Add(r.Interval)))
 		return
 	}
 	r.judgeSilent(ctx)
@@ -181,14 +182,14 @@ func (r *proberRun) round(ctx context.Context) {
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 	for i, s := range servers {
 		due := start.Add(length * time.Duration(i) / time.Duration(len(servers)))
-		if !wait(ctx, time.Until(due)) || !r.Leader.IsLeader() {
+		if !patience.Pause(ctx, time.Until(due)) || !r.Leader.IsLeader() {
 			return
 		}
 		if !r.start(ctx, s) {
 			return
 		}
 	}
-	wait(ctx, time.Until(start.Add(length)))
+	patience.Pause(ctx, time.Until(start.Add(length)))
 }
 
 // refresh reads the registry.  What is known of a server is kept as long as it has a member.

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // maxReaped bounds how many members leave by one command.
@@ -49,7 +50,7 @@ func (r *Reaper) Run(ctx context.Context) error {
 	if run.After <= 0 {
 		<-ctx.Done()
 	}
-	for pause := min(max(run.After/10, time.Second), time.Minute); wait(ctx, pause); {
+	for pause := min(max(run.After/10, time.Second), time.Minute); patience.Pause(ctx, pause); {
 		if !run.Leader.IsLeader() {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // patiently repeats f while the name it asks for is unknown, for as long as LookupDelay says
@@ -23,24 +24,12 @@ func (c *Client) patiently(ctx context.Context, f func() error) error {
 	deadline := time.Now().Add(c.opts.LookupDelay)
 	pause := max(200*time.Millisecond, c.opts.LookupDelay/5)
 	for errors.Is(err, ErrUnknownName) && time.Now().Before(deadline) {
-		if !wait(ctx, min(pause, time.Until(deadline))) {
+		if !patience.Pause(ctx, min(pause, time.Until(deadline))) {
 			return err
 		}
 		err = f()
 	}
 	return err
-}
-
-// wait reports whether d passed before ctx ended.
-func wait(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // Group returns the members of a group; a plain name is a group of one, and [EventsID] that of all
@@ -66,7 +55,7 @@ func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (f
 	var answer groupAnswer
 	err := withMeaning(c.watches.Call(ctx, "members_after", &answer, name, version, watchWait.Seconds()))
 	if errors.Is(err, python.AttributeError) { // a stock name server
-		wait(ctx, watchWait)
+		patience.Pause(ctx, watchWait)
 		return c.single(ctx, name)
 	}
 	if err != nil {

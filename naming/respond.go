@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -40,7 +41,7 @@ func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready fun
 			return fmt.Errorf("naming: respond: %w", err)
 		}
 		if err != nil {
-			wait(ctx, respondPause) // a socket that keeps failing must not take a processor
+			patience.Pause(ctx, respondPause) // a socket that keeps failing must not take a processor
 			continue
 		}
 		if string(buf[:n]) != broadcastRequest || !ready() {

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // A watch has no state at the server.  The client asks for the changes after a revision, and the
@@ -99,7 +100,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 					c.opts.Logger.Warn("no node answers a watch of names, which waits for one", slog.Any("error", err))
 				}
 				silent, err = true, nil
-				wait(ctx, watchPause)
+				patience.Pause(ctx, watchPause)
 				continue
 			}
 			if err != nil {

@@ -1,4 +1,5 @@
-// Package patience bounds how long a call may wait, at no cost for a call that does not wait.
+// Package patience bounds how long a call may wait, at no cost for a call that does not wait.  It
+// also has the pause between two attempts.
 package patience
 
 import (
@@ -92,4 +93,17 @@ func (p *patience) Value(key any) any {
 		return timed.Value(key)
 	}
 	return p.Context.Value(key)
+}
+
+// Pause waits for d, or until ctx ends.  It returns false if ctx has ended.
+func Pause(ctx context.Context, d time.Duration) bool {
+	if d > 0 {
+		timer := time.NewTimer(d)
+		defer timer.Stop()
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err() == nil
 }

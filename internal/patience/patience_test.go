@@ -62,3 +62,25 @@ func TestDeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestPause(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		for _, step := range []struct {
+			pause, took time.Duration
+			want        bool
+		}{
+			{-time.Second, 0, true},
+			{time.Second, time.Second, true},
+			{time.Hour, 2 * time.Second, false},
+			{0, 0, false},
+		} {
+			start := time.Now()
+			if got := Pause(ctx, step.pause); got != step.want || time.Since(start) != step.took {
+				t.Errorf("pause of %v: got %t after %v, want %t after %v", step.pause, got, time.Since(start), step.want, step.took)
+			}
+		}
+	})
+}

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // undoTimeout bounds how long undoing may take after the run has ended.
@@ -74,24 +76,12 @@ func (r *runner) follow(running, undoing context.Context, rounds []round) {
 		for n < len(rounds) && rounds[n].at == rounds[0].at {
 			n++
 		}
-		if !wait(running, time.Until(start.Add(rounds[0].at))) {
+		if !patience.Pause(running, time.Until(start.Add(rounds[0].at))) {
 			return
 		}
 		due := rounds[:n]
 		r.active.Go(func() { r.apply(running, undoing, due) })
 		rounds = rounds[n:]
-	}
-}
-
-// wait reports whether d has passed before ctx ended.
-func wait(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -150,7 +140,7 @@ func (r *runner) rng(f round) *rand.Rand {
 // outlast waits until a fault is over, and undoes it.
 func (r *runner) outlast(running, undoing context.Context, l life) {
 	if l.spec.Duration > 0 {
-		wait(running, l.spec.Duration)
+		patience.Pause(running, l.spec.Duration)
 	} else {
 		<-running.Done()
 	}

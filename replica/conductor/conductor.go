@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -136,7 +137,7 @@ func (c *conductor) run() {
 // begin writes into the log that this conductor works.
 func (c *conductor) begin() {
 	for {
-		if _, err := c.append(c.ctx, c.object, numbersRecord(recordBegin, c.id)); err == nil || !pause(c.ctx, retryPause) {
+		if _, err := c.append(c.ctx, c.object, numbersRecord(recordBegin, c.id)); err == nil || !patience.Pause(c.ctx, retryPause) {
 			return
 		}
 	}
@@ -518,7 +519,7 @@ func (c *conductor) blame(to *call) {
 	c.mu.Unlock()
 	for hopeless {
 		_, err := c.append(c.ctx, c.object, numbersRecord(recordSkip, c.id, to.number))
-		if err == nil || !pause(c.ctx, retryPause) {
+		if err == nil || !patience.Pause(c.ctx, retryPause) {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // maxFlying is how many requests a member may have that it has not answered.
@@ -177,7 +178,7 @@ func (f *fence) pass(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !pause(ctx, askPause) {
+		if !patience.Pause(ctx, askPause) {
 			return context.Cause(ctx)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -86,7 +87,7 @@ func (m *member) run() {
 		if time.Since(began) > maxRetry {
 			wait = retryPause
 		}
-		if !pause(m.ctx, wait) {
+		if !patience.Pause(m.ctx, wait) {
 			return
 		}
 	}
@@ -179,7 +180,7 @@ func (m *member) awaitState() error {
 // if no call takes longer than half of it, a call that was left behind has ended.
 func (m *member) catchUp(l *line) error {
 	for wait := settleTime; ; {
-		if !pause(m.ctx, wait) {
+		if !patience.Pause(m.ctx, wait) {
 			return context.Cause(m.ctx)
 		}
 		answers, slowest, err := m.repeat(l)

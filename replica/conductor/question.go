@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -108,7 +109,7 @@ func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
 		case time.Since(contact) > leaderPatience, s.patience.Err() != nil:
 			return nil, python.ConnectionClosedError.New("no node leads")
 		default:
-			if !pause(ctx, askPause) {
+			if !patience.Pause(ctx, askPause) {
 				return nil, context.Cause(ctx)
 			}
 		}

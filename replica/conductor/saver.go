@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // A checkpoint is made when members have worked for saveAfter since the last one, and saveShare
@@ -59,7 +60,7 @@ type saver struct {
 func (s *saver) run() {
 	var took, comparing time.Duration // that the last checkpoint, and the last comparison took
 	var compared time.Time
-	for pause(s.ctx, savePoll) {
+	for patience.Pause(s.ctx, savePoll) {
 		s.conductor.mu.Lock()
 		begun, state, fresh := s.begun > 0, s.state, 0
 		for i := len(s.calls) - 1; state != nil && i >= 0 && s.calls[i].number > state.through; i-- {
@@ -88,7 +89,7 @@ func (s *saver) run() {
 		s.mu.Unlock()
 		if err != nil && s.ctx.Err() == nil {
 			s.log.Warn("conductor: save the state", "object", s.object, "error", err)
-			pause(s.ctx, saveRetry)
+			patience.Pause(s.ctx, saveRetry)
 		}
 	}
 }

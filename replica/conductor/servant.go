@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // ObjectID is the id of the object that each node has for those who make replicated objects.
@@ -168,7 +169,7 @@ func (s *Service) awaitStep(ctx context.Context, name string, d *Definition) (st
 		case ctx.Err() == nil || last.Object == "":
 			return "", closed(err)
 		}
-		if !pause(ctx, 4*askPause) {
+		if !patience.Pause(ctx, 4*askPause) {
 			return "", notBegun(name, d, &last)
 		}
 	}

@@ -192,15 +192,3 @@ func (s *Service) appenderTo(object string) *appender {
 func unknownObject(object string) error {
 	return python.NamingError.New("%s is no replicated object", object)
 }
-
-// pause waits; false means that ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

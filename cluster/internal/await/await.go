@@ -49,18 +49,6 @@ func Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	return ctx.Err() == nil
 }
 
-// Pause waits for exactly d.  It returns false at once if ctx ends before.
-func Pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
 // Gather calls f for all items at once, and once for equal ones.  When all calls have returned it
 // returns the results of those without an error.
 func Gather[K comparable, T any](items []K, f func(K) (T, error)) []T {

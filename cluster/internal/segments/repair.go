@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -50,7 +51,7 @@ func (r *Repairer) Run(ctx context.Context) {
 	for wait := repairAgain; ; {
 		// What this node seems to lack may have been removed by entries that it is to apply again.
 		if r.CatchUp(ctx) != nil {
-			if !pause(ctx, time.Second) {
+			if !patience.Pause(ctx, time.Second) {
 				return
 			}
 			continue
@@ -313,14 +314,4 @@ func (r *Repairer) Missing() (wanted, lost int) {
 		}
 	}
 	return wanted, lost
-}
-
-// pause waits for d.  It returns false at once if ctx ends before.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
