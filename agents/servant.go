@@ -35,12 +35,13 @@ func (h *Host) Object() *expose.Servant {
 	}}
 }
 
-// now returns the tenure, or an error that sends callers to another time.
+// now returns the tenure.  A host without one has neither its name nor agents, so the error is that
+// after which callers look a name up again.
 func (h *Host) now() (*tenure, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.tenure == nil {
-		return nil, python.RuntimeError.New("the host %s has no lease now: try again", h.name)
+		return nil, python.NamingError.New("the host %s has no lease now: try again", h.name)
 	}
 	return h.tenure, nil
 }

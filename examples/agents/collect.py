@@ -14,6 +14,7 @@ module, count, sites = sys.argv[1], int(sys.argv[2]), sys.argv[3:]
 ROUNDS = 4
 PATIENCE = 120  # seconds
 Pyro5.config.COMMTIMEOUT = PATIENCE
+Pyro5.config.NS_LOOKUP_DELAY = 10  # a host that has stalled is without its name for a moment
 
 
 def send(number):

@@ -24,8 +24,9 @@ type localHost struct {
 	topics  *events.Client
 }
 
-// serveHost returns a host that takes agents.  It ends with the test.
-func (w *world) serveHost(t *testing.T, opts agents.Options) localHost {
+// serveHost returns a host that takes agents, when it has those with the ids.  It ends with the
+// test.
+func (w *world) serveHost(t *testing.T, opts agents.Options, ids ...string) localHost {
 	t.Helper()
 	topics, err := events.NewClient(w.Addresses(), events.ClientOptions{})
 	if err != nil {
@@ -60,7 +61,7 @@ func (w *world) serveHost(t *testing.T, opts agents.Options) localHost {
 		<-served
 	})
 	h := localHost{host.Object().Methods, topics}
-	h.awaitAgents(t)
+	h.awaitAgents(t, ids...)
 	return h
 }
 
