@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
@@ -66,10 +67,11 @@ esac
 func TestFaultExec(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	port, err := freePort()
+	port, claim, err := spawn.ClaimPort()
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { claim.Close() })
 	steer := filepath.Join(dir, "steer")
 	if err := os.WriteFile(steer, fmt.Appendf(nil, script, pyroCluster(t)), 0o700); err != nil {
 		t.Fatal(err)

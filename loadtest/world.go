@@ -3,6 +3,7 @@ package loadtest
 import (
 	"context"
 	"errors"
+	"io"
 	"iter"
 	"net"
 	"os"
@@ -42,7 +43,8 @@ type world struct {
 type server struct {
 	name    string
 	python  bool
-	port    int // chosen at its first start and kept
+	port    int       // chosen at its first start and kept
+	claim   io.Closer // of the port
 	process *spawn.Process
 	link    *link.Proxy // in front of it; nil without faults of connections
 }
@@ -61,7 +63,9 @@ func startWorld(ctx context.Context, cfg *Config) (*world, error) {
 	if cfg.linkFaults() {
 		w.nodes.Front = w.frontNode
 	}
-	if err := w.nodes.Start(ctx, cfg.spawn.Nodes); err != nil {
+	starting, cancel := context.WithTimeout(ctx, 4*startTimeout) // nodes also have to find each other
+	defer cancel()
+	if err := w.nodes.Start(starting, cfg.spawn.Nodes); err != nil {
 		return w, err
 	}
 	if err := writeScript(w.script()); err != nil {
@@ -138,11 +142,10 @@ func nodeName(i int) string { return prefixNode + strconv.Itoa(i+1) }
 // startServer starts an object server and waits until it serves.
 func (w *world) startServer(ctx context.Context, s *server) error {
 	if s.port == 0 {
-		port, err := freePort()
-		if err != nil {
+		var err error
+		if s.port, s.claim, err = spawn.ClaimPort(); err != nil {
 			return err
 		}
-		s.port = port
 	}
 	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port))
 	if s.link == nil && w.cfg.linkFaults() {
@@ -196,17 +199,6 @@ func (w *world) pythonCommand(s *server, advertise string) *exec.Cmd {
 	return cmd
 }
 
-// freePort finds a port that is free now, for a server that has to have the same one after a
-// restart.
-func freePort() (int, error) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return 0, err
-	}
-	defer ln.Close()
-	return ln.Addr().(*net.TCPAddr).Port, nil
-}
-
 // reference is the address of the group.
 func (w *world) reference() python.Reference {
 	return python.Reference{Protocol: "PYRONAME", Object: spawnedGroup}
@@ -251,6 +243,9 @@ func (w *world) close() error {
 	for _, s := range w.servers {
 		if s.link != nil {
 			errs = append(errs, s.link.Close())
+		}
+		if s.claim != nil {
+			errs = append(errs, s.claim.Close())
 		}
 	}
 	for _, l := range w.nodeLink {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -52,7 +53,7 @@ func (c *Cluster) Start(ctx context.Context, size int) error {
 		for i := range size {
 			c.hosts = append(c.hosts, fmt.Sprintf("127.0.0.%d", i+1))
 		}
-		if c.port, c.claim, err = claimPorts(c.hosts, func() int { return rand.IntN(portBlocks) }); err != nil {
+		if c.port, c.claim, err = claimPorts(c.hosts, anyBlock); err != nil {
 			return err
 		}
 	}
@@ -216,6 +217,14 @@ const (
 	blockPorts = 5
 	portBlocks = 1400
 )
+
+// ClaimPort returns a port of 127.0.0.1 for a server that has to have the same one after a restart.
+// Until claim is closed no cluster takes it, and the kernel does not give it to clients.
+func ClaimPort() (port int, claim io.Closer, err error) {
+	return claimPorts([]string{"127.0.0.1"}, anyBlock)
+}
+
+func anyBlock() int { return rand.IntN(portBlocks) }
 
 // claimPorts finds a block whose ports are free on all hosts, and returns the first.  Nodes listen
 // only a while later, and not while they are down.  So claim listens on the last port meanwhile,

@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -29,11 +28,12 @@ func tell(ctx context.Context, s *stage.Stage) error {
 	}
 	var sites [2]string
 	for i := range sites {
-		address, err := freeAddress()
+		port, claim, err := spawn.ClaimPort() // a site has the same one when it starts again
 		if err != nil {
 			return err
 		}
-		sites[i] = address
+		defer claim.Close()
+		sites[i] = fmt.Sprint("127.0.0.1:", port)
 	}
 	archived := filepath.Join(s.Dir, "archive")
 	var started []*stage.Program
@@ -120,13 +120,4 @@ func tell(ctx context.Context, s *stage.Stage) error {
 	}
 	s.Promise("each picture was on the web within a minute", tooLate)
 	return nil
-}
-
-// freeAddress returns an address for a web site, which has the same one when it starts again.
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "localhost:0")
-	if err != nil {
-		return "", err
-	}
-	return l.Addr().String(), l.Close()
 }
