@@ -4,7 +4,6 @@ It prints four reports per second: calls made, calls failed, longest time withou
 """
 import json
 import signal
-import sys
 import time
 
 import Pyro5.api
@@ -13,14 +12,21 @@ import Pyro5.errors
 Pyro5.api.config.MAX_RETRIES = 2
 Pyro5.api.config.COMMTIMEOUT = 2.0
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+
+def stop(*_):
+    global working
+    working = False
+
+
+working = True
+signal.signal(signal.SIGTERM, stop)
 calls = failed = 0
 errors = {}
 gap = 0.0
 member = ""
 last_good = last_report = time.monotonic()
 proxy = Pyro5.api.Proxy("PYRONAME:jokegen")
-while True:
+while working:
     calls += 1
     try:
         member = proxy.joke("Irmen").removeprefix("Sorry Irmen, ").split()[0]

@@ -52,9 +52,16 @@ calculator._pyroTimeout = 2  # then it hangs, and another calculator is asked
 book = Pyro5.api.Proxy("PYRONAME:book")
 mine = ask(book, "desk", name)  # what this desktop had when it was switched off
 
-going_home = threading.Event()
-signal.signal(signal.SIGTERM, lambda *_: going_home.set())
-while not going_home.wait(random.uniform(0.1, 0.5)):
+
+def go_home(*_):
+    global working
+    working = False
+
+
+working = True
+signal.signal(signal.SIGTERM, go_home)
+while working:
+    time.sleep(random.uniform(0.1, 0.5))
     began = time.monotonic()
     company, spread = random.choice(list(screen.spreads().items()))
     amount = random.randint(-10, 10) * 1_000_000

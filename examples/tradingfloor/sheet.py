@@ -6,7 +6,6 @@ It needs no Pyro.  The addresses are those of gateways; the next one is asked wh
 """
 import signal
 import sys
-import threading
 import time
 import urllib.parse
 import urllib.request
@@ -27,9 +26,15 @@ def cell(method, **parameters):
             time.sleep(0.1)
 
 
-closed = threading.Event()
-signal.signal(signal.SIGTERM, lambda *_: closed.set())
-while not closed.wait(0.2):
+def close(*_):
+    global is_open
+    is_open = False
+
+
+is_open = True
+signal.signal(signal.SIGTERM, close)
+while is_open:
+    time.sleep(0.2)
     began = time.monotonic()
     for company in ["Alpha", "Beta", "Gamma & Sons"]:
         spread = float(cell("spread", company=company))

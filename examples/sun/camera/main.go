@@ -36,20 +36,24 @@ func run(ctx context.Context) error {
 		return err
 	}
 	fmt.Println("serving pictures, the next one is", topic.Last+1)
+	// After a signal there is some time left to learn whether the last picture is in the topic.
+	appending, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	context.AfterFunc(ctx, func() { time.AfterFunc(5*time.Second, cancel) })
 	tick := time.NewTicker(*every)
 	defer tick.Stop()
-	for next := topic.Last + 1; ; next++ {
+	for next := topic.Last + 1; ctx.Err() == nil; next++ {
 		picture := sun.RawPicture{Taken: time.Now(), Pixels: sun.Expose(next)}
 		// Appends it once, even if a node dies meanwhile.  A second camera would get a
 		// ConflictError.
-		if _, err := client.AppendAt(ctx, sun.Raw, next, events.NewEvent{Message: picture}); err != nil {
+		if _, err := client.AppendAt(appending, sun.Raw, next, events.NewEvent{Message: picture}); err != nil {
 			return err
 		}
 		fmt.Println("took picture", next)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return nil
 		}
 	}
+	return nil
 }
