@@ -2,6 +2,7 @@ package naming
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -90,6 +91,14 @@ func withMeaning(err error) error {
 		if strings.HasPrefix(e.Text(), m.prefix) {
 			return &nameError{e, m.meaning}
 		}
+	}
+	return err
+}
+
+// oldIfUnknown makes [ErrOldNodes] of the answer of a node that lacks the method that was called.
+func oldIfUnknown(err error) error {
+	if errors.Is(err, python.AttributeError) {
+		return fmt.Errorf("%w: update all nodes (%w)", ErrOldNodes, err)
 	}
 	return err
 }

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
@@ -61,10 +60,7 @@ func (c *Coordinator) Grant(ctx context.Context, ttl time.Duration) (*Lease, err
 	l := &Lease{id: rand.Text(), ttl: ttl, client: c.client}
 	l.life, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
 	sent := time.Now() // the name server begins to count later
-	err := c.client.write(ctx, "grant", nil, ttl.Seconds(), l.id)
-	if errors.Is(err, python.AttributeError) {
-		err = fmt.Errorf("%w: %w", ErrOldNodes, err)
-	}
+	err := oldIfUnknown(c.client.write(ctx, "grant", nil, ttl.Seconds(), l.id))
 	if err == nil {
 		err = c.leases.add(l, sent)
 	}
@@ -83,10 +79,8 @@ func (c *Coordinator) Grant(ctx context.Context, ttl time.Duration) (*Lease, err
 func (c *Coordinator) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 	var seconds *float64
 	switch err := c.client.read(ctx, "time_left", &seconds, id); {
-	case errors.Is(err, python.AttributeError):
-		return 0, fmt.Errorf("%w: %w", ErrOldNodes, err)
 	case err != nil:
-		return 0, err
+		return 0, oldIfUnknown(err)
 	case seconds == nil:
 		return 0, fmt.Errorf("%w: %s", ErrLeaseEnded, id)
 	}

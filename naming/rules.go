@@ -24,7 +24,7 @@ type Rules struct {
 func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 	var parts []any
 	if err := o.client.read(ctx, "rules", &parts); err != nil {
-		return Rules{}, err
+		return Rules{}, oldIfUnknown(err)
 	}
 	var r Rules
 	var seconds float64
@@ -44,9 +44,12 @@ func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 
 // SetRules replaces the rules of the cluster.  An empty text brings back the default.  If revision
 // is not 0, and not that of the present rules, the error is [ErrConflict].  Rules that would take
-// the right to change them from the caller are refused.
+// the right to change them from the caller are refused.  The error is [ErrOldNodes] if a node of
+// the cluster does not know rules yet.
 func (o *Operator) SetRules(ctx context.Context, text string, revision uint64) error {
-	return o.client.session.Change(ctx, func(ctx context.Context) error { return o.client.read(ctx, "set_rules", nil, text, revision) })
+	return oldIfUnknown(o.client.session.Change(ctx, func(ctx context.Context) error {
+		return o.client.read(ctx, "set_rules", nil, text, revision)
+	}))
 }
 
 // Explain returns what the rules say about an action of this program, and who the cluster takes it
@@ -55,7 +58,7 @@ func (o *Operator) SetRules(ctx context.Context, text string, revision uint64) e
 func (o *Operator) Explain(ctx context.Context, action, name string) (allowed bool, reason string, err error) {
 	var parts []any
 	if err := o.client.read(ctx, "explain", &parts, action, name); err != nil {
-		return false, "", err
+		return false, "", oldIfUnknown(err)
 	}
 	if len(parts) != 2 {
 		return false, "", python.ProtocolError.New("%d parts of an explanation, want 2", len(parts))
