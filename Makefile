@@ -116,6 +116,11 @@ test-million: ## a node loads a million names, is killed, and lists them in boun
 	go vet -tags million ./internal/chaos
 	go test -tags million -count=1 -timeout 5m -v -run TestMillionNames ./internal/chaos
 
+.PHONY: test-upgrade
+test-upgrade: ## nodes of the previous format are updated one by one while a client writes, needs the history of git
+	go vet -tags upgrade ./internal/chaos
+	go test -tags upgrade -count=1 -timeout 10m -v -run TestUpgrade ./internal/chaos
+
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
 	$(NAMESPACE) --net go test -tags machines -count=1 -timeout 5m ./internal/machines

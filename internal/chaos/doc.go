@@ -32,6 +32,11 @@
 //
 // has a node load a million names, and list them after it was killed, in bounded memory.
 //
+//	make test-upgrade
+//
+// builds the last program of the previous format from the history of git, and updates three of its
+// nodes one after the other while a client writes.
+//
 // With -chaos.machines, as "make chaos" has it, each node has a machine and a disk of its own (see
 // packages machines and powercut).  Then there are two more lists of kinds: partitions of the
 // network (partitions), and cuts of the power (powerCuts), which TestPowerCut repeats.
