@@ -15,9 +15,11 @@
 // clients saw in bin/chaos.  SEED=n begins with the same faults again.  A new kind of fault is a
 // line in kinds.
 //
-// Porcupine judges what clients saw of names and compare-and-set (model), and of leases and locks
-// (leaseModel).  Watches, and locks whose leases run out, have judges of their own.  The states of
-// the nodes are compared byte by byte while the faults run (samples), and after the last one.
+// Porcupine judges what clients saw of names and compare-and-set (model) together with the changes
+// of those names that watchers got (watchedModel), and what clients saw of leases and locks
+// (leaseModel).  Judges written by hand check that all watchers got the same, the order of changes
+// across names, the changes of all other names, and locks whose leases run out.  The states of the
+// nodes are compared byte by byte while the faults run (samples), and after the last one.
 //
 //	go test -v -timeout 0 -run TestReplicas ./internal/chaos -chaos.duration 30m
 //

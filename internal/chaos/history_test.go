@@ -28,8 +28,14 @@ const (
 	lookup
 	remove
 	exchange // registers if the client's last lookup of the name still holds: compare-and-set
-	actions  // how many there are
+	actions  // how many of them clients choose from
+
+	hear    // watchedModel: a watcher has got a change
+	hearAll // watchedModel: the watchers have got all changes
 )
+
+// judgedPrefix begins the names that the clients of a history work on, and no others.
+const judgedPrefix = "chaos.name."
 
 // request is an operation on one name; port is what is registered, never the same twice and never
 // 0.
@@ -37,7 +43,8 @@ type request struct {
 	action action
 	name   string
 	port   int
-	seen   seen // exchange: what the last lookup found
+	seen   seen // exchange: what the last lookup found; hear: the change
+	nth    int  // watchedModel: counts a name's changes, or its removes of unknown outcome, from 1
 }
 
 // seen is what a lookup has found: a port, and the revision at which it was registered; 0 if there
@@ -124,7 +131,7 @@ func (h *history) run(ctx context.Context, t *testing.T, client int, addresses [
 			return
 		case <-pace.C:
 		}
-		in := request{action(random.IntN(int(actions))), fmt.Sprintf("chaos.%d", random.IntN(6)), client*100_000_000 + n, seen{}}
+		in := request{action: action(random.IntN(int(actions))), name: fmt.Sprint(judgedPrefix, random.IntN(6)), port: client*100_000_000 + n}
 		if in.action == exchange {
 			in.seen = latest[in.name]
 		}
@@ -200,6 +207,25 @@ func (h *history) judge(t *testing.T, model porcupine.Model) {
 	t.Helper()
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.mustSufficeLocked(t)
+	mustBeLinearizable(t, model, h.ops)
+}
+
+// judgeWatched checks that the history and the changes that watchers got fit one linearization.  It
+// adds the changes to the history, so that keep writes them too.
+func (h *history) judgeWatched(t *testing.T, changes []heard) {
+	t.Helper()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mustSufficeLocked(t)
+	var watched porcupine.Model
+	watched, h.ops = watchedModel(h.ops, changes)
+	mustBeLinearizable(t, watched, h.ops)
+}
+
+// mustSufficeLocked checks that enough operations have a known outcome.
+func (h *history) mustSufficeLocked(t *testing.T) {
+	t.Helper()
 	unknown := 0
 	for _, op := range h.ops {
 		if op.Output.(response).unknown {
@@ -210,13 +236,14 @@ func (h *history) judge(t *testing.T, model porcupine.Model) {
 	if len(h.ops) == 0 || unknown > len(h.ops)/10 {
 		t.Errorf("%s: %d operations, %d of them unknown: that judges nothing", h.name, len(h.ops), unknown)
 	}
-	mustBeLinearizable(t, model, h.ops)
 }
 
 // mustBeLinearizable checks a history; one that is not linearizable is kept as a picture.
 func mustBeLinearizable(t *testing.T, model porcupine.Model, ops []porcupine.Operation) {
 	t.Helper()
+	start := time.Now()
 	result, info := porcupine.CheckOperationsVerbose(model, ops, time.Minute)
+	t.Logf("Porcupine took %v for %d operations", time.Since(start).Round(time.Millisecond), len(ops))
 	if result == porcupine.Ok {
 		return
 	}

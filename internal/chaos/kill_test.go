@@ -295,7 +295,7 @@ func startClients(t *testing.T, c *spawn.Cluster, seed uint64) *trial {
 	tr := &trial{Cluster: c, history: history{name: "history", start: time.Now()}, ledger: ledger{gaps: newGaps(), names: map[string]python.URI{}}, locks: newLocks(), durable: newDurables(t, c.Addresses())}
 	tr.leases.history = history{name: "leases", start: time.Now()}
 	tr.ns = connect(t, tr.Addresses())
-	tr.watches = startWatches(t, tr.ns, tr.Addresses())
+	tr.watches = startWatches(t, tr.ns, tr.Addresses(), tr.history.start)
 	ctx, cancel := context.WithCancel(t.Context())
 	tr.cancel = cancel
 	for i := range 4 {
@@ -348,7 +348,6 @@ func (tr *trial) judge(t *testing.T) {
 	tr.cancel()
 	tr.clients.Wait()
 	tr.ledger.audit(t, tr.Cluster)
-	tr.history.judge(t, model)
 	tr.leases.judge(t, leaseModel)
 	tr.locks.judge(t)
 	tr.durable.judge(t, tr.Cluster)

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
+	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -18,11 +19,19 @@ const watchers = 2
 // watches is what programs saw that followed all changes from the same revision on, and a judge of
 // it.
 type watches struct {
-	after uint64
-	first map[string]string // the URI of each name at that revision
-	seen  [watchers][]naming.Change
-	errs  [watchers]error
-	wg    sync.WaitGroup
+	start  time.Time // of the clients' history
+	after  uint64
+	first  map[string]string // the URI of each name at that revision
+	seen   [watchers][]heard
+	errs   [watchers]error
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// heard is a change that a watcher got.
+type heard struct {
+	naming.Change
+	at time.Duration // when the watcher had it, counted from the start of the clients' history
 }
 
 // lastChange is the name whose registration ends a watch.
@@ -39,7 +48,7 @@ func urisOf(entries iter.Seq2[string, naming.Entry]) map[string]string {
 }
 
 // startWatches begins to follow the changes after the present revision.
-func startWatches(t *testing.T, ns *naming.Client, nodes []string) *watches {
+func startWatches(t *testing.T, ns *naming.Client, nodes []string, start time.Time) *watches {
 	t.Helper()
 	after, err := ns.Revision(t.Context())
 	if err != nil {
@@ -49,8 +58,8 @@ func startWatches(t *testing.T, ns *naming.Client, nodes []string) *watches {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &watches{after: after, first: urisOf(entries)}
 	ctx, cancel := context.WithCancel(context.Background())
+	w := &watches{start: start, after: after, first: urisOf(entries), cancel: cancel}
 	for i := range watchers {
 		w.wg.Go(func() { w.errs[i] = w.run(ctx, t, i, nodes) })
 	}
@@ -73,7 +82,7 @@ func (w *watches) run(ctx context.Context, t *testing.T, i int, nodes []string) 
 				break
 			}
 			c.Tags = nil // some are large
-			w.seen[i] = append(w.seen[i], c)
+			w.seen[i] = append(w.seen[i], heard{c, time.Since(w.start)})
 			if after = c.Revision; c.Name == lastChange {
 				return nil
 			}
@@ -82,15 +91,22 @@ func (w *watches) run(ctx context.Context, t *testing.T, i int, nodes []string) 
 	return ctx.Err()
 }
 
-// judge makes the last change, after all clients have ended.  Each watch must have all changes once
-// and in their order.  So the changes must lead to the names that there are now, and what a lookup
-// has found must have been registered at the revision that the lookup told.
+// judge makes the last change, after all clients have ended.  All watchers must have got the same
+// changes.  Porcupine judges those of the names in h together with h, and judgeWatch the rest.
 func (w *watches) judge(t *testing.T, ns *naming.Client, h *history) {
 	t.Helper()
 	if err := ns.Register(t.Context(), lastChange, uriOf(0), naming.RegisterOptions{}); err != nil {
 		t.Fatal(err)
 	}
+	defer time.AfterFunc(chaosPatience, w.cancel).Stop()
 	w.wg.Wait()
+	changes, err := w.agreed()
+	if err != nil {
+		t.Error(err)
+		h.judge(t, model) // tells whether more than the watches went wrong
+		return
+	}
+	t.Logf("watches: %d changes after revision %d", len(changes), w.after)
 	entries, err := ns.List(t.Context(), naming.Query{})
 	if err != nil {
 		t.Fatal(err)
@@ -103,26 +119,46 @@ func (w *watches) judge(t *testing.T, ns *naming.Client, h *history) {
 	for name := range groups { // members join them, and nobody registers them
 		delete(now, name)
 	}
-	for i, seen := range w.seen {
-		if w.errs[i] != nil {
-			t.Errorf("watch %d: after %d changes: %v", i, len(seen), w.errs[i])
-			continue
-		}
-		for _, err := range judgeWatch(seen, maps.Clone(w.first), now, h) {
-			t.Errorf("watch %d: %v", i, err)
-		}
+	for _, err := range judgeWatch(changes, w.first, now) {
+		t.Errorf("watches: %v", err)
 	}
-	t.Logf("watches: %d and %d changes", len(w.seen[0]), len(w.seen[1]))
+	h.judgeWatched(t, changes)
 }
 
-// judgeWatch judges what one watch saw, given the URI of each name before and after.
-func judgeWatch(seen []naming.Change, names, after map[string]string, h *history) (errs []error) {
+// agreed returns the changes, each with the time at which the first watcher had it.  It is an error
+// if a watch has failed, or if two watchers got different changes.
+func (w *watches) agreed() ([]heard, error) {
+	for i, err := range w.errs {
+		if err != nil {
+			return nil, fmt.Errorf("watch %d: after %d changes: %w", i, len(w.seen[i]), err)
+		}
+	}
+	changes := slices.Clone(w.seen[0])
+	for i, seen := range w.seen {
+		for n := range min(len(seen), len(changes)) {
+			a, b := seen[n], changes[n]
+			if a.Revision != b.Revision || a.Action != b.Action || a.Name != b.Name || a.URI != b.URI || a.Member != b.Member {
+				return nil, fmt.Errorf("change %d: watch %d got %+v, watch 0 got %+v", n+1, i, a.Change, b.Change)
+			}
+			changes[n].at = min(a.at, b.at)
+		}
+		if len(seen) != len(changes) {
+			return nil, fmt.Errorf("watch %d got %d changes, watch 0 got %d", i, len(seen), len(changes))
+		}
+	}
+	return changes, nil
+}
+
+// judgeWatch judges what [watchedModel] cannot, given the URI of each name before and after: the
+// order of changes across names, and the names that the model does not know, such as those that go
+// with a lease.  Their changes must come once, and lead to the names that there are now.
+func judgeWatch(seen []heard, names, after map[string]string) (errs []error) {
 	complain := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	type place struct {
 		name     string
 		revision uint64
 	}
-	registered := map[place]string{}
+	registered := map[place]bool{}
 	var revision uint64
 	for _, c := range seen {
 		if c.Revision < revision {
@@ -131,10 +167,10 @@ func judgeWatch(seen []naming.Change, names, after map[string]string, h *history
 		revision = c.Revision
 		switch at := (place{c.Name, c.Revision}); c.Action {
 		case "registered":
-			if registered[at] != "" {
+			if registered[at] {
 				complain("the registration of %s at revision %d came twice", c.Name, c.Revision)
 			}
-			registered[at], names[c.Name] = c.URI, c.URI
+			registered[at], names[c.Name] = true, c.URI
 		case "removed":
 			if names[c.Name] == "" {
 				complain("%s was removed at revision %d, and was not there", c.Name, c.Revision)
@@ -150,15 +186,6 @@ func judgeWatch(seen []naming.Change, names, after map[string]string, h *history
 	for name := range names {
 		if after[name] == "" {
 			complain("%s is gone, and no change says so", name)
-		}
-	}
-	for _, op := range h.ops {
-		in, out := op.Input.(request), op.Output.(response)
-		if in.action != lookup || out.seen.revision == 0 {
-			continue
-		}
-		if got, want := registered[place{in.name, out.seen.revision}], uriOf(out.port).String(); got != want {
-			complain("a lookup found %s of revision %d with %s, the watch has %q", in.name, out.seen.revision, want, got)
 		}
 	}
 	return errs[:min(len(errs), 10)]
