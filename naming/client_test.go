@@ -284,6 +284,21 @@ func (downStore) Apply(context.Context, fsm.Command) (fsm.Result, error) {
 	return fsm.Result{}, errDown
 }
 
+// oldLeaderStore is that of a node whose leader runs an earlier version.
+type oldLeaderStore struct{ Store }
+
+func (oldLeaderStore) Apply(context.Context, fsm.Command) (fsm.Result, error) {
+	return fsm.Result{}, errors.New("kind 99: fsm: unknown command")
+}
+
+func TestOldLeader(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, ClientOptions{}, startNode(t, oldLeaderStore{newFakeStore()}).address)
+	if _, err := c.Grant(t.Context(), time.Minute); !errors.Is(err, ErrOldNodes) {
+		t.Errorf("a command that the leader does not know: got %v, want %v", err, ErrOldNodes)
+	}
+}
+
 // A node that answers but cannot decide must not be believed.
 func TestNodeWithoutLeader(t *testing.T) {
 	t.Parallel()

@@ -176,8 +176,9 @@ func (s *Server) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	ctx, cancel := forStore(ctx)
 	defer cancel()
 	r, err := s.store.Apply(ctx, c)
-	if err != nil && s.lacksFormat(ctx, c.Kind.Format()) {
-		r, err = fsm.Result{Code: fsm.FormatNeeded}, nil // an old leader cannot even decode c
+	if err != nil && strings.Contains(err.Error(), fsm.ErrUnknownCommand.Error()) {
+		// A leader of an earlier version cannot decode c.  Errors come from there as texts.
+		r, err = fsm.Result{Code: fsm.FormatNeeded}, nil
 	} else if err == nil && r.Code == fsm.FormatNeeded && s.awaitFormat(ctx, c.Kind.Format()) {
 		r, err = s.store.Apply(ctx, c)
 	}
@@ -1025,16 +1026,6 @@ func (s *Server) awaitFormat(ctx context.Context, format uint8) bool {
 		v, err = s.store.Next(ctx, v.Revision())
 	}
 	return err == nil
-}
-
-// lacksFormat reports whether it is certain that the cluster takes no commands of a format yet.
-// The read is linearizable, since this node may be behind.
-func (s *Server) lacksFormat(ctx context.Context, format uint8) bool {
-	if format == 0 {
-		return false
-	}
-	v, err := s.store.View(ctx)
-	return err == nil && v.Format() < format
 }
 
 // errDraining ends the calls that wait, when the node is to stop.
