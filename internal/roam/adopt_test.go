@@ -40,41 +40,39 @@ func TestEndedAgentOutlivesHost(t *testing.T) {
 		err = p.Call(t.Context(), method, &state, id)
 		return state, err
 	}
-	awaitState := func(when string) {
+	awaitState := func(method, when string) {
 		t.Helper()
 		tick, late := time.Tick(10*time.Millisecond), time.After(time.Minute)
 		for {
-			got, err := byName("recall")
+			got, err := byName(method)
 			if err == nil && got == want {
 				return
 			}
 			select {
 			case <-tick:
 			case <-late:
-				t.Fatalf("recall %s: got %q, %v, want %q", when, got, err, want)
+				t.Fatalf("%s %s: got %q, %v, want %q", method, when, got, err, want)
 			}
 		}
 	}
 
 	w.hosts["site.0"].End(syscall.SIGKILL)
 	w.startHost(t, "site.0")
-	awaitState("after its host has started again at another port")
+	awaitState("recall", "after its host has started again at another port")
 
 	w.startHost(t, "site.1")
 	w.awaitHost(t, "site.1")
 	w.hosts["site.0"].End(syscall.SIGKILL)
-	awaitState("after its host has died")
+	awaitState("recall", "after its host has died")
 
 	w.hosts["site.1"].End(syscall.SIGKILL)
 	w.startHost(t, "site.2")
-	awaitState("after all hosts have died, and a new one has come")
+	awaitState("recall", "after all hosts have died, and a new one has come")
 
 	if a, err := w.Find(t.Context(), id); err != nil || a.Status != agents.Ended {
 		t.Errorf("got %+v, %v, want an agent that has ended", a, err)
 	}
-	if got, err := byName("end"); err != nil || got != want {
-		t.Errorf("end: got %q, %v, want %q", got, err, want)
-	}
+	awaitState("end", "at the new host")
 }
 
 // TestMissedAgent: a host that starts again fails to take its agent at first.  Other hosts leave
@@ -109,8 +107,8 @@ func TestMissedAgent(t *testing.T) {
 	t.Cleanup(func() { names.Close() })
 	other := &world{Cluster: w.Cluster, names: names}
 	other.serveHost(t, agents.Options{Signers: signers, TTL: 3 * time.Second}, id)
-	if done.Load() < 3 {
-		t.Errorf("%d transactions, want one that failed between two others", done.Load())
+	if done.Load() < 2 { // the agent may come before the answer to the third
+		t.Errorf("%d transactions, want a second one that failed", done.Load())
 	}
 }
 
