@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -200,30 +201,47 @@ func TestPrepare(t *testing.T) {
 	eventually(t, "all are in the next term", reserved)
 }
 
-// The node that is to lead next connects to the others while the leader still takes writes.
-func TestSuccessorDialsAhead(t *testing.T) {
+// countedConn counts its writes.
+type countedConn struct {
+	net.Conn
+	writes *atomic.Int64
+}
+
+func (c countedConn) Write(b []byte) (int, error) {
+	c.writes.Add(1)
+	return c.Conn.Write(b)
+}
+
+// The node that is to lead next reaches the other follower while the leader still takes writes.
+// The test does not wait for that, since followers also speak with each other now and then.
+func TestSuccessorConnectsAhead(t *testing.T) {
 	t.Parallel()
-	var dials [3]atomic.Int64
+	var addresses []string
+	var writes [3][3]atomic.Int64 // by the nodes that dialled and were dialled
 	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+		if i == 0 { // no node runs yet
+			addresses = o.Join
+		}
 		o.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			dials[i].Add(1)
-			return new(net.Dialer).DialContext(ctx, network, address)
+			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return countedConn{conn, &writes[i][slices.Index(addresses, address)]}, nil
 		}
 	})
 	leader := leaderOf(t, nodes...)
-	next := others(nodes, leader)[0]
+	next, other := others(nodes, leader)[0], others(nodes, leader)[1]
 	term, err := leader.leadership.term()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dialed := &dials[slices.Index(nodes, next)]
-	dialed.Store(0)
-	eventually(t, "the successor dials", func() error {
-		if term.prepare(t.Context(), next.ID()); dialed.Load() == 0 {
-			return errors.New("it has not")
-		}
-		return nil
-	})
+	sent := &writes[slices.Index(nodes, next)][slices.Index(nodes, other)]
+	sent.Store(0)
+	body := fields.AppendString(binary.AppendUvarint(nil, term.number), next.ID())
+	if err := next.successor.handlePrepare(t.Context(), body); err != nil || sent.Load() < 2 {
+		t.Errorf("prepare: got %v after %d writes to the other follower, want two pings at least", err, sent.Load())
+	}
 	if !term.leads() {
 		t.Error("the leader was deposed")
 	}
