@@ -98,7 +98,7 @@ func withMeaning(err error) error {
 // oldIfUnknown makes [ErrOldNodes] of the answer of a node that lacks the method that was called.
 func oldIfUnknown(err error) error {
 	if errors.Is(err, python.AttributeError) {
-		return fmt.Errorf("%w: update all nodes (%w)", ErrOldNodes, err)
+		return fmt.Errorf("%w, or it is a stock name server: update all nodes (%w)", ErrOldNodes, err)
 	}
 	return err
 }
