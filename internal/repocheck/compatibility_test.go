@@ -1,4 +1,4 @@
-package layout
+package repocheck
 
 import (
 	"fmt"
@@ -125,7 +125,7 @@ func testFiles(t *testing.T) (paths []string) {
 			return fs.SkipDir
 		case entry.IsDir() || filepath.Base(path) == "compatibility_test.go":
 			return nil
-		case strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "internal/examples5/table.go"),
+		case strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "internal/e2e/pyro5examples/table.go"),
 			strings.HasSuffix(path, ".py") && strings.Contains(path, "/testdata/"):
 			paths = append(paths, path)
 		}

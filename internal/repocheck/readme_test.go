@@ -1,4 +1,4 @@
-package layout
+package repocheck
 
 import (
 	"os"
@@ -45,7 +45,7 @@ func updateExamples(t *testing.T, path string) (found int) {
 		return found
 	}
 	if os.Getenv("UPDATE_README") == "" {
-		t.Fatalf("the examples in %s differ from the files; update them with UPDATE_README=1 go test ./internal/layout", path)
+		t.Fatalf("the examples in %s differ from the files; update them with UPDATE_README=1 go test ./internal/repocheck", path)
 	}
 	if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 		t.Fatal(err)
