@@ -48,11 +48,11 @@ packages: ## packages for Debian and Red Hat, as bin/*.deb and bin/*.rpm (PACKAG
 	@SOURCE_DATE_EPOCH=$(COMMITTED) bin/mkpackages -version '$(VERSION)' -arch '$(PACKAGES_ARCH)'
 
 # What these test needs Linux, or a Python installation as Unix has it.
-UNIX_ONLY = /internal/(chaos|examples5|interop|roam)$$
+UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples)$$
 
 .PHONY: cross
 cross: ## check that the program and the tests compile for macOS and Windows
-	GOOS=darwin CGO_ENABLED=0 go vet $$(go list ./... | grep -v /internal/chaos) # which mounts file systems
+	GOOS=darwin CGO_ENABLED=0 go vet $$(go list ./... | grep -v /internal/e2e/chaos) # which mounts file systems
 	GOOS=windows CGO_ENABLED=0 go vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
 	GOOS=windows CGO_ENABLED=0 go build -o bin/cross/ ./cmd/pyro-cluster
 
@@ -71,7 +71,7 @@ test: venv ## all tests, with the race detector and with stock Python programs
 .PHONY: chaos
 chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
 	@mkdir -p bin/chaos
-	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/chaos \
+	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/e2e/chaos \
 	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
 
 .PHONY: demo
@@ -86,44 +86,44 @@ test-applications: ## the applications of examples/README.md, while parts of the
 .PHONY: test-examples
 test-examples: build venv ## Pyro5's own examples with our name server, with servers in Go, and through a router, four minutes (EXAMPLES='-run banks')
 	@go build -o bin/pyro5/ ./examples/pyro5/...
-	@go build -o bin/examples5 ./internal/examples5
-	bin/examples5 -python $(PCLUSTER_PYTHON) $(EXAMPLES)
-	bin/examples5 -python $(PCLUSTER_PYTHON) -route $(EXAMPLES)
+	@go build -o bin/pyro5examples ./internal/e2e/pyro5examples
+	bin/pyro5examples -python $(PCLUSTER_PYTHON) $(EXAMPLES)
+	bin/pyro5examples -python $(PCLUSTER_PYTHON) -route $(EXAMPLES)
 
 .PHONY: test-java
 test-java: ## a Java program with Pyrolite, a JDK and Maven are installed if they are missing
 	@scripts/java.sh
-	go vet -tags java ./internal/pyrolite
-	go test -tags java -count=1 -timeout 5m ./internal/pyrolite
+	go vet -tags java ./internal/e2e/pyrolite
+	go test -tags java -count=1 -timeout 5m ./internal/e2e/pyrolite
 
 .PHONY: test-page
 test-page: ## the page of a node in Chromium, which is installed if it is missing
 	@scripts/chromium.sh
-	go vet -tags browser ./internal/browser
-	go test -tags browser -count=1 -timeout 5m ./internal/browser
+	go vet -tags browser ./internal/e2e/browser
+	go test -tags browser -count=1 -timeout 5m ./internal/e2e/browser
 
 .PHONY: screenshots
 screenshots: ## those of docs/console.md, two minutes
 	@scripts/chromium.sh
-	go test -tags browser,shots -count=1 -run TestShots ./internal/browser
+	go test -tags browser,shots -count=1 -run TestShots ./internal/e2e/browser
 
 .PHONY: test-agents
 test-agents: ## a thousand agents hop between five hosts that are killed and paused, a minute
-	go test -count=1 -timeout 10m -v -run TestAgentsSurvive ./internal/roam -roam.agents 1000
+	go test -count=1 -timeout 10m -v -run TestAgentsSurvive ./internal/e2e/agents -agents.count 1000
 
 .PHONY: test-million
 test-million: ## a node loads a million names, is killed, and lists them in bounded memory, Linux
-	go vet -tags million ./internal/chaos
-	go test -tags million -count=1 -timeout 5m -v -run TestMillionNames ./internal/chaos
+	go vet -tags million ./internal/e2e/chaos
+	go test -tags million -count=1 -timeout 5m -v -run TestMillionNames ./internal/e2e/chaos
 
 .PHONY: test-upgrade
 test-upgrade: ## nodes of the previous format are updated one by one while a client writes, needs the history of git
-	go vet -tags upgrade ./internal/chaos
-	go test -tags upgrade -count=1 -timeout 10m -v -run TestUpgrade ./internal/chaos
+	go vet -tags upgrade ./internal/e2e/chaos
+	go test -tags upgrade -count=1 -timeout 10m -v -run TestUpgrade ./internal/e2e/chaos
 
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
-	$(NAMESPACE) --net go test -tags machines -count=1 -timeout 5m ./internal/machines
+	$(NAMESPACE) --net go test -tags machines -count=1 -timeout 5m ./internal/e2e/machines
 
 .PHONY: test-deb
 test-deb: ## packages that are installed, crashed, upgraded and removed on a second Debian with systemd, as root on Debian
@@ -139,13 +139,13 @@ test-helm: ## the Helm chart against the manifests, with Helm, which it installs
 
 .PHONY: test-power
 test-power: ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
-	$(NAMESPACE) --net go test -count=1 -timeout 10m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/chaos -chaos.machines
+	$(NAMESPACE) --net go test -count=1 -timeout 10m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
 
 .PHONY: test-packages
 test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyomo), which it installs (600 MB), with a node as name server; the test suites of Pyro5 and Pyro4
 	@scripts/packages.sh
-	go vet -tags packages ./internal/packages
-	go test -tags packages -count=1 -timeout 10m ./internal/packages
+	go vet -tags packages ./internal/e2e/packages
+	go test -tags packages -count=1 -timeout 10m ./internal/e2e/packages
 
 .PHONY: lint
 lint: ## formatting, vet, staticcheck
@@ -170,7 +170,7 @@ bench-rpc:
 
 .PHONY: fuzz
 fuzz: venv ## every fuzz target for a while (FUZZTIME=20s), random values to and from stock Pyro5 (VALUES=5000)
-	go test -count 1 -v -run TestValues ./internal/interop -values.seed $$(date +%s) -values.count $(VALUES)
+	go test -count 1 -v -run TestValues ./internal/e2e/interop -values.seed $$(date +%s) -values.count $(VALUES)
 	@set -e; for package in $$(go list work); do \
 	  for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
 	    echo "$$package $$target"; go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$package; \

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
@@ -73,7 +74,7 @@ func TestFaultExec(t *testing.T) {
 	}
 	t.Cleanup(func() { claim.Close() })
 	steer := filepath.Join(dir, "steer")
-	if err := os.WriteFile(steer, fmt.Appendf(nil, script, pyroCluster(t)), 0o700); err != nil {
+	if err := os.WriteFile(steer, fmt.Appendf(nil, script, e2e.Program(t)), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	do := func(action string) {

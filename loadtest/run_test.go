@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
@@ -30,7 +31,7 @@ func config(t testing.TB, change func(s *Settings)) *Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Program, c.Version, c.Command = pyroCluster(t), "test", []string{"pyro-cluster", "loadtest", "run"}
+	c.Program, c.Version, c.Command = e2e.Program(t), "test", []string{"pyro-cluster", "loadtest", "run"}
 	return c
 }
 
@@ -238,7 +239,7 @@ func TestElsewhere(t *testing.T) {
 func TestPython(t *testing.T) {
 	t.Parallel()
 	rep, _ := runOf(t, config(t, func(s *Settings) {
-		s.Python, s.Spawn, s.Work, s.Callers, s.Rate = stockPython(t), "nodes=1,replicas=1,python=1", "add,echo:1KiB", 8, "200"
+		s.Python, s.Spawn, s.Work, s.Callers, s.Rate = e2e.Python(t), "nodes=1,replicas=1,python=1", "add,echo:1KiB", 8, "200"
 		s.Duration, s.Fault, s.SLO = 4*time.Second, []string{"kill:python1@1s+1s"}, "twice=0,lost=0,phantom=0"
 		s.Settle, s.Baseline = 500*time.Millisecond, []string{"pyro5"}
 	}))
@@ -261,7 +262,7 @@ func TestNothingIsLeft(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
-			cmd := exec.Command(pyroCluster(t), "loadtest", "run", "--spawn", "nodes=1,replicas=2", "--rate", "50", "--duration", "10m",
+			cmd := exec.Command(e2e.Program(t), "loadtest", "run", "--spawn", "nodes=1,replicas=2", "--rate", "50", "--duration", "10m",
 				"--fault", "pause:replica1@1ms+5m", "--interval", "100ms", "--json", filepath.Join(dir, "report.json"))
 			cmd.Env = append(os.Environ(), "TMPDIR="+dir)
 			out, err := os.Create(filepath.Join(t.TempDir(), "out"))

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Makes .venv with the Python packages of internal/interop/requirements.txt.  Does nothing if it is there and up to date.
+# Makes .venv with the Python packages of internal/e2e/interop/requirements.txt.  Does nothing if it is there and up to date.
 # On Debian as root it installs what is missing of python3, its venv module and the C compiler that `go test -race` needs.
 # Elsewhere it goes on without a C compiler: only `make test` needs one, and Go says so there.
 set -eu
 cd "$(dirname "$0")/.."
-want=$(cksum <internal/interop/requirements.txt)
+want=$(cksum <internal/e2e/interop/requirements.txt)
 [ "$(cat .venv/made-from 2>/dev/null || true)" = "$want" ] && exit 0
 
 missing=
@@ -21,5 +21,5 @@ elif [ -n "$missing" ]; then
 fi
 rm -rf .venv
 python3 -m venv .venv
-.venv/bin/pip install -q --disable-pip-version-check -r internal/interop/requirements.txt
+.venv/bin/pip install -q --disable-pip-version-check -r internal/e2e/interop/requirements.txt
 echo "$want" >.venv/made-from

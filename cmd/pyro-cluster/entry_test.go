@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
 )
@@ -19,7 +20,7 @@ import (
 // with the reason; a node that forms a cluster as it should warns of nothing.
 func TestWhyNotIn(t *testing.T) {
 	t.Parallel()
-	program, dir := buildProgram(t), t.TempDir()
+	program, dir := e2e.Program(t), t.TempDir()
 	node := func(name string, port int, flags ...string) *spawn.Process {
 		args := append([]string{"server", "--data-dir", filepath.Join(dir, name), "--port", fmt.Sprint(port), "--profile", "lan", "--log-level", "warn"}, flags...)
 		p, err := spawn.Start(name, exec.Command(program, args...))

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
@@ -87,7 +88,7 @@ func TestLostLock(t *testing.T) {
 // Signals reach the command.  It does not outlive the program that renews its lock.
 func TestLockAndSignals(t *testing.T) {
 	t.Parallel()
-	ns, program := startAlone(t), buildProgram(t)
+	ns, program := startAlone(t), e2e.Program(t)
 	lock := func(script string) *spawn.Process {
 		p, err := spawn.Start("lock", exec.Command(program, "lock", "x", "--ttl", "1s", "--ns", ns, "--", "sh", "-c", script))
 		if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -173,7 +174,7 @@ func TestSwitchOnTLS(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*deadline)
 	defer cancel()
-	c := &spawn.Cluster{Program: buildProgram(t), Dir: t.TempDir()}
+	c := &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}
 	t.Cleanup(func() { c.Stop(syscall.SIGKILL) })
 	if err := c.Start(ctx, 3); err != nil {
 		t.Fatal(err)

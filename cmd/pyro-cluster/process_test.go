@@ -4,30 +4,19 @@ import (
 	"context"
 	"net/http"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
-
-// buildProgram builds the program, as version v1.2.3-test.
-func buildProgram(t *testing.T) string {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "pyro-cluster")
-	build := exec.Command("go", "build", "-ldflags", "-X main.version=v1.2.3-test", "-o", program, ".")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return program
-}
 
 // TestProcesses builds the program and runs three nodes of it: one is killed, the others go on, it
 // comes back, and all stop when asked.
 func TestProcesses(t *testing.T) {
 	t.Parallel()
-	program := buildProgram(t)
+	program := e2e.Program(t)
 	out, err := exec.Command(program, "version").Output()
 	if err != nil || !strings.HasPrefix(string(out), "pyro-cluster v1.2.3-test ") {
 		t.Errorf("version: got %q, %v", out, err)

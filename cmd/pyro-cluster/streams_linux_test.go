@@ -7,22 +7,19 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 // TestStreams runs the program with standard streams that do not work.
 func TestStreams(t *testing.T) {
 	t.Parallel()
-	program := filepath.Join(t.TempDir(), "pyro-cluster")
-	if out, err := exec.Command("go", "build", "-o", program, ".").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
+	program := e2e.Program(t)
 	t.Run("services", func(t *testing.T) { testServiceStreams(t, program) })
 	t.Run("terminal", func(t *testing.T) { testTerminal(t, program) })
 	t.Run("top", func(t *testing.T) { testTop(t, program) })

@@ -7,9 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -21,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
 // collector is an OpenTelemetry collector that keeps all spans.
@@ -113,7 +112,7 @@ import sys, Pyro5.api as Pyro
 host, port = sys.argv[1].split(":")
 Pyro.current_context.annotations = {"PCTP": b"00-%s-%s-01"}
 print(Pyro.Proxy("PYRO:relayer@" + sys.argv[1]).hello("Irmen"), Pyro.locate_ns(host, int(port)).lookup("relayer").object)`
-	python := exec.Command(pythonWithPyro(t), "-c", fmt.Sprintf(program, trace, root), ns)
+	python := exec.Command(e2e.Python(t), "-c", fmt.Sprintf(program, trace, root), ns)
 	out, err := python.CombinedOutput()
 	if want := "Hello, Irmen relayer\n"; err != nil || string(out) != want {
 		t.Fatalf("got %q, %v, want %q", out, err, want)
@@ -144,17 +143,4 @@ server Pyro.NameServer/lookup
 			t.Errorf("the trace of the command: got\n%swant %q", command, want)
 		}
 	}
-}
-
-// pythonWithPyro returns the Python that has Pyro5.
-func pythonWithPyro(t *testing.T) string {
-	t.Helper()
-	path := os.Getenv("PCLUSTER_PYTHON")
-	if path == "" {
-		path = filepath.Join("..", "..", ".venv", "bin", "python")
-	}
-	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("no Python with Pyro5: %v: run make venv (scripts/venv.sh)", err)
-	}
-	return path
 }

@@ -14,7 +14,7 @@ import (
 var corpusText string
 
 // TestCorpus reads random values that Pyro5 wrote as Pyro5 reads them, and writes them to be read
-// as the same.  TestValuesFromPython of internal/interop does it with values that are new for each
+// as the same.  TestValuesFromPython of internal/e2e/interop does it with values that are new for each
 // seed.
 //
 // spec: Z1 Z8

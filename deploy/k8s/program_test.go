@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
 // arguments are those of a container as its program gets them.
@@ -52,19 +53,10 @@ func accepted(t *testing.T, program string, args []string) error {
 	return nil
 }
 
-func buildProgram(t *testing.T) string {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "pyro-cluster")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "../../cmd/pyro-cluster").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return program
-}
-
 // TestArguments: the program takes what the manifests give it.
 func TestArguments(t *testing.T) {
 	t.Parallel()
-	program := buildProgram(t)
+	program := e2e.Program(t)
 	for install := range installs {
 		for _, w := range load(t, install).workloads() {
 			args := arguments(w.container())
@@ -105,7 +97,7 @@ func TestCertificates(t *testing.T) {
 	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-e", "-c", string(commands[1]))
 	cmd.Dir = t.TempDir()
-	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(buildProgram(t))+":"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(e2e.Program(t))+":"+os.Getenv("PATH"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -147,23 +139,6 @@ func TestCertificates(t *testing.T) {
 	}
 }
 
-// python is the interpreter with stock Pyro5.
-func python(t *testing.T) string {
-	t.Helper()
-	path := os.Getenv("PCLUSTER_PYTHON")
-	if path == "" {
-		path = filepath.Join("..", "..", ".venv", "bin", "python")
-	}
-	path, err := filepath.Abs(path)
-	if err == nil {
-		_, err = os.Stat(path)
-	}
-	if err != nil {
-		t.Fatalf("no Python with Pyro5: %v: run make venv (scripts/venv.sh)", err)
-	}
-	return path
-}
-
 // injected returns the variables that Kubernetes sets for a Service in all pods of its namespace
 // that have service links: its own, and those of Docker's links.  (kubernetes/pkg/kubelet/envvars,
 // FromServices.)
@@ -197,7 +172,7 @@ func envName(name string) string { return strings.ToUpper(strings.ReplaceAll(nam
 // startPyro starts stock Pyro5 with more in its environment.
 func startPyro(t *testing.T, env []string) (string, error) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), python(t), "-c", "import Pyro5.api; print('alive')")
+	cmd := exec.CommandContext(t.Context(), e2e.Python(t), "-c", "import Pyro5.api; print('alive')")
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "PYRO") && !strings.HasPrefix(v, "PYTHON") {
 			cmd.Env = append(cmd.Env, v)

@@ -1,7 +1,6 @@
 package authority_test
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/authority"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
 const day = 24 * time.Hour
@@ -220,7 +220,7 @@ print(dict(x[0] for x in server.getpeercert()["subject"])["commonName"])
 func TestPython(t *testing.T) {
 	t.Parallel()
 	dir, _ := newDir(t)
-	python := cmp.Or(os.Getenv("PCLUSTER_PYTHON"), filepath.Join("..", "..", ".venv", "bin", "python"))
+	python := e2e.Python(t)
 	file := func(name string) string { return filepath.Join(dir, name) }
 	out, err := exec.CommandContext(t.Context(), python, "-c", handshake, file("ca.pem"), file("bank"), file("joe")).CombinedOutput()
 	if got := strings.TrimSpace(string(out)); err != nil || got != "joe" {

@@ -2,7 +2,6 @@ package gen
 
 import (
 	"bytes"
-	"cmp"
 	"flag"
 	"fmt"
 	"go/format"
@@ -11,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
 var update = flag.Bool("update", false, "write the files that the tests compare with")
@@ -256,7 +257,7 @@ type Odd interface {
 			t.Errorf("the stub has no %q", want)
 		}
 	}
-	python := cmp.Or(os.Getenv("PCLUSTER_PYTHON"), filepath.Join("..", "..", ".venv", "bin", "python"))
+	python := e2e.Python(t)
 	if out, err := exec.CommandContext(t.Context(), python, "-c", "import sys; compile(open(sys.argv[1]).read(), 'stub', 'exec')", stub).CombinedOutput(); err != nil {
 		t.Errorf("Python: %v\n%s\n%s", err, out, text)
 	}

@@ -1,4 +1,4 @@
-// Package pyvalues describes values in a text that internal/interop/testdata/values.py makes of
+// Package pyvalues describes values in a text that internal/e2e/interop/testdata/values.py makes of
 // Python's, too: two texts are equal if and only if type and value are.  It is for tests.
 package pyvalues
 

@@ -23,6 +23,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -93,17 +94,7 @@ func goChild(t *testing.T, path string) (*spawn.Process, python.URI) {
 // pythonCommand is the Python servant, with these options.
 func pythonCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
-	interpreter := os.Getenv("PCLUSTER_PYTHON")
-	if interpreter == "" {
-		interpreter = filepath.Join("..", "..", ".venv", "bin", "python")
-	}
-	interpreter, err := filepath.Abs(interpreter)
-	if err == nil {
-		_, err = os.Stat(interpreter)
-	}
-	if err != nil {
-		t.Fatalf("no Python with Pyro5: %v: run make venv (scripts/venv.sh)", err)
-	}
+	interpreter := e2e.Python(t)
 	// With no end to the time for goodbyes, a servant that only ends when it is over does not end
 	// at all.
 	source := bytes.Replace(Python, []byte("\nGOODBYE_SECONDS = 5\n"), []byte("\nGOODBYE_SECONDS = 3600\n"), 1)

@@ -1,0 +1,45 @@
+// Package chaos holds tests that kill, stop and pause real processes while clients work, and judge
+// what the clients saw:
+//
+//	go test -v -run TestLeaderKilled  ./internal/e2e/chaos
+//	go test -v -run TestReplicaKilled ./internal/e2e/chaos
+//	go test -v -run TestEvents        ./internal/e2e/chaos
+//	go test -v -run TestDurable       ./internal/e2e/chaos
+//
+// print, besides judging, how long clients had to wait.
+//
+//	make chaos DURATION=30m
+//
+// makes one cluster after the other, each with a seed of its own, and strikes it with faults of all
+// kinds in random order (kinds) until a promise breaks.  It prints the seed, and keeps what the
+// clients saw in bin/chaos.  SEED=n begins with the same faults again.  A new kind of fault is a
+// line in kinds.
+//
+// Porcupine judges what clients saw of names and compare-and-set (model) together with the changes
+// of those names that watchers got (watchedModel), and what clients saw of leases and locks
+// (leaseModel).  Judges written by hand check that all watchers got the same, the order of changes
+// across names, the changes of all other names, and locks whose leases run out.  The states of the
+// nodes are compared byte by byte while the faults run (samples), and after the last one.
+//
+//	go test -v -timeout 0 -run TestReplicas ./internal/e2e/chaos -chaos.duration 30m
+//
+// does the same for a replicated object, whose replicas are struck as well.
+//
+//	go test -v -timeout 0 -run TestSoak ./internal/e2e/chaos -chaos.soak -chaos.duration 1h
+//
+// has 10,000 durable topics with a subscription each, while topics and names come and go.  What the
+// nodes need must not grow.
+//
+//	make test-million
+//
+// has a node load a million names, and list them after it was killed, in bounded memory.
+//
+//	make test-upgrade
+//
+// builds the last program of the previous format from the history of git, and updates three of its
+// nodes one after the other while a client writes.
+//
+// With -chaos.machines, as "make chaos" has it, each node has a machine and a disk of its own (see
+// packages machines and powercut).  Then there are two more lists of kinds: partitions of the
+// network (partitions), and cuts of the power (powerCuts), which TestPowerCut repeats.
+package chaos

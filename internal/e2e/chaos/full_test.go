@@ -1,0 +1,93 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// TestFullDisk publishes events until the small disk of one node is full.  The cluster must refuse
+// more of them, go on with all else, and take events again when there is room.
+func TestFullDisk(t *testing.T) {
+	if !*randomMachines {
+		t.Skip("make test-power runs this test, which needs namespaces")
+	}
+	if err := connectMachines(); err != nil {
+		t.Fatal(err)
+	}
+	c := &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}
+	disk := filepath.Join(c.Dir, "node1")
+	if err := errors.Join(os.Mkdir(disk, 0o700), syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=256m")); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := syscall.Unmount(disk, 0); err != nil {
+			t.Error(err)
+		}
+	})
+	start(t, c)
+	client := connectEvents(t, c.Addresses()...)
+	defer client.Close()
+	ns := connect(t, c.Addresses())
+	defer ns.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*chaosPatience)
+	defer cancel()
+	for _, topic := range []string{"large", "small"} {
+		if err := client.CreateTopic(ctx, topic, events.TopicOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	message := events.NewEvent{Message: make([]byte, 500<<10)}
+	fill := func() (n int) {
+		t.Helper()
+		for {
+			_, err := client.Append(ctx, "large", message)
+			if errors.Is(err, events.ErrDiskFull) {
+				return n
+			}
+			if err != nil {
+				t.Fatalf("append event %d: %v", n+1, err)
+			}
+			n++
+		}
+	}
+	t.Logf("%d events until the disk was full", fill())
+	if _, err := client.Append(ctx, "small", events.NewEvent{Message: []byte("one")}); !errors.Is(err, events.ErrDiskFull) {
+		t.Errorf("append to another topic: got %v, want %v", err, events.ErrDiskFull)
+	}
+	much := naming.RegisterOptions{Tags: []string{strings.Repeat("x", 20<<10)}}
+	for i := range 2000 { // more than what is left of the disk
+		if err := ns.Register(ctx, "name", python.URI{Protocol: "PYRO", Object: "o", Host: "localhost", Port: 1 + i}, much); err != nil {
+			t.Fatalf("registration %d with a full disk: %v", i, err)
+		}
+	}
+	if removed, err := client.RemoveTopic(ctx, "large"); !removed || err != nil {
+		t.Fatalf("remove the topic: %t, %v", removed, err)
+	}
+	for {
+		_, err := client.Append(ctx, "small", events.NewEvent{Message: []byte("two")})
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, events.ErrDiskFull) {
+			t.Fatalf("append after there is room: %v", err)
+		}
+		time.Sleep(100 * time.Millisecond) // the node looks at its disk once a second
+	}
+	for _, address := range c.Addresses() {
+		if got, _ := readDurables(t, address, "small"); len(got) != 1 {
+			t.Errorf("events at %s: got %v, want one", address, got)
+		}
+	}
+}

@@ -1,0 +1,205 @@
+//go:build packages
+
+package packages
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+)
+
+// subject is the ServerTestObject of Pyro's test suites, in Go.
+type subject struct {
+	mu         sync.Mutex // of the fields that callers see
+	Value      any
+	Dictionary map[string]int
+
+	items []string
+}
+
+func (s *subject) GetDict() map[string]int     { return s.Dictionary }
+func (s *subject) GetDictAttr() map[string]int { return map[string]int{"number2": 43} }
+func (s *subject) Ping()                       {}
+func (s *subject) Echo(v python.Ordered) any   { return v }
+
+func (s *subject) Multiply(x any, y int64) (any, error) {
+	switch x := x.(type) {
+	case int64:
+		return x * y, nil
+	case string:
+		return strings.Repeat(x, int(y)), nil
+	}
+	return nil, python.TypeError.New("can't multiply %T", x)
+}
+
+func (s *subject) OnewayMultiply(x, y int64) int64 { return x * y }
+
+func (s *subject) Divide(x, y int64) (int64, error) {
+	if y == 0 {
+		return 0, python.ExceptionClass("builtins.ZeroDivisionError").New("integer division or modulo by zero")
+	}
+	return x / y, nil
+}
+
+func (s *subject) Blob(b *core.Blob) (any, any, error) {
+	v, err := b.Value()
+	return b.Info(), v, err
+}
+
+func (s *subject) Delay(ctx context.Context, seconds float64) string {
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Duration(seconds * float64(time.Second))):
+	}
+	return fmt.Sprintf("slept %d seconds", int(seconds))
+}
+
+func (s *subject) OnewayDelay(ctx context.Context, seconds float64) { s.Delay(ctx, seconds) }
+
+func (s *subject) DelayAndId(ctx context.Context, seconds float64, id any) string {
+	s.Delay(ctx, seconds)
+	return fmt.Sprint("slept for ", id)
+}
+
+func (s *subject) Testargs(x any, args ...any) []any {
+	kwargs := python.Kwargs{}
+	if last := len(args) - 1; last >= 0 {
+		if k, ok := args[last].(python.Kwargs); ok {
+			args, kwargs = args[:last], k
+		}
+	}
+	return []any{x, args, kwargs}
+}
+
+func (s *subject) Iterator() iter.Seq[string] { return slices.Values([]string{"one", "two", "three"}) }
+func (s *subject) Generator() iter.Seq[string] {
+	return slices.Values([]string{"one", "two", "three", "four", "five"})
+}
+
+func (s *subject) ResponseAnnotation(ctx context.Context) (any, error) {
+	got := core.CallInfoFrom(ctx).Annotations
+	if string(got["XYZZ"]) != "data from proxy via new api" {
+		return nil, python.ValueError.New("XYZZ annotation has wrong data")
+	}
+	core.AnnotateReply(ctx, "ANN2", []byte("daemon annotation via new api"))
+	return map[string]any{"annotations_in_daemon": got}, nil
+}
+
+func (s *subject) NonserializableException() error {
+	return &python.Exception{Class: "test_server.NonserializableError", Args: []any{"xantippe"}}
+}
+
+func (s *subject) NewTestObject() python.ClassDict {
+	return python.ClassDict{Class: "test_server.ServerTestObject"}
+}
+
+func (s *subject) Len() int               { return len(s.items) }
+func (s *subject) Iter() iter.Seq[string] { return slices.Values(s.items) }
+func (s *subject) GetItem(i int) (string, error) {
+	if i < 0 || i >= len(s.items) {
+		return "", python.IndexError.New("list index out of range")
+	}
+	return s.items[i], nil
+}
+
+type halfHidden struct{}
+
+func (halfHidden) GetName() string { return "hello" }
+
+// objectsAt is a resolver that knows all objects of one server.
+type objectsAt python.URI
+
+func (o objectsAt) Group(ctx context.Context, name string) (failover.Group, error) {
+	o.Object = name
+	return failover.Static(python.URI(o)).Group(ctx, name)
+}
+
+// route returns the address of a daemon that passes on the calls for the objects of a server.
+func route(t *testing.T, server python.URI) python.URI {
+	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{AcceptPickle: true, Forward: failover.NewRouter(objectsAt(server), failover.Options{}).Forward})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	go func() { served <- d.Serve(context.Background()) }()
+	t.Cleanup(func() { d.Close(); <-served })
+	return d.URI("something")
+}
+
+// TestSuites runs the test suites of Pyro5 and Pyro4, as far as they test a server or a name server
+// over the network, with an object in Go and a node in the place of theirs (testdata/suite.py and
+// suite4.py).  The tests of a server run once more through a router, where all must be as it is
+// with a direct call.
+//
+// spec: G11
+func TestSuites(t *testing.T) {
+	t.Parallel()
+	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{AcceptPickle: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	go func() { served <- d.Serve(context.Background()) }()
+	t.Cleanup(func() { d.Close(); <-served })
+	names := map[string]string{"Len": "__len__", "Iter": "__iter__", "GetItem": "__getitem__", "GetDict": "getDict", "GetDictAttr": "getDictAttr",
+		"DelayAndId": "delayAndId", "NonserializableException": "nonserializableException"}
+	object := &subject{Value: 12345, Dictionary: map[string]int{"number": 42}, items: strings.Split("qwerty", "")}
+	uri, err := d.Register("something", object, expose.Options{Names: names, Lock: &object.mu,
+		Oneway: []string{"oneway_multiply", "oneway_delay"}, Writable: []string{"value"}, Readable: []string{"dictionary"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.Register("unexposed", halfHidden{}, expose.Options{Names: map[string]string{"GetName": "getName"}}); err != nil {
+		t.Fatal(err)
+	}
+	program := e2e.Program(t)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	interpreter, err1 := filepath.Abs("../../../.cache/packages/bin/python")
+	plugin, err2 := filepath.Abs("testdata")
+	if err1 != nil || err2 != nil {
+		t.Fatal(err1, err2)
+	}
+	node := startNode(t, ctx, program)
+	direct, routed := uri, route(t, uri)
+	for _, suite := range []struct {
+		plugin, dir string
+		objects     python.URI
+		files       []string
+	}{
+		{"suite", "pyro5-5.17/tests", direct, []string{"test_server.py", "test_naming.py"}},
+		{"suite4", "Pyro4-4.82/tests/PyroTests", direct, []string{"test_server.py", "test_naming.py", "test_naming2.py"}},
+		{"suite", "pyro5-5.17/tests", routed, []string{"test_server.py"}},
+		{"suite4", "Pyro4-4.82/tests/PyroTests", routed, []string{"test_server.py"}},
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		tests := exec.CommandContext(ctx, interpreter, append([]string{"-W", "ignore", "-m", "pytest", "-q", "-p", suite.plugin, "-p", "no:cacheprovider", "--tb=short"}, suite.files...)...)
+		tests.Dir = "../../../.cache/packages/" + suite.dir
+		tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node)
+		tests.SysProcAttr = spawn.NoOrphan()
+		tests.WaitDelay = 5 * time.Second
+		if out, err := tests.CombinedOutput(); err != nil {
+			t.Errorf("%v\n%s", err, out)
+		} else {
+			t.Logf("%s", out)
+		}
+		cancel()
+	}
+}
