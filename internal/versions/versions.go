@@ -1,0 +1,43 @@
+// Package versions recognizes stored data and peers of another version of the program.
+// docs/formats.md lists the formats and their version marks.
+package versions
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+)
+
+// ErrNewer refuses data in a format that this program does not know yet.  The data is not damaged:
+// leave it as it is, and never advise to delete it.
+var ErrNewer = errors.New("written by a newer version of pyro-cluster")
+
+// Check returns an error that wraps [ErrNewer] if a format version is above the newest known one.
+// Data without a version mark, for which found is 0, is version 1.
+func Check(found, known uint64) error {
+	if found > known {
+		return fmt.Errorf("%w (format version %d, this program reads up to %d)", ErrNewer, found, known)
+	}
+	return nil
+}
+
+// CheckJSON is [Check] for the key "version" of a JSON object.  Call it before decoding the object,
+// whose other keys may have changed their types.  Malformed JSON is left for the decoder to report.
+func CheckJSON(text []byte, known uint64) error {
+	var mark struct{ Version json.RawMessage }
+	if json.Unmarshal(text, &mark) != nil || mark.Version == nil {
+		return nil
+	}
+	var found uint64
+	if json.Unmarshal(mark.Version, &found) != nil || found == 0 {
+		return fmt.Errorf(`"version" is %.40s, want a whole number from 1`, mark.Version)
+	}
+	return Check(found, known)
+}
+
+// These texts are why a peer cannot be reached.  They travel in the health of a node, where the
+// status of the cluster recognizes them.
+const (
+	OlderProtocol = "this peer runs an older protocol: stop all nodes, then start the new version"
+	NewerProtocol = "this peer runs a newer protocol: stop all nodes, then start the new version"
+)
