@@ -12,10 +12,19 @@ import (
 type Lease struct {
 	ID      string
 	TTL     time.Duration // the time after a renewal in which the lease surely does not end
-	Granted uint64        // revision
+	Granted uint64        // revision; 0 if the lease is not renewable
 
 	kept tree[string, kept] // by kept.key
 }
+
+// OneLockPrefix begins the id of a lease that exists for a single lock: its owner claims no other
+// lock with it, and releases the lock by revoking the lease.  Such a holder can keep its lock across
+// a restore, see [View.ForNewCluster].
+const OneLockPrefix = "one-lock-"
+
+// Renewable reports whether the owner can extend the lease.  Most leases that come from a backup
+// cannot be renewed, see [View.ForNewCluster].
+func (l *Lease) Renewable() bool { return l.Granted != 0 }
 
 // kept is something that a lease keeps: an entry, a member, or the claim of a lock.
 type kept struct {

@@ -1,6 +1,9 @@
 package fsm
 
-import "slices"
+import (
+	"strings"
+	"time"
+)
 
 // commandTime is less than what a cluster needs for a command, in nanoseconds.
 const commandTime = 10_000
@@ -8,34 +11,53 @@ const commandTime = 10_000
 // leastRise is by how much the revision of a new cluster rises if its clock is behind.
 const leastRise = 100_000
 
+// Epoch is 2025-01-01 UTC in nanoseconds since 1970.  No cluster is older, so a clock that shows an
+// earlier time has not been set.
+const Epoch = 1_735_689_600 * int64(time.Second)
+
 // ForNewCluster returns the state with which a new cluster begins that takes the place of the old
 // one.  v is from a backup, or from the one node that is left.  now is in nanoseconds since 1970.
 //
 // The old cluster may have run commands after v, and clients may have seen their revisions.  So the
 // revision rises by more than the number of commands that there can have been since the last one in
-// v.  No revision means two things then, and a fencing token of the new cluster is higher than all
-// those of the old one.
+// v.  The time of v may come from a wrong clock, so the revision also exceeds the number of commands
+// that there can have been since [Epoch].  No revision means two things then, and a fencing token of
+// the new cluster is higher than all those of the old one.
 //
-// The sessions stay: a client that repeats a command whose result v has gets that result.  The
-// leases stay as well, and end if nobody renews them.  The locks are free, since the old cluster
-// may have given them to others, and a holder that was told so would never give them back.
+// The sessions stay: a client that repeats a command whose result v has gets that result.
+//
+// The leases and their locks stay, since the holders may still work.  But an owner may have taken or
+// released locks after v, and the only way to tell it is to report its lease as ended.  So the leases
+// are not [Lease.Renewable], and end after their TTL.  The exception is a lease with
+// [OneLockPrefix] that holds its lock in v: what its owner believes is still true.
 //
 // The nodes and their incarnations are gone.  The history begins anew, since nobody can go on from
 // a revision of the old cluster ([View.Since]).
 func (v *View) ForNewCluster(id string, now int64) *View {
-	t := &txn{View: *v, reason: "a new cluster began with a backup"}
-	t.clusterID = id
-	t.revision += uint64(max((now-v.time)/commandTime, leastRise))
-	t.nodes, t.incarnations = tree[string, *Node]{}, tree[string, uint64]{}
-	t.history = history{}
-	for l := range v.Locks("") {
-		for _, c := range slices.Backward(l.Claims) { // the holder last, so that nobody follows it
-			t.unlock(l.Name, c.Lease)
+	next := *v
+	next.clusterID = id
+	next.revision += uint64(max((now-v.time)/commandTime, leastRise))
+	next.revision = max(next.revision, uint64(max(now-Epoch, 0)/commandTime))
+	next.nodes, next.incarnations = tree[string, *Node]{}, tree[string, uint64]{}
+	next.full = tree[string, struct{}]{}
+	next.history = history{floor: next.revision}
+	for l := range v.Leases() {
+		if !v.holdsItsOneLock(&l) {
+			l.Granted = 0
+			next.leases = next.leases.put(l.ID, &l)
 		}
 	}
-	t.full = tree[string, struct{}]{}
-	t.history = history{floor: t.revision}
-	return &t.View
+	return &next
+}
+
+// holdsItsOneLock reports whether l exists for a single lock, and holds it.
+func (v *View) holdsItsOneLock(l *Lease) bool {
+	_, locks := l.Keeps()
+	if !strings.HasPrefix(l.ID, OneLockPrefix) || len(locks) != 1 {
+		return false
+	}
+	lock, _ := v.Lock(locks[0])
+	return lock.Holder().Lease == l.ID
 }
 
 // WithoutEvents returns the state with all topics empty, for a backup that has no files with their

@@ -30,9 +30,9 @@ func TestForNewCluster(t *testing.T) {
 	if r := apply(t, s, repeated)[0]; r.Revision > v.Revision() {
 		t.Errorf("a repeated command ran again: %+v", r)
 	}
-	// The lock that somebody held is free, and those who go on from an old revision must read anew.
-	if _, held := s.View().Lock("x"); held {
-		t.Error("the lock is still held")
+	// The lock that somebody held is still held, and those who go on from an old revision must read anew.
+	if _, held := s.View().Lock("x"); !held {
+		t.Error("the lock is free")
 	}
 	if _, err := s.View().Since(v.Revision()); !errors.Is(err, ErrForgotten) {
 		t.Errorf("changes since the backup: got %v, want %v", err, ErrForgotten)
@@ -51,5 +51,23 @@ func TestForNewCluster(t *testing.T) {
 	}
 	if v.ClusterID() != "c" || len(v.Nodes()) != 1 {
 		t.Errorf("the old state changed: %s", dump(v))
+	}
+}
+
+// The time of a backup may be wrong by any amount.  Revisions are not used again all the same.
+func TestForNewClusterAfterWrongClock(t *testing.T) {
+	t.Parallel()
+	saved := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	const perHour = uint64(time.Hour / commandTime)
+	for _, ahead := range []time.Duration{0, time.Hour, 365 * 24 * time.Hour} {
+		s := New()
+		apply(t, s, Command{Kind: KindNoop, Time: saved.Add(ahead).UnixNano()})
+		backup := s.View()
+		first := backup.ForNewCluster("d", saved.Add(time.Hour).UnixNano()).Revision()
+		second := backup.ForNewCluster("e", saved.Add(2*time.Hour).UnixNano()).Revision()
+		if first < backup.Revision()+perHour || second < first+perHour {
+			t.Errorf("clock ahead by %v: revision %d is %d after an hour and %d after two, want steps of at least %d",
+				ahead, backup.Revision(), first, second, perHour)
+		}
 	}
 }

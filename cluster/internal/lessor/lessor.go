@@ -37,9 +37,14 @@ type Lessor struct {
 
 // tenure is the time that a lease has left.
 type tenure struct {
-	granted uint64        // tells the lease from an earlier one with its id
-	ttl     time.Duration // with which the end was reckoned
-	end     time.Time     // on a clock without Lessor.stalled
+	granted   uint64        // tells the lease from an earlier one with its id
+	ttl       time.Duration // with which the end was reckoned
+	end       time.Time     // on a clock without Lessor.stalled
+	renewable bool
+}
+
+func newTenure(lease *fsm.Lease, now time.Time) *tenure {
+	return &tenure{lease.Granted, lease.TTL, now.Add(lease.TTL), lease.Renewable()}
 }
 
 // New returns a Lessor that has just begun to lead.  It runs commands with apply.
@@ -104,7 +109,7 @@ func (l *Lessor) learn(v *fsm.View, now time.Time) {
 	for lease := range v.Leases() {
 		count++
 		if t := l.tenures[lease.ID]; t == nil || t.granted != lease.Granted || t.ttl != lease.TTL { // granted since the last look, or in an earlier term
-			l.tenures[lease.ID] = &tenure{lease.Granted, lease.TTL, now.Add(lease.TTL)}
+			l.tenures[lease.ID] = newTenure(&lease, now)
 		}
 	}
 	if l.seen = v; count != len(l.tenures) { // leases may also end by the will of their owners
@@ -121,7 +126,8 @@ func (l *Lessor) forget(ids []string) {
 	}
 }
 
-// Renew begins the time of leases anew, and returns those that have ended.
+// Renew begins the time of leases anew, and returns those that have ended.  A lease that is not
+// renewable counts as ended for its owner, and keeps its locks and names until its time is over.
 func (l *Lessor) Renew(ids []string) (gone []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -131,11 +137,11 @@ func (l *Lessor) Renew(ids []string) (gone []string) {
 		var t *tenure
 		if known {
 			t = l.tenures[id]
-		} else if lease, ok := v.Lease(id); ok && !l.ending[id] {
-			t = &tenure{granted: lease.Granted, ttl: lease.TTL}
+		} else if lease, ok := v.Lease(id); ok && lease.Renewable() && !l.ending[id] {
+			t = newTenure(&lease, now)
 			l.tenures[lease.ID], l.seen = t, nil // the tenures are those of no view now
 		}
-		if t == nil || l.ending[id] {
+		if t == nil || !t.renewable || l.ending[id] {
 			gone = append(gone, id)
 		} else {
 			t.end = now.Add(t.ttl)
