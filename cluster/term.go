@@ -23,6 +23,8 @@ type termConfig struct {
 	watch   *leaderWatch
 	view    func() *fsm.View // the state that this node has applied
 	writing *stopwatch.Watch // runs while raft writes to this node's log
+	// applying runs while the state machine applies an entry or restores a snapshot.
+	applying *stopwatch.Watch
 }
 
 // term is the time during which this node leads.  It begins when the node has applied an entry of
