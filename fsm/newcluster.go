@@ -60,13 +60,20 @@ func (v *View) holdsItsOneLock(l *Lease) bool {
 	return lock.Holder().Lease == l.ID
 }
 
+// objectLog is events.ObjectLog, the Settings of the topics of a replicated Go object.
+const objectLog = "log of an object"
+
 // WithoutEvents returns the state with all topics empty, for a backup that has no files with their
-// events. The cursors stay, and numbers go on where they were.
+// events. The cursors stay, and numbers go on where they were.  The log of a replicated Go object
+// starts at 1 again: its replicas take a later start for lost calls, and refuse to run.
 func (v *View) WithoutEvents() *View {
 	next := *v
 	for _, topic := range v.topics.all() {
 		empty := *topic
 		empty.First, empty.Bytes, empty.segments = topic.Last+1, 0, tree[uint64, *Segment]{}
+		if topic.Settings == objectLog {
+			empty.First, empty.Last, empty.cursors = 1, 0, tree[string, *Cursor]{}
+		}
 		next.topics = next.topics.put(topic.Name, &empty)
 	}
 	return &next
