@@ -637,6 +637,9 @@ func convertStruct(dst reflect.Value, value any, depth int) error {
 		items = v
 	case ClassDict:
 		items = v.Attrs
+		if len(items) == 0 && len(Fields(dst.Type())) > 0 {
+			return errNoField(dst.Type(), value, []string{"no attributes"})
+		}
 	case Dict:
 		items = make(map[string]any, len(v))
 		for _, p := range v {
