@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -17,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )
 
@@ -129,20 +128,33 @@ func (s *security) secret() (string, error) {
 	return firstLine("--secret-file", s.secretFile)
 }
 
-// firstLine returns that of a file with a secret that a flag names.
+// firstLine returns the first line that is neither blank nor a comment, of a file with a secret that
+// a flag names.
 func firstLine(flag, file string) (string, error) {
-	f, err := os.Open(file)
+	lines, err := secretLines(flag, file)
 	if err != nil {
-		return "", usageError(fmt.Errorf("%s: %w", flag, err), "name a file with the secret in its first line")
+		return "", err
 	}
-	defer f.Close()
-	line := bufio.NewScanner(f)
-	line.Scan()
-	secret := strings.TrimSpace(line.Text())
-	if err := line.Err(); err != nil || secret == "" {
-		return "", usageError(fmt.Errorf("%s %s has no secret", flag, file), "write it into the first line")
+	return lines[0].Text, nil
+}
+
+// secretLines returns the lines of such a file, at least one.
+func secretLines(flag, file string) ([]textfile.Line, error) {
+	const hint = "name a file with the secret in its first line"
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return nil, usageError(fmt.Errorf("%s: %w", flag, err), hint)
 	}
-	return secret, nil
+	lines, hasComments, err := textfile.Lines(content)
+	switch {
+	case err != nil:
+		return nil, usageError(fmt.Errorf("%s %s: %w", flag, file, err), "")
+	case len(lines) == 0 && hasComments:
+		return nil, usageError(fmt.Errorf("%s %s has no secret, only comments", flag, file), "write a secret that does not begin with #")
+	case len(lines) == 0:
+		return nil, usageError(fmt.Errorf("%s %s has no secret", flag, file), "write it into the first line")
+	}
+	return lines, nil
 }
 
 // server puts what a node asks of its clients into opts, and returns the check of their secret, if
@@ -167,8 +179,8 @@ func (s *security) server(clientCA string, log *slog.Logger, opts *core.DaemonOp
 	}
 	var checks []auth.Check
 	if s.secretFile != "" {
-		if secret, err = auth.SecretFile(s.secretFile); err != nil {
-			return nil, err
+		if secret, err = auth.SecretFileWithLogger(s.secretFile, log); err != nil {
+			return nil, usageError(err, "")
 		}
 		checks = append(checks, secret)
 	}

@@ -25,13 +25,11 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 // Check judges a new client, by its handshake and by the [core.CallInfo] of ctx.  Its error refuses
@@ -190,62 +188,7 @@ func SecretName(secret string) string {
 	if !named {
 		return ""
 	}
-	return name
-}
-
-// SecretFile is Secret for the lines of a file.  A client may also sign a token with what its line
-// has behind the name, if that has 16 bytes or more ([Signer]), and so need not send the secret.
-//
-// It reads the file again for each client, so that a change holds at once.  A file that cannot be
-// read, or has no secret, changes nothing.
-func SecretFile(file string) (Check, error) {
-	first, err := readSecrets(file)
-	if err != nil {
-		return nil, err
-	}
-	var last atomic.Pointer[secrets] // of the file when it could be read
-	last.Store(first)
-	tokens := &Tokens{skew: defaultSkew, used: map[string]struct{}{}, since: time.Now()}
-	return func(ctx context.Context, handshake any) error {
-		if next, err := readSecrets(file); err == nil {
-			last.Store(next)
-		}
-		now := last.Load()
-		if token, ok := field(handshake, "token"); ok && strings.HasPrefix(token, tokenVersion+":") {
-			return tokens.check(ctx, handshake, now.keys)
-		}
-		return now.check(ctx, handshake)
-	}, nil
-}
-
-// secrets are the lines of a file.
-type secrets struct {
-	check Check
-	keys  map[string][]byte // by the name in front of them
-}
-
-func readSecrets(file string) (*secrets, error) {
-	content, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("auth: secrets: %w", err)
-	}
-	s := &secrets{keys: make(map[string][]byte)}
-	var lines []string
-	for line := range strings.Lines(string(content)) {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
-		lines = append(lines, line)
-		name, key, named := strings.Cut(line, ":")
-		if named && name == tokenVersion {
-			return nil, fmt.Errorf("auth: secrets: %s cannot be a name, since tokens begin with it", tokenVersion)
-		}
-		if named && len(key) >= minKeyBytes {
-			s.keys[name] = []byte(key)
-		}
-	}
-	s.check, err = Secret(lines...)
-	return s, err
+	return textfile.Trim(name)
 }
 
 // Certificate passes clients that show a certificate with one of the names: a DNS name, an e-mail

@@ -442,7 +442,7 @@ func TestPasswordFiles(t *testing.T) {
 		{"too many iterations", "joe:$pbkdf2-sha256$10000001$c2FsdA$" + good[len(good)-43:], "iterations"},
 		{"no salt", "joe:$pbkdf2-sha256$1$+$" + good[len(good)-43:], "salt is no base64"},
 		{"short sum", "joe:" + good[:len(good)-4], "sum has"},
-		{"a line of a megabyte", strings.Repeat("x", 1<<20), "token too long"},
+		{"a line of a megabyte", strings.Repeat("x", 1<<20), "line 1: want NAME:HASH"},
 	} {
 		file := filepath.Join(t.TempDir(), "users")
 		if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {

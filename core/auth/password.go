@@ -1,8 +1,6 @@
 package auth
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/pbkdf2"
@@ -19,6 +17,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 const (
@@ -41,7 +40,7 @@ type PasswordOptions struct {
 	// File has a line for each user, NAME:HASH; empty lines and those that begin with # mean
 	// nothing.  A hash is what [HashPassword] and Python's passlib (passlib.hash.pbkdf2_sha256)
 	// write.  Changes of the file hold from the next client on; while it cannot be read, what was
-	// read before does.
+	// read before does.  Once it has only comments, nobody is admitted.
 	File string
 	// Logger gets what is wrong with a file that changed; nil discards it.
 	Logger *slog.Logger
@@ -199,6 +198,10 @@ func (p *Passwords) readLocked() error {
 		return fmt.Errorf("auth: users: %w", err)
 	}
 	u, err := parseUsers(content)
+	if errors.Is(err, errOnlyComments) && p.users != nil {
+		p.opts.Logger.Error("the file of users has only comments; every client is refused", "file", p.opts.File)
+		u, err = &users{slow: p.users.slow}, nil
+	}
 	if err != nil {
 		return fmt.Errorf("auth: users: %s: %w", p.opts.File, err)
 	}
@@ -208,13 +211,17 @@ func (p *Passwords) readLocked() error {
 
 func parseUsers(content []byte) (*users, error) {
 	u := &users{hashes: map[string]hash{}, right: map[string][]byte{}}
-	lines := bufio.NewScanner(bytes.NewReader(content))
-	for n := 1; lines.Scan(); n++ {
-		line := strings.TrimSpace(lines.Text())
-		if line == "" || strings.HasPrefix(line, "#") {
-			continue
-		}
-		name, encoded, ok := strings.Cut(line, ":")
+	lines, hasComments, err := textfile.Lines(content)
+	if err != nil {
+		return nil, err
+	}
+	if len(lines) == 0 && hasComments {
+		return nil, fmt.Errorf("no user, %w", errOnlyComments)
+	}
+	for _, line := range lines {
+		n := line.Number
+		name, encoded, ok := strings.Cut(line.Text, ":")
+		name, encoded = textfile.Trim(name), textfile.Trim(encoded)
 		if !ok || name == "" {
 			return nil, fmt.Errorf("line %d: want NAME:HASH", n)
 		}
@@ -229,9 +236,6 @@ func parseUsers(content []byte) (*users, error) {
 		if h.iterations > u.slow.iterations {
 			u.slow = h
 		}
-	}
-	if err := lines.Err(); err != nil {
-		return nil, err
 	}
 	if len(u.hashes) == 0 {
 		return nil, errors.New("no user")

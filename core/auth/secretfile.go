@@ -1,0 +1,162 @@
+package auth
+
+import (
+	"bytes"
+	"context"
+	"crypto/hmac"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+)
+
+// SecretFile is Secret for the lines of a file; blank lines and lines that begin with # are skipped.
+// A client may also sign a token with what its line has behind the name, if that has 16 bytes or
+// more ([Signer]), and so need not send the secret.
+//
+// It reads the file again for each client, so that a change takes effect at once.  While the file
+// is unreadable, invalid or blank, as it is for a moment when it is rewritten, the previous secrets
+// stay valid.  Once it has only comments, nobody is admitted.
+func SecretFile(file string) (Check, error) { return SecretFileWithLogger(file, nil) }
+
+// SecretFileWithLogger is [SecretFile] that logs what is wrong with the file after a change, once
+// for each fault.  A nil logger discards it.
+func SecretFileWithLogger(file string, log *slog.Logger) (Check, error) {
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	f := &secretFile{path: file, log: log}
+	if err := f.readLocked(); err != nil {
+		return nil, err
+	}
+	tokens := &Tokens{skew: defaultSkew, used: map[string]struct{}{}, since: time.Now()}
+	return func(ctx context.Context, handshake any) error {
+		now := f.current()
+		if now == nil {
+			return denied("%s has only comments", file)
+		}
+		if token, ok := field(handshake, "token"); ok && strings.HasPrefix(token, tokenVersion+":") {
+			return tokens.check(ctx, handshake, now.keyFor(token))
+		}
+		return now.check(ctx, handshake)
+	}, nil
+}
+
+// secretFile follows the changes of a file.
+type secretFile struct {
+	path string
+	log  *slog.Logger
+
+	// mu protects what follows.  It is held while the file is read, so that an older version never
+	// replaces a newer one.
+	mu     sync.Mutex
+	last   *secrets // nil if all are commented out
+	failed string   // text of the error that was logged last
+}
+
+func (f *secretFile) current() *secrets {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	err := f.readLocked()
+	if err == nil {
+		f.failed = ""
+		return f.last
+	}
+	if errors.Is(err, errOnlyComments) {
+		f.last = nil
+	}
+	if err.Error() != f.failed {
+		f.failed = err.Error()
+		if f.last == nil {
+			f.log.Error("the secret file has no secret; every client is refused", "error", err)
+		} else {
+			f.log.Error("the secret file is unusable; the previous secrets stay valid", "error", err)
+		}
+	}
+	return f.last
+}
+
+func (f *secretFile) readLocked() error {
+	content, err := os.ReadFile(f.path)
+	if err != nil {
+		return fmt.Errorf("auth: secrets: %w", err)
+	}
+	if f.last != nil && bytes.Equal(content, f.last.content) {
+		return nil
+	}
+	next, err := parseSecrets(content)
+	if err != nil {
+		return fmt.Errorf("auth: secrets: %s: %w", f.path, err)
+	}
+	f.last = next
+	return nil
+}
+
+// secrets are the lines of one version of a file.
+type secrets struct {
+	content []byte
+	check   Check
+	keys    map[string][][]byte // by name, which has several while a secret is rotated
+}
+
+// keyFor returns the key that signed a token, by its name; nil if there is none.
+func (s *secrets) keyFor(token string) map[string][]byte {
+	name := SecretName(token)
+	signed, signature := cutLast(token)
+	for _, key := range s.keys[name] {
+		if len(token) <= maxToken && hmac.Equal([]byte(signature), sign(key, signed)) {
+			return map[string][]byte{name: key}
+		}
+	}
+	return nil
+}
+
+var errOnlyComments = errors.New("only comments (lines that begin with #)")
+
+// foreignComment matches a comment in another syntax, and a named secret that is commented out in
+// it.  A random secret in base64 may begin with "//", but has neither a space nor a colon.
+var foreignComment = regexp.MustCompile(`^(?:(?://+|;+|--+)(?:$|\s)|(?://|;)[\w.@-]+:)`)
+
+func parseSecrets(content []byte) (*secrets, error) {
+	lines, hasComments, err := textfile.Lines(content)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(lines) == 0 && hasComments:
+		return nil, fmt.Errorf("no secret, %w", errOnlyComments)
+	case len(lines) == 0:
+		return nil, errors.New("no secret: the file is empty")
+	}
+	s := &secrets{content: content, keys: make(map[string][][]byte)}
+	var accepted []string
+	for _, line := range lines {
+		if foreignComment.MatchString(line.Text) {
+			return nil, fmt.Errorf("line %d: looks like a comment, but would be a secret: begin comments with #", line.Number)
+		}
+		// A client that reads its own file may send that file's byte order mark along.
+		accepted = append(accepted, line.Text, "\ufeff"+line.Text)
+		name, spacedKey, named := strings.Cut(line.Text, ":")
+		if !named {
+			continue
+		}
+		name, key := textfile.Trim(name), textfile.Trim(spacedKey)
+		if name == tokenVersion {
+			return nil, fmt.Errorf("line %d: %s cannot be a name, since tokens begin with it", line.Number, tokenVersion)
+		}
+		accepted = append(accepted, name+":"+key)
+		for _, key := range slices.Compact([]string{key, spacedKey}) {
+			if len(key) >= minKeyBytes {
+				s.keys[name] = append(s.keys[name], []byte(key))
+			}
+		}
+	}
+	s.check, err = Secret(accepted...)
+	return s, err
+}
