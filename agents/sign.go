@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/sandbox"
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/wasm"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 // A signed module is still a module: it ends with a custom section, which engines ignore
@@ -180,11 +181,19 @@ func (k Key) MarshalText() ([]byte, error) {
 
 // UnmarshalText reads what MarshalText returns.
 func (k *Key) UnmarshalText(text []byte) error {
-	name, rest, _ := strings.Cut(string(text), "\n")
-	block, _ := pem.Decode([]byte(rest))
-	if block == nil {
+	text, err := textfile.NormalizePEM(text)
+	if err != nil {
+		return fmt.Errorf("agents: read the private key: %w", err)
+	}
+	lines, _, err := textfile.Lines(text)
+	if err != nil {
+		return fmt.Errorf("agents: read the private key: %w", err)
+	}
+	block, _ := pem.Decode(text)
+	if block == nil || strings.HasPrefix(lines[0].Text, "-----BEGIN") {
 		return errors.New("agents: this is no private key: want a name, and a key as PEM")
 	}
+	name := lines[0].Text
 	if err := checkName(name); err != nil {
 		return err
 	}
@@ -200,24 +209,28 @@ func (k *Key) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// ParseSigners reads lines with a name and a public key each.  Empty lines and those that begin
-// with # are left out.
+// ParseSigners reads lines with a name and a public key each.  Blank lines and comments, which
+// begin with #, are skipped.
 func ParseSigners(text string) (Signers, error) {
+	lines, _, err := textfile.Lines([]byte(text))
+	if err != nil {
+		return nil, fmt.Errorf("agents: %w", err)
+	}
 	signers := make(Signers)
-	for i, line := range strings.Split(text, "\n") {
-		fields := strings.Fields(line)
-		if len(fields) == 0 || strings.HasPrefix(fields[0], "#") {
-			continue
+	for _, line := range lines {
+		fields := strings.Fields(line.Text)
+		if len(fields) > 2 && strings.HasPrefix(fields[2], "#") {
+			fields = fields[:2]
 		}
 		if len(fields) != 2 {
-			return nil, fmt.Errorf("agents: line %d has %d words, want a name and a key", i+1, len(fields))
+			return nil, fmt.Errorf("agents: line %d has %d words, want a name and a key", line.Number, len(fields))
 		}
 		key, err := base64.StdEncoding.DecodeString(fields[1])
 		if err != nil || len(key) != ed25519.PublicKeySize {
-			return nil, fmt.Errorf("agents: line %d has no public key", i+1)
+			return nil, fmt.Errorf("agents: line %d has no public key", line.Number)
 		}
 		if signers[fields[0]] != nil {
-			return nil, fmt.Errorf("agents: line %d names %s again", i+1, fields[0])
+			return nil, fmt.Errorf("agents: line %d names %s again", line.Number, fields[0])
 		}
 		signers[fields[0]] = key
 	}

@@ -12,7 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 // Options name the PEM files; Pyro5's settings that mean the same are in
@@ -159,7 +162,7 @@ func (f *Files) readLocked() error {
 	// for.
 	c := &tls.Config{MinVersion: tls.VersionTLS12, SessionTicketsDisabled: true}
 	if f.opts.Cert != "" {
-		pair, err := tls.LoadX509KeyPair(f.opts.Cert, f.opts.Key)
+		pair, err := readKeyPair(f.opts.Cert, f.opts.Key)
 		if err != nil {
 			return fmt.Errorf("core: TLS: certificate %s with key %s: %w", f.opts.Cert, f.opts.Key, err)
 		}
@@ -172,7 +175,7 @@ func (f *Files) readLocked() error {
 	}
 	var authorities []*x509.Certificate
 	if f.opts.CA != "" {
-		if authorities, err = readAuthorities(f.opts.CA); err != nil {
+		if authorities, err = readAuthorities(f.opts.CA, f.opts.Logger); err != nil {
 			return err
 		}
 		pool := x509.NewCertPool()
@@ -183,6 +186,18 @@ func (f *Files) readLocked() error {
 	}
 	f.seen, f.current, f.authorities = seen, c, authorities
 	return nil
+}
+
+func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := textfile.ReadPEM(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := textfile.ReadPEM(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }
 
 // authorityFiles returns path, or the files in it if it is a directory.
@@ -212,8 +227,8 @@ func authorityFiles(path string) ([]string, error) {
 }
 
 // readAuthorities reads the certificates in a file or directory, of which there must be one.  As
-// with [x509.CertPool], what is no certificate is passed over.
-func readAuthorities(path string) ([]*x509.Certificate, error) {
+// with [x509.CertPool], what is no certificate is passed over; damaged certificates are logged.
+func readAuthorities(path string, log *slog.Logger) ([]*x509.Certificate, error) {
 	files, err := authorityFiles(path)
 	if err != nil {
 		return nil, err
@@ -224,6 +239,11 @@ func readAuthorities(path string) ([]*x509.Certificate, error) {
 		if err != nil {
 			return nil, fmt.Errorf("core: TLS: authorities: %w", err)
 		}
+		// A directory may also hold files that are not text.
+		if text, err = textfile.NormalizePEM(text); err != nil && name == path {
+			return nil, fmt.Errorf("core: TLS: %s: %w", name, err)
+		}
+		want := len(all) + strings.Count("\n"+string(text), "\n-----BEGIN CERTIFICATE-----")
 		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 			if block.Type != "CERTIFICATE" || len(block.Headers) > 0 {
 				continue
@@ -231,6 +251,9 @@ func readAuthorities(path string) ([]*x509.Certificate, error) {
 			if c, err := x509.ParseCertificate(block.Bytes); err == nil {
 				all = append(all, c)
 			}
+		}
+		if len(all) < want {
+			log.Warn("skipping damaged CA certificates", "file", name, "count", want-len(all))
 		}
 	}
 	if len(all) == 0 {

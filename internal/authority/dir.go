@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 // Name is what the files of the authority itself are called: ca.pem and ca.key.
@@ -194,7 +196,7 @@ func (d *Dir) signer() (*Authority, error) {
 	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" { // which knows no such modes
 		return nil, fmt.Errorf("%s has mode %04o, so that others may use the authority: chmod 600 it, and think about who may have read it", file, mode)
 	}
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, err
 	}
@@ -281,7 +283,7 @@ func write(file string, text []byte, mode fs.FileMode, place func(from, to strin
 }
 
 func readCertificate(file string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadPEM(file)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,37 @@
+package textfile
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"regexp"
+)
+
+// joinedBlocks matches the seam of two PEM files, the first of which lacked its final line ending.
+var joinedBlocks = regexp.MustCompile(`(?m)^(-----END [^-\n]+-----)\x{feff}?(-----BEGIN )`)
+
+// NormalizePEM prepares text for [encoding/pem.Decode], which silently skips a block that is
+// indented or follows a byte order mark.
+func NormalizePEM(b []byte) ([]byte, error) {
+	b, err := Normalize(b)
+	if err != nil {
+		return nil, err
+	}
+	var text []byte
+	for line := range bytes.Lines(b) {
+		text = append(append(text, bytes.TrimFunc(line, IsSpace)...), '\n')
+	}
+	return joinedBlocks.ReplaceAll(text, []byte("$1\n$2")), nil
+}
+
+// ReadPEM is [NormalizePEM] for a file.  Errors name the file.
+func ReadPEM(path string) ([]byte, error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if b, err = NormalizePEM(b); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return b, nil
+}
