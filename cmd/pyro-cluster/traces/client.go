@@ -15,6 +15,8 @@ import (
 
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // client sends spans to a collector by OTLP over HTTP.  OpenTelemetry's own client, otlptracehttp,
@@ -25,6 +27,10 @@ type client struct {
 	header http.Header
 	http   *http.Client
 	failed atomic.Pointer[error] // why the collector has not taken the latest spans
+
+	// notBefore is the end of the pause that the collector has asked for.  It outlasts an upload.
+	// The SDK makes one upload at a time.
+	notBefore time.Time
 
 	// life ends with quit.  It is kept because the SDK gives the last upload a context of its own,
 	// which goes on when nobody waits for it any more.
@@ -53,6 +59,7 @@ func newClient(endpoint, headers string) (*client, error) {
 		u.Path = strings.TrimSuffix(u.Path, "/") + path
 	}
 	c := &client{url: u.String(), header: http.Header{"Content-Type": {"application/x-protobuf"}}, http: &http.Client{Transport: http.DefaultTransport.(*http.Transport).Clone()}}
+	c.http.CheckRedirect = followRedirect
 	c.life, c.quit = context.WithCancel(context.Background())
 	for pair := range strings.SplitSeq(headers, ",") {
 		name, value, ok := strings.Cut(pair, "=")
@@ -82,7 +89,8 @@ const (
 )
 
 // UploadTraces implements otlptrace.Client.  While the collector cannot be reached, or asks for
-// patience, it tries again until ctx ends (OTLP specification, "OTLP/HTTP Response").
+// a pause, it tries again until ctx ends.  Spans that the collector rejects are an error, and are
+// not sent again (OTLP specification, "OTLP/HTTP Response").
 func (c *client) UploadTraces(ctx context.Context, spans []*tracepb.ResourceSpans) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -92,15 +100,16 @@ func (c *client) UploadTraces(ctx context.Context, spans []*tracepb.ResourceSpan
 	if err != nil {
 		return err
 	}
+	if wait := time.Until(c.notBefore); wait > 0 && !patience.Pause(ctx, wait) {
+		return *c.failed.Load() // the answer that asked for the pause
+	}
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		again, err := c.post(ctx, body)
 		if err == nil || !again {
 			return err
 		}
 		c.failed.Store(&err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !patience.Pause(ctx, max(pause, time.Until(c.notBefore))) {
 			return err
 		}
 	}
@@ -118,13 +127,17 @@ func (c *client) post(ctx context.Context, body []byte) (again bool, err error) 
 		return true, err
 	}
 	defer reply.Body.Close()
-	if _, err := io.Copy(io.Discard, io.LimitReader(reply.Body, 64<<10)); err != nil { // so that the connection can be used again
+	answer, err := io.ReadAll(io.LimitReader(reply.Body, 64<<10))
+	if err != nil {
 		return true, err
 	}
 	switch reply.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		again = true
+		again, c.notBefore = true, time.Now().Add(retryAfter(reply.Header.Get("Retry-After")))
 	case http.StatusOK, http.StatusAccepted, http.StatusNoContent:
+		if rejected, why := partialSuccess(answer); rejected > 0 {
+			return false, fmt.Errorf("%s rejected %d spans: %.200q", r.URL.Redacted(), rejected, why)
+		}
 		return false, nil
 	}
 	return again, fmt.Errorf("%s answered %s", r.URL.Redacted(), reply.Status)

@@ -44,6 +44,7 @@ type Traces struct {
 // process.
 type exporter struct {
 	sdk.SpanExporter
+	queue *queue
 
 	mu     sync.Mutex // guards report, and is held while it runs
 	report func(error)
@@ -51,13 +52,17 @@ type exporter struct {
 
 // ExportSpans implements sdk.SpanExporter.
 func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
-	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil {
-		e.tell(err)
-	}
+	e.queue.waiting.Add(-int64(len(spans)))
+	e.tell(e.SpanExporter.ExportSpans(ctx, spans))
+	e.tell(e.queue.takeLoss())
 	return nil
 }
 
+// tell reports err, unless it is nil.
 func (e *exporter) tell(err error) {
+	if err == nil {
+		return
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.report(err)
@@ -93,7 +98,8 @@ func Start(ctx context.Context, opts Options) (*Traces, error) {
 		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
 	}
 	e := &exporter{SpanExporter: otlp, report: opts.Report}
-	p := sdk.NewTracerProvider(sdk.WithBatcher(e), sdk.WithResource(about))
+	q := newQueue(e, opts.Variables["OTEL_BSP_MAX_QUEUE_SIZE"])
+	p := sdk.NewTracerProvider(sdk.WithSpanProcessor(q), sdk.WithResource(about))
 	return &Traces{c, e, p, tracing.New(p)}, nil
 }
 
@@ -123,6 +129,7 @@ func (t *Traces) Stop() {
 		}
 		t.exporter.tell(err)
 	}
+	t.exporter.tell(t.exporter.queue.takeLoss())
 }
 
 // untraced are commands that make no span of what they do: those that serve others, whose calls are
