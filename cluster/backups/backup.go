@@ -11,7 +11,6 @@ import (
 	"hash"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -151,40 +150,6 @@ func (s *summer) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Save makes the file path, or replaces it, by what write writes.  After an error or a crash
-// the file is what it was: the backup goes to a temporary file beside it, which gets the name when
-// it is complete, sound and on disk.
-func Save(path string, write func(io.Writer) error) (info Info, err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp")
-	if err != nil {
-		return info, err
-	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	if err = write(f); err == nil {
-		err = f.Sync()
-	}
-	if err == nil {
-		var c contents
-		c, err = check(f)
-		info = c.Info
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return info, err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return info, err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return info, err
-	}
-	return info, errors.Join(dir.Sync(), dir.Close())
-}
-
 // contents are the parts of a file whose checksum is right.
 type contents struct {
 	Info
@@ -193,12 +158,22 @@ type contents struct {
 }
 
 // check compares the checksum of a file, and finds its parts.
-func check(f *os.File) (c contents, err error) {
+func check(f *os.File) (contents, error) {
 	info, err := f.Stat()
 	if err != nil {
-		return c, err
+		return contents{}, err
 	}
-	c.Size = info.Size()
+	return checkParts(f, info.Size(), func() ([]byte, error) {
+		sum := sha256.New()
+		_, err := io.Copy(sum, io.NewSectionReader(f, 0, info.Size()-sha256.Size))
+		return sum.Sum(nil), err
+	})
+}
+
+// checkParts is check for a backup of which only the header and the end have to be readable.
+// checksum returns the SHA-256 of all bytes before the one that the backup ends with.
+func checkParts(f io.ReaderAt, size int64, checksum func() ([]byte, error)) (c contents, err error) {
+	c.Size = size
 	start, end := make([]byte, backupHeader), make([]byte, backupLengths+backupTrailer)
 	n, err := f.ReadAt(start, 0)
 	if err != nil && err != io.EOF {
@@ -220,11 +195,11 @@ func check(f *os.File) (c contents, err error) {
 	if string(end[:len(backupEnd)]) != backupEnd {
 		return c, fmt.Errorf("%w: its end is missing after %d bytes", ErrUnusable, c.Size)
 	}
-	sum := sha256.New()
-	if _, err := io.Copy(sum, io.NewSectionReader(f, 0, c.Size-sha256.Size)); err != nil {
+	got, err := checksum()
+	if err != nil {
 		return c, err
 	}
-	if got, want := sum.Sum(nil), end[len(backupEnd):]; !bytes.Equal(got, want) {
+	if want := end[len(backupEnd):]; !bytes.Equal(got, want) {
 		return c, fmt.Errorf("%w: it is damaged: SHA-256 is %x, want %x", ErrUnusable, got, want)
 	}
 	c.saved = time.Unix(0, int64(binary.BigEndian.Uint64(start[len(backupMagic):])))

@@ -31,12 +31,20 @@ func newBackupSave(g *globals) *cobra.Command {
 		Long: `save writes a backup to FILE: all names, groups and subscriptions, and the events of durable topics, with every change that was acknowledged before.  So it
 has the state of replicated objects, too.  It needs a majority of the nodes, which go on working.
 
-An existing FILE is replaced when the new backup is complete and on disk, and is left alone if something fails.  --timeout is that of each part.`,
+An existing FILE is replaced when the new backup is complete and on disk, and is left alone if something fails.  --timeout is that of each part.
+
+A FILE of - is standard output, and the summary goes to standard error then.  Standard output, a pipe or a device gets the backup as it comes, so
+check the exit code.  A symbolic link is followed.`,
 		Example: `  pyro-cluster backup save pyro.backup --ns n1:9090,n2:9090,n3:9090
+  pyro-cluster backup save - | gpg --encrypt -r ops >pyro.backup.gpg
   pyro-cluster backup save names.backup --no-events`,
 		Args: exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			info, err := g.saveBackup(cmd, args[0], !noEvents)
+			path, summary := args[0], cmd.OutOrStdout()
+			if isStandardOutput(path, summary) {
+				path, summary = "-", cmd.ErrOrStderr()
+			}
+			info, err := g.saveBackup(cmd, path, !noEvents)
 			if err != nil {
 				return err
 			}
@@ -46,7 +54,7 @@ An existing FILE is replaced when the new backup is complete and on disk, and is
 				Lost []cluster.LostEvents `json:"lost"`
 			}{args[0], info.Size, info.Lost}
 			tellLost(cmd, info)
-			return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], count(int(info.Size), "byte")) })
+			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], count(int(info.Size), "byte")) })
 		},
 	}
 	cmd.Flags().BoolVar(&noEvents, "no-events", false, "leave out the events of durable topics: they are empty after a restore, and replicated objects begin anew")
@@ -61,7 +69,7 @@ func tellLost(cmd *cobra.Command, info backups.Info) {
 }
 
 // saveBackup begins anew when a node ends in the midst of its answer: another one can make the
-// backup.
+// backup.  That works for a regular file only.  The path "-" is standard output.
 func (g *globals) saveBackup(cmd *cobra.Command, path string, events bool) (info backups.Info, err error) {
 	_, cancel, err := g.context(cmd) // each part has one of its own; this one is for a --timeout that is none
 	if err != nil {
@@ -75,12 +83,19 @@ func (g *globals) saveBackup(cmd *cobra.Command, path string, events bool) (info
 	defer c.Close()
 	for range backupTries {
 		begun := false
-		info, err = backups.Save(path, func(w io.Writer) error {
+		write := func(w io.Writer) error {
 			err := naming.Backup(cmd.Context(), c, w, events)
-			at, _ := w.(io.Seeker).Seek(0, io.SeekCurrent)
-			begun = at > 0
+			if file, ok := w.(io.Seeker); ok {
+				at, _ := file.Seek(0, io.SeekCurrent)
+				begun = at > 0
+			}
 			return namingError(err, g.nodes)
-		})
+		}
+		if path == "-" {
+			info, err = streamBackup(cmd.OutOrStdout(), write)
+		} else {
+			info, err = backups.Save(path, write)
+		}
 		if code, _ := classify(err); !begun || code != exitUnreachable || cmd.Context().Err() != nil {
 			break
 		}
@@ -142,12 +157,13 @@ func newBackupInspect(g *globals) *cobra.Command {
 		Use:   "inspect FILE",
 		Short: "Check a backup, and show what is in it",
 		Long: `inspect reads all of a backup as "pyro-cluster restore" does, and so tells whether it can be restored.  The exit code is 6 if it is damaged.
+A FILE of - is standard input.
 
 REVISION counts the changes since the cluster began.  The second table has the durable topics, with the numbers of their first and last events.`,
 		Example: "  pyro-cluster backup inspect pyro.backup\n  pyro-cluster backup inspect pyro.backup -o json",
 		Args:    exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			b, err := readBackup(args[0])
+			b, err := readBackup(cmd, args[0])
 			if err != nil {
 				return err
 			}
@@ -186,12 +202,12 @@ REVISION counts the changes since the cluster began.  The second table has the d
 	}, "ns", "timeout")
 }
 
-func readBackup(path string) (*backups.Backup, error) {
-	b, err := backups.Read(path)
-	if err != nil {
-		return nil, fileError(err)
-	}
-	return b, nil
+func readBackup(cmd *cobra.Command, path string) (b *backups.Backup, err error) {
+	err = withBackupFile(cmd, path, func(file string) error {
+		b, err = backups.Read(file)
+		return fileError(err)
+	})
+	return b, err
 }
 
 // nowBackup reads a backup, or makes one of the running cluster, without events, if path is empty.
@@ -207,7 +223,7 @@ func (g *globals) nowBackup(cmd *cobra.Command, path string) (*backups.Backup, e
 			return nil, err
 		}
 	}
-	return readBackup(path)
+	return readBackup(cmd, path)
 }
 
 func newRestore(g *globals) *cobra.Command {
@@ -216,6 +232,7 @@ func newRestore(g *globals) *cobra.Command {
 		Use:   "restore FILE --data-dir DIR",
 		Short: "Begin a new cluster with a backup",
 		Long: `restore makes DIR the data directory of the first node of a new cluster, which has all that is in the backup.  DIR must not have the data of a node.
+A FILE of - is standard input.
 
 Start that node with "pyro-cluster server --data-dir DIR", and the others with empty directories and its address in --join.  Do not restore the backup
 for each node: each would begin a cluster of its own.  Nodes of the old cluster cannot join; stop them.`,
@@ -226,9 +243,13 @@ for each node: each would begin a cluster of its own.  Nodes of the old cluster 
 			if dir == "" {
 				return usageError(errors.New("no --data-dir"), "name the directory of the new node")
 			}
-			b, id, err := backups.Restore(args[0], dir)
-			if err != nil {
+			var b *backups.Backup
+			var id cluster.Identity
+			if err := withBackupFile(cmd, args[0], func(file string) (err error) {
+				b, id, err = backups.Restore(file, dir)
 				return fileError(err)
+			}); err != nil {
+				return err
 			}
 			tellLost(cmd, b.Info)
 			value := struct {

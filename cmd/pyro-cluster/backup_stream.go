@@ -1,0 +1,82 @@
+package main
+
+import (
+	"errors"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+)
+
+// isStandardOutput reports whether path is "-" or another name of stdout, such as /dev/stdout.
+func isStandardOutput(path string, stdout io.Writer) bool {
+	f, ok := stdout.(*os.File)
+	if path == "-" || !ok {
+		return path == "-"
+	}
+	named, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	open, err := f.Stat()
+	return err == nil && os.SameFile(named, open)
+}
+
+// streamBackup is [backups.Save] for standard output.
+func streamBackup(stdout io.Writer, write func(io.Writer) error) (backups.Info, error) {
+	f, isFile := stdout.(*os.File)
+	if isFile && term.IsTerminal(int(f.Fd())) {
+		return backups.Info{}, usageError(errors.New("standard output is a terminal"), "redirect it to a file or a pipe")
+	}
+	info, err := backups.Stream(stdout, write)
+	if err != nil || !isFile {
+		return info, err
+	}
+	if stat, err := f.Stat(); err == nil && stat.Mode().IsRegular() {
+		return info, f.Sync()
+	}
+	return info, nil
+}
+
+// withBackupFile calls use with a regular file that has the backup at path.  A backup is verified
+// as a whole before it is read, so standard input ("-") and pipes go to a temporary file first.
+func withBackupFile(cmd *cobra.Command, path string, use func(file string) error) error {
+	source, name := cmd.InOrStdin(), "standard input"
+	if path != "-" {
+		if info, err := os.Stat(path); err != nil || info.Mode().IsRegular() || info.IsDir() {
+			return use(path)
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return fileError(err)
+		}
+		defer f.Close()
+		source, name = f, path
+	}
+	spool, err := os.CreateTemp("", "pyro-backup-")
+	if err == nil {
+		defer os.Remove(spool.Name())
+		_, err = io.Copy(spool, source)
+		err = errors.Join(err, spool.Close())
+	}
+	if err != nil {
+		return &failure{exitFailed, err, "a backup from a pipe needs room in $TMPDIR"}
+	}
+	if err := use(spool.Name()); err != nil {
+		return renamedError{err, spool.Name(), name}
+	}
+	return nil
+}
+
+// renamedError is an error whose text has the name that the user gave for a temporary file.
+type renamedError struct {
+	err            error
+	temporary, own string
+}
+
+func (e renamedError) Error() string { return strings.ReplaceAll(e.err.Error(), e.temporary, e.own) }
+func (e renamedError) Unwrap() error { return e.err }
