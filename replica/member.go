@@ -279,6 +279,11 @@ func (m *member) replay(ctx context.Context) error {
 	defer reading.Wait()
 	defer cancel(nil)
 	next := m.applied + 1
+	// A read of an emptied log would wait for an event that no replica is left to write.  If bounds
+	// fails, the read below tells why.
+	if first, _, err := m.log.bounds(ctx); err == nil && first > next {
+		return errGap
+	}
 	reading.Go(func() {
 		for from := next; ; {
 			events, err := m.log.read(ctx, from)

@@ -94,6 +94,10 @@ func (p *primary) exit() { <-p.turn }
 
 // follow reads the log, for as long as the replica stands by and also while it works.
 func (p *primary) follow(ctx context.Context) error {
+	// Replicas never purge the latest state.  If bounds fails, the read below tells why.
+	if first, last, err := p.log.bounds(ctx); err == nil && last > 0 && first > last {
+		return errGap
+	}
 	for next := uint64(1); ; {
 		events, err := p.log.read(ctx, next)
 		if err != nil {

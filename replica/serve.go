@@ -69,6 +69,10 @@ const (
 // the others.
 func Serve(ctx context.Context, name string, object Object, opts Options) (err error) {
 	defer func() {
+		if errors.Is(err, errGap) {
+			err = fmt.Errorf("%w: restore a backup that has them, or stop all replicas and remove the topics %[2]s and %[2]s.snapshots to begin with an empty object",
+				err, topicOf(name))
+		}
 		if err != nil {
 			err = fmt.Errorf("replica: serve %q: %w", name, err)
 		}
