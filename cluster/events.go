@@ -37,11 +37,11 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 	defer cancel()
 	for {
 		err := n.repairer.Repair(ctx, topic, damage.ID)
+		if events, damage = read(); damage == nil { // other events of the segment may be lost
+			return events, nil
+		}
 		if errors.Is(err, ErrEventsLost) {
 			return nil, err
-		}
-		if events, damage = read(); damage == nil {
-			return events, nil
 		}
 		if !await.Sleep(ctx, 50*time.Millisecond, nil) {
 			return nil, fmt.Errorf("cluster: read topic %q: %w: %w", topic, context.Cause(ctx), cmp.Or(err, error(damage)))
@@ -59,6 +59,11 @@ type Held struct {
 
 // LostEvents are events that no node has any more.
 type LostEvents = segments.Lost
+
+// LostEvents returns the events that this node lacks and no other node has, as far as reads and the
+// background scrub have found them.  Events leave the list when they are purged.  It waits for
+// nobody.
+func (n *Node) LostEvents() []LostEvents { return n.repairer.Lost() }
 
 // Hold returns what [Node.View] does, and has the node keep the events for a backup.
 func Hold(ctx context.Context, n *Node) (*Held, error) {

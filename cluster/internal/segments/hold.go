@@ -1,12 +1,12 @@
 package segments
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
-	"os"
 	"sync"
 	"time"
 
@@ -22,7 +22,7 @@ const (
 	loadBytes    = 1 << 20 // that Load reads at a time
 )
 
-// Lost is events that a backup should have, and that no node has any more.
+// Lost is a range of events that no node has any more.
 type Lost struct {
 	Topic string `json:"topic"`
 	First uint64 `json:"first"` // numbers
@@ -110,20 +110,18 @@ func (r *Repairer) readAll(ctx context.Context, topic string, id ID, s *fsm.Segm
 	}
 	ctx, cancel := context.WithTimeout(ctx, repairWithin)
 	defer cancel()
-	if err := r.Repair(ctx, topic, id); err != nil {
-		return full, err
-	}
-	return r.Files.readAll(id, s, b)
+	failed := r.Repair(ctx, topic, id)
+	full, err = r.Files.readAll(id, s, b) // a repair that failed may have got some of the events
+	return full, cmp.Or(failed, err)
 }
 
 func (f *Files) readAll(id ID, s *fsm.Segment, b []byte) (full bool, err error) {
-	file, err := os.Open(f.file(id))
+	n, err := f.readAt(id, b, 0)
 	if err != nil {
 		return false, err
 	}
-	defer file.Close()
-	if _, err := io.ReadFull(file, b); err != nil {
-		return false, err
+	if n == 0 {
+		return false, ErrMissing
 	}
 	if crc32.Checksum(b, castagnoli) != s.Sum {
 		return true, errors.New("wrong checksum")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -20,12 +19,12 @@ import (
 // Span is a part of a segment: the bytes from From on, before To.
 type Span struct{ From, To uint64 }
 
-// gap is a part that a segment lacks.
+// gap is a part of a segment that is missing or damaged.
 type gap struct {
 	Span
-	// Damaged says that the bytes are there, and some of them are wrong.  Other nodes get them if
-	// they ask: most events in them may be good.
-	Damaged bool
+	// First is the number of the first event in the gap, and Next that of the first one behind it.
+	// Both are 0 until Check has read the file.
+	First, Next uint64
 }
 
 // missingFile lists the parts that segments lack.  The size of a file does not tell: the state
@@ -97,7 +96,7 @@ func (f *Files) miss(id ID, p Span) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	gaps := slices.Clone(f.missing[id])
-	if n := len(gaps); n > 0 && gaps[n-1].To == p.From && !gaps[n-1].Damaged {
+	if n := len(gaps); n > 0 && gaps[n-1].To == p.From && gaps[n-1].Next == 0 {
 		gaps[n-1].To = p.To
 	} else {
 		gaps = append(gaps, gap{Span: p})
@@ -113,6 +112,10 @@ func (f *Files) forget(id ID) {
 }
 
 // Compare finds out what the files lack of a state that the state machine got from a snapshot.
+//
+// It judges by size what this process has written, and what was synced for a snapshot.  Whatever
+// else an earlier process has left may be torn by a power cut.  Replaying the log mends that, but a
+// snapshot of the leader replaces the log: then those files are listed until Check has read them.
 func (f *Files) Compare(v *fsm.View) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
@@ -133,7 +136,11 @@ func (f *Files) Compare(v *fsm.View) error {
 			if has < s.Bytes {
 				gaps = append(slices.Clip(gaps), gap{Span: Span{has, s.Bytes}})
 			}
-			if len(gaps) > 0 || listed || f.unsure {
+			size, inherited := f.inherited[id]
+			if size <= s.Bytes {
+				delete(f.inherited, id)
+			}
+			if len(gaps) > 0 || listed || f.unsure || inherited && f.suspended {
 				missing[id] = gaps
 			}
 		}
@@ -141,6 +148,28 @@ func (f *Files) Compare(v *fsm.View) error {
 	f.missing, f.unsure, f.suspended = missing, false, false
 	notify(f.Compared)
 	return f.saveLocked()
+}
+
+// inherit notes the files that an earlier process has left.
+func (f *Files) inherit() error {
+	dirs, err := os.ReadDir(f.path)
+	if err != nil {
+		return fmt.Errorf("segments: %w", err)
+	}
+	for _, d := range dirs {
+		topic, err := strconv.ParseUint(d.Name(), 16, 64)
+		if err != nil || !d.IsDir() {
+			continue
+		}
+		sizes, err := f.sizes(topic)
+		if err != nil {
+			return err
+		}
+		for segment, size := range sizes {
+			f.inherited[ID{topic, segment}] = size
+		}
+	}
+	return nil
 }
 
 // sizes returns the size of each file of a topic, by the segment's number.
@@ -252,92 +281,13 @@ func (f *Files) Fill(id ID, offset uint64, b []byte) error {
 	return nil
 }
 
-// Check compares a file with the checksum in the state.  If it is right, Check has it on disk and
-// not missing any more.  If it is wrong, all of it is missing.
-func (f *Files) Check(id ID, s *fsm.Segment) (ok bool, err error) {
-	found, err := f.look(id, s)
-	if ok = found == right; ok {
-		err = errors.Join(f.sync(id), f.sync(ID{Topic: id.Topic}), f.sync(ID{}))
-	}
-	if err != nil {
-		return false, fmt.Errorf("segments: %w", err)
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	var gaps []gap
-	if !ok {
-		gaps = []gap{{Span{0, s.Bytes}, found == damaged}}
-	}
-	for _, g := range f.missing[id] {
-		if g.From >= s.Bytes { // Compare has found it meanwhile
-			gaps = append(gaps, g)
-		}
-	}
-	f.missing[id] = gaps
-	if len(gaps) == 0 {
-		delete(f.missing, id)
-	}
-	return ok, nil
-}
-
-// finding is what a look at a file has found.
-type finding int
-
-const (
-	short finding = iota // or missing
-	damaged
-	right
-)
-
-func (f *Files) look(id ID, s *fsm.Segment) (finding, error) {
-	file, err := os.Open(f.file(id))
-	if errors.Is(err, fs.ErrNotExist) {
-		return short, nil
-	} else if err != nil {
-		return short, err
-	}
-	defer file.Close()
-	h := crc32.New(castagnoli)
-	if n, err := io.CopyN(h, file, int64(s.Bytes)); err == io.EOF {
-		return short, nil
-	} else if err != nil {
-		return short, fmt.Errorf("at %d: %w", n, err)
-	}
-	if h.Sum32() != s.Sum {
-		return damaged, nil
-	}
-	return right, nil
-}
-
-// Audit looks at the files of a node that does not run, and returns how many are missing or
-// damaged.  They are to have what the state in the node's snapshot says.  Those that now does not
-// have any more may be gone.
-func Audit(path string, snapshot, now *fsm.View) (bad int, err error) {
-	f := &Files{path: path}
-	for t := range snapshot.Topics("") {
-		later, _ := now.Topic(t.Name)
-		for s := range t.Segments(0) {
-			if _, ok := later.Segment(s.First); !ok || later.Created != t.Created {
-				continue
-			}
-			found, err := f.look(ID{t.Created, s.First}, &s)
-			if err != nil {
-				return bad, fmt.Errorf("segments: %w", err)
-			}
-			if found != right {
-				bad++
-			}
-		}
-	}
-	return bad, nil
-}
-
 // ErrMissing refuses to read what this node lacks itself.
 var ErrMissing = errors.New("segments: missing here, too")
 
-// Part returns bytes of a segment for another node.
+// Part returns bytes of a segment for another node.  It refuses those that are known to be wrong,
+// because earlier versions write them over their own without a check.
 func (f *Files) Part(id ID, p Span) ([]byte, error) {
-	if slices.ContainsFunc(f.lacks(id), func(g gap) bool { return !g.Damaged && g.From < p.To && p.From < g.To }) {
+	if slices.ContainsFunc(f.lacks(id), func(g gap) bool { return g.From < p.To && p.From < g.To }) {
 		return nil, ErrMissing
 	}
 	file, err := os.Open(f.file(id))

@@ -62,7 +62,8 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 	size := readBytes
 	for at < s.Bytes && bytes < maxBytes {
 		b := make([]byte, min(uint64(size), s.Bytes-at))
-		if _, err := file.ReadAt(b, int64(at)); err != nil {
+		// If a part is missing, the events before it are good.  Its zeros fail the checksum.
+		if n, err := file.ReadAt(b, int64(at)); n == 0 {
 			return 0, err
 		}
 		parsed := 0
@@ -99,14 +100,21 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 }
 
 // nearest returns an event that is not after the given one, and where it begins.  A reader that
-// goes on where an earlier read ended is there at once.  Anybody else begins with the segment.
+// goes on where an earlier read ended is there at once.  Anybody else begins with the segment, or
+// behind the last gap before the event.
 func (f *Files) nearest(id ID, s *fsm.Segment, from uint64) (number, offset uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if at, ok := f.places[place{id, from}]; ok {
 		return from, at
 	}
-	return s.First, 0
+	number = s.First
+	for _, g := range f.missing[id] {
+		if g.Next > number && g.Next <= from {
+			number, offset = g.Next, g.To
+		}
+	}
+	return number, offset
 }
 
 func (f *Files) remember(p place, offset uint64) {

@@ -2,12 +2,11 @@ package segments
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -46,8 +45,11 @@ type Repairer struct {
 	lost map[ID]bool          // no other node has them
 }
 
-// Run repairs what is missing, until ctx ends.
+// Run repairs what is missing, and scrubs the files, until ctx ends.
 func (r *Repairer) Run(ctx context.Context) {
+	var scrubber sync.WaitGroup
+	defer scrubber.Wait()
+	scrubber.Go(func() { r.scrub(ctx) })
 	for wait := repairAgain; ; {
 		// What this node seems to lack may have been removed by entries that it is to apply again.
 		if r.CatchUp(ctx) != nil {
@@ -91,26 +93,22 @@ func (r *Repairer) Sweep(ctx context.Context) {
 
 // repairAll tries to get all that is missing, and returns how many segments still are.
 func (r *Repairer) repairAll(ctx context.Context) int {
-	missing := r.Files.Missing()
+	missing := r.needed()
 	if len(missing) == 0 {
 		return 0
 	}
-	r.Log.Info("cluster: events are missing on this node, and come from the others", "segments", len(missing))
-	topics := map[uint64]string{}
-	for t := range r.View().Topics("") {
-		topics[t.Created] = t.Name
-	}
+	r.Log.Info("cluster: files of events are incomplete or unverified on this node; what they lack comes from the others", "segments", len(missing))
 	var repairs sync.WaitGroup
 	room := make(chan struct{}, maxRepairs)
 	var failed error
-	for i, id := range missing {
+	for i, m := range missing {
 		if ctx.Err() != nil {
 			break
 		}
 		room <- struct{}{}
 		repairs.Go(func() {
 			defer func() { <-room }()
-			if err := r.Repair(ctx, topics[id.Topic], id); err != nil {
+			if err := r.Repair(ctx, m.topic.Name, m.ID); err != nil {
 				r.mu.Lock()
 				failed = err
 				r.mu.Unlock()
@@ -122,7 +120,7 @@ func (r *Repairer) repairAll(ctx context.Context) int {
 	}
 	repairs.Wait()
 	r.save()
-	left := len(r.Files.Missing())
+	left := len(r.needed())
 	if failed != nil && ctx.Err() == nil {
 		r.Log.Warn("cluster: events are still missing on this node", "segments", left, "err", failed)
 	} else if left == 0 {
@@ -176,26 +174,26 @@ func (r *Repairer) Repair(ctx context.Context, topic string, id ID) error {
 }
 
 func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
-	if len(r.Files.lacks(id)) == 0 {
-		if done, err := r.check(topic, id); done || err != nil {
-			return err
-		}
+	if done, err := r.check(topic, id); done || err != nil {
+		return err
 	}
 	last, lost := errors.New("there is no other node"), true
 	others := r.Others()
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	for _, node := range others {
-		for range 2 { // the first time it may be this node's own part that is wrong
-			err := r.copy(ctx, node, topic, id)
-			if errors.Is(err, ErrRemoved) {
+		// The first round fills the gaps.  A second one is for events that are wrong although their
+		// own checksums are right, which shows only once there are no gaps.
+		for range 2 {
+			failed := r.salvage(ctx, node, topic, id)
+			if errors.Is(failed, ErrRemoved) {
 				return r.CatchUp(ctx)
-			}
-			if err != nil {
-				last, lost = fmt.Errorf("node %s: %w", node, err), lost && errors.Is(err, ErrMissing)
-				break
 			}
 			if done, err := r.check(topic, id); done || err != nil {
 				return err
+			}
+			if failed != nil {
+				last, lost = fmt.Errorf("node %s: %w", node, failed), lost && errors.Is(failed, ErrMissing)
+				break
 			}
 			last = fmt.Errorf("node %s: wrong checksum", node)
 		}
@@ -206,7 +204,7 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 	return fmt.Errorf("segments: topic %q, from event %d on: %w", topic, id.Segment, last)
 }
 
-// check returns true if a segment is right, or gone.  If it is wrong, all of it is missing.
+// check returns true if a segment is right, or gone.  If it is wrong, its gaps are listed.
 func (r *Repairer) check(topic string, id ID) (done bool, err error) {
 	v := r.View()
 	if s, ok := segmentOf(v, topic, id); ok {
@@ -219,67 +217,6 @@ func (r *Repairer) check(topic string, id ID) (done bool, err error) {
 		r.Files.forget(id)
 	}
 	return true, nil
-}
-
-// copy gets what a segment lacks from another node.
-func (r *Repairer) copy(ctx context.Context, from string, topic string, id ID) error {
-	for _, lacks := range r.Files.lacks(id) {
-		for at := lacks.From; at < lacks.To; at += partBytes {
-			part := Span{From: at, To: min(at+partBytes, lacks.To)}
-			b, err := r.ask(ctx, from, topic, id, part)
-			if err != nil {
-				return err
-			}
-			if err := r.Files.Fill(id, at, b); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (r *Repairer) ask(ctx context.Context, from, topic string, id ID, part Span) ([]byte, error) {
-	var request []byte
-	for _, n := range []uint64{id.Topic, id.Segment, part.From, part.To} {
-		request = binary.BigEndian.AppendUint64(request, n)
-	}
-	b, err := r.Ask(ctx, from, append(request, topic...))
-	if err == nil && uint64(len(b)) != part.To-part.From {
-		err = fmt.Errorf("segments: %d bytes of events, want %d", len(b), part.To-part.From)
-	}
-	return b, err
-}
-
-// Answer returns the part of a segment that another node has asked for.
-func (r *Repairer) Answer(request []byte) ([]byte, error) {
-	const fixed = 4 * 8
-	if len(request) < fixed {
-		return nil, fmt.Errorf("segments: request of %d bytes", len(request))
-	}
-	var n [4]uint64
-	for i := range n {
-		n[i] = binary.BigEndian.Uint64(request[8*i:])
-	}
-	id, part, topic := ID{n[0], n[1]}, Span{n[2], n[3]}, string(request[fixed:])
-	if part.From > part.To || part.To-part.From > partBytes {
-		return nil, fmt.Errorf("segments: request for bytes %d to %d", part.From, part.To)
-	}
-	v := r.View()
-	s, ok := segmentOf(v, topic, id)
-	switch {
-	case isGone(v, topic, id):
-		return nil, ErrRemoved
-	case !ok || s.Bytes < part.To:
-		return nil, errors.New("segments: this node has not applied the events yet")
-	}
-	b, err := r.Files.Part(id, part)
-	if errors.Is(err, io.EOF) { // so this file is damaged, too
-		if _, err := r.Files.Check(id, &s); err != nil {
-			return nil, err
-		}
-		return nil, ErrMissing
-	}
-	return b, err
 }
 
 // segmentOf returns a segment if the state has it.
@@ -301,17 +238,60 @@ func isGone(v *fsm.View, topic string, id ID) bool {
 	return !ok && id.Segment <= t.Last
 }
 
+// incomplete is a segment that may lack events.
+type incomplete struct {
+	ID
+	topic fsm.Topic // zero if the state does not have it
+	gaps  []gap     // without those whose events were all purged
+}
+
+// needed returns the segments that may lack events which their topics still have.
+func (r *Repairer) needed() (segments []incomplete) {
+	missing := r.Files.Missing()
+	if len(missing) == 0 {
+		return nil
+	}
+	topics := map[uint64]fsm.Topic{}
+	for t := range r.View().Topics("") {
+		topics[t.Created] = t
+	}
+	for _, id := range missing {
+		t, all := topics[id.Topic], r.Files.lacks(id)
+		gaps := slices.DeleteFunc(slices.Clone(all), func(g gap) bool { return g.Next != 0 && g.Next <= t.First })
+		if len(gaps) > 0 || len(all) == 0 {
+			segments = append(segments, incomplete{id, t, gaps})
+		}
+	}
+	return segments
+}
+
+func (r *Repairer) isLost(id ID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.lost[id]
+}
+
 // Missing returns how many segments this node lacks: those that another one may have, and those
 // that no node has.
 func (r *Repairer) Missing() (wanted, lost int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, id := range r.Files.Missing() {
-		if r.lost[id] {
+	for _, s := range r.needed() {
+		if r.isLost(s.ID) {
 			lost++
 		} else {
 			wanted++
 		}
 	}
 	return wanted, lost
+}
+
+// Lost returns the events that this node lacks and no other one has, until they are purged.
+func (r *Repairer) Lost() (lost []Lost) {
+	for _, s := range r.needed() {
+		for _, g := range s.gaps {
+			if g.Next != 0 && r.isLost(s.ID) {
+				lost = append(lost, Lost{s.topic.Name, max(g.First, s.topic.First), g.Next - 1})
+			}
+		}
+	}
+	return lost
 }

@@ -6,6 +6,9 @@
 //
 // Nothing waits for the disk while events are written, since raft's log has them.  Sync does,
 // before the log may lose them.
+//
+// The state has a checksum of each segment, and each event has its own.  A [Repairer] compares the
+// first kind in the background, and uses the second to assemble a segment from damaged copies.
 package segments
 
 import (
@@ -26,7 +29,7 @@ import (
 type Files struct {
 	path     string
 	Removed  chan struct{} // has a token when there is something to do for Delete
-	Compared chan struct{} // has a token when Compare was called
+	Compared chan struct{} // has a token when Compare was called, or Check has found new damage
 	Grown    chan struct{} // has a token after each growBytes that Write has written
 
 	written atomic.Int64
@@ -41,6 +44,7 @@ type Files struct {
 	removed   []ID            // what Delete is to delete
 	holds     int             // backups that need what was removed
 	suspended bool            // Write writes nothing
+	inherited map[ID]uint64   // sizes of the files that Open found, until a snapshot covers them
 
 	mu      sync.Mutex // guards what follows
 	places  map[place]uint64
@@ -65,7 +69,7 @@ func Open(path string) (*Files, error) {
 	f := &Files{
 		path: path, Removed: make(chan struct{}, 1), Compared: make(chan struct{}, 1), Grown: make(chan struct{}, 1),
 		open: map[ID]*os.File{}, dirty: map[ID]struct{}{}, named: map[uint64]bool{}, cached: map[ID]int64{},
-		places: map[place]uint64{}, missing: map[ID][]gap{},
+		places: map[place]uint64{}, missing: map[ID][]gap{}, inherited: map[ID]uint64{},
 	}
 	if err := os.Mkdir(path, 0o700); err == nil {
 		if err := durable.SyncDir(filepath.Dir(path)); err != nil {
@@ -74,7 +78,10 @@ func Open(path string) (*Files, error) {
 	} else if !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("segments: %w", err)
 	}
-	return f, f.load()
+	if err := checkVersion(path); err != nil {
+		return nil, err
+	}
+	return f, errors.Join(f.load(), f.inherit())
 }
 
 // file returns the path of a segment or of the directory of a topic.

@@ -251,7 +251,7 @@ func TestSnapshotOfLeader(t *testing.T) {
 	topic, s := follower.topic("t")
 	id := ID{topic.Created, 1}
 	const event = 3026
-	want := []gap{{Span{10 * event, 15 * event}, false}, {Span{17 * event, 18 * event}, false}}
+	want := []gap{{Span: Span{10 * event, 15 * event}}, {Span: Span{17 * event, 18 * event}}}
 	if got := follower.files.lacks(id); !reflect.DeepEqual(got, want) {
 		t.Errorf("lacks: got %v, want %v", got, want)
 	}
@@ -288,9 +288,10 @@ func TestDamagedFiles(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name   string
+		bad    uint64 // events
 		damage func(path string) error
 	}{
-		{"flipped bit", func(path string) error {
+		{"flipped bit", 1, func(path string) error {
 			b, err := os.ReadFile(path)
 			if err == nil {
 				b[5000] ^= 4
@@ -298,9 +299,9 @@ func TestDamagedFiles(t *testing.T) {
 			}
 			return err
 		}},
-		{"short", func(path string) error { return os.Truncate(path, 5000) }},
-		{"zeros", func(path string) error { return errors.Join(os.Truncate(path, 3026), os.Truncate(path, 10*3026)) }},
-		{"missing", os.Remove},
+		{"short", 9, func(path string) error { return os.Truncate(path, 5000) }},
+		{"zeros", 9, func(path string) error { return errors.Join(os.Truncate(path, 3026), os.Truncate(path, 10*3026)) }},
+		{"missing", 10, os.Remove},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -319,13 +320,11 @@ func TestDamagedFiles(t *testing.T) {
 				t.Errorf("read: got %d events, %v, want damage of %v", len(events), damage, id)
 			}
 			bad.check(id, false)
-			// Most events may be good, and this node may be the only one that has them.
-			isThere := tt.name == "flipped bit" || tt.name == "zeros"
-			if b, err := bad.files.Part(id, Span{0, 10 * 3026}); isThere != (err == nil) {
-				t.Errorf("part for another node: got %d bytes, %v, want success %t", len(b), err, isThere)
+			if b, err := bad.files.Part(id, Span{0, 10 * 3026}); err != ErrMissing {
+				t.Errorf("damaged part for another node: got %d bytes, %v, want %v", len(b), err, ErrMissing)
 			}
-			if got := bad.fill(good); got != 10*3026 {
-				t.Errorf("got %d bytes from the other node, want all", got)
+			if got, want := bad.fill(good), tt.bad*3026; got != want {
+				t.Errorf("got %d bytes from the other node, want %d", got, want)
 			}
 			bad.want("t", 1, 10, 3000)
 		})

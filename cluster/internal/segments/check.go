@@ -1,0 +1,172 @@
+package segments
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// Check compares a file with the checksum in the state.  If it is right, Check has it on disk and
+// not missing any more.  If it is wrong, Check lists its gaps.
+func (f *Files) Check(id ID, s *fsm.Segment) (ok bool, err error) {
+	var gaps []gap
+	if ok, err = f.isSound(id, s); ok {
+		err = errors.Join(f.sync(id), f.sync(ID{Topic: id.Topic}), f.sync(ID{}))
+	} else if err == nil {
+		b := make([]byte, s.Bytes)
+		_, err = f.readAt(id, b, 0)
+		if gaps = findGaps(b, s); len(gaps) == 0 {
+			gaps = []gap{{Span{0, s.Bytes}, s.First, s.Last + 1}}
+		}
+	}
+	if err != nil {
+		return false, fmt.Errorf("segments: %w", err)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	before, listed := f.missing[id]
+	for _, g := range before {
+		if g.To > s.Bytes { // the segment has grown meanwhile
+			gaps = append(gaps, gap{Span: Span{max(g.From, s.Bytes), g.To}})
+		}
+	}
+	if len(gaps) == 0 {
+		delete(f.missing, id)
+		return ok, nil
+	}
+	f.missing[id] = gaps
+	if !listed {
+		notify(f.Compared)
+	}
+	return ok, nil
+}
+
+// isSound reports whether a file has the checksum of its segment.  A file that is missing or short
+// has not, nor has one with a sector that cannot be read.
+func (f *Files) isSound(id ID, s *fsm.Segment) (bool, error) {
+	file, err := os.Open(f.file(id))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	h := crc32.New(castagnoli)
+	_, err = io.CopyN(h, file, int64(s.Bytes))
+	return err == nil && h.Sum32() == s.Sum, nil
+}
+
+// sectorBytes is how much readAt gives up when the disk reports an error.
+const sectorBytes = 4096
+
+// readAt fills b from a file, with zeros where the file has nothing or cannot be read.  It returns
+// how many bytes came from the file.
+func (f *Files) readAt(id ID, b []byte, offset uint64) (read int, err error) {
+	clear(b)
+	file, err := os.Open(f.file(id))
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	for at := 0; at < len(b); {
+		n, err := file.ReadAt(b[at:], int64(offset)+int64(at))
+		if at, read = at+n, read+n; err == nil || err == io.EOF {
+			break
+		}
+		at += sectorBytes - int((offset+uint64(at))%sectorBytes)
+	}
+	return read, nil
+}
+
+// findGaps returns the parts of a segment's bytes that are not sound events in their order.
+func findGaps(b []byte, s *fsm.Segment) (gaps []gap) {
+	for at, next := 0, s.First; at < len(b); {
+		if _, size := eventAt(b, at, next, next); size > 0 {
+			at, next = at+size, next+1
+			continue
+		}
+		end, number := resync(b, at, next, s.Last)
+		gaps = append(gaps, gap{Span{uint64(at), uint64(end)}, next, number})
+		at, next = end, number
+	}
+	return gaps
+}
+
+// resync finds the first sound event behind a damaged one, and returns its offset and number.  If
+// there is none, those are the end of b and last + 1.
+func resync(b []byte, at int, damaged, last uint64) (offset int, number uint64) {
+	// Trust the length of the damaged event if it leads somewhere: its data may look like events.
+	if size := fsm.EventSize(b[at:]); size > 0 && size <= len(b)-at {
+		if _, n := eventAt(b, at+size, damaged+1, damaged+1); n > 0 || damaged == last && at+size == len(b) {
+			return at + size, damaged + 1
+		}
+	}
+	for at++; at < len(b); at++ {
+		if number, size := eventAt(b, at, damaged+1, last); size > 0 {
+			return at, number
+		}
+	}
+	return len(b), last + 1
+}
+
+// numberAt is where an event has its number, see [fsm.AppendEvent].
+const numberAt = 8
+
+// eventAt returns the number and the size of the event at an offset.  The size is 0 unless there is
+// a sound event with a number from least to most.
+func eventAt(b []byte, at int, least, most uint64) (number uint64, size int) {
+	if b = b[at:]; len(b) < numberAt+8 {
+		return 0, 0
+	}
+	if number = binary.BigEndian.Uint64(b[numberAt:]); number < least || number > most {
+		return 0, 0 // which is cheaper to tell than a wrong checksum
+	}
+	if _, size, err := fsm.ParseEvent(b); err == nil {
+		return number, size
+	}
+	return 0, 0
+}
+
+// Audit looks at the files of a node that does not run, and returns how many are missing or
+// damaged.  They are to have what the state in the node's snapshot says.  Those that now does not
+// have any more may be gone.
+func Audit(path string, snapshot, now *fsm.View) (bad int, err error) {
+	if err := checkVersion(path); err != nil {
+		return 0, err
+	}
+	f := &Files{path: path}
+	for t := range snapshot.Topics("") {
+		later, _ := now.Topic(t.Name)
+		for s := range t.Segments(0) {
+			if _, ok := later.Segment(s.First); !ok || later.Created != t.Created {
+				continue
+			}
+			ok, err := f.isSound(ID{t.Created, s.First}, &s)
+			if err != nil {
+				return bad, fmt.Errorf("segments: %w", err)
+			}
+			if !ok {
+				bad++
+			}
+		}
+	}
+	return bad, nil
+}
+
+// without returns the parts of a span that are in none of the gaps, which are in their order.
+func (p Span) without(gaps []gap) (parts []Span) {
+	for _, g := range gaps {
+		parts = append(parts, Span{p.From, min(g.From, p.To)})
+		p.From = max(p.From, g.To)
+	}
+	return slices.DeleteFunc(append(parts, p), func(p Span) bool { return p.From >= p.To })
+}

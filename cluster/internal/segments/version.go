@@ -1,0 +1,39 @@
+package segments
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+// versionFile has the format version of all files below its directory, in decimal digits.  Without
+// it that is 1.  The segments cannot have a mark of their own, since the state dictates their bytes.
+const (
+	versionFile   = "version"
+	formatVersion = 1
+)
+
+// checkVersion refuses files of a newer format, which a repair would take for damaged and overwrite.
+func checkVersion(dir string) error {
+	path := filepath.Join(dir, versionFile)
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("segments: %w", err)
+	}
+	found, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+	if err == nil {
+		err = versions.Check(found, formatVersion)
+	}
+	if err != nil {
+		return fmt.Errorf("segments: %s: %w", path, err)
+	}
+	return nil
+}
