@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -31,6 +32,9 @@ const (
 )
 
 func (s Status) isFinal() bool { return s == Ended || s == Failed }
+
+// recordVersion is the format of a record, and of what it refers to in the topics.
+const recordVersion = 1
 
 // record is what the cluster knows of an agent.
 type record struct {
@@ -69,7 +73,11 @@ func parseRecord(tags []string) (*record, error) {
 			r.at = at
 		}
 		if text, ok := strings.CutPrefix(tag, recordTag); ok {
-			if err := json.Unmarshal([]byte(text), r); err != nil {
+			err := versions.CheckJSON([]byte(text), recordVersion)
+			if err == nil {
+				err = json.Unmarshal([]byte(text), r)
+			}
+			if err != nil {
 				return nil, fmt.Errorf("agents: read the entry of an agent: %w", err)
 			}
 			found = true

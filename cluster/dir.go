@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
@@ -16,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/internal/flock"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // What a data directory holds.
@@ -154,6 +156,9 @@ func (d *directory) load() error {
 	}
 	id, err := parseIdentity(b)
 	if err != nil {
+		if hasChecksum(b) { // so all of it was meant
+			return fmt.Errorf("cluster: %s: %w", path, versions.ErrNewer)
+		}
 		return damaged(path, err.Error())
 	}
 	d.id = id
@@ -182,6 +187,18 @@ func parseIdentity(b []byte) (identity, error) {
 		return id, fmt.Errorf("log store %q, want %q or %q", id.Log, plainLog, journaledLog)
 	}
 	return id, nil
+}
+
+// hasChecksum reports whether an identity of any format has the right checksum.  That is always the
+// CRC-32C of the compact JSON text with an empty checksum, also if it has keys that are unknown here.
+func hasChecksum(b []byte) bool {
+	var id struct{ Checksum string }
+	var compact bytes.Buffer
+	if json.Unmarshal(b, &id) != nil || json.Compact(&compact, b) != nil {
+		return false
+	}
+	b = bytes.Replace(compact.Bytes(), []byte(`"checksum":"`+id.Checksum+`"`), []byte(`"checksum":""`), 1)
+	return id.Checksum == fmt.Sprintf("%08x", crc32.Checksum(b, castagnoli))
 }
 
 // mint makes the identity of a new node.  It refuses to do so beside the data of an old one: a node

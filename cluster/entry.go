@@ -184,7 +184,10 @@ func (e *explainer) unreachableFor(others []peer) []string {
 		looks.Go(func() {
 			l, err := e.members.links.get(ctx, p.Address, p.ID)
 			if err != nil {
+				v, otherVersion := errors.AsType[versionError](err)
 				switch {
+				case otherVersion:
+					reasons[i] = fmt.Sprintf("%s: %v", p.Address, v)
 				case in && p.ID != leader: // one that got in does without those that are down
 				case in:
 					reasons[i] = fmt.Sprintf("the leader, node %s, cannot be reached at %s: %s: check its --raft-advertise",
@@ -251,6 +254,9 @@ const textOtherService = "another service answers there"
 func explain(err error) string {
 	if e, ok := errors.AsType[*insecureError](err); ok {
 		return e.Error() // says what to do
+	}
+	if v, ok := errors.AsType[versionError](err); ok {
+		return v.Error()
 	}
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
 	dns, unresolved := errors.AsType[*net.DNSError](err)

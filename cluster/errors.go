@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // Errors of a node.  After ErrNoLeader and ErrStopped the command did not run.  After
@@ -22,6 +25,8 @@ var (
 	// ErrEventsLost means that no node has events any more that should be there.  They are gone for
 	// readers when the topic is purged up to them (fsm.KindPurge).
 	ErrEventsLost = segments.ErrLost
+	// ErrNewerVersion refuses data that a newer version of the program has written.  It is not damaged.
+	ErrNewerVersion = versions.ErrNewer
 	// ErrDiverged stops a node that was sent the same snapshot again and again: its log has a tail
 	// that its leader's log does not have (hashicorp/raft issue 697).  The next start repairs it.
 	ErrDiverged = errors.New("cluster: the log does not fit the leader's, the next start repairs it")
@@ -29,3 +34,11 @@ var (
 
 // errNotRun means that a request surely had no effect, and may be sent again.
 var errNotRun = errors.New("cluster: not the leader")
+
+// explainUnknown says why the state machine does not know a log entry whose checksum is right.
+func explainUnknown(err error) error {
+	if errors.Is(err, fsm.ErrUnknownCommand) {
+		return fmt.Errorf("cluster: the log was %w: %w", ErrNewerVersion, err)
+	}
+	return err
+}

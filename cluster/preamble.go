@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // A connection between nodes begins with a preamble of the node that dialled, and an answer:
@@ -147,6 +148,19 @@ func writeHello(w io.Writer, body []byte) error {
 
 // errProtocol means that the other side is no node of ours, or has another version.
 var errProtocol = frames.ErrProtocol
+
+// versionError is the version of the node protocol that a peer has in place of this node's.  Nodes
+// of different versions do not talk to each other.
+type versionError byte
+
+func (v versionError) Error() string {
+	if v < protocolVersion {
+		return versions.OlderProtocol
+	}
+	return versions.NewerProtocol
+}
+
+func (versionError) Unwrap() error { return errProtocol }
 
 // readHello reads a preamble or an answer.  It returns the body, and the version that the other
 // side has.

@@ -54,7 +54,7 @@ var ErrNoNode = errors.New("cluster: there is no data of a node")
 // entries to an empty state.  It changes nothing, and keeps the node from starting meanwhile.
 //
 // The error joins what is wrong with each part of the directory: [ErrDamaged], mostly.  It is
-// [ErrNoNode], or [ErrInUse] if the node runs.
+// [ErrNoNode], [ErrNewerVersion], or [ErrInUse] if the node runs.
 func ReadStopped(dir string) (_ *Stopped, err error) {
 	d := &directory{path: dir}
 	if err := d.acquireExisting(); err != nil {
@@ -80,6 +80,9 @@ func (d *directory) acquireExisting() error {
 func (d *directory) read(events *segments.Files) (*Stopped, error) {
 	s := &Stopped{Dir: d.path}
 	identified := d.load()
+	if errors.Is(identified, ErrNewerVersion) {
+		return nil, identified // the other files cannot be judged
+	}
 	if errors.Is(identified, fs.ErrNotExist) {
 		if identified = d.checkFresh(); identified == nil {
 			return nil, fmt.Errorf("%w in %s", ErrNoNode, d.path)
@@ -140,7 +143,9 @@ func openLogToRead(path string, journaled bool) (*logStore, error) {
 			return nil
 		}
 		log, err := journal.OpenToRead(path, s.bolt)
-		if err != nil {
+		if errors.Is(err, ErrNewerVersion) {
+			return errors.Join(err, bolt.Close())
+		} else if err != nil {
 			return errors.Join(damaged(path, err.Error()), bolt.Close())
 		}
 		s.bolt = log

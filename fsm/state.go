@@ -69,6 +69,12 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 		case KindRegisterAll:
 			names += len(c.Registrations)
 			plain = plain && !slices.ContainsFunc(c.Registrations, func(r Registration) bool { return groupsOf(r.Tags) != nil })
+		case KindSetFormat:
+			if c.Format > Format {
+				return nil, fmt.Errorf("fsm: apply entry %d: log format %d, want at most %d: %w",
+					index, c.Format, Format, ErrUnknownCommand)
+			}
+			plain = false
 		case KindRemoveMatching:
 			return nil, fmt.Errorf("fsm: apply entry %d: command %d: a regular expression in the log: %w",
 				index, i, ErrUnknownCommand)

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // Object is a Go value that package replica keeps on several machines.  The methods of this
@@ -161,8 +163,10 @@ func (s *state) restore(all []byte) (err error) {
 		}
 	}()
 	r := &reader{b: all}
-	if format := r.uint(); format != stateFormat {
-		return fmt.Errorf("replica: snapshot has format %d, want %d: another version wrote it", format, stateFormat)
+	if format := r.uint(); format == 0 {
+		return errors.New("replica: snapshot without a format")
+	} else if err := versions.Check(format, stateFormat); err != nil {
+		return fmt.Errorf("replica: snapshot: %w", err)
 	}
 	now, sum, votes, results, object := int64(r.uint()), uint32(r.uint()), readVotes(r), readResults(r), r.bytes()
 	if err := r.end(); err != nil {

@@ -56,8 +56,8 @@ func newFsck(g *globals) *cobra.Command {
 		Short: "Check the data directory of a stopped node",
 		Long: `fsck reads all of a node's data directory, and makes the checks that the node makes when it starts.  It never changes anything.
 
-Exit codes: 0 the data is sound; 1 it could not be checked, since the node runs, for instance; 4 there is no data of a node; 6 it is damaged, and the error says
-what to do.`,
+Exit codes: 0 the data is sound; 1 it could not be checked, since the node runs, for instance; 4 there is no data of a node; 5 a newer version wrote it; 6 it is
+damaged, and the error says what to do.`,
 		Example: "  pyro-cluster fsck /var/lib/pyro-cluster",
 		Args:    exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {

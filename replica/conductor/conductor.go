@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 const (
@@ -271,7 +272,7 @@ func (c *conductor) takeRecordLocked(e *fsm.Event) error {
 			}
 		}
 	default:
-		return fmt.Errorf("a record of kind %d: a later version has written it", e.Data[0])
+		return fmt.Errorf("a record of kind %d: %w", e.Data[0], versions.ErrNewer)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -24,6 +25,9 @@ type Definition struct {
 	// One member runs them.
 	Read []string `json:"read" pyro:"read"`
 }
+
+// definitionVersion is the format of a stored definition.
+const definitionVersion = 1
 
 // maxMembers bounds how many servers the leading node sends each call to.
 const maxMembers = 16
@@ -56,13 +60,14 @@ func (d *Definition) check() error {
 }
 
 // checkFree returns an error if another object has one of the members.  Each of the two would undo
-// what the calls of the other have changed there.
+// what the calls of the other have changed there.  It also refuses to replace the definition of a
+// newer version.
 func (d *Definition) checkFree(name string, view *fsm.View) error {
 	for t := range view.Topics(topicOf("")) {
-		if t.Name == topicOf(name) {
+		other, err := definitionIn(&t)
+		if t.Name == topicOf(name) && !errors.Is(err, versions.ErrNewer) {
 			continue
 		}
-		other, err := definitionIn(&t)
 		if err != nil {
 			return err
 		}
@@ -88,7 +93,11 @@ func topicOf(object string) string { return naming.ReplicatedPrefix + object }
 // definitionIn returns the definition that the settings of a topic have.
 func definitionIn(t *fsm.Topic) (Definition, error) {
 	var d Definition
-	if err := json.Unmarshal([]byte(t.Settings), &d); err != nil {
+	err := versions.CheckJSON([]byte(t.Settings), definitionVersion)
+	if err == nil {
+		err = json.Unmarshal([]byte(t.Settings), &d)
+	}
+	if err != nil {
 		return d, fmt.Errorf("conductor: definition of %s: %w", objectOf(t), err)
 	}
 	return d, nil

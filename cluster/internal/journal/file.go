@@ -13,11 +13,14 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // A file begins with a header, and records follow.  All numbers are little endian.
 //
-//	7 bytes  fileMagic
+//	7 bytes  fileMagic; a later format has its version (2, 3, ...) in place of the last byte, and
+//	         keeps the checksum of the header where it is
 //	1 byte   in the first file, the number of the last one; else 1
 //	8 bytes  generation: it grows whenever any of the files is begun anew
 //	8 bytes  0; or 1 + [file].last once the entries are moved or deleted; or cutBit + [file].cut
@@ -104,9 +107,12 @@ func (f *file) readHeader() (err error) {
 	if _, err := f.ReadAt(b, 0); err != nil {
 		return err
 	}
-	if len(b) < headerBytes || string(b[:7]) != fileMagic ||
+	if len(b) < headerBytes || string(b[:6]) != fileMagic[:6] ||
 		crc32.Checksum(b[:24], castagnoli) != binary.LittleEndian.Uint32(b[24:]) {
 		return fmt.Errorf("%w: %s: header % x", ErrDamaged, f.Name(), b)
+	}
+	if b[6] != fileMagic[6] {
+		return fmt.Errorf("%s: %w", f.Name(), versions.Check(max(2, uint64(b[6])), 1))
 	}
 	f.count, f.generation = int(b[7])+1, binary.LittleEndian.Uint64(b[8:])
 	switch state := binary.LittleEndian.Uint64(b[16:]); {

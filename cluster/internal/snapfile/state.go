@@ -10,12 +10,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // A state is a header, and a zstd frame with a checksum.  The file store puts another checksum over
 // it all.
 //
-//	8 bytes  stateMagic
+//	8 bytes  stateMagic, whose last byte is the version of this layout
 //	8 bytes  index of the last entry, big endian
 //	4 bytes  CRC-32C of the above, big endian
 //	zstd     fsm.View.Persist
@@ -57,8 +58,11 @@ func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error)
 	if _, err := io.ReadFull(r, h); err != nil {
 		return 0, 0, fmt.Errorf("header: %w", err)
 	}
-	if string(h[:8]) != stateMagic || crc32.Checksum(h[:16], castagnoli) != binary.BigEndian.Uint32(h[16:]) {
+	if string(h[:7]) != stateMagic[:7] || crc32.Checksum(h[:16], castagnoli) != binary.BigEndian.Uint32(h[16:]) {
 		return 0, 0, fmt.Errorf("%w: header % x", ErrDamaged, h)
+	}
+	if err := versions.Check(uint64(h[7]), uint64(stateMagic[7])); err != nil {
+		return 0, 0, err
 	}
 	z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(64<<20))
 	if err != nil {
@@ -66,7 +70,12 @@ func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error)
 	}
 	defer z.Close()
 	counted := &counter{reader: z}
-	if err := s.Restore(counted); err != nil {
+	if err := s.Restore(counted); errors.Is(err, fsm.ErrUnknownCommand) {
+		if _, damage := io.Copy(io.Discard, z); damage != nil { // the checksum is at the end
+			return 0, 0, fmt.Errorf("%w: %w", ErrDamaged, damage)
+		}
+		return 0, 0, fmt.Errorf("%w: %w", versions.ErrNewer, err)
+	} else if err != nil {
 		return 0, 0, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return binary.BigEndian.Uint64(h[8:]), counted.bytes, nil

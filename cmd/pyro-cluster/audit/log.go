@@ -3,7 +3,7 @@
 //
 // The log has a JSON object in each line.  Its last field, "chain", is the SHA-256 of the chain of
 // the line before, as text, and of the line itself without that field: everything up to `,"chain"`.
-// The first line of all follows an empty chain.
+// The first line of all follows an empty chain.  A line of a later format has the field "version".
 package audit
 
 import (
@@ -19,6 +19,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // Record is a line of the log, without its chain.
@@ -37,6 +39,9 @@ type Record struct {
 	// Revision is that of the latest change of the registry that the log has.
 	Revision uint64 `json:"revision"`
 }
+
+// formatVersion is that of the lines.
+const formatVersion = 1
 
 const (
 	maxQueued    = 100_000         // records that wait to be written; more are counted
@@ -99,7 +104,7 @@ func (l *Log) open() (err error) {
 	return err
 }
 
-// last reads the last whole line, and removes what is behind it.
+// last reads the last whole line, and removes what is behind it.  It changes no file that it refuses.
 func (l *Log) last() (r Record, torn int64, err error) {
 	size, err := l.file.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -111,27 +116,22 @@ func (l *Log) last() (r Record, torn int64, err error) {
 		return r, 0, err
 	}
 	end := bytes.LastIndexByte(tail, '\n') + 1
-	if torn = int64(len(tail) - end); torn > 0 {
-		if err := l.file.Truncate(size - torn); err != nil {
-			return r, 0, err
-		}
-	}
-	if end == 0 {
-		if start > 0 {
-			return r, 0, errors.New("the last line is too long")
-		}
-		return r, torn, nil
-	}
-	line := tail[bytes.LastIndexByte(tail[:end-1], '\n')+1 : end-1]
-	body, chain, err := split(line)
-	if err == nil {
-		err = json.Unmarshal(body, &r)
+	switch {
+	case end > 0:
+		_, l.chain, err = parseLine(tail[bytes.LastIndexByte(tail[:end-1], '\n')+1:end-1], &r)
+	case start > 0:
+		err = errors.New("it is too long")
+	case len(tail) > 0 && tail[0] != '{' && tail[0] != 0: // a power cut may leave zeros
+		err = errNoLine
 	}
 	if err != nil {
 		return r, 0, fmt.Errorf("the last line: %w", err)
 	}
-	l.number, l.chain = r.Number, chain
-	return r, torn, nil
+	l.number = r.Number
+	if torn = int64(len(tail) - end); torn > 0 {
+		err = l.file.Truncate(size - torn)
+	}
+	return r, torn, err
 }
 
 // Revision returns that of the latest change that the log has.  Changes up to it may come again
@@ -282,11 +282,24 @@ func (l *Log) follow() {
 	old.Close()
 }
 
+var errNoLine = errors.New("this is no line of an audit log")
+
+// parseLine reads a line into r, and returns what split does.
+func parseLine(line []byte, r *Record) (body []byte, chain string, err error) {
+	if err := versions.CheckJSON(line, formatVersion); err != nil {
+		return nil, "", err
+	}
+	if body, chain, err = split(line); err != nil {
+		return nil, "", err
+	}
+	return body, chain, json.Unmarshal(body, r)
+}
+
 // split divides a line into what the chain is made of, as JSON, and the chain.
 func split(line []byte) (body []byte, chain string, err error) {
 	at := len(line) - len(chainField) - chainBytes - len(`"}`)
 	if at < 1 || !bytes.HasPrefix(line[at:], []byte(chainField)) || !bytes.HasSuffix(line, []byte(`"}`)) {
-		return nil, "", errors.New("this is no line of an audit log")
+		return nil, "", errNoLine
 	}
 	return append(bytes.Clone(line[:at]), '}'), string(line[at+len(chainField) : len(line)-2]), nil
 }

@@ -2,7 +2,6 @@ package audit
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,8 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // Summary is what [Verify] found.
@@ -44,11 +45,8 @@ func (s *Summary) add(name string, chain *string) error {
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, maxLineBytes)
 	for i := 1; lines.Scan(); i++ {
-		body, told, err := split(lines.Bytes())
 		var r Record
-		if err == nil {
-			err = json.Unmarshal(body, &r)
-		}
+		body, told, err := parseLine(lines.Bytes(), &r)
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", name, i, err)
 		}
@@ -93,6 +91,9 @@ Lines that are missing at the very end do not show.  Keep what audit prints, and
 			s, err := Verify(args...)
 			if _, ok := errors.AsType[*fs.PathError](err); ok {
 				return p.Usage(err, "name the files that a node wrote with --audit-log")
+			}
+			if errors.Is(err, versions.ErrNewer) {
+				return err
 			}
 			if err != nil {
 				return p.Damaged(err)

@@ -1,0 +1,15 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+func TestSnapshotOfNewerVersion(t *testing.T) {
+	t.Parallel()
+	if err := new(state).restore(appendUint(nil, stateFormat+1)); !errors.Is(err, versions.ErrNewer) {
+		t.Errorf("got %v, want %v", err, versions.ErrNewer)
+	}
+}
