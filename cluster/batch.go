@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -78,7 +79,8 @@ type batcher struct {
 	}
 	view    func() *fsm.View
 	prepare func(*fsm.View, fsm.Command) (fsm.Command, error)
-	now     func() time.Time
+	now     func() time.Time // reads the wall clock, which may be wrong
+	clock   *clock.Clock
 	observe func(took time.Duration, commands int) // hears of entries that landed; may be nil
 
 	queue   chan *proposal
@@ -91,7 +93,6 @@ type batcher struct {
 	enough chan struct{}   // gets a token when the queue has wanted commands, or when an entry has landed
 	stall  stopwatch.Watch // runs while an entry is waited for, until one is committed
 
-	last     int64         // time of the latest command
 	room     chan struct{} // has a token for each entry in flight
 	commands []fsm.Command // empty; room for those of an entry
 	held     *proposal     // was taken from the queue, and did not fit into the last entry
@@ -100,7 +101,7 @@ type batcher struct {
 func newBatcher(r *raft.Raft, view func() *fsm.View,
 	prepare func(*fsm.View, fsm.Command) (fsm.Command, error)) *batcher {
 	return &batcher{
-		raft: r, view: view, prepare: prepare, now: time.Now,
+		raft: r, view: view, prepare: prepare, now: time.Now, clock: clock.New(view().Time()),
 		queue: make(chan *proposal, maxQueued), pauses: make(chan chan struct{}),
 		enough: make(chan struct{}, 1), ended: make(chan struct{}), room: make(chan struct{}, maxInFlight),
 	}
@@ -198,7 +199,6 @@ func (p *proposal) wait(ctx context.Context) (fsm.Result, error) {
 // run packs and proposes until ctx ends, and returns when all entries in flight are answered.
 func (b *batcher) run(ctx context.Context) {
 	defer close(b.ended)
-	b.last = b.view().Time()
 	var flights sync.WaitGroup
 	defer flights.Wait()
 	inOrder := make(chan flight, maxInFlight)
@@ -381,13 +381,13 @@ type flight struct {
 }
 
 func (b *batcher) propose(batch []*proposal) flight {
-	b.last = max(b.last, b.now().UnixNano())
+	stamp := b.clock.Stamp(b.now())
 	b.commands = slices.Grow(b.commands, len(batch))
 	commands := b.commands[:len(batch)]
 	defer clear(commands)
 	for i, p := range batch {
 		commands[i] = *p.command
-		commands[i].Time = b.last
+		commands[i].Time = stamp
 	}
 	entry, err := fsm.EncodeEntry(commands)
 	if err != nil {

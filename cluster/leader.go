@@ -114,7 +114,7 @@ func (l *leadership) runTerm(ctx context.Context) {
 // firstEntry commits an entry of this term, in which a new cluster gets its id.  It returns the
 // term when the entry is applied.
 func (l *leadership) firstEntry(ctx context.Context) (uint64, error) {
-	c := fsm.Command{Kind: fsm.KindNoop, Time: time.Now().UnixNano()}
+	c := fsm.Command{Kind: fsm.KindNoop} // without a time: nobody has checked this node's clock yet
 	if id := l.dir.identity(); id.Cluster == "" {
 		c.Kind = fsm.KindInit
 		if c.ClusterID = newClusterID(); id.Promise != nil {

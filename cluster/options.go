@@ -107,7 +107,8 @@ type Options struct {
 	// These are for tests.  timing replaces what Profile says.  raftConfig changes raft's
 	// configuration.  cut isolates the node while it returns true.  disk puts faults between the
 	// node and its log.  dial connects to other nodes.  format makes the node one of an earlier
-	// version.  space tells size and free bytes of the disk that a path is on.
+	// version.  space tells size and free bytes of the disk that a path is on.  wall reads the wall
+	// clock.
 	timing     *timing
 	raftConfig func(*raft.Config)
 	cut        func() bool
@@ -115,6 +116,7 @@ type Options struct {
 	dial       dialer.Func
 	format     *uint8 // the highest that the node says it can read
 	space      func(path string) (size, free int64, err error)
+	wall       func() time.Time
 }
 
 // Observer hears what a node does, for metrics.  The metrics of hashicorp/raft itself do not do:
@@ -191,6 +193,9 @@ func (o *Options) check() error {
 	}
 	if o.dial == nil {
 		o.dial = new(net.Dialer).DialContext
+	}
+	if o.wall == nil {
+		o.wall = time.Now
 	}
 	if o.format == nil {
 		o.format = new(uint8(fsm.Format))

@@ -57,6 +57,8 @@ const (
 	requestPrepare requestKind = 22
 	// requestTimeLeft has the id of a lease.  The answer is its time left in nanoseconds.
 	requestTimeLeft requestKind = 23
+	// requestClock asks a node for its wall clock, in nanoseconds since 1970.
+	requestClock requestKind = 24
 )
 
 // code is the outcome of a request.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/lessor"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
@@ -39,6 +40,7 @@ type term struct {
 	reads      *rounds.Group // read indices
 	leaseReads *rounds.Group // the same, by this leader's lease
 	leases     *lessor.Lessor
+	timekeeper *clock.Keeper
 	wg         sync.WaitGroup
 
 	// changing is held for reading while the configuration is changed, and for writing while
@@ -51,7 +53,7 @@ type term struct {
 func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 	t := &term{termConfig: c, number: number, ctx: ctx}
 	t.batcher = newBatcher(c.raft, c.view, c.opts.Prepare)
-	t.batcher.observe = c.opts.Observer.Committed
+	t.batcher.observe, t.batcher.now = c.opts.Observer.Committed, c.opts.wall
 	t.confirm = &confirmer{
 		ctx: ctx, id: c.id, number: number, raft: c.raft, members: c.members,
 		timing: c.opts.timing, pollTime: c.opts.PollTime, leads: t.leads,
@@ -60,6 +62,7 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 	t.reads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.round, Try: t.confirm.try}
 	t.leaseReads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.lease}
 	t.leases = lessor.New(c.view, t.apply)
+	t.timekeeper = t.newTimekeeper()
 	return t
 }
 
@@ -67,8 +70,10 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 func (t *term) start() {
 	t.wg.Go(func() { t.batcher.run(t.ctx) })
 	t.wg.Go(t.watchDisk)
+	t.timekeeper.Begin(t.ctx, t.view().Time() > 0) // before any command gets a timestamp
+	t.wg.Go(func() { t.timekeeper.Run(t.ctx) })
 	t.wg.Go(func() { t.leases.Run(t.ctx) })
-	t.wg.Go(func() { retention.Expire(t.ctx, t.view, t.apply) })
+	t.wg.Go(func() { retention.Expire(t.ctx, t.batcher.clock.Now, t.view, t.apply) })
 }
 
 // wait returns when all goroutines of the term have ended; its context must have.

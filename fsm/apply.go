@@ -93,6 +93,8 @@ func (t *txn) do(c *Command) (r Result) {
 		}
 	case KindSetFormat:
 		t.setFormat(c.Format)
+	case KindSetClock:
+		t.setClock(int64(c.Number))
 	case KindGrantLease:
 		t.grant(c.Lease)
 	case KindEndLeases:

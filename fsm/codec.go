@@ -255,6 +255,9 @@ func codeFields(c coder, cmd *Command) {
 		codeHeader(c, cmd, 2)
 		c.str(&cmd.Name)
 		c.uint(&cmd.Number)
+	case KindSetClock:
+		codeHeader(c, cmd, 1)
+		c.uint(&cmd.Number)
 	case KindExpire:
 		codeHeader(c, cmd, 0)
 	case KindPutCursor, KindAck, KindRemoveCursor:

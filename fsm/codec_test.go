@@ -86,6 +86,7 @@ func commandsOfAllKinds() map[string]struct {
 		"remove cursor": {with(KindRemoveCursor, func(c *Command) { c.Name, c.Cursor = "t", &Cursor{Name: "c"} }), "0191922298" + h + "a174a163"},
 		"disk full":     {with(KindDiskFull, func(c *Command) { c.Node.ID = "i" }), "0191922397" + h + "a169"},
 		"put document":  {with(KindPutDocument, func(c *Command) { c.Name, c.Settings, c.Expect = "n", "t", 300 }), "0191922599" + h + "a16ea174cd012c"},
+		"set clock":     {with(KindSetClock, func(c *Command) { c.Number = 300 }), "0191922697" + h + "cd012c"},
 		"disk free":     {with(KindDiskFree, func(c *Command) { c.Node.ID = "i" }), "0191922497" + h + "a169"},
 		"noop":          {header(KindNoop), "0191920c96" + h},
 		"noop, bare":    {Command{Kind: KindNoop}, "0191920c96" + "00a00000a0a0"},

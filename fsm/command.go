@@ -122,17 +122,24 @@ const (
 	// Without a text there is no document any more.
 	KindPutDocument Kind = 37
 
-	lastKind = KindPutDocument
+	// KindSetClock is of format 4.  It uses Number, which is the new time of the state in
+	// nanoseconds since 1970, and may be earlier than the present one.  Events and sessions do not
+	// age by the step.
+	KindSetClock Kind = 38
+
+	lastKind = KindSetClock
 )
 
 // Format is the highest format of the log and of the state that this program knows.  The cluster
 // begins with format 0 and goes to a higher one (KindSetFormat) once all nodes know it.  So a node
 // of an earlier version never meets what it cannot read, while nodes are updated one by one.
-const Format = 3
+const Format = 4
 
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {
 	switch {
+	case k >= KindSetClock:
+		return 4
 	case k >= KindPutDocument:
 		return 3
 	case k >= KindPutTopic:
@@ -174,7 +181,7 @@ type Command struct {
 	Floor    uint64
 
 	// Time is in nanoseconds since 1970, and stamped by the leader.  A time before that of an
-	// earlier command counts as the earlier command's.
+	// earlier command counts as the earlier command's: only KindSetClock moves the time back.
 	Time   int64
 	Actor  string // who asked: an address or a principal
 	Reason string

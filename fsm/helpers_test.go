@@ -229,7 +229,7 @@ func randomCommand(r *rand.Rand) Command {
 		}
 		return tags
 	}
-	c := Command{Kind: Kind(1 + r.Intn(int(lastKind)))}
+	c := Command{Kind: Kind(1 + r.Intn(int(KindSetClock-1)))} // the twin cannot step its clock, see TestSetClock
 	if c.Kind == KindRemoveMatching || r.Intn(3) == 0 {
 		c.Kind = KindRegister
 	}

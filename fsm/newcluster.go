@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"strings"
-	"time"
-)
+import "strings"
 
 // commandTime is less than what a cluster needs for a command, in nanoseconds.
 const commandTime = 10_000
@@ -13,7 +10,7 @@ const leastRise = 100_000
 
 // Epoch is 2025-01-01 UTC in nanoseconds since 1970.  No cluster is older, so a clock that shows an
 // earlier time has not been set.
-const Epoch = 1_735_689_600 * int64(time.Second)
+const Epoch = int64(1_735_689_600e9)
 
 // ForNewCluster returns the state with which a new cluster begins that takes the place of the old
 // one.  v is from a backup, or from the one node that is left.  now is in nanoseconds since 1970.

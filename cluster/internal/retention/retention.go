@@ -21,10 +21,11 @@ const (
 	MaxReserve   = 1 << 30
 )
 
-// Expire has events dropped that are too old, until ctx ends.  Only the leader does so.
-func Expire(ctx context.Context, view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) {
+// Expire has events dropped that are too old, until ctx ends.  Only the leader does so.  clock
+// returns the cluster's time.
+func Expire(ctx context.Context, clock func() int64, view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) {
 	for beat.Wait(ctx, expireTick) {
-		now := time.Now().UnixNano()
+		now := clock()
 		for t := range view().Topics("") {
 			if t.Expired(now) {
 				_, _ = apply(ctx, fsm.Command{Kind: fsm.KindExpire}) // if it failed, the next tick tries again

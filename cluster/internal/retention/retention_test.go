@@ -51,7 +51,7 @@ func TestOldEventsGo(t *testing.T) {
 			a.apply(t.Context(), fsm.Command{Kind: fsm.KindAppend, Name: name, Events: []fsm.NewEvent{{}}})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		go Expire(ctx, a.state.View, a.apply)
+		go Expire(ctx, func() int64 { return time.Now().UnixNano() }, a.state.View, a.apply)
 		for _, step := range []struct {
 			after   time.Duration
 			want    string

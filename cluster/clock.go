@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// newTimekeeper returns what keeps the clock of the term's batcher close to that of a quorum.
+func (t *term) newTimekeeper() *clock.Keeper {
+	return &clock.Keeper{
+		Clock: t.batcher.clock, Self: t.id, Timeout: t.opts.timing.election, Log: t.opts.Logger,
+		Read: t.readClock, Step: t.stepClock,
+		Others: func() (ids []string) {
+			for _, p := range t.otherVoters("") {
+				ids = append(ids, p.ID)
+			}
+			return ids
+		},
+	}
+}
+
+// readClock returns the wall clock of a member.
+func (t *term) readClock(ctx context.Context, id string) (time.Time, error) {
+	if id == t.id {
+		return t.opts.wall(), nil
+	}
+	body, err := t.members.call(ctx, peer{id, t.members.addressOf(raft.ServerID(id))}, requestClock, nil, nil)
+	if errors.Is(err, errAnswer) {
+		return time.Time{}, errors.ErrUnsupported // an earlier version does not know the request
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+	nanoseconds, err := parseUint(body)
+	return time.Unix(0, int64(nanoseconds)), err
+}
+
+// handleClock answers a requestClock.
+func (n *Node) handleClock(context.Context, *preamble, []byte) ([]byte, error) {
+	return binary.AppendUvarint(nil, uint64(n.opts.wall().UnixNano())), nil
+}
+
+// stepClock moves the time of the state, and then the batcher's clock.  The batcher pauses
+// meanwhile: a command with a timestamp from before a step backward would undo the step.
+func (t *term) stepClock(ctx context.Context, by time.Duration) error {
+	if t.batcher.isTooNew(fsm.KindSetClock) {
+		return fmt.Errorf("cluster: step the clock: %w", errors.ErrUnsupported)
+	}
+	resume, err := t.batcher.pause(ctx)
+	if err != nil {
+		return err
+	}
+	defer resume()
+	now := t.batcher.clock.Now()
+	entry, err := fsm.EncodeEntry([]fsm.Command{{Kind: fsm.KindSetClock, Time: now, Number: uint64(now + int64(by)), Actor: t.id}})
+	if err != nil {
+		return err
+	}
+	if _, err := landed(t.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)); err != nil {
+		return err
+	}
+	t.batcher.clock.Add(by)
+	return nil
+}
+
+// WrongClocks returns the voters whose wall clocks differ from the cluster's time by more than ten
+// seconds, by node id, and how far each is ahead (negative: behind).  Only the leader compares
+// clocks, every ten seconds: on other nodes the result is empty.
+func (n *Node) WrongClocks() map[string]time.Duration {
+	t, err := n.leadership.term()
+	if err != nil {
+		return nil
+	}
+	return t.timekeeper.Wrong()
+}

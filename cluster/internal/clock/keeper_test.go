@@ -1,0 +1,185 @@
+package clock
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+
+	// These stand for the error of a voter's clock.
+	hung time.Duration = -1 // the voter does not answer
+	old  time.Duration = -2 // it runs an earlier version
+)
+
+// voters is a leader "a" and its followers, in simulated time.
+type voters struct {
+	*Keeper
+	mu      sync.Mutex
+	errs    []time.Duration // of the clocks of a, b, c
+	stepped time.Duration   // sum of the steps
+	refuses bool            // to step
+}
+
+// rightTime is later than fsm.Epoch, which the start of simulated time is not.
+func rightTime() time.Time { return time.Now().Add(30 * year) }
+
+// lead begins a term whose last command was stamped idle ago.
+func lead(t *testing.T, idle time.Duration, errs ...time.Duration) *voters {
+	v := &voters{errs: errs}
+	v.Keeper = &Keeper{
+		Clock: New(rightTime().Add(-idle).UnixNano()), Self: "a", Timeout: time.Second, Log: slog.New(slog.DiscardHandler),
+		Others: func() []string { return []string{"b", "c"}[:len(errs)-1] },
+		Read:   v.wall,
+		Step: func(_ context.Context, by time.Duration) error {
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			if v.refuses {
+				return errors.ErrUnsupported
+			}
+			v.stepped += by
+			v.Clock.Add(by)
+			return nil
+		},
+	}
+	v.Begin(t.Context(), true)
+	go v.Run(t.Context())
+	return v
+}
+
+func (v *voters) wall(ctx context.Context, id string) (time.Time, error) {
+	v.mu.Lock()
+	err := v.errs[id[0]-'a']
+	v.mu.Unlock()
+	switch err {
+	case hung:
+		<-ctx.Done()
+		return time.Time{}, ctx.Err()
+	case old:
+		return time.Time{}, errors.ErrUnsupported
+	}
+	return rightTime().Add(err), nil
+}
+
+// pass lets time pass with these errors of the clocks.
+func (v *voters) pass(d time.Duration, errs ...time.Duration) {
+	v.mu.Lock()
+	v.errs = errs
+	v.mu.Unlock()
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+// check compares the error of a timestamp, and the sum of the steps so far.
+func (v *voters) check(t *testing.T, when string, wantErr, wantStepped time.Duration) {
+	t.Helper()
+	wall, _ := v.wall(t.Context(), "a")
+	got := time.Unix(0, v.Clock.Stamp(wall)).Sub(rightTime())
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if got != wantErr || v.stepped != wantStepped {
+		t.Errorf("%s: timestamps are off by %v after steps of %v, want %v and %v", when, got, v.stepped, wantErr, wantStepped)
+	}
+}
+
+func TestBegin(t *testing.T) {
+	t.Parallel()
+	type errs = []time.Duration
+	for name, tt := range map[string]struct {
+		idle                 time.Duration
+		errs                 errs
+		off, stepped, waited time.Duration
+	}{
+		"busy cluster":             {idle: time.Second, errs: errs{0, hung, hung}},
+		"idle cluster":             {idle: day, errs: errs{0, hung, 0}},
+		"only node":                {idle: day, errs: errs{0}},
+		"leader ahead":             {idle: day, errs: errs{day, 0, 0}},
+		"leader behind":            {idle: day, errs: errs{-time.Hour, 0, 0}},
+		"follower ahead":           {idle: day, errs: errs{0, year, 0}},
+		"earlier versions":         {idle: day, errs: errs{0, old, old}},
+		"two disagree":             {idle: day, errs: errs{year, 0, hung}, stepped: day, waited: time.Second},
+		"two disagree, one unset":  {idle: day, errs: errs{-25 * year, 0, hung}, stepped: day, waited: time.Second},
+		"only node far ahead":      {errs: errs{year}, off: year, stepped: year},
+		"only node behind":         {errs: errs{-day}},
+		"state of an earlier jump": {idle: -year, errs: errs{0, 0, 0}, off: year},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				start := time.Now()
+				lead(t, tt.idle, tt.errs...).check(t, "at the start", tt.off, tt.stepped)
+				if got := time.Since(start); got != tt.waited {
+					t.Errorf("waited for %v, want %v", got, tt.waited)
+				}
+			})
+		})
+	}
+}
+
+func TestMinorityNeverMovesTheClock(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		v := lead(t, 0, 0, 0, 0)
+		v.pass(2*hold, year, 0, 0)
+		v.check(t, "leader ahead", 0, 0)
+		if got := v.Wrong(); !maps.Equal(got, map[string]time.Duration{"a": year}) {
+			t.Errorf("wrong clocks: got %v, want that of a", got)
+		}
+		v.pass(2*hold, year, 0, hung)
+		v.check(t, "no quorum agrees", 0, 0)
+		v.pass(2*pollPeriod, 0, 0, 0)
+		if got := slices.Collect(maps.Keys(v.Wrong())); len(got) > 0 {
+			t.Errorf("wrong clocks after the correction: got %v", got)
+		}
+	})
+}
+
+func TestQuorumMovesTheClockAfterTheHold(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		v := lead(t, 0, 0)
+		for range 3 { // the time of separate jumps does not add up
+			v.pass(hold/2, year)
+			v.check(t, "short jump", 0, 0)
+			v.pass(2*pollPeriod, 0)
+		}
+		v.pass(2*hold, year)
+		v.check(t, "long jump", year, year)
+		v.pass(2*hold, 0)
+		v.check(t, "corrected", 0, 0)
+		v.pass(2*hold, -25*year)
+		v.check(t, "clock that is not set", 0, 0)
+		for drift := time.Second; drift <= time.Minute; drift += time.Second {
+			v.pass(pollPeriod, drift)
+		}
+		v.check(t, "drift", time.Minute, 0)
+	})
+}
+
+// An earlier version has left the time of the state ahead.  It is moved back once all nodes can.
+func TestStateAheadIsMovedBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		v := lead(t, -year, 0, 0, old)
+		refuse := func(r bool) {
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			v.refuses = r
+		}
+		refuse(true)
+		v.pass(2*hold, 0, 0, old)
+		v.check(t, "during the upgrade", year, 0)
+		refuse(false)
+		v.pass(2*pollPeriod, 0, 0, 0)
+		v.check(t, "after the upgrade", 0, -year)
+	})
+}
