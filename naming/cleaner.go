@@ -42,7 +42,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	run := *c
 	run.Logger = loggerOr(c.Logger)
 	if run.probe == nil {
-		run.probe = (&Prober{Proxy: c.Proxy}).connect
+		run.probe = newProbeClient(c.Proxy).connect
 	}
 	if run.Every <= 0 {
 		<-ctx.Done()

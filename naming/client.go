@@ -77,6 +77,8 @@ type Client struct {
 	writes    *failover.Proxy // Pyro.NameServer, for changes, which go to the leader
 	session   session.Client  // numbers changes, and knows the leader
 	plain     atomic.Bool     // a node is a stock one, or of an earlier version, and lacks the methods that are faster
+
+	memberships memberships // that are made again when they vanish
 }
 
 var (
@@ -90,7 +92,7 @@ var nameContracts = map[string]expose.Contract{
 	"yplookup": expose.ReadOnly, "members": expose.ReadOnly, "revision": expose.ReadOnly, "list_at": expose.ReadOnly,
 	"register": expose.Idempotent, "register_all": expose.Idempotent, "set_metadata": expose.Idempotent, "remove": expose.Idempotent,
 	"join": expose.Idempotent, "leave": expose.Idempotent,
-	"leave_dead": expose.Idempotent, "groups": expose.ReadOnly,
+	"leave_dead": expose.Idempotent, "groups": expose.ReadOnly, "missing_members": expose.ReadOnly,
 	"grant": expose.Idempotent, "renew": expose.Idempotent, "revoke": expose.Idempotent, "time_left": expose.ReadOnly,
 	"unlock": expose.Idempotent, "locks": expose.ReadOnly, "holder": expose.ReadOnly, "transact": expose.Idempotent,
 }
@@ -345,7 +347,11 @@ func (c *Client) Register(ctx context.Context, name string, uri python.URI, opts
 		c.plain.Store(true)
 	}
 	args := []any{name, uri.String(), opts.Safe, texts(opts.Tags)}
-	return c.write(ctx, "register", nil, append(args, keptByLease(opts.Lease)...)...)
+	err := c.write(ctx, "register", nil, append(args, keptByLease(opts.Lease)...)...)
+	if err == nil {
+		c.memberships.addRegistered(c, name, uri, opts)
+	}
+	return err
 }
 
 // texts makes sure of a list: None would not do everywhere.
@@ -451,6 +457,7 @@ func (c *Client) Remove(ctx context.Context, name string) (bool, error) {
 	if name == "" { // to Pyro that means no name
 		return false, nil
 	}
+	c.memberships.forget(func(key memberKey, _ membership) bool { return key.group == name || key.id == name })
 	var n int
 	err := c.write(ctx, "remove", &n, name)
 	return n > 0, err
@@ -474,8 +481,18 @@ func (c *Client) SetTags(ctx context.Context, name string, tags []string) error 
 
 // Join makes an object a member of a group, which begins to exist with its first member.  Joining
 // again with the same id replaces what was said of the member, and clears a verdict of the prober.
-// It is a python.NamingError if a single object has that name.
+// If a single object has that name, the name becomes a group with that object as a member.
 func (c *Client) Join(ctx context.Context, group string, uri python.URI, opts JoinOptions) (member string, err error) {
+	if member, err = c.join(ctx, group, uri, opts); err == nil {
+		c.memberships.add(memberKey{group, member}, membership{opts.Lease, uri.String(), func(ctx context.Context) error {
+			_, err := c.join(ctx, group, uri, opts)
+			return err
+		}})
+	}
+	return member, err
+}
+
+func (c *Client) join(ctx context.Context, group string, uri python.URI, opts JoinOptions) (member string, err error) {
 	style := ""
 	if opts.Primary {
 		style = stylePrimary
@@ -494,6 +511,9 @@ func (c *Client) Join(ctx context.Context, group string, uri python.URI, opts Jo
 
 // Leave takes a member, called by its id or URI, out of a group and reports whether it was one.
 func (c *Client) Leave(ctx context.Context, group, member string) (bool, error) {
+	c.memberships.forget(func(key memberKey, m membership) bool {
+		return key.group == group && (key.id == member || m.uri == member)
+	})
 	var left bool
 	err := c.write(ctx, "leave", &left, group, member)
 	return left, err

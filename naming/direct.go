@@ -115,7 +115,7 @@ func (s directServant) entry(ctx context.Context, args *expose.Decoder, result *
 // registerAll is the method register_all: a list of names, each with its URI as text and a list of
 // tags, and whether existing names are refused.  They are one change.
 func (s directServant) registerAll(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
-	c := fsm.Command{Kind: fsm.KindRegisterAll}
+	var names []fsm.Registration
 	for range args.List() {
 		args.Tuple(3)
 		r := fsm.Registration{Name: args.String(), URI: args.String()}
@@ -133,35 +133,20 @@ func (s directServant) registerAll(ctx context.Context, args *expose.Decoder, re
 		if _, err := python.ParseURI(r.URI); err != nil {
 			return asPyroError(err)
 		}
-		c.Registrations = append(c.Registrations, r)
+		names = append(names, r)
 	}
 	safe := args.Bool()
 	if args.Err() != nil {
 		return args.Err()
 	}
-	for i := range c.Registrations {
-		c.Registrations[i].Safe = safe
+	for i := range names {
+		names[i].Safe = safe
 	}
 	own := func(r fsm.Registration) bool { return r.Name == ObjectID }
-	if slices.ContainsFunc(c.Registrations, own) {
+	if slices.ContainsFunc(names, own) {
 		return alreadyRegistered(ObjectID)
 	}
 	result.Nil()
-	if len(c.Registrations) == 0 {
-		return nil
-	}
-	if len(c.Registrations) == 1 {
-		r := c.Registrations[0]
-		c = fsm.Command{Kind: fsm.KindRegister, Name: r.Name, URI: r.URI, Tags: r.Tags, Safe: r.Safe}
-		result, err := s.apply(ctx, c)
-		if err == nil && result.Code != fsm.OK {
-			err = s.refused(ctx, r)
-		}
-		return err
-	}
-	r, err := s.apply(ctx, c)
-	if err == nil && r.Code != fsm.OK {
-		err = s.refused(ctx, c.Registrations[r.Count])
-	}
+	_, err := s.registerNames(ctx, "", names)
 	return err
 }

@@ -45,7 +45,6 @@ func TestEventServer(t *testing.T) {
 			call("set_metadata", nil, EventsID, []any{"y"}),
 			call("yplookup", dict{EventsID: uriA}, []any{"y"}, nil, false),
 			fails("register", python.NamingError, "name already registered: "+EventsID, EventsID, uriB, true),
-			fails("join", python.NamingError, "cannot join group: *", EventsID, uriB),
 			call("remove", 1, EventsID),
 			call("count", 1),
 		}, madeUp...)},

@@ -55,7 +55,7 @@ func TestJournal(t *testing.T) {
 		if results, err := s.methods["register"].Together(t.Context(), batch); len(results) != 7 || err == nil {
 			t.Errorf("a batch: got %v, %v, want the eighth name to be refused", results, err)
 		}
-		if got := lines(); len(got) != 1 || !strings.HasSuffix(got[0], `action=register name="b1, b2, b3, b4, b5 and 2 more" count=7 revision=8`) {
+		if got := lines(); len(got) != 1 || !strings.HasSuffix(got[0], `action=register name="b1, b2, b3, b4, b5 and 2 more" count=7 revision=7`) {
 			t.Errorf("a batch: got %q, want one line with the number of names", got)
 		}
 		time.Sleep(2 * journalWindow)

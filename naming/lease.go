@@ -46,6 +46,8 @@ type Lease struct {
 	life   context.Context // ends when the lease is lost, with the cause; no call runs in it
 	end    context.CancelCauseFunc
 
+	rejoins bool // it is one of [Coordinator.Keep]
+
 	// Guarded by renewer.mu.
 	until time.Time   // when the lease counts as lost
 	alarm *time.Timer // fires then
@@ -54,10 +56,15 @@ type Lease struct {
 // Grant returns a lease that lasts for ttl without a renewal: at least [MinTTL], zero means
 // [DefaultTTL].  The error is [ErrOldNodes] if a node of the cluster does not know leases yet.
 func (c *Coordinator) Grant(ctx context.Context, ttl time.Duration) (*Lease, error) {
+	return c.grant(ctx, ttl, rand.Text())
+}
+
+// grant is Grant with an id that the caller has chosen.
+func (c *Coordinator) grant(ctx context.Context, ttl time.Duration, id string) (*Lease, error) {
 	if ttl == 0 {
 		ttl = DefaultTTL
 	}
-	l := &Lease{id: rand.Text(), ttl: ttl, client: c.client}
+	l := &Lease{id: id, ttl: ttl, client: c.client}
 	l.life, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
 	sent := time.Now() // the name server begins to count later
 	err := oldIfUnknown(c.client.write(ctx, "grant", nil, ttl.Seconds(), l.id))
@@ -116,6 +123,9 @@ func (l *Lease) Context(parent context.Context) (ctx context.Context, cancel con
 // Revoke ends the lease, and removes what it kept.
 func (l *Lease) Revoke(ctx context.Context) error {
 	l.client.leases.remove(l)
+	if l.rejoins {
+		l.client.memberships.forget(func(_ memberKey, m membership) bool { return m.lease == l })
+	}
 	return l.client.write(ctx, "revoke", nil, l.id)
 }
 
@@ -269,8 +279,9 @@ const keepPause = 500 * time.Millisecond
 
 // Keep calls register with a lease, and calls it again with a new one whenever the lease was
 // lost.  So what register registers stays for as long as this program lives, also after a time in
-// which it could reach no node.  end stops that, and removes what the lease keeps; call it before
-// [Client.Close].
+// which it could reach no node.  A member of a group that vanishes while the lease lasts, because
+// somebody else removed it, joins again within a third of the TTL.  end stops all that, and removes
+// what the lease keeps; call it before [Client.Close].
 //
 // Keep returns when register has returned for the first time, with its error.  Later errors are
 // logged, and register is called again.
@@ -283,10 +294,17 @@ func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
+		check := time.NewTicker(lease.ttl / 3)
+		defer check.Stop()
 		for {
 			select {
 			case <-life.Done():
 				return
+			case <-check.C:
+				asking, cancel := lease.Context(life)
+				c.client.rejoin(asking, lease)
+				cancel()
+				continue
 			case <-lease.Lost():
 			}
 			err := lease.Revoke(life) // the name server may still have it, with the names that it keeps
@@ -319,6 +337,7 @@ func (c *Coordinator) grantFor(ctx context.Context, ttl time.Duration, register 
 	if err != nil {
 		return nil, err
 	}
+	lease.rejoins = true
 	if err := register(ctx, lease); err != nil {
 		// This removes what was registered before the error.  If it fails, too, the name server
 		// does so when the time of the lease is over.

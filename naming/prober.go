@@ -54,7 +54,8 @@ type Leadership interface{ IsLeader() bool }
 // All members of a server are suspected as soon as its machine refuses the connection, and one
 // member as soon as its daemon does not know the object: both answers are certain.  Silence and
 // whatever else may be chance must come twice in a row.  A daemon that is too busy for another
-// client ("no free workers") or that turns this one away lives.  One success ends the suspicion.
+// client ("no free workers") or that turns this one away lives.  So does one that answers with TLS
+// where Proxy has none, or the other way round.  One success ends the suspicion.
 //
 // A server whose members are all suspected is probed ever more rarely: its next probe comes after
 // about a quarter of the time that it has been down, at most 30 s.  These probes have slots of
@@ -145,11 +146,12 @@ func (r *proberRun) setDefaults() {
 		r.Timeout = probeTimeout
 	}
 	r.Logger = loggerOr(r.Logger)
+	client := newProbeClient(r.Proxy)
 	if r.probe == nil {
-		r.probe = r.connect
+		r.probe = client.connect
 	}
 	if r.list == nil {
-		r.list = r.registered
+		r.list = client.registered
 	}
 	r.verdicts = make(chan fsm.Verdict, maxVerdicts)
 	r.slots, r.oldSlots = make(chan struct{}, maxProbes), make(chan struct{}, maxOldProbes)
@@ -480,29 +482,6 @@ func (r *proberRun) apply(ctx context.Context, verdicts []fsm.Verdict) {
 		r.Logger.LogAttrs(ctx, slog.LevelInfo, "member", slog.String("group", v.Group), slog.String("member", v.Member),
 			slog.Bool("alive", v.Health == fsm.Alive), slog.String("reason", v.Reason))
 	}
-}
-
-// connect is a probe: it connects, asks for the object and pings.
-func (p *Prober) connect(ctx context.Context, uri python.URI) error {
-	proxy := p.proxy(uri)
-	// Nothing of a connection that was only for this matters.
-	defer func() { _ = proxy.Close() }()
-	return proxy.Ping(ctx)
-}
-
-// registered asks a daemon for the ids of its objects.
-func (p *Prober) registered(ctx context.Context, daemon python.URI) (ids []string, err error) {
-	proxy := p.proxy(daemon)
-	defer func() { _ = proxy.Close() }()
-	err = proxy.Call(ctx, "registered", &ids)
-	return ids, err
-}
-
-func (p *Prober) proxy(uri python.URI) *core.Proxy {
-	opts := p.Proxy
-	// Every Pyro server reads serpent, not every one has msgpack.
-	opts.Serializer, opts.MaxMessageBytes = "serpent", 1<<20
-	return core.NewProxy(uri, opts)
 }
 
 // sign is what a probe says of a server.

@@ -45,7 +45,7 @@ func (r *Reaper) Run(ctx context.Context) error {
 	run := *r
 	run.Logger = loggerOr(r.Logger)
 	if run.probe == nil {
-		run.probe = (&Prober{Proxy: r.Proxy}).connect
+		run.probe = newProbeClient(r.Proxy).connect
 	}
 	if run.After <= 0 {
 		<-ctx.Done()

@@ -33,6 +33,7 @@ func (s *Server) Servant() *expose.Servant {
 		paged(read("yplookup", s.yplookup, none("meta_all"), none("meta_any"), optional("return_metadata", true))),
 		read("members", groups.members, must("group")),
 		read("groups", groups.groups, none("prefix")),
+		read("missing_members", groups.missingMembers, must("members")),
 		register,
 		write("set_metadata", s.setMetadata, must("name"), must("metadata")),
 		write("remove", s.remove, none("name"), none("prefix"), none("regex")),

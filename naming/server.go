@@ -104,6 +104,7 @@ type Server struct {
 	consistency Consistency
 	leader      func() string // may be nil
 	pager       pager
+	warned      atomic.Int64 // the second of the last warning of a local address
 
 	draining context.Context // ends with Drain; no call runs in it
 	drain    context.CancelCauseFunc
@@ -164,15 +165,25 @@ func forStore(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // apply runs a command on behalf of the caller; its error is for the caller.
 func (s *Server) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	if n := size(&c); n > maxCommandBytes {
-		return fsm.Result{}, python.ValueError.New("%d bytes of names and tags: want at most %d", n, maxCommandBytes)
-	}
-	if err := s.guard.permit(ctx, &c); err != nil {
+	if err := s.admit(ctx, &c); err != nil {
 		return fsm.Result{}, err
 	}
-	if err := identify(ctx, &c); err != nil {
-		return fsm.Result{}, err
+	return s.commit(ctx, c)
+}
+
+// admit checks that the caller may run a command, and notes in it who the caller is.
+func (s *Server) admit(ctx context.Context, c *fsm.Command) error {
+	if n := size(c); n > maxCommandBytes {
+		return python.ValueError.New("%d bytes of names and tags: want at most %d", n, maxCommandBytes)
 	}
+	if err := s.guard.permit(ctx, c); err != nil {
+		return err
+	}
+	return identify(ctx, c)
+}
+
+// commit runs a command that was admitted, or that stands for one.
+func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	ctx, cancel := forStore(ctx)
 	defer cancel()
 	r, err := s.store.Apply(ctx, c)
@@ -263,7 +274,7 @@ func Prepare(v *fsm.View, c fsm.Command) (fsm.Command, error) {
 	if err != nil {
 		return c, err
 	}
-	names, err := p.filter(allNames(v))
+	names, err := p.filter(namesWithPrefix(v, ""))
 	if err != nil {
 		return c, err
 	}
@@ -271,12 +282,11 @@ func Prepare(v *fsm.View, c fsm.Command) (fsm.Command, error) {
 	return c, nil
 }
 
-func allNames(v *fsm.View) []string {
-	names := make([]string, 0, v.Count())
-	for e := range v.Entries("") {
+func namesWithPrefix(v *fsm.View, prefix string) (names []string) {
+	for e := range v.Entries(prefix) {
 		names = append(names, e.Name)
 	}
-	for g := range v.Groups("") {
+	for g := range v.Groups(prefix) {
 		names = append(names, g.Name)
 	}
 	return names
@@ -648,117 +658,6 @@ func common(a, b []string) int {
 	return n
 }
 
-func (s *Server) register(ctx context.Context, args []any) (any, error) {
-	r, err := registration(args)
-	if err != nil || r.Name == ObjectID { // that entry stays what it is; Pyro's lets anybody overwrite it
-		return nil, err
-	}
-	lease, err := optionalLease(args[4])
-	if err != nil {
-		return nil, err
-	}
-	result, err := s.apply(ctx, keptBy(lease, fsm.Command{Kind: fsm.KindRegister, Name: r.Name, URI: r.URI, Tags: r.Tags, Safe: r.Safe}))
-	if err == nil && result.Code == fsm.AlreadyRegistered {
-		err = s.refused(ctx, r)
-	}
-	return nil, err
-}
-
-// registration reads the arguments of register.
-func registration(args []any) (r fsm.Registration, err error) {
-	if r.URI, err = uriArg(args[1]); err != nil {
-		return r, err
-	}
-	if r.Name, err = nameArg("name", args[0]); err != nil {
-		return r, err
-	}
-	if r.Tags, err = tagsArg(args[3]); err != nil {
-		return r, err
-	}
-	r.Safe = python.Truth(args[2])
-	if r.Name == ObjectID && r.Safe {
-		return r, alreadyRegistered(r.Name)
-	}
-	return r, nil
-}
-
-// registerTogether registers the names of a batch with as few commands as possible: each takes as
-// long as a write to the disks of a majority.
-func (s *Server) registerTogether(ctx context.Context, calls [][]any) (results []any, err error) {
-	c := fsm.Command{Kind: fsm.KindRegisterAll}
-	bytes := 0
-	flush := func() error {
-		if len(c.Registrations) == 0 {
-			return nil
-		}
-		result, err := s.apply(ctx, c)
-		if err != nil {
-			return err
-		}
-		results = append(results, make([]any, result.Count)...)
-		if result.Code != fsm.OK {
-			return s.refused(ctx, c.Registrations[result.Count])
-		}
-		c.Registrations, bytes = nil, 0
-		return nil
-	}
-	for _, args := range calls {
-		r, err := registration(args)
-		n := entrySize(r.Name, r.URI, r.Tags)
-		alone := err == nil && args[4] != nil // a lease keeps it
-		if err != nil || r.Name == ObjectID || alone || bytes+n > maxCommandBytes {
-			if refused := flush(); refused != nil {
-				return results, refused
-			}
-		}
-		switch {
-		case err != nil:
-			return results, err
-		case r.Name == ObjectID:
-			results = append(results, nil)
-		case alone:
-			if _, err := s.register(ctx, args); err != nil {
-				return results, err
-			}
-			results = append(results, nil)
-		default:
-			c.Registrations, bytes = append(c.Registrations, r), bytes+n
-		}
-	}
-	err = flush()
-	return results, err
-}
-
-// refused says why the store did not register name: the name is taken, or one of the groups in its
-// tags is no group.
-func (s *Server) refused(ctx context.Context, r fsm.Registration) error {
-	v, err := s.view(ctx)
-	if err != nil {
-		return err
-	}
-	if group := entryAmong(v, r.Tags); group != "" && (!r.Safe || group != r.Name) {
-		return noGroup(group)
-	}
-	if r.Safe {
-		return alreadyRegistered(r.Name)
-	}
-	return python.NamingError.New("cannot join group: a name in the tags %q is registered as a single object", r.Tags)
-}
-
-// entryAmong returns the first name that a tag wants as a group but that is an entry.
-func entryAmong(v *fsm.View, tags []string) string {
-	for _, tag := range tags {
-		group, ok := fsm.GroupOfTag(tag)
-		if !ok {
-			continue
-		}
-		if _, isEntry := v.Entry(group); isEntry || group == ObjectID {
-			return group
-		}
-	}
-	return ""
-}
-
 func (s *Server) setMetadata(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("name", args[0])
 	if err != nil {
@@ -771,7 +670,14 @@ func (s *Server) setMetadata(ctx context.Context, args []any) (any, error) {
 	if name == ObjectID {
 		return nil, nil
 	}
-	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindSetTags, Name: name, Tags: tags})
+	c := fsm.Command{Kind: fsm.KindSetTags, Name: name, Tags: tags}
+	if err := s.admit(ctx, &c); err != nil {
+		return nil, err
+	}
+	if err := s.convertToGroups(ctx, &c, groupsOf(tags)); err != nil {
+		return nil, err
+	}
+	r, err := s.commit(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -782,37 +688,6 @@ func (s *Server) setMetadata(ctx context.Context, args []any) (any, error) {
 		return nil, s.refused(ctx, fsm.Registration{Name: name, Tags: tags})
 	}
 	return nil, nil
-}
-
-func (s *Server) remove(ctx context.Context, args []any) (any, error) {
-	name, prefix, regex := args[0], args[1], args[2]
-	var c fsm.Command
-	switch {
-	case python.Truth(name) && name != any(ObjectID):
-		text, ok := name.(string)
-		if !ok { // no such key in Pyro's dict
-			return 0, python.CheckHashable(name)
-		}
-		c = fsm.Command{Kind: fsm.KindRemove, Names: []string{text}}
-	case python.Truth(prefix):
-		text, err := prefixArg(prefix)
-		if err != nil {
-			return nil, err
-		}
-		c = fsm.Command{Kind: fsm.KindRemovePrefix, Name: text}
-	case python.Truth(regex):
-		if _, err := regexArg(regex); err != nil {
-			return nil, err
-		}
-		c = fsm.Command{Kind: fsm.KindRemoveMatching, Name: regex.(string)}
-	default:
-		return 0, nil
-	}
-	r, err := s.apply(ctx, c)
-	if err != nil {
-		return nil, err
-	}
-	return r.Count, nil
 }
 
 func (s groupServant) join(ctx context.Context, args []any) (any, error) {
@@ -840,10 +715,15 @@ func (s groupServant) join(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	c := fsm.Command{Kind: kind, Name: group, Member: m}
+	if err := s.admit(ctx, &c); err != nil { // before the caller is told of the group's contract
+		return nil, err
+	}
+	s.warnOfLocalAddress(ctx, group, m.URI)
+	if err := s.convertToGroups(ctx, &c, []string{group}); err != nil {
+		return nil, err
+	}
+	c = fsm.Command{Kind: kind, Name: group, Member: m}
 	if contract != nil {
-		if err := s.guard.permit(ctx, &c); err != nil { // before the caller is told of the group's
-			return nil, err
-		}
 		v, err := s.view(ctx)
 		if err != nil {
 			return nil, err

@@ -262,7 +262,7 @@ func TestRules(t *testing.T) {
 			call("set_metadata", nil, "g", []any{"x"}),
 			call("yplookup", dict{"g": pair(uriA, "x")}, []any{"x"}),
 			call("lookup", python.Tuple{uri(uriA), python.Set{"x"}}, "g", true),
-			call("remove", 1, "g"),
+			call("leave", true, "g", "m1"),
 			fails("lookup", python.NamingError, "unknown name: g", "g"),
 		}},
 		{"join and leave", []step{
@@ -277,7 +277,6 @@ func TestRules(t *testing.T) {
 		}},
 		{"join refuses", []step{
 			call("register", nil, "a", uriA),
-			fails("join", python.NamingError, "cannot join group: the name is registered as a single object: a", "a", uriB),
 			fails("join", python.NamingError, "cannot join group: *", ObjectID, uriB),
 			fails("join", python.PyroError, "invalid uri*", "g", "x"),
 			fails("join", python.TypeError, "group must be a str", nil, uriA),
@@ -292,8 +291,8 @@ func TestRules(t *testing.T) {
 			call("join", uriA, "g", uriA),
 			fails("register", python.NamingError, "name already registered: g", "g", uriB, true),
 			call("register", nil, "g", uriB),
+			call("leave", true, "g", uriA),
 			call("lookup", uri(uriB), "g"),
-			call("leave", false, "g", uriA),
 		}},
 		{"members of what is no group", []step{
 			fails("members", python.NamingError, "unknown name: g", "g"),
@@ -316,9 +315,6 @@ func TestRules(t *testing.T) {
 			call("lookup", uri(uriB), "g"),
 			call("set_metadata", nil, "two", nil),
 			fails("lookup", python.NamingError, "unknown name: g", "g"),
-			fails("register", python.NamingError, "cannot join group: the name is registered as a single object: two", "x", uriA, false, []any{"group:two"}),
-			fails("register", python.NamingError, "cannot join group: the name is registered as a single object: two", "x", uriA, true, []any{"group:two"}),
-			fails("set_metadata", python.NamingError, "cannot join group: the name is registered as a single object: two", "two", []any{"group:two"}),
 			fails("register", python.NamingError, "name already registered: two", "two", uriA, true, []any{"group:new"}),
 		}},
 	}
@@ -370,34 +366,35 @@ func TestEveryArgumentByKeyword(t *testing.T) {
 	t.Parallel()
 	want := map[string][]string{
 		"ping": nil, "count": nil, "entry": {"name"},
-		"lookup":        {"name", "return_metadata"},
-		"list":          {"prefix", "regex", "metadata_all", "metadata_any", "return_metadata"}, // the middle two are Pyro4's
-		"yplookup":      {"meta_all", "meta_any", "return_metadata"},
-		"register":      {"name", "uri", "safe", "metadata", "lease"},
-		"register_all":  {"names", "safe"},
-		"set_metadata":  {"name", "metadata"},
-		"remove":        {"name", "prefix", "regex"},
-		"join":          {"group", "uri", "member", "zone", "weight", "style", "lease", "contract", "new_contract"},
-		"leave":         {"group", "member"},
-		"leave_dead":    {"group"},
-		"groups":        {"prefix"},
-		"members":       {"group"},
-		"grant":         {"ttl", "lease"},
-		"renew":         {"leases"},
-		"revoke":        {"lease"},
-		"time_left":     {"lease"},
-		"lock":          {"name", "lease", "value", "wait", "stay"},
-		"unlock":        {"name", "lease"},
-		"locks":         {"prefix"},
-		"holder":        {"name"},
-		"transact":      {"conditions", "steps", "lease"},
-		"revision":      nil,
-		"changes":       {"after", "name", "prefix", "tag", "wait"},
-		"list_at":       {"revision", "prefix", "form"},
-		"members_after": {"group", "version", "wait"},
-		"rules":         nil,
-		"set_rules":     {"text", "revision"},
-		"explain":       {"action", "name"},
+		"lookup":          {"name", "return_metadata"},
+		"list":            {"prefix", "regex", "metadata_all", "metadata_any", "return_metadata"}, // the middle two are Pyro4's
+		"yplookup":        {"meta_all", "meta_any", "return_metadata"},
+		"register":        {"name", "uri", "safe", "metadata", "lease"},
+		"register_all":    {"names", "safe"},
+		"set_metadata":    {"name", "metadata"},
+		"remove":          {"name", "prefix", "regex"},
+		"join":            {"group", "uri", "member", "zone", "weight", "style", "lease", "contract", "new_contract"},
+		"leave":           {"group", "member"},
+		"leave_dead":      {"group"},
+		"groups":          {"prefix"},
+		"members":         {"group"},
+		"grant":           {"ttl", "lease"},
+		"renew":           {"leases"},
+		"revoke":          {"lease"},
+		"time_left":       {"lease"},
+		"lock":            {"name", "lease", "value", "wait", "stay"},
+		"unlock":          {"name", "lease"},
+		"locks":           {"prefix"},
+		"holder":          {"name"},
+		"transact":        {"conditions", "steps", "lease"},
+		"revision":        nil,
+		"changes":         {"after", "name", "prefix", "tag", "wait"},
+		"list_at":         {"revision", "prefix", "form"},
+		"missing_members": {"members"},
+		"members_after":   {"group", "version", "wait"},
+		"rules":           nil,
+		"set_rules":       {"text", "revision"},
+		"explain":         {"action", "name"},
 	}
 	got := map[string][]string{}
 	for _, m := range newSubject().Servant().Methods {
@@ -534,7 +531,7 @@ func TestPrepare(t *testing.T) {
 	s.must(t, "register", "abd", uriA)
 	s.must(t, "join", "abgroup", uriA)
 	s.must(t, "register", "x", uriA)
-	if got := s.must(t, "remove", python.Kwargs{"regex": "ab[dg]"}); got != 2 {
+	if got := s.store.do(t, fsm.Command{Kind: fsm.KindRemoveMatching, Name: "ab[dg]"}).Count; got != 2 {
 		t.Errorf("remove: got %v, want 2", got)
 	}
 	c := s.store.last(t)
@@ -588,8 +585,8 @@ func TestRegisterTogether(t *testing.T) {
 	}{
 		{"all", [][]any{args("a", uriA, false, nil, nil), args("b", uriA, true, nil, nil), args("a", uriB, false, nil, nil)}, 3, "", 1},
 		{"refused", [][]any{args("a", uriA, false, nil, nil), args("taken", uriA, true, nil, nil), args("never", uriA, false, nil, nil)}, 1, "name already registered: taken", 1},
-		{"no group", [][]any{args("a", uriA, false, nil, nil), args("b", uriA, false, []any{"group:taken"}, nil)}, 1,
-			"cannot join group: the name is registered as a single object: taken", 1},
+		{"no group", [][]any{args("a", uriA, false, nil, nil), args("b", uriA, false, []any{"group:" + ObjectID}, nil)}, 1,
+			"cannot join group: the name is registered as a single object: " + ObjectID, 1},
 		{"bad argument", [][]any{args("a", uriA, false, nil, nil), args("b", 5, false, nil, nil), args("never", uriA, false, nil, nil)}, 1, "", 1},
 		{"the name server", [][]any{args("a", uriA, false, nil, nil), own, args("b", uriA, false, nil, nil)}, 3, "", 2},
 		{"the name server, refused", [][]any{own, args(ObjectID, uriA, true, nil, nil)}, 1, "name already registered: " + ObjectID, 0},

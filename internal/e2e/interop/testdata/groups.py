@@ -97,17 +97,17 @@ def tag_makes_a_member():
 def groups_and_names_are_one_name_space():
     name = "both_" + SERIALIZER
     ns.register(name, FIRST)
-    raises(NamingError, None, ns.join, name, SECOND)
     equal([m["uri"] for m in ns.members(name)["members"]], [FIRST])  # a plain name is a group of one
-    ns.remove(name)
-    ns.join(name, FIRST)
+    ns.register(name, SECOND, metadata={"group:" + name})  # and becomes a group of two
+    equal(set(members(name)), {FIRST, SECOND})
+    equal(ns.remove(name), 0)  # the usual last call of a server takes no live member out
+    equal(ns.remove(prefix=name), 0)
+    equal(ns.leave(name, SECOND), True)
     raises(NamingError, "name already registered: " + name, ns.register, name, SECOND, safe=True)
-    ns.register(name, SECOND)  # overwrites, as Pyro's register always does
-    equal(str(ns.lookup(name)), SECOND)
-    raises(NamingError, None, ns.join, name, FIRST)
-    equal(ns.remove(name), 1)
-    ns.join(name, FIRST)
-    equal(ns.remove(name), 1)  # the whole group
+    ns.register(name, SECOND)  # joins
+    equal(set(members(name)), {FIRST, SECOND})
+    ns.leave(name, FIRST)
+    ns.leave(name, SECOND)
     raises(NamingError, "unknown name: " + name, ns.members, name)
 
 

@@ -1,0 +1,132 @@
+package naming
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// A member can vanish while its lease lasts: somebody removes or replaces the group.  So the client
+// remembers the memberships of the leases of [Coordinator.Keep], asks from time to time whether
+// they still exist, and repeats the calls that made those that do not.  A member that another
+// server has taken over under the same id is not missing.
+
+// memberKey names a member of a group.
+type memberKey struct{ group, id string }
+
+// membership is one that a lease of [Coordinator.Keep] keeps.
+type membership struct {
+	lease *Lease
+	uri   string
+	join  func(context.Context) error // makes it again
+}
+
+// memberships are those of one client.  The zero value is ready.
+type memberships struct {
+	mu  sync.Mutex // guards all
+	all map[memberKey]membership
+}
+
+func (m *memberships) add(key memberKey, made membership) {
+	if made.lease == nil || !made.lease.rejoins {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.all == nil {
+		m.all = map[memberKey]membership{}
+	}
+	m.all[key] = made
+}
+
+// forget drops memberships that the program itself has ended.
+func (m *memberships) forget(ended func(memberKey, membership) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.all, ended)
+}
+
+func (m *memberships) of(l *Lease) map[memberKey]membership {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	kept := maps.Clone(m.all)
+	maps.DeleteFunc(kept, func(_ memberKey, made membership) bool { return made.lease != l })
+	return kept
+}
+
+// addRegistered remembers the memberships that the tags of a registration have made.
+func (m *memberships) addRegistered(c *Client, name string, uri python.URI, opts RegisterOptions) {
+	groups, id := groupsOf(opts.Tags), name
+	if slices.Contains(groups, name) {
+		id = uri.String()
+	}
+	opts.Safe = false // the name may still be there, and it is this server's
+	for _, group := range groups {
+		m.add(memberKey{group, id}, membership{opts.Lease, uri.String(), func(ctx context.Context) error {
+			return c.Register(ctx, name, uri, opts)
+		}})
+	}
+}
+
+// rejoin makes the memberships of a lease again that have vanished.
+func (c *Client) rejoin(ctx context.Context, l *Lease) {
+	kept := c.memberships.of(l)
+	if len(kept) == 0 {
+		return
+	}
+	var asked []any
+	for key := range kept {
+		asked = append(asked, []any{key.group, key.id})
+	}
+	var missing [][2]string
+	if err := c.read(ctx, "missing_members", &missing, asked); err != nil {
+		// A node of an earlier version lacks the method.  Other errors show in the lease.
+		c.opts.Logger.Debug("memberships were not checked", slog.Any("error", err))
+		return
+	}
+	for _, pair := range missing {
+		made, ok := c.memberships.of(l)[memberKey{pair[0], pair[1]}]
+		if !ok { // the program has left meanwhile
+			continue
+		}
+		attrs := []any{slog.String("group", pair[0]), slog.String("member", pair[1])}
+		switch err := made.join(ctx); {
+		case err == nil:
+			c.opts.Logger.Warn("a member had vanished from its group, and has joined again", attrs...)
+		case ctx.Err() == nil && !errors.Is(err, ErrLeaseEnded):
+			c.opts.Logger.Warn("a member has vanished from its group, and cannot join again", append(attrs, slog.Any("error", err))...)
+		}
+	}
+}
+
+// missingMembers takes pairs of a group and a member's id, and returns those that are no members.
+// It is for whoever may join these groups.
+func (s groupServant) missingMembers(ctx context.Context, args []any) (any, error) {
+	var pairs [][2]string
+	if err := python.Convert(&pairs, args[0]); err != nil {
+		return nil, python.ValueError.New("members is %s, want pairs of a group and a member's id", python.TypeName(args[0]))
+	}
+	for _, pair := range pairs {
+		if err := s.guard.Check(ctx, registerAction, pair[0]); err != nil {
+			return nil, err
+		}
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	missing := []any{}
+	for _, pair := range pairs {
+		g, _ := v.Group(pair[0])
+		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.ID == pair[1] }) {
+			missing = append(missing, python.Tuple{pair[0], pair[1]})
+		}
+	}
+	return missing, nil
+}
