@@ -44,6 +44,7 @@ type detector struct {
 	members   *members
 	watch     *leaderWatch
 	timing    *timing
+	stall     func() error // see [termConfig.stall]
 	log       *slog.Logger
 
 	// awake is the time, in nanoseconds after epoch, since when this node has run without standing
@@ -274,8 +275,12 @@ type claim struct {
 	term, index uint64 // of the last entry of its log
 }
 
-// claim returns that of this node.
+// claim returns that of this node.  A stalled node yields to all others, since it would have to
+// hand leadership over at once.
 func (d *detector) claim() claim {
+	if d.stall() != nil {
+		return claim{id: d.self}
+	}
 	// Raft tells the term of the last entry nowhere else.
 	term, _ := strconv.ParseUint(d.raft.Stats()["last_log_term"], 10, 64)
 	return claim{id: d.self, term: term, index: d.raft.LastIndex()}

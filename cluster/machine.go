@@ -1,18 +1,19 @@
 package cluster
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -25,31 +26,19 @@ type machine struct {
 	// they must be quick.  changed must not keep the view.
 	fail    func(error)
 	changed func(*fsm.View)
-	now     func() time.Time
+
+	applying stopwatch.Watch // runs while an entry is applied
 
 	stateBytes atomic.Int64 // of the state in the latest snapshot, before compression
 	eventMark  atomic.Int64 // written() at the latest snapshot
 
-	mu       sync.Mutex
-	applied  uint64        // index of the last entry in state, also if only raft understands it
-	wake     chan struct{} // closed when applied changes; nil if nobody waits
-	failed   error         // why nothing is applied any more
-	restored []restore     // within restoresWithin
+	mu      sync.Mutex
+	applied uint64        // index of the last entry in state, also if only raft understands it
+	wake    chan struct{} // closed when applied changes; nil if nobody waits
+	failed  error         // why nothing is applied any more
 }
 
 var _ raft.BatchingFSM = (*machine)(nil)
-
-type restore struct {
-	index uint64
-	at    time.Time
-}
-
-// A node that restores one snapshot more than maxRestores times within restoresWithin will never
-// catch up (see logStore.repair).
-const (
-	maxRestores    = 3
-	restoresWithin = time.Minute
-)
 
 // applied is what the state machine answers to the goroutine that proposed an entry.
 type applied struct {
@@ -59,7 +48,7 @@ type applied struct {
 }
 
 func newMachine(fail func(error), changed func(*fsm.View)) *machine {
-	return &machine{state: fsm.New(), fail: fail, changed: changed, now: time.Now}
+	return &machine{state: fsm.New(), fail: fail, changed: changed}
 }
 
 // keep has the events of topics written to files, before anybody can see the state that has them.
@@ -89,7 +78,10 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	m.mu.Unlock()
 	answers := make([]any, len(logs))
 	last := uint64(0)
+	defer m.applying.End()
 	for i, l := range logs {
+		m.applying.End() // a long batch is no stall
+		m.applying.Begin()
 		a := applied{term: l.Term, err: failed}
 		if failed == nil && l.Type == raft.LogCommand {
 			if a.results, a.err = m.state.Apply(l.Index, l.Data); a.err == nil {
@@ -184,19 +176,36 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, m.failed
 	}
 	events := m.written()
-	return snapshot{m.state.View(), m.applied, func(bytes int64) {
+	return &ownSnapshot{snapshot: snapshot{m.state.View(), m.applied, func(bytes int64) {
 		m.stateBytes.Store(bytes)
 		m.eventMark.Store(events)
-	}}, nil
+	}}}, nil
 }
 
-func (s snapshot) Release() {}
+// ownSnapshot is a snapshot that raft takes of this node's state.
+type ownSnapshot struct {
+	snapshot
+	sink *snapshotSink // nil until Persist
+}
 
 // Persist implements raft.FSMSnapshot.
-func (s snapshot) Persist(sink raft.SnapshotSink) error {
+func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
 	if sink, ok := sink.(*snapshotSink); ok {
-		sink.own = true
+		sink.own, s.sink = true, sink
 	}
+	return s.snapshot.Persist(sink)
+}
+
+// Release implements raft.FSMSnapshot.  Raft calls it when it has recorded the snapshot as its
+// newest and has shortened the log, or has given up.
+func (s *ownSnapshot) Release() {
+	if s.sink != nil {
+		s.sink.release()
+	}
+}
+
+// Persist writes the snapshot, and closes or cancels the sink.
+func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.write(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
@@ -230,17 +239,17 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	m.mu.Lock()
 	m.applied, m.failed = index, nil
 	m.wakeLocked()
-	repeated := m.countLocked(index)
 	m.mu.Unlock()
-	if repeated {
-		m.fail(fmt.Errorf("%w: snapshot %d was installed more than %d times within %v",
-			ErrDiverged, index, maxRestores, restoresWithin))
-	}
 	return nil
 }
 
 func (m *machine) restore(r io.Reader) (index uint64, err error) {
-	index, bytes, err := snapfile.ReadState(r, m.state)
+	buffered := bufio.NewReader(r)
+	// Readers rely on the state never going back.  namedTransport.skip keeps such snapshots away.
+	if index, ok := snapfile.PeekIndex(buffered); ok && index < m.index() {
+		return 0, fmt.Errorf("%w: snapshot up to entry %d, but entry %d is applied", ErrDiverged, index, m.index())
+	}
+	index, bytes, err := snapfile.ReadState(buffered, m.state)
 	switch {
 	case errors.Is(err, snapfile.ErrDamaged):
 		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -249,21 +258,4 @@ func (m *machine) restore(r io.Reader) (index uint64, err error) {
 	}
 	m.stateBytes.Store(bytes)
 	return index, nil
-}
-
-// countLocked counts a restore, and reports whether there were too many of the same snapshot.
-func (m *machine) countLocked(index uint64) bool {
-	now, same := m.now(), 0
-	m.restored = append(m.restored, restore{index, now})
-	recent := m.restored[:0]
-	for _, r := range m.restored {
-		if now.Sub(r.at) < restoresWithin {
-			recent = append(recent, r)
-			if r.index == index {
-				same++
-			}
-		}
-	}
-	m.restored = recent
-	return same > maxRestores
 }

@@ -301,10 +301,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	for i := range 50 {
 		mustSee(t, late, fmt.Sprint("name", i))
 	}
-	late.machine.mu.Lock()
-	restored := len(late.machine.restored)
-	late.machine.mu.Unlock()
-	if restored == 0 {
+	if late.disk.snapshots.end().index == 0 {
 		t.Error("caught up without a snapshot: the test proves nothing")
 	}
 	register(t, late, "after")

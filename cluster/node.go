@@ -61,12 +61,13 @@ type Node struct {
 	responder  *responder
 	drafts     sync.Pool // of *draft
 
-	leaving atomic.Bool     // set when Shutdown has begun
-	ctx     context.Context // ends when the node stops; its cause is why
-	cancel  context.CancelCauseFunc
-	wg      sync.WaitGroup // of all goroutines that end with ctx
-	done    chan struct{}
-	err     error // set before done is closed
+	leaving   atomic.Bool     // set when Shutdown has begun
+	ctx       context.Context // ends when the node stops; its cause is why
+	cancel    context.CancelCauseFunc
+	wg        sync.WaitGroup // of all goroutines that end with ctx
+	done      chan struct{}
+	err       error // set before done is closed
+	abandoned error // likewise; why parts of the node could not be stopped
 }
 
 // errClosed is the cause when the node was told to stop.
@@ -174,6 +175,7 @@ func (n *Node) startRaft() (err error) {
 		heartbeats: pipeline.Heartbeats{Period: n.opts.timing.heartbeat(), End: &n.disk.store.end},
 		written:    &n.disk.store.background,
 		snapshot:   n.disk.snapshots.end,
+		covers:     n.disk.snapshots.covers,
 		holds:      n.arbiter.roster.hold,
 		rpcs:       make(chan raft.RPC),
 		ballots:    ballot.New(n.disk.store),
@@ -200,6 +202,7 @@ func (n *Node) startRaft() (err error) {
 	}, n.disk.logger)
 	n.wg.Go(func() { n.compactor.Run(n.ctx) })
 	n.wg.Go(func() { n.leadership.run(n.ctx, led, n.disk.store.end.Stir) })
+	n.wg.Go(func() { n.leadership.watchFirstEntry(n.ctx) })
 	n.wg.Go(func() { n.watch.follow(n.ctx, n.raft) })
 	n.wg.Go(func() { n.detector.run(n.ctx) })
 	return nil
@@ -209,7 +212,7 @@ func (n *Node) startRaft() (err error) {
 func (n *Node) connect() {
 	n.leadership.config = termConfig{
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
-		view: n.LocalView, writing: &n.disk.store.writing,
+		view: n.LocalView, writing: &n.disk.store.writing, applying: &n.machine.applying,
 	}
 	n.successor = &successor{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
@@ -217,7 +220,7 @@ func (n *Node) connect() {
 	}
 	n.detector = &detector{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members, watch: n.watch,
-		timing: n.opts.timing, log: n.opts.Logger, missed: make(chan peer, 1),
+		timing: n.opts.timing, log: n.opts.Logger, missed: make(chan peer, 1), stall: n.leadership.config.stall,
 	}
 	n.forward = &forwarder{
 		ctx: n.ctx, self: n.self.ID, timing: n.opts.timing, members: n.members,
@@ -300,7 +303,7 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 			return nil, n.leadership.handleNamed(ctx, body, (*term).transfer)
 		},
 		requestProgress: func(context.Context, *preamble, []byte) ([]byte, error) {
-			return n.successor.progress().append(nil), nil
+			return n.successor.progress().append(nil), n.leadership.config.stall() // a stalled node is no successor
 		},
 		requestPrepare: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
 			return nil, n.successor.handlePrepare(ctx, body)
@@ -376,9 +379,18 @@ func (n *Node) fail(err error) {
 	n.cancel(err)
 }
 
+// supervise stops the node when its context ends.  It does not wait for a disk that hangs: the
+// node then leaves the network, and keeps the lock of its directory until the disk answers.
 func (n *Node) supervise() {
 	<-n.ctx.Done()
-	n.releaseAll()
+	released := make(chan struct{})
+	go func() {
+		defer close(released)
+		n.releaseAll()
+	}()
+	if n.abandoned = n.leadership.config.awaitRelease(released); n.abandoned != nil {
+		n.stream.Close()
+	}
 	if err := context.Cause(n.ctx); err != errClosed {
 		n.err = err
 	}
@@ -463,11 +475,13 @@ func (n *Node) Err() error {
 	}
 }
 
-// Close stops the node at once, and returns when everything has stopped.
+// Close stops the node at once, and returns when everything has stopped.  If the node's disk hangs,
+// Close returns an error instead.  The node has then left the network, and its data directory stays
+// locked until the disk answers or the process ends.
 func (n *Node) Close() error {
 	n.cancel(errClosed)
 	<-n.done
-	return nil
+	return n.abandoned
 }
 
 // Shutdown hands leadership over if this node has it, then stops the node.  When ctx ends it stops
@@ -546,6 +560,9 @@ func (n *Node) Ready(ctx context.Context) error {
 	defer cancel()
 	ctx, cancelAttempt := context.WithTimeout(ctx, n.opts.timing.request)
 	defer cancelAttempt()
+	if err := n.leadership.config.applyStall(); err != nil {
+		return err
+	}
 	if n.watch.current().ID == "" {
 		return ErrNoLeader
 	}

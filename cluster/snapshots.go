@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"time"
@@ -35,9 +36,15 @@ type snapshotStore struct {
 
 	configuration raft.Configuration // that of the newest snapshot when the store was opened
 
-	mu     sync.Mutex // guards what follows
-	newest snapshotEnd
-	at     time.Time // when the newest was begun
+	// closing has a token while a snapshot becomes the newest one.  Raft closes its own snapshots
+	// and those of the leader in two goroutines, and takes the one that it records last for the
+	// newest.  So an own snapshot keeps the token until raft has recorded it.
+	closing chan struct{}
+
+	mu       sync.Mutex // guards what follows
+	newest   snapshotEnd
+	at       time.Time // when the newest was begun
+	received string    // id of a snapshot of the leader that is on disk and that raft has yet to open
 }
 
 // snapshotEnd is the last entry that a snapshot has.  It is zero if there is no snapshot.
@@ -53,7 +60,10 @@ func openSnapshots(d *directory, opts *Options) (*snapshotStore, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster: open snapshots: %w", err)
 	}
-	s := &snapshotStore{FileSnapshotStore: files, path: d.file(snapshotDir), done: opts.Observer.Snapshot}
+	s := &snapshotStore{
+		FileSnapshotStore: files, path: d.file(snapshotDir), done: opts.Observer.Snapshot,
+		closing: make(chan struct{}, 1),
+	}
 	newest, unfinished, err := checkSnapshots(s.path)
 	if err != nil {
 		return nil, err
@@ -87,6 +97,30 @@ func (s *snapshotStore) latest() (snapshotEnd, time.Time) {
 	return s.newest, s.at
 }
 
+// covers reports whether this node has all entries of a snapshot that ends with end, in its own
+// snapshot or in its log.  That includes every entry that it has applied.
+func (s *snapshotStore) covers(end snapshotEnd) bool {
+	// The log comes first: an entry leaves it only after a snapshot has it.
+	var last raft.Log
+	return s.logs.GetLog(end.index, &last) == nil && last.Term == end.term || end.index <= s.end().index
+}
+
+// Open implements raft.SnapshotStore.  It stops the node if it cannot open a snapshot that the
+// leader has just sent: that has replaced the log, and raft would go on with the old state.
+func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	s.mu.Lock()
+	received := id == s.received
+	if received {
+		s.received = ""
+	}
+	s.mu.Unlock()
+	meta, r, err := s.FileSnapshotStore.Open(id)
+	if err != nil && received {
+		s.fail(fmt.Errorf("cluster: open the leader's snapshot %s: %w", id, err))
+	}
+	return meta, r, err
+}
+
 // Create implements raft.SnapshotStore.
 func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	c raft.Configuration, configIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
@@ -111,6 +145,7 @@ type snapshotSink struct {
 	bytes int64
 	own   bool // set by this node's state machine
 	ended bool // set by finish, which raft causes twice
+	holds bool // this sink has the token of store.closing
 }
 
 // Write implements io.Writer.
@@ -129,11 +164,33 @@ func (s *snapshotSink) Cancel() error {
 // errCancelled tells the observer that a snapshot was given up.
 var errCancelled = errors.New("cluster: snapshot given up")
 
-// Close makes the snapshot durable.
+// errSuperseded keeps raft from recording an own snapshot that is older than the newest one.
+var errSuperseded = errors.New("cluster: snapshot dropped, since the leader has sent a newer one")
+
+// Close makes the snapshot durable, unless there is a newer one by now.
 func (s *snapshotSink) Close() error {
+	if s.ended {
+		return nil // raft closes an own snapshot again after Persist has succeeded
+	}
+	s.store.closing <- struct{}{}
+	if s.holds = true; !s.own {
+		defer s.release()
+	}
+	if s.end.index < s.store.end().index {
+		s.ended = true // no failure for the observer
+		return errors.Join(errSuperseded, s.SnapshotSink.Cancel())
+	}
 	err := s.close()
 	s.finish(err)
 	return err
+}
+
+// release lets the next snapshot be closed.
+func (s *snapshotSink) release() {
+	if s.holds {
+		s.holds = false
+		<-s.store.closing
+	}
 }
 
 // finish tells the observer, once.
@@ -157,6 +214,9 @@ func (s *snapshotSink) close() error {
 	}
 	s.store.mu.Lock()
 	s.store.newest, s.store.at = s.end, snapfile.Time(s.ID())
+	if !s.own {
+		s.store.received = s.ID()
+	}
 	s.store.mu.Unlock()
 	var last raft.Log
 	err := s.store.logs.GetLog(s.end.index, &last)

@@ -544,11 +544,9 @@ func TestDivergedFollowerRecovers(t *testing.T) {
 	}
 	old := reopen(t, nodes[0])
 	waitServing(t, old)
-	old.machine.mu.Lock()
-	if n := len(old.machine.restored); n == 0 {
+	if old.disk.snapshots.end().index == 0 {
 		t.Error("caught up without a snapshot: the test proves nothing")
 	}
-	old.machine.mu.Unlock()
 	old.Close()
 	again := reopen(t, old)
 	waitServing(t, again)
@@ -655,14 +653,16 @@ func TestSnapshotsOfTwoLeaders(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				f := newFollower(t)
+				installed := make(chan struct{})
+				f := newFollower(t, func(o *Options) {
+					o.Observer.Snapshot = func(time.Duration, int64, error) { <-installed }
+				})
 				f.mustAccept(f.append(0, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1)) // "1 at 1" to "1 at 9", never committed
-				body, sent := io.Pipe()
-				first := f.install(5, 2, body)
-				synctest.Wait() // raft reads the snapshot
+				first := f.install(5, 2, strings.NewReader(f.snapshot(5)))
+				synctest.Wait() // raft writes the snapshot
 				second := test.next(f)
 				synctest.Wait()
-				io.WriteString(sent, f.snapshot(5))
+				close(installed)
 				f.mustAccept(first)
 				f.mustAccept(second)
 				f.mustAccept(f.append(2, 3, 2, 2)) // all in the snapshot
@@ -737,6 +737,7 @@ type follower struct {
 	machine   *machine
 	requests  chan raft.RPC
 	transport *namedTransport
+	snapshots *snapshotStore
 	raft      *raft.Raft
 }
 
@@ -757,13 +758,13 @@ func newFollower(t *testing.T, change ...func(*Options)) *follower {
 	t.Cleanup(d.close)
 	transport := &namedTransport{
 		NetworkTransport: raft.NewNetworkTransport(deafStream{make(chan struct{})}, 1, time.Hour, io.Discard),
-		snapshot:         d.snapshots.end, holds: func(string, uint64) {}, rpcs: make(chan raft.RPC),
+		snapshot:         d.snapshots.end, covers: d.snapshots.covers, holds: func(string, uint64) {}, rpcs: make(chan raft.RPC),
 		overlooked: func(raft.ServerID, uint64) bool { return false }, pledge: pledge.New(0),
 		ctx: t.Context(), ballots: ballot.New(d.store), news: make(chan raft.RPC),
 	}
 	f := &follower{
 		t: t, machine: newMachine(func(err error) { t.Error(err) }, func(*fsm.View) {}),
-		requests: make(chan raft.RPC), transport: transport,
+		requests: make(chan raft.RPC), transport: transport, snapshots: d.snapshots,
 	}
 	t.Cleanup(func() { transport.NetworkTransport.Close() })
 	f.machine.keep(d.events)
@@ -825,7 +826,7 @@ func (f *follower) snapshot(n int) string {
 		f.t.Fatal(err)
 	}
 	var b strings.Builder
-	if err := s.(snapshot).write(&b); err != nil {
+	if err := s.(*ownSnapshot).write(&b); err != nil {
 		f.t.Fatal(err)
 	}
 	return b.String()
@@ -882,26 +883,6 @@ func (deafStream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func TestRestoresAreCounted(t *testing.T) {
-	t.Parallel()
-	now := time.Unix(0, 0)
-	m := newMachine(func(error) {}, func(*fsm.View) {})
-	for i, test := range []struct {
-		after    time.Duration
-		index    uint64
-		repeated bool
-	}{
-		{0, 5, false}, {time.Second, 5, false}, {time.Second, 5, false}, {time.Second, 5, true},
-		{time.Second, 6, false}, {time.Minute, 5, false}, {time.Second, 5, false}, {58 * time.Second, 5, false}, {time.Second, 5, false},
-	} {
-		now = now.Add(test.after)
-		m.now = func() time.Time { return now }
-		if got := m.countLocked(test.index); got != test.repeated {
-			t.Errorf("restore %d of snapshot %d: got %v, want %v", i, test.index, got, test.repeated)
-		}
-	}
-}
-
 func TestSnapshotRoundTrip(t *testing.T) {
 	t.Parallel()
 	var failed error
@@ -916,7 +897,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	var b bytes.Buffer
-	if err := s.(snapshot).write(&b); err != nil {
+	if err := s.(*ownSnapshot).write(&b); err != nil {
 		t.Fatal(err)
 	}
 	restored := newMachine(func(err error) { t.Error(err) }, func(*fsm.View) {})

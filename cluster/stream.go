@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/idle"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
@@ -210,7 +211,7 @@ func (s *stream) handle(conn *trackedConn) {
 		return
 	}
 	select {
-	case s.raft <- secured:
+	case s.raft <- idle.Server(secured, s.opts.timing.request):
 	case <-s.ctx.Done():
 		secured.Close()
 	}
@@ -357,11 +358,19 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 		id, host = "", string(address)
 	}
 	conn, reply, err := s.connect(ctx, kindRaft, host, id)
-	if err != nil && reply == nil {
-		err = &unreachableError{err}
+	switch {
+	case err == nil:
+		return idle.Client(conn, snapshotIdle*timeout), nil
+	case reply == nil:
+		return nil, &unreachableError{err}
 	}
-	return conn, err
+	return nil, err
 }
+
+// snapshotIdle is for how many request timeouts the sender of a snapshot waits without progress.
+// Raft allows one timeout for each 256 KiB of the whole snapshot, which is 20 minutes for 100 MiB.
+// This is its allowance for the 4 MiB that may still be in the socket after the last write.
+const snapshotIdle = 16
 
 // unreachableError is the error of dialling a node that is down or cut off.
 type unreachableError struct{ error }

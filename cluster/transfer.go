@@ -15,7 +15,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
 
 // errAlone is the error of a transfer when no other voter answers.
@@ -97,7 +96,9 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 		return fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))
 	}
 	to, err := t.progressOf(ctx, p)
-	if err != nil {
+	if errors.Is(err, errAnswer) {
+		return fmt.Errorf("%v: node %s goes on leading: name another node", err, t.id)
+	} else if err != nil {
 		// Without errNotRun's text and type: this is final, and about the other node.
 		err = errors.New(strings.TrimPrefix(err.Error(), errNotRun.Error()+": "))
 		return fmt.Errorf("cluster: node %s does not answer (%v): node %s goes on leading: "+
@@ -106,7 +107,7 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 	}
 	if t.changing.TryLock() {
 		defer t.changing.Unlock()
-	} else if !t.diskHangs() { // if it hangs, so may that change, and then it gets into no log
+	} else if t.stall() == nil { // a change that hangs with this node would hold the lock for ever
 		return fmt.Errorf("%w: the members are being changed", errNotRun)
 	}
 	if last := t.raft.LastIndex(); to.lastIndex+promoteWithin < last {
@@ -117,9 +118,11 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 	t.prepare(ctx, id)
 	waiting, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
-	resume, err := t.batcher.pause(waiting)
-	if err != nil {
-		return err
+	resume := func() {}
+	if t.stall() == nil { // else the batcher is stuck behind the entries in flight, and cannot pause
+		if resume, err = t.batcher.pause(waiting); err != nil {
+			return err
+		}
 	}
 	defer resume()
 	if err := t.elect(waiting, to); err != nil {
@@ -154,8 +157,8 @@ const eagerQuestions = 16
 // says that it leads.
 func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	// The voter needs all of this node's log.  An entry in flight may not be in that log yet, and
-	// never gets there while the disk hangs.
-	for asked := 0; t.batcher.flying.Load() > 0 && !t.diskHangs() || to.lastIndex < t.raft.LastIndex(); asked++ {
+	// never lands while this node is stalled.
+	for asked := 0; t.batcher.flying.Load() > 0 && t.stall() == nil || to.lastIndex < t.raft.LastIndex(); asked++ {
 		if asked >= eagerQuestions && !await.Sleep(ctx, time.Millisecond, nil) {
 			return errors.New("it did not get the end of the log in time")
 		}
@@ -196,28 +199,6 @@ func (t *term) awaitNext(ctx context.Context) error {
 		}
 	}
 }
-
-// watchDisk hands leadership over while a write to this node's log hangs.  Heartbeats need no disk,
-// so without this the others would follow a leader for ever that can write nothing.
-func (t *term) watchDisk() {
-	for beat.Wait(t.ctx, t.opts.timing.election/2) {
-		if !t.diskHangs() {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.request)
-		// A read index is confirmed first: while raft hangs it does not notice that another node
-		// leads.
-		if _, err := t.reads.Do(ctx); err == nil {
-			t.opts.Logger.Warn("cluster: a write to the log hangs, so another node is to lead",
-				"for", t.writing.Elapsed())
-			t.transfer(ctx, "") // if it fails the next round of the loop tries again
-		}
-		cancel()
-	}
-}
-
-// diskHangs reports whether a write to this node's log takes longer than a request may take.
-func (t *term) diskHangs() bool { return t.writing.Elapsed() >= t.opts.timing.request }
 
 // takesWrites returns nil if this leader commits writes.  An idle leader is believed.  When writes
 // have waited for long, or failed, takesWrites makes one more to find out.

@@ -27,7 +27,7 @@ import (
 // keeps this node's pledge to its leader.  It lets no heartbeat change the term beside raft's own
 // goroutine.  It holds answers back until this node has the entries on its own disk (package
 // overlap).  It has an idle leader wake less often (package pipeline).  And it makes up for checks
-// that raft lacks (fit and skip).
+// that raft lacks (fit, and install.go).
 type namedTransport struct {
 	*raft.NetworkTransport
 	// current returns the address at which a node is now.
@@ -55,7 +55,8 @@ type namedTransport struct {
 	leader     pipeline.Leader
 	heartbeats pipeline.Heartbeats
 	written    *overlap.Writer
-	snapshot   func() snapshotEnd // the end of this node's newest snapshot
+	snapshot   func() snapshotEnd     // the end of this node's newest snapshot
+	covers     func(snapshotEnd) bool // see [snapshotStore.covers]
 	rpcs       chan raft.RPC
 	ballots    *ballot.Store
 	handle     func(raft.RPC)                // raft's way to handle heartbeats
@@ -91,7 +92,8 @@ func (t *namedTransport) heartbeat(rpc raft.RPC) {
 // pump hands raft what comes from other nodes, until ctx ends.
 //
 // Raft takes one request after the other.  pump waits for each answer before it looks at the next
-// request, so that fit knows the snapshot that raft has when it takes that request.
+// request, so that fit and skip know the snapshot and the log that raft has when it takes that
+// request.  A snapshot takes its turn when all of it has arrived.
 //
 // A request for a vote waits until this node's pledge is over.  If the leader has got another
 // pledge by then, it lives, and the vote is refused.
@@ -106,9 +108,15 @@ func (t *namedTransport) heartbeat(rpc raft.RPC) {
 // servers do not consult their configuration when they vote (Raft thesis, section 4.1).
 func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 	answers := make(chan raft.RPCResponse, 1)
-	held := make(chan raft.RPC) // requests for votes that have waited
+	held := make(chan raft.RPC) // requests for votes that have waited, and snapshots that have arrived
 	var holding sync.WaitGroup
 	defer holding.Wait()
+	requeue := func(rpc raft.RPC) {
+		select {
+		case held <- rpc:
+		case <-ctx.Done():
+		}
+	}
 	for {
 		var rpc raft.RPC
 		hasWaited := false
@@ -119,6 +127,14 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 			hasWaited = true
 		case <-ctx.Done():
 			return
+		}
+		if r, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok && !hasWaited {
+			holding.Go(func() {
+				if receiveSnapshot(&rpc, r) {
+					requeue(rpc)
+				}
+			})
+			continue
 		}
 		if t.skip(&rpc) {
 			continue
@@ -136,10 +152,7 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 			}
 			holding.Go(func() {
 				patience.Pause(ctx, t.pledge.Left())
-				select {
-				case held <- rpc:
-				case <-ctx.Done():
-				}
+				requeue(rpc)
 			})
 			continue
 		}
@@ -167,22 +180,6 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 			return
 		}
 	}
-}
-
-// skip answers for raft when a leader sends a snapshot that is older than this node's newest one.
-// The leader then goes on with the entries after its snapshot (see fit).
-//
-// That happens after a change of leaders: the next leader prepares its snapshot while that of the
-// deposed one is still on its way.  Raft would install both.  The log might then begin only after
-// the newer one, and raft would refuse all entries, since those between the two are missing.
-func (t *namedTransport) skip(rpc *raft.RPC) bool {
-	r, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || r.LastLogIndex >= t.snapshot().index {
-		return false
-	}
-	_, err := io.Copy(io.Discard, rpc.Reader) // the next request follows on the same connection
-	rpc.Respond(&raft.InstallSnapshotResponse{Term: r.Term, Success: err == nil}, err)
-	return true
 }
 
 // fit keeps raft from taking its own log for that of the leader, and removes from a leader's
@@ -267,7 +264,21 @@ func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	if req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0 {
 		return t.heartbeats.Send(id, t.leader.Stop, func() error { return t.appendEntries(id, a, req, resp) })
 	}
-	return t.appendEntries(id, a, req, resp)
+	accepted := 0
+	for part := range pipeline.Split(req) {
+		var answer raft.AppendEntriesResponse
+		err := t.appendEntries(id, a, part, &answer)
+		if err != nil || !answer.Success {
+			if accepted == 0 || t.configured(id) != string(a) {
+				*resp = answer
+				return err
+			}
+			req.Entries = req.Entries[:accepted] // raft goes on from there, and meets the failure itself
+			return nil
+		}
+		*resp, accepted = answer, accepted+len(part.Entries)
+	}
+	return nil
 }
 
 func (t *namedTransport) appendEntries(id raft.ServerID, a raft.ServerAddress,
@@ -275,7 +286,6 @@ func (t *namedTransport) appendEntries(id raft.ServerID, a raft.ServerAddress,
 	if err := t.written.Err(); err != nil {
 		return err // without heartbeats raft stops leading, and the others elect a node that can write
 	}
-	pipeline.LimitBytes(req)
 	for {
 		err := t.NetworkTransport.AppendEntries(id, t.named(id, a), req, resp)
 		if now := t.configured(id); now != "" && now != string(a) {

@@ -118,11 +118,11 @@ func (c *Compactor) keep() error {
 // takeSnapshot returns when ctx has ended, even without a snapshot: an error of the disk may have
 // ended the goroutine of raft that the snapshot needs.
 func (c *Compactor) takeSnapshot(ctx context.Context) error {
-	done := make(chan error, 1)
+	before, done := c.latest().Index, make(chan error, 1)
 	c.snapshot.Go(func() { done <- c.raft.Snapshot().Error() })
 	select {
 	case err := <-done:
-		if errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		if errors.Is(err, raft.ErrNothingNewToSnapshot) || c.latest().Index > before { // the leader may have sent one
 			return nil
 		}
 		return err

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/idle"
 )
 
 const (
@@ -24,7 +26,7 @@ type Server struct {
 	// by the goroutine that reads, all others at the same time.
 	Quick    func(kind byte) bool
 	MinBytes int           // of the body of a request; a shorter one ends the connection
-	Timeout  time.Duration // of writing an answer
+	Timeout  time.Duration // of writing an answer, and the idle deadline in the midst of a request
 	PollTime time.Duration // for the next request of a [Line] that is in a hurry; 0 means not at all
 }
 
@@ -32,7 +34,8 @@ type Server struct {
 // The end of ctx only ends the contexts of the handlers: close conn, too.
 func (s Server) Serve(ctx context.Context, conn net.Conn) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	r, w, next := bufio.NewReader(conn), &Writer{Conn: conn, Timeout: s.Timeout}, newPoller(conn, s.PollTime)
+	in := &idle.Reader{Conn: conn, Timeout: s.Timeout}
+	r, w, next := bufio.NewReader(in), &Writer{Conn: conn, Timeout: s.Timeout}, newPoller(conn, s.PollTime)
 	room := make(chan struct{}, maxRequests)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -43,6 +46,11 @@ func (s Server) Serve(ctx context.Context, conn net.Conn) {
 		}
 	}
 	for {
+		in.InMessage = false
+		if _, err := r.Peek(1); err != nil {
+			return
+		}
+		in.InMessage = true
 		f, err := Read(r)
 		if err != nil || len(f.Body) < s.MinBytes {
 			return

@@ -92,13 +92,22 @@ func New(p raft.AppendPipeline, leader Leader, success func(*raft.AppendEntriesR
 // AppendEntries implements raft.AppendPipeline.  It never returns an error; see Pipeline.
 func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	LimitBytes(req)
 	if p.isIdle(req) && !p.rest(req) {
 		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
 	}
 	p.sending.Lock()
 	defer p.sending.Unlock()
-	return p.sendLocked(req, resp), nil
+	var f raft.AppendFuture
+	for part := range Split(req) { // raft takes the answer to each part from Consumer
+		if part != req {
+			resp = new(raft.AppendEntriesResponse)
+		}
+		f = p.sendLocked(part, resp)
+		if _, failed := f.(*failedRequest); failed {
+			break
+		}
+	}
+	return f, nil
 }
 
 // isIdle reports whether neither req nor any request of the last [IdleAfter] has told the follower
@@ -240,19 +249,3 @@ func (f *failedRequest) Error() error                          { return f.err }
 func (f *failedRequest) Start() time.Time                      { return f.start }
 func (f *failedRequest) Request() *raft.AppendEntriesRequest   { return f.req }
 func (f *failedRequest) Response() *raft.AppendEntriesResponse { return &raft.AppendEntriesResponse{} }
-
-// maxAppendBytes is how many bytes of entries one request has, unless a single entry is larger.
-// Raft only counts entries, which may be large.  A request with all that a follower lacks would
-// take longer than a request may.
-const maxAppendBytes = 2 << 20
-
-// LimitBytes shortens a request.  Raft goes on after the last entry that it still has.
-func LimitBytes(req *raft.AppendEntriesRequest) {
-	bytes := 0
-	for i, l := range req.Entries {
-		if bytes += len(l.Data); bytes > maxAppendBytes && i > 0 {
-			req.Entries = req.Entries[:i]
-			return
-		}
-	}
-}

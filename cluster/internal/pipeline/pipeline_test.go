@@ -112,26 +112,35 @@ func TestPipelineUnsent(t *testing.T) {
 	}
 }
 
-func TestLimitBytes(t *testing.T) {
+func TestLargeRequestIsSentInParts(t *testing.T) {
 	t.Parallel()
 	const half = maxAppendBytes / 2
-	for _, tt := range []struct {
-		sizes []int
-		want  int
-	}{
-		{nil, 0},
-		{[]int{10, 10}, 2},
-		{[]int{half, half}, 2},
-		{[]int{half, half, 1, 1}, 2},
-		{[]int{3 * half, 1}, 1},
-		{[]int{1, 3 * half}, 1},
+	for _, tt := range []struct{ sizes, want []int }{
+		{nil, []int{0}},
+		{[]int{10, 10}, []int{2}},
+		{[]int{half, half}, []int{2}},
+		{[]int{half, half, 1, 1}, []int{2, 2}},
+		{[]int{3 * half, 1}, []int{1, 1}},
+		{[]int{1, 3 * half, half, half, 1}, []int{1, 1, 2, 1}},
 	} {
-		var req raft.AppendEntriesRequest
-		for _, n := range tt.sizes {
-			req.Entries = append(req.Entries, &raft.Log{Data: make([]byte, n)})
+		req := raft.AppendEntriesRequest{PrevLogEntry: 7, PrevLogTerm: 7}
+		for i, n := range tt.sizes {
+			req.Entries = append(req.Entries, &raft.Log{Index: uint64(8 + i), Term: uint64(8 + i), Data: make([]byte, n)})
 		}
-		if LimitBytes(&req); len(req.Entries) != tt.want {
-			t.Errorf("entries of %v bytes: got %d, want %d", tt.sizes, len(req.Entries), tt.want)
+		follower := &willingPipeline{}
+		p := New(follower, leader(nil), nil)
+		p.AppendEntries(&req, new(raft.AppendEntriesResponse))
+		p.Close()
+		var got []int
+		last := uint64(7)
+		for _, part := range follower.sent {
+			if part.PrevLogEntry != last || part.PrevLogTerm != last {
+				t.Errorf("entries of %v bytes: a part follows entry %d of term %d, want %d", tt.sizes, part.PrevLogEntry, part.PrevLogTerm, last)
+			}
+			got, last = append(got, len(part.Entries)), last+uint64(len(part.Entries))
+		}
+		if !slices.Equal(got, tt.want) || len(req.Entries) != len(tt.sizes) {
+			t.Errorf("entries of %v bytes: got parts of %v entries, want %v", tt.sizes, got, tt.want)
 		}
 	}
 }

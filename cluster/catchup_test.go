@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// readMeter counts the bytes of entries that are read from a log.
+type readMeter struct {
+	raftStore
+	bytes *atomic.Int64
+}
+
+func (m readMeter) GetLog(index uint64, l *raft.Log) error {
+	err := m.raftStore.GetLog(index, l)
+	m.bytes.Add(int64(len(l.Data)))
+	return err
+}
+
+// Raft reads up to 64 entries for a request, of which only a few fit into one.
+func TestCatchUpReadsEntriesOnce(t *testing.T) {
+	t.Parallel()
+	const events, size = 14, 1 << 20
+	var read [3]atomic.Int64
+	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+		o.disk = func(s raftStore) raftStore { return readMeter{s, &read[i]} }
+	})
+	leader := leaderOf(t, nodes...)
+	late := others(nodes, leader)[0]
+	apply(t, leader, fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
+	late.Close()
+	for range events {
+		publish(t, leader, "t", strings.Repeat("x", size))
+	}
+	meter := leader.disk.store.bolt.(readMeter).bytes
+	meter.Store(0)
+	late.opts.timing = &timing{election: calm.election, lease: calm.lease, request: limit, patience: limit}
+	waitServing(t, reopen(t, late))
+	// A request that times out on a busy machine is read again.  Reading again what did not fit
+	// takes 10 times as much.
+	if got := meter.Load(); got > 4*events*size {
+		t.Errorf("the leader read %d MiB to send %d MiB", got>>20, events)
+	}
+}

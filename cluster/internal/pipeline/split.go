@@ -1,0 +1,43 @@
+package pipeline
+
+import (
+	"iter"
+
+	"github.com/hashicorp/raft"
+)
+
+// maxAppendBytes is how many bytes of entries one request has, unless a single entry is larger.
+// Raft only counts entries, which may be large.  A request with all that a follower lacks would
+// take longer than a request may.
+const maxAppendBytes = 2 << 20
+
+// Split yields the requests in which req is sent, in order.  That is req itself if it is small
+// enough.  All of them are to be sent: raft has read the entries from disk, and would read again
+// what is left over.
+func Split(req *raft.AppendEntriesRequest) iter.Seq[*raft.AppendEntriesRequest] {
+	return func(yield func(*raft.AppendEntriesRequest) bool) {
+		if fitting(req.Entries) == len(req.Entries) {
+			yield(req)
+			return
+		}
+		for rest := *req; len(rest.Entries) > 0; {
+			part, n := rest, fitting(rest.Entries)
+			part.Entries, rest.Entries = rest.Entries[:n], rest.Entries[n:]
+			rest.PrevLogEntry, rest.PrevLogTerm = part.Entries[n-1].Index, part.Entries[n-1].Term
+			if !yield(&part) {
+				return
+			}
+		}
+	}
+}
+
+// fitting returns how many of the first entries fit into one request.
+func fitting(entries []*raft.Log) int {
+	bytes := 0
+	for i, l := range entries {
+		if bytes += len(l.Data); bytes > maxAppendBytes && i > 0 {
+			return i
+		}
+	}
+	return len(entries)
+}

@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+)
+
+// stall returns an error if a write to this node's log, or the application of one entry, has taken
+// longer than a request may take.  Heartbeats need neither, so raft would let such a node lead for
+// ever.
+func (c *termConfig) stall() error {
+	if d := c.writing.Elapsed(); d >= c.opts.timing.request {
+		return fmt.Errorf("cluster: a write to the log of node %s has hung for %v: check its disk", c.id, d.Round(time.Second))
+	}
+	return c.applyStall()
+}
+
+// applyStall is stall for the state machine alone.
+func (c *termConfig) applyStall() error {
+	if d := c.applying.Elapsed(); d >= c.opts.timing.request {
+		return fmt.Errorf("cluster: the state machine of node %s has hung for %v: check its disk", c.id, d.Round(time.Second))
+	}
+	return nil
+}
+
+// watchDisk hands leadership over while this node is stalled.
+func (t *term) watchDisk() {
+	var warned raftlog.Warnings
+	for beat.Wait(t.ctx, t.opts.timing.election/2) {
+		if err := t.stall(); err != nil {
+			t.abdicate(err, &warned)
+		}
+	}
+}
+
+// watchFirstEntry is watchDisk for a node that raft has made the leader, and that has no [term]
+// because it stalls before its first entry is applied.  It runs until ctx ends.
+func (l *leadership) watchFirstEntry(ctx context.Context) {
+	var warned raftlog.Warnings
+	for beat.Wait(ctx, l.config.opts.timing.election/2) {
+		err := l.config.stall()
+		if err == nil || l.config.raft.State() != raft.Leader || l.isLeader() {
+			continue
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		t := newTerm(ctx, l.config.raft.CurrentTerm(), l.config) // never started: it serves nobody
+		t.abdicate(err, &warned)
+		cancel()
+		t.wait()
+	}
+}
+
+// abdicate makes one attempt to hand leadership over because of a stall.
+func (t *term) abdicate(stall error, warned *raftlog.Warnings) {
+	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.request)
+	defer cancel()
+	// Leadership is confirmed first: while raft hangs it does not notice that another node leads.
+	if _, err := t.reads.Do(ctx); err != nil {
+		return
+	}
+	if warned.Due("stall") {
+		t.opts.Logger.Warn("cluster: this node is stalled, so another node is to lead", "err", stall)
+	}
+	if err := t.transfer(ctx, ""); err != nil && t.ctx.Err() == nil && warned.Due("transfer") {
+		t.opts.Logger.Warn("cluster: leadership was not handed over", "err", err)
+	}
+}
+
+// stopTimeout bounds how long a node takes to stop if it hangs where no stopwatch runs, such as in
+// the sync of a snapshot.
+const stopTimeout = time.Minute
+
+// awaitRelease returns nil when released is closed, and an error if the node's disk keeps it from
+// stopping.  To abandon such a node is as safe as a crash.
+func (c *termConfig) awaitRelease(released <-chan struct{}) error {
+	check, timeout := time.NewTicker(c.opts.timing.request), time.NewTimer(stopTimeout)
+	defer check.Stop()
+	defer timeout.Stop()
+	for {
+		select {
+		case <-released:
+			return nil
+		case <-check.C:
+			if err := c.stall(); err != nil {
+				return err
+			}
+		case <-timeout.C:
+			return fmt.Errorf("cluster: node %s has not stopped within %v: check its disk", c.id, stopTimeout)
+		}
+	}
+}

@@ -1,0 +1,132 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// newHangingCluster returns three nodes, and a function that makes the state machine of one hang in
+// its next change, until the test ends.
+func newHangingCluster(t *testing.T) (nodes []*Node, hang func(*Node)) {
+	t.Helper()
+	var hangs [3]atomic.Bool
+	nodes = newCluster(t, 3, func(i int, o *Options) {
+		o.Changes = func([]fsm.Change) {
+			if hangs[i].Load() {
+				<-t.Context().Done()
+			}
+		}
+	})
+	return nodes, func(n *Node) { hangs[slices.Index(nodes, n)].Store(true) }
+}
+
+func awaitHung(t *testing.T, n *Node) {
+	t.Helper()
+	eventually(t, "the node says that it hangs", func() error {
+		if err := n.Ready(t.Context()); err == nil || !strings.Contains(err.Error(), "state machine") {
+			return fmt.Errorf("ready: got %v", err)
+		}
+		return nil
+	})
+}
+
+func TestLeaderWithHungStateMachineHandsOver(t *testing.T) {
+	t.Parallel()
+	nodes, hang := newHangingCluster(t)
+	old := leaderOf(t, nodes...)
+	rest := others(nodes, old)
+	hang(old)
+	register(t, rest[0], "meanwhile")
+	mustSee(t, rest[1], "meanwhile")
+	awaitHung(t, old)
+}
+
+// A command that needs the exact state waits for the entries in flight, and the batcher cannot
+// pause meanwhile.
+func TestLeaderWithBlockedBatcherHandsOver(t *testing.T) {
+	t.Parallel()
+	nodes, hang := newStuckCluster(t, 3)
+	old := leaderOf(t, nodes...)
+	leading, err := old.leadership.term()
+	if err != nil {
+		t.Fatal(err)
+	}
+	hang(old)
+	for _, kind := range []fsm.Kind{fsm.KindNoop, fsm.KindRemoveMatching} {
+		leading.batcher.queue <- leading.batcher.newProposal(&fsm.Command{Kind: kind}, 1)
+	}
+	register(t, others(nodes, old)[0], "meanwhile")
+}
+
+// A node whose state machine hangs is no successor.  If it is elected all the same, it never
+// applies its first entry, and hands over without it.
+func TestHungFollowerDoesNotKeepLeadership(t *testing.T) {
+	t.Parallel()
+	nodes, hang := newHangingCluster(t)
+	leader := leaderOf(t, nodes...)
+	hung := others(nodes, leader)[0]
+	hang(hung)
+	register(t, leader, "before")
+	t.Run("elected", func(t *testing.T) {
+		eventually(t, "the hung node is elected", func() error {
+			if hung.raft.State() == raft.Leader {
+				return nil
+			}
+			// It can win only with the whole log.
+			for _, n := range others(nodes, hung) {
+				if n.IsLeader() && hung.raft.State() == raft.Follower && hung.raft.LastIndex() == n.raft.LastIndex() {
+					return errors.Join(errors.New("told to stand"), hung.transport.standForElection(t.Context(), ""))
+				}
+			}
+			return errors.New("not yet")
+		})
+		register(t, leader, "after")
+	})
+	t.Run("asked to lead", func(t *testing.T) {
+		awaitHung(t, hung)
+		eventually(t, "a refusal", func() error {
+			if err := leader.TransferLeadership(t.Context(), hung.ID()); err == nil || !strings.Contains(err.Error(), "state machine") {
+				return fmt.Errorf("transfer: got %v", err)
+			}
+			return nil
+		})
+		if own, other := hung.detector.claim(), leader.detector.claim(); own.index > 0 || !other.beats(own) {
+			t.Errorf("claim of the hung node: got %+v, want one that loses to any other", own)
+		}
+	})
+}
+
+func TestShutdownDoesNotWaitForHungStateMachine(t *testing.T) {
+	t.Parallel()
+	nodes, hang := newHangingCluster(t)
+	old := leaderOf(t, nodes...)
+	rest := others(nodes, old)
+	hang(old)
+	go old.Apply(t.Context(), fsm.Command{Kind: fsm.KindRegister, Name: "hangs", URI: "PYRO:o@h:1"})
+	eventually(t, "the state machine hangs", func() error { return atLeast(int(old.machine.applying.Elapsed()), int(quick.election)) })
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	stopped := make(chan error, 1)
+	go func() { stopped <- old.Shutdown(ctx) }()
+	select {
+	case err := <-stopped:
+		if err == nil || !strings.Contains(err.Error(), "state machine") {
+			t.Errorf("shutdown: got %v, want an error that names the state machine", err)
+		}
+	case <-ctx.Done():
+		t.Fatal("shutdown waits for the state machine")
+	}
+	register(t, rest[0], "after")
+	if _, err := Open(t.Context(), old.opts); !errors.Is(err, ErrInUse) {
+		t.Errorf("open while the old node may still write: got %v, want %v", err, ErrInUse)
+	}
+}
