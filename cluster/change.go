@@ -30,6 +30,9 @@ func (t *term) maintain() {
 				t.opts.Logger.Warn("cluster: change of members", "member", s.ID, "err", err)
 			}
 		}
+		if err := t.finishRemovals(); err != nil && t.ctx.Err() == nil {
+			t.opts.Logger.Warn("cluster: finish the removal of a node", "err", err)
+		}
 		if err := t.replaceDead(voters); err != nil && t.ctx.Err() == nil {
 			t.opts.Logger.Warn("cluster: a dead node stays for now", "err", err)
 		}
@@ -39,8 +42,8 @@ func (t *term) maintain() {
 	}
 }
 
-// tend does what one member needs: it finishes a removal that was interrupted, writes a new address
-// into the configuration, or gives a nonvoter its vote.
+// tend does what one member needs: it takes it out of the configuration if it has a tombstone
+// (earlier versions write that first), writes a new address there, or gives a nonvoter its vote.
 func (t *term) tend(s raft.Server, ready map[string]int) error {
 	id := string(s.ID)
 	if v, ok := t.view().Node(id); ok && v.Removed {
@@ -105,13 +108,20 @@ func (t *term) put(id raft.ServerID, a raft.ServerAddress, s raft.ServerSuffrage
 }
 
 // remove takes a node out of the cluster for good.
+//
+// The node leaves the configuration first, and gets its tombstone in the state after that.  A
+// tombstone stops the node and makes the others refuse it, so it must not be written while a quorum
+// may need the node's vote.  If the second step is interrupted, finishRemovals does it.
 func (t *term) remove(ctx context.Context, id string) error {
 	s, ok := t.members.server(id)
 	if !ok {
-		if v, known := t.view().Node(id); known && v.Removed {
+		switch v, known := t.view().Node(id); {
+		case !known:
+			return fmt.Errorf("%w: %s", ErrUnknownNode, id)
+		case v.Removed:
 			return nil // done before
 		}
-		return fmt.Errorf("%w: %s", ErrUnknownNode, id)
+		return t.writeTombstone(ctx, id)
 	}
 	if s.Suffrage == raft.Voter {
 		if err := t.checkQuorumWithout(ctx, id); err != nil {
@@ -124,13 +134,31 @@ func (t *term) remove(ctx context.Context, id string) error {
 		}
 		return errNotRun // the next leader does it
 	}
-	// The state refuses the id first, so that the node learns of it while it still gets entries.
-	// If this is interrupted before the configuration has changed, maintain finishes it.
-	c := fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: id}}
-	if _, err := t.apply(ctx, c); err != nil {
+	if err := t.change(func() raft.IndexFuture { return t.raft.RemoveServer(s.ID, 0, enqueueTimeout) }); err != nil {
 		return err
 	}
-	return t.change(func() raft.IndexFuture { return t.raft.RemoveServer(s.ID, 0, enqueueTimeout) })
+	return t.writeTombstone(ctx, id)
+}
+
+// writeTombstone makes all nodes refuse an id.  The node learns of it when it next asks one of them
+// for anything, which it does as soon as it misses its leader (see [announcer.stayKnown]).
+func (t *term) writeTombstone(ctx context.Context, id string) error {
+	_, err := t.apply(ctx, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: id}})
+	return err
+}
+
+// finishRemovals writes the tombstones of nodes that have run as members and are no longer in the
+// configuration.
+func (t *term) finishRemovals() error {
+	v := t.view() // before the configuration, which a node enters before it enters the state
+	for _, n := range v.Nodes() {
+		if _, member := t.members.server(n.ID); !member && v.Incarnation(n.ID) != 0 {
+			if err := t.writeTombstone(t.ctx, n.ID); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // checkQuorumWithout returns an error unless a majority of the voters without that node answers.

@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// hookedDisk asks a function before each write to the log.
+type hookedDisk struct {
+	raftStore
+	before *atomic.Pointer[func(*raft.Log) error]
+}
+
+func (d hookedDisk) StoreLogs(logs []*raft.Log) error {
+	if before := d.before.Load(); before != nil {
+		if err := (*before)(logs[0]); err != nil {
+			return err
+		}
+	}
+	return d.raftStore.StoreLogs(logs)
+}
+
+// A removal takes two entries.  The leader of two nodes crashes at either of them.
+func TestInterruptedRemovalKeepsQuorum(t *testing.T) {
+	t.Parallel()
+	for name, at := range map[string]raft.LogType{"configuration": raft.LogConfiguration, "tombstone": raft.LogCommand} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var hooks [2]atomic.Pointer[func(*raft.Log) error]
+			nodes := newQuietCluster(t, 2, func(i int, o *Options) {
+				o.disk = func(s raftStore) raftStore { return hookedDisk{s, &hooks[i]} }
+			})
+			leader := leaderOf(t, nodes...)
+			gone := others(nodes, leader)[0]
+			hook := &hooks[slices.Index(nodes, leader)]
+			hook.Store(new(func(l *raft.Log) error {
+				if l.Type != at {
+					return nil
+				}
+				if at == raft.LogConfiguration { // the other node learns all that was committed before
+					ctx, cancel := context.WithTimeout(t.Context(), limit)
+					defer cancel()
+					_ = gone.machine.wait(ctx, l.Index-1)
+				}
+				return errors.New("crash")
+			}))
+			if err := leader.RemoveMember(t.Context(), gone.ID()); err == nil {
+				t.Fatal("the removal was not interrupted")
+			}
+			ended(t, leader)
+			hook.Store(nil)
+			leader = reopen(t, leader)
+			register(t, leader, "after")
+			if at == raft.LogConfiguration { // nothing has happened, so the operator tries again
+				if err := leader.RemoveMember(t.Context(), gone.ID()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := ended(t, gone); !errors.Is(err, ErrRemoved) {
+				t.Errorf("removed node ended with %v, want %v", err, ErrRemoved)
+			}
+		})
+	}
+}
+
+// Earlier versions write the tombstone first, and may be interrupted after it.
+func TestRemovalOfEarlierVersionIsFinished(t *testing.T) {
+	t.Parallel()
+	nodes := newCluster(t, 3)
+	leader := leaderOf(t, nodes...)
+	gone := others(nodes, leader)[0]
+	apply(t, leader, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: gone.ID()}})
+	eventually(t, "two members", func() error {
+		if servers := leader.members.servers(); len(servers) != 2 {
+			return fmt.Errorf("got %v", servers)
+		}
+		return nil
+	})
+}
