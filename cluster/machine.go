@@ -87,6 +87,7 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 			if a.results, a.err = m.state.Apply(l.Index, l.Data); a.err == nil {
 				a.err = m.stored
 			}
+			a.err = explainUnknown(a.err)
 			failed = a.err
 		}
 		if failed == nil {

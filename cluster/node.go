@@ -187,7 +187,9 @@ func (n *Node) startRaft() (err error) {
 	led := make(chan bool, 16) // raft waits for room in it
 	n.raft, err = raft.NewRaft(n.opts.newRaftConfig(n.self.ID, led),
 		n.machine, n.disk.store, n.transport.ballots, n.disk.snapshots, n.transport)
-	if err == nil {
+	if cause := context.Cause(n.ctx); errors.Is(cause, ErrNewerVersion) {
+		err = cause // raft has tried older snapshots, or says only that it found none
+	} else if err == nil {
 		err = n.machine.failed
 	}
 	if err != nil {

@@ -325,7 +325,7 @@ func (s *stream) greet(conn net.Conn, kind connKind, target string) (*handshakeR
 	}
 	reply := &handshakeReply{}
 	if version != protocolVersion {
-		return nil, fmt.Errorf("%w: version %d, want %d", errProtocol, version, protocolVersion)
+		return nil, versionError(version)
 	}
 	if err := reply.parse(body); err != nil {
 		return nil, err
