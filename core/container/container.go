@@ -8,12 +8,10 @@ package container
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"iter"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/iterate"
 )
 
 // Len returns the length of a container, Python's len(o).
@@ -50,44 +48,5 @@ func Contains(ctx context.Context, o core.Caller, value any) (bool, error) {
 // __iter__ returns, or without such a method o[0], o[1] and so on up to an IndexError.  An error is
 // the last thing it yields.
 func Items(ctx context.Context, o core.Caller) iter.Seq2[any, error] {
-	return func(yield func(any, error) bool) {
-		var items any
-		err := o.Call(ctx, "__iter__", &items)
-		if errors.Is(err, python.AttributeError) {
-			indexed(ctx, o, yield)
-			return
-		}
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		if s, ok := items.(*core.Stream); ok {
-			s.All(ctx)(yield)
-			return
-		}
-		list, ok := python.Sequence(items)
-		if !ok {
-			yield(nil, &core.LocalError{Executed: true, Err: fmt.Errorf("core: __iter__ returned %s, want an iterator or a list", python.TypeName(items))})
-			return
-		}
-		for _, item := range list {
-			if !yield(item, nil) {
-				return
-			}
-		}
-	}
-}
-
-// indexed yields o[0], o[1] and so on.
-func indexed(ctx context.Context, o core.Caller, yield func(any, error) bool) {
-	for i := 0; ; i++ {
-		var item any
-		err := Item(ctx, o, i, &item)
-		if errors.Is(err, python.IndexError) || errors.Is(err, python.StopIteration) {
-			return
-		}
-		if !yield(item, err) || err != nil {
-			return
-		}
-	}
+	return iterate.Items(ctx, o, func(err error) error { return &core.LocalError{Executed: true, Err: err} })
 }

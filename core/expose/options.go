@@ -69,4 +69,8 @@ type Options struct {
 	IdleTimeout time.Duration
 	// OnIdle is called then.
 	OnIdle func(id string)
+	// HideFields asks for what is the default: no field is exposed.
+	//
+	// Deprecated: Leave it out.  Only the fields in Readable and Writable are exposed.
+	HideFields bool
 }

@@ -175,6 +175,7 @@ var knownHints = map[string]string{
 	pythonPath + ".Ordered":    "Any",
 	pythonPath + ".Kwargs":     "dict[str, Any]",
 	pythonPath + ".URI":        "Pyro5.api.URI",
+	corePath + ".ProxyState":   "Pyro5.api.Proxy",
 	corePath + ".Proxy":        "Pyro5.api.Proxy",
 	pythonPath + ".ProxyState": "Pyro5.api.Proxy",
 	pythonPath + ".Exception":  "Exception",

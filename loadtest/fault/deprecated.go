@@ -1,0 +1,4 @@
+package fault
+
+// Deprecated: Use [IsWord].
+func ValidTarget(target string) bool { return IsWord(target) }
