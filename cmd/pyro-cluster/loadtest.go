@@ -30,7 +30,7 @@ longest gap, failed calls, and whether any call ran twice or was lost.
 
 "loadtest run" with --spawn starts a cluster and object servers of its own, so that one command gives a result on a bare machine.
 See docs/loadtest.md.`,
-		newLoadtestRun(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP())
+		newLoadtestRun(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestPeer())
 }
 
 // runFlags are the flags of a run.
