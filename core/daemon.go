@@ -135,6 +135,9 @@ type DaemonOptions struct {
 	// for plain data, URIs and proxies.  Nothing of a message is run, and one with an object of
 	// another class is refused with the name of that.  See docs/pyro4.md.
 	AcceptPickle bool
+	// SerpentBytesRepr makes bytes in serpent replies arrive in Python as bytes, not as a base64
+	// dict.  The environment variable PYRO_SERPENT_BYTES_REPR turns it on too, as in Pyro5.
+	SerpentBytesRepr bool
 	// Logger gets errors that no caller sees; nil discards them.
 	Logger *slog.Logger
 	// Observer is told of calls and connections; nil costs nothing.
@@ -275,6 +278,10 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	d.watchdog.Group = &d.running
 	makeStreams(d)
 	d.formats, d.formats4 = connect.Formats(d.replacer(), opts.AcceptXML, opts.AcceptPickle, opts.Formats)
+	serpent := python.Serpent{}.ID()
+	if d.formats[serpent], err = connect.WithBytesRepr(d.formats[serpent], opts.SerpentBytesRepr); err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
 	own, err := newObject(d.servant(), expose.Options{})
 	if err != nil {
 		return nil, errors.Join(err, ln.Close())

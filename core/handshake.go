@@ -163,6 +163,9 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		a = make(Annotations, 1)
 	}
 	a[wire.AnnotationContracts] = o.contracts
+	if m.HasAnnotation(wire.AnnotationNoSession) && c.forwarder == nil && !o.hasSessions() {
+		a[wire.AnnotationNoSession] = []byte{}
+	}
 	c.outcome = o.outcome
 	if kept := c.keepFor(m, o); kept != nil {
 		a[wire.AnnotationKept] = kept

@@ -162,3 +162,12 @@ func (c *serverConn) serving(call *servedCall, o *object) (*object, func(), erro
 	}
 	return o, func() { done(); idle.End() }, nil
 }
+
+// hasSessions reports whether each connection gets an instance of its own.
+func (o *object) hasSessions() bool {
+	if o.instances == nil {
+		return false
+	}
+	mode := o.instances.factory.Mode
+	return mode != expose.InstanceSingle && mode != expose.InstancePerCall
+}

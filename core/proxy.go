@@ -44,6 +44,9 @@ type ProxyOptions struct {
 	// Formats are further serializers that Serializer can name, for servers that have them too
 	// ([DaemonOptions].Formats).  Their ids and names must differ from those of package python.
 	Formats []python.Serializer
+	// SerpentBytesRepr makes bytes in serpent requests arrive in Python as bytes, not as a base64
+	// dict.  The environment variable PYRO_SERPENT_BYTES_REPR turns it on too, as in Pyro5.
+	SerpentBytesRepr bool
 	// Resolver is asked at every connect for a URI that is not PYRO; without one such a URI is an
 	// error.
 	Resolver Resolver
@@ -108,6 +111,11 @@ type ProxyOptions struct {
 	// many calls share one connection with servers that take that, which those of this project do
 	// with msgpack.
 	Plain bool
+	// IsolateCalls keeps calls from sharing a session instance, for programs that call on behalf
+	// of many users.  It implies Plain.  A connection is closed after one call, or at the end of
+	// the call's stream, unless the server declares that the object has no session instances.
+	// Servers of this project declare that; stock Pyro servers cannot.
+	IsolateCalls bool
 	// ConnectAnnotations go into the handshake of each connection.
 	ConnectAnnotations Annotations
 	// Observer is told of calls and connections.  Items of streams, pings and reading the metadata
@@ -190,6 +198,7 @@ func (p *Proxy) init(uri python.URI, opts ProxyOptions) {
 	if opts.Handshake == nil {
 		opts.Handshake = defaultHandshake
 	}
+	opts.Plain = opts.Plain || opts.IsolateCalls
 	p.uri, p.opts = uri, opts
 	p.first = make(chan struct{}, 1)
 	p.connector.proxy = p

@@ -45,6 +45,8 @@ type clientConn struct {
 	bounded    bool        // a deadline is set
 	broken     bool        // not to be used again
 	generation int64       // of the proxy's when it was made
+	singleUse  bool        // not to be used after a call, see ProxyOptions.IsolateCalls
+	called     bool        // a call has been sent
 	streaming  bool        // a Stream has it
 	trust      trust.Conn
 	doubted    bool // it is to be asked before it is used
@@ -97,6 +99,9 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 		a.Annotate(outgoing.AnnotationForwarded, []byte(v.conn.peer.String()))
 	}
 	a.Annotate(wire.AnnotationKept, keepAnswersFor)
+	if c.proxy.opts.IsolateCalls {
+		a.Annotate(wire.AnnotationNoSession, nil)
+	}
 	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {
 		return c.serializer.AppendValue(dst, request)
 	}); err != nil {
@@ -151,6 +156,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 		c.members.declare(expose.ParseContracts(contracts))
 		c.readKept(m)
 	}
+	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
 	if v := c.proxy.visitor; v != nil {
 		_, v.answersPing = m.Annotation(wire.AnnotationMaxBytes)
@@ -250,7 +256,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	if err != nil {
 		return v.unsent(err)
 	}
-	c.sent, c.received = 0, 0
+	c.sent, c.received, c.called = 0, 0, true
 	m, err := c.exchange(ctx, flags&wire.FlagOneway == 0)
 	v.sent, v.received = v.sent+c.sent, v.received+c.received
 	switch {

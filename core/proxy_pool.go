@@ -94,10 +94,14 @@ func (p *pool) release(c *clientConn) {
 	if c.streaming {
 		return
 	}
+	spent := c.singleUse && c.called
+	if spent && !c.broken {
+		c.confirmKept()
+	}
 	c.Trim()
 	p.mu.Lock()
 	p.trust.Ended(&c.trust)
-	keep := !c.broken && !p.closed && c.generation == p.generation.Load() && len(p.idle) < p.maxIdle
+	keep := !c.broken && !spent && !p.closed && c.generation == p.generation.Load() && len(p.idle) < p.maxIdle
 	if keep {
 		p.idle = append(p.idle, c)
 	}

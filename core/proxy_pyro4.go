@@ -20,6 +20,9 @@ func (o *ProxyOptions) version() int {
 // serializerFor returns a serializer as a protocol has it.
 func (o *ProxyOptions) serializerFor(version int, name string) (python.Serializer, error) {
 	s, err := connect.Format(version, name, o.Formats)
+	if err == nil {
+		s, err = connect.WithBytesRepr(s, o.SerpentBytesRepr)
+	}
 	if err != nil {
 		return nil, &LocalError{Err: err}
 	}

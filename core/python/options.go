@@ -5,6 +5,10 @@ type Options struct {
 	Pyro4    bool     // write the names of classes as Pyro4 has them; both are read
 	Ordered  bool     // read every dict as a [Dict], which keeps the order of its items
 	Replacer Replacer // nil sends values as they are
+
+	// BytesRepr makes [Serpent] write bytes as the literal b'ab' instead of a base64 dict, as Pyro5
+	// does with SERPENT_BYTES_REPR.  Both forms are always read.
+	BytesRepr bool
 }
 
 // Replacer replaces values when they are sent: a daemon sends proxies in place of the objects that

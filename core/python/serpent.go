@@ -86,9 +86,10 @@ func (p serpentParts) complex(w *writer, c complex128) {
 	w.raw("j)")
 }
 
-// bytes writes the dict that serpent makes of bytes; where a dict cannot be, a literal.
+// bytes writes the dict that serpent makes of bytes; with BytesRepr, or where a dict cannot be, a
+// literal.
 func (serpentParts) bytes(w *writer, b []byte) {
-	if w.hashed > 0 {
+	if w.BytesRepr || w.hashed > 0 {
 		w.buf = appendByteLiteral(w.buf, b)
 		return
 	}

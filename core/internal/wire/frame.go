@@ -81,6 +81,7 @@ const (
 	AnnotationMaxBytes    = "PCMX"
 	AnnotationKept        = "PCKA"
 	AnnotationCallID      = "PCID"
+	AnnotationNoSession   = "PCNS"
 )
 
 // MaxSendBytes bounds what is sent: Pyro5 refuses more than 1 GiB when nobody changed its
