@@ -27,7 +27,7 @@ const (
 // checked for these, and to a node the gateway is a program of its machine.
 const calledAs = "PCAS"
 
-// objects are those that were called lately.  Requests share the connections to each.
+// objects are those that were called lately.  Requests share the proxy of each.
 type objects struct {
 	names   naming.Registry
 	opts    failover.Options
@@ -56,6 +56,7 @@ type object struct {
 func newObjects(names naming.Registry, opts Options) *objects {
 	proxy := opts.Proxy
 	proxy.Serializer, proxy.MaxMessageBytes = "json", opts.MaxResultBytes
+	proxy.IsolateCalls = true // a session instance belongs to a connection, and must not pass from one HTTP client to the next
 	return &objects{
 		names: names, open: make(map[string]*object),
 		opts: failover.Options{CallTimeout: opts.Timeout, ReachTimeout: opts.ReachTimeout, Proxy: proxy, Observer: opts.Observer},

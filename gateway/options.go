@@ -50,7 +50,7 @@ type Options struct {
 	// MaxRequests bounds the requests under way; further ones get status 503.  Zero means 1000.
 	MaxRequests int
 	// Proxy are the options for connections to the servers of objects.  The serializer is always
-	// JSON.
+	// JSON, and IsolateCalls is always set.
 	Proxy core.ProxyOptions
 	// Observer is told of calls; nil costs nothing.
 	Observer failover.Observer
