@@ -16,7 +16,7 @@ import (
 // as localhost.  It says which site the page is of, and a GET runs a method here, so the gateway
 // has to look.  Browsers send the header Origin with every POST, and with a GET whose answer the
 // page wants to read.  Of all other requests they say in Sec-Fetch-Site where they come from, but
-// only to localhost and by TLS.
+// only to localhost and by TLS.  Elsewhere there is at most the header Referer.
 type pages struct {
 	any     bool
 	origins []string // such as "https://bank.example.org", in lower case
@@ -65,21 +65,74 @@ func (p *pages) announce(h http.Header, r *http.Request) {
 
 // checkCaller refuses requests of pages that may not call objects.
 func (p *pages) checkCaller(r *http.Request) error {
-	origin := strings.ToLower(r.Header.Get("Origin"))
-	site := r.Header.Get("Sec-Fetch-Site")
-	switch {
-	case p.any, slices.Contains(p.origins, origin):
+	if p.any {
 		return nil
-	case origin != "":
-		if u, err := url.Parse(origin); err == nil && u.Host != "" && strings.EqualFold(u.Host, r.Host) {
-			return nil
-		}
-	case site == "" || site == "none" || site == "same-origin":
-		return nil
-	default:
-		origin = "another site"
 	}
-	return &refusal{http.StatusForbidden, fmt.Sprintf("403 Forbidden - a page of %s may not call objects here: the gateway needs the option that allows it (--gateway-cors)", origin)}
+	if isPrefetch(r.Header) {
+		return &refusal{http.StatusForbidden, "403 Forbidden - a browser's prefetch may not call objects"}
+	}
+	if origin := r.Header.Get("Origin"); origin != "" {
+		return p.checkOrigin(origin, r)
+	}
+	site := r.Header.Get("Sec-Fetch-Site")
+	switch referer := r.Header.Get("Referer"); {
+	case site == "same-origin":
+		return nil
+	case site != "" && site != "none":
+		return errPageOf("another site")
+	case referer != "":
+		return p.checkOrigin(referer, r)
+	case site == "" && mayHideItsPage(r):
+		return &refusal{http.StatusForbidden, fmt.Sprintf("403 Forbidden - browsers do not say which page sends a request to %s: call this machine localhost, or by its loopback address", hostOf(r))}
+	}
+	return nil
+}
+
+// checkOrigin refuses a page, given by its origin or its URL, that is neither the gateway's own nor
+// of an allowed site.
+func (p *pages) checkOrigin(page string, r *http.Request) error {
+	u, err := url.Parse(page)
+	if err != nil || u.Host == "" {
+		return errPageOf("an unknown site")
+	}
+	origin := strings.ToLower(u.Scheme + "://" + u.Host)
+	if strings.EqualFold(u.Host, r.Host) || slices.Contains(p.origins, origin) {
+		return nil
+	}
+	return errPageOf(origin)
+}
+
+func errPageOf(site string) error {
+	return &refusal{http.StatusForbidden, fmt.Sprintf("403 Forbidden - a page of %s may not call objects here: the gateway needs the option that allows it (--gateway-cors)", site)}
+}
+
+// isPrefetch reports whether a browser loads an address speculatively.  Any page can make it do so,
+// and the request then claims to come from the user (Sec-Fetch-Site: none).
+func isPrefetch(h http.Header) bool {
+	return slices.ContainsFunc([]string{"Sec-Purpose", "Purpose", "X-Moz"}, func(name string) bool {
+		return strings.Contains(h.Get(name), "prefetch")
+	})
+}
+
+// mayHideItsPage reports whether a request with no sign of a page may yet come from one.  A page can
+// turn off Referer, and reach a loopback address under a host that browsers do not trust, so that
+// they send no Sec-Fetch-Site either: 0.0.0.0, ::ffff:127.0.0.1, or the machine's name.  It cannot
+// change User-Agent without sending Origin.
+func mayHideItsPage(r *http.Request) bool {
+	host := hostOf(r)
+	if r.TLS != nil || !arrivesOnLoopback(r) || isLocalhost(host) {
+		return false
+	}
+	agent := r.UserAgent()
+	isBrowser := strings.Contains(agent, "AppleWebKit/") || strings.Contains(agent, "Gecko/")
+	address, err := netip.ParseAddr(host)
+	switch {
+	case err != nil:
+		return isBrowser
+	case address.IsUnspecified() || address.Is4In6():
+		return isBrowser || agent == "" // a privacy setting may remove the header
+	}
+	return isBrowser && !address.IsLoopback()
 }
 
 // CheckHost returns an error for a request that the gateway would refuse since it reaches a
@@ -96,24 +149,37 @@ func (o Options) CheckHost(r *http.Request) error {
 // checkHost refuses requests that reach a loopback address under a name that is not known to be
 // this machine's.
 func (p *pages) checkHost(r *http.Request) error {
-	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	if !ok || p.any {
+	if p.any || !arrivesOnLoopback(r) {
 		return nil
 	}
-	address, err := netip.ParseAddrPort(local.String())
-	if err != nil || !address.Addr().Unmap().IsLoopback() {
-		return nil
-	}
-	host := r.Host
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	host = strings.TrimSuffix(strings.ToLower(strings.Trim(host, "[]")), ".")
-	if _, err := netip.ParseAddr(host); err == nil || host == "" || host == "localhost" || strings.HasSuffix(host, ".localhost") {
+	host := hostOf(r)
+	if _, err := netip.ParseAddr(host); err == nil || host == "" || isLocalhost(host) {
 		return nil
 	}
 	if slices.ContainsFunc(p.hosts, func(own string) bool { return strings.EqualFold(own, host) }) {
 		return nil
 	}
 	return &refusal{http.StatusForbidden, fmt.Sprintf("403 Forbidden - this machine is not known as %s: call it localhost, or allow https://%s (--gateway-cors)", host, host)}
+}
+
+func arrivesOnLoopback(r *http.Request) bool {
+	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	if !ok {
+		return false
+	}
+	address, err := netip.ParseAddrPort(local.String())
+	return err == nil && address.Addr().Unmap().IsLoopback()
+}
+
+// hostOf returns the name or the address that a request is for, without a port and in lower case.
+func hostOf(r *http.Request) string {
+	host := r.Host
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	return strings.TrimSuffix(strings.ToLower(strings.Trim(host, "[]")), ".")
+}
+
+func isLocalhost(host string) bool {
+	return host == "localhost" || strings.HasSuffix(host, ".localhost")
 }
