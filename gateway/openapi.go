@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -15,14 +16,14 @@ type document = map[string]any
 // openAPI returns the OpenAPI 3.1 document of an object.  Each method can be called by GET with the
 // arguments as text, and by POST with arguments in JSON.
 func openAPI(name string, d *description, withKey bool) document {
-	paths := document{}
+	paths, getIDs := document{}, getOperationIDs(d)
 	for _, method := range d.Methods {
 		s := d.signatures[method]
 		about := describeMethod(d, method)
 		answers := responses(s.resultSchema())
 		paths["/"+method] = document{
 			"get": document{
-				"operationId": "get_" + method, "summary": method, "description": about, "parameters": s.parameters(), "responses": answers,
+				"operationId": getIDs[method], "summary": method, "description": about, "parameters": s.parameters(), "responses": answers,
 			},
 			"post": document{
 				"operationId": method, "summary": method, "description": about, "responses": answers,
@@ -48,6 +49,32 @@ func openAPI(name string, d *description, withKey bool) document {
 		all["security"] = []any{document{"key": []any{}}}
 	}
 	return all
+}
+
+// getOperationIDs returns the id of each method's GET operation.  It is get_METHOD, with a number
+// appended if a method or an attribute has that name: ids must be unique within a document.
+func getOperationIDs(d *description) map[string]string {
+	taken := make(map[string]bool)
+	for _, name := range slices.Concat(d.Methods, d.Attrs) {
+		taken[name] = true
+	}
+	ids := make(map[string]string, len(d.Methods))
+	var clashing []string
+	for _, method := range d.Methods {
+		if id := "get_" + method; taken[id] {
+			clashing = append(clashing, method)
+		} else {
+			ids[method], taken[id] = id, true
+		}
+	}
+	for _, method := range clashing {
+		id := "get_" + method
+		for n := 2; taken[id]; n++ {
+			id = fmt.Sprintf("get_%s_%d", method, n)
+		}
+		ids[method], taken[id] = id, true
+	}
+	return ids
 }
 
 // describeMethod returns what people have to know of a method.
