@@ -47,7 +47,8 @@ func formatNames() string {
 }
 
 // accepted returns the format that a header Accept prefers (RFC 9110, 12.5.1).  It is JSON if the
-// client wants what there is not: Pyro5's gateway answers with JSON whatever is asked for.
+// client wants what there is not: Pyro5's gateway answers with JSON whatever is asked for.  For
+// the same reason JSON wins a tie with plain text, which HTTP libraries accept by default.
 func accepted(header string) format {
 	best, weight := asJSON, 0.0
 	for part := range strings.SplitSeq(header, ",") {
@@ -61,7 +62,7 @@ func accepted(header string) format {
 				continue
 			}
 		}
-		if f, known := formatOf(media); known && q > weight {
+		if f, known := formatOf(media); known && (q > weight || q == weight && best == asText && f == asJSON) {
 			best, weight = f, q
 		}
 	}

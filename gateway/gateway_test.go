@@ -48,7 +48,7 @@ func TestCalls(t *testing.T) {
 		{name: "a parameter for nobody", path: "http.shop/items?$x=1", status: 400, want: "Error 400: unknown parameter $x"},
 		{name: "a form that does not exist", path: "http.shop/items?$format=xls", status: 400, want: `Error 400: $format is "xls", want json, text, csv, ndjson, events$`},
 		{name: "a time that is none", path: "http.shop/items?$timeout=-1", status: 400, want: "Error 400: $timeout is"},
-		{name: "an address that is none", path: "http.shop/items?a=%zz", status: 400, want: "Error 400: parameters: "},
+		{name: "an address that is none", path: "http.shop/items?a=%ff", status: 400, want: "Error 400: parameters: "},
 		{name: "a table", path: "http.shop/items?$format=csv", status: 200, want: "name,price,left\r\n\"pen, red\",1.5,3\r\n'=1+1,2.0,0$"},
 		{name: "a cell", path: "http.shop/order?name=pen&count=1&$format=text", status: 200, want: "pen $"},
 		{name: "lines", path: "http.shop/items?$format=ndjson", status: 200, want: "{\"name\": \"pen, red\", \"price\": 1.5, \"left\": 3}\n{\"name\": \"=1+1\", \"price\": 2.0, \"left\": 0}\n$"},

@@ -3,11 +3,7 @@ package gateway
 import (
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
-	"io"
-	"mime"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,9 +11,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
-
-// bodyTimeout bounds how long a client may take to send the body of a request.
-const bodyTimeout = 30 * time.Second
 
 // request is what somebody asks of an object.
 type request struct {
@@ -35,7 +28,7 @@ type request struct {
 // readQuery reads the parameters in the address.  Those that begin with "$" are for the gateway,
 // the others are arguments.
 func (c *request) readQuery(query string) error {
-	values, err := url.ParseQuery(query)
+	values, err := parseQuery(query)
 	if err != nil {
 		return badRequest("parameters: %v", err)
 	}
@@ -43,12 +36,6 @@ func (c *request) readQuery(query string) error {
 		c.texts = make(map[string][]string, len(values))
 	}
 	for name, texts := range values {
-		// Pyro5's gateway drops empty values, which makes the empty fields of a form arguments that
-		// are not given.
-		texts = slices.DeleteFunc(texts, func(text string) bool { return text == "" })
-		if len(texts) == 0 {
-			continue
-		}
 		if !strings.HasPrefix(name, "$") {
 			c.texts[name] = append(c.texts[name], texts...)
 			continue
@@ -111,61 +98,13 @@ func (c *request) readHeader(h http.Header) error {
 	return nil
 }
 
-// readBody reads the arguments in the body of a POST.
-func (c *request) readBody(w http.ResponseWriter, r *http.Request, limit int64) error {
-	if r.Method != http.MethodPost {
-		return nil
-	}
-	control := http.NewResponseController(w)
-	control.SetReadDeadline(time.Now().Add(bodyTimeout)) // a writer of tests may have none
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	control.SetReadDeadline(time.Time{})
-	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		return &refusal{http.StatusRequestEntityTooLarge, "Error 413: the body has more than " + strconv.FormatInt(limit, 10) + " bytes"}
-	}
-	if err != nil {
-		return badRequest("body: %v", err)
-	}
-	if len(body) == 0 {
-		return nil
-	}
-	media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
-	switch media {
-	case "application/json":
-		return c.readJSON(body)
-	case "application/x-www-form-urlencoded":
-		return c.readQuery(string(body)) // the fields of a form look like parameters
-	}
-	return &refusal{http.StatusUnsupportedMediaType, "Error 415: the body has to be application/json or application/x-www-form-urlencoded"}
-}
-
-// readJSON reads {"args": [], "kwargs": {}}.
-func (c *request) readJSON(body []byte) error {
-	value, err := fromJSON(body)
-	if err != nil {
-		return badRequest("body: %v", err)
-	}
-	items, ok := python.TextItems(value)
-	if !ok {
-		return errBody()
-	}
-	for name, value := range items {
-		if err := c.readArguments(name, value); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func errBody() error { return badRequest(`body: want {"args": [...], "kwargs": {...}}`) }
-
 // readArguments adds positional or keyword arguments.
 func (c *request) readArguments(kind string, value any) error {
-	if value == nil {
-		return nil
-	}
-	switch kind {
-	case "args":
+	switch {
+	case kind != "args" && kind != "kwargs":
+		return errBody()
+	case value == nil:
+	case kind == "args":
 		args, ok := python.Sequence(value)
 		if !ok {
 			return badRequest("args: want a list")
@@ -174,7 +113,7 @@ func (c *request) readArguments(kind string, value any) error {
 			return badRequest("args are given twice")
 		}
 		c.args = args
-	case "kwargs":
+	default:
 		kwargs, ok := python.TextItems(value)
 		if !ok {
 			return badRequest("kwargs: want an object")
@@ -184,8 +123,6 @@ func (c *request) readArguments(kind string, value any) error {
 				return err
 			}
 		}
-	default:
-		return errBody()
 	}
 	return nil
 }
