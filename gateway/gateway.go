@@ -190,6 +190,9 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	if err != nil {
 		return err
 	}
+	if err := g.authorizeEarly(r.Context(), c); err != nil {
+		return err
+	}
 	o, err := g.objects.enter(c.object)
 	if err != nil {
 		return err
@@ -227,6 +230,26 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	defer stop()
 	defer context.AfterFunc(g.life, stop)()
 	return sendStream(life, w, c, result.Stream, g.opts.MaxResultBytes)
+}
+
+// authorizeEarly refuses, before the object is looked up, what authorize would refuse whether the
+// member turns out to be a method or an attribute.
+func (g *Gateway) authorizeEarly(ctx context.Context, c *request) error {
+	if strings.HasPrefix(c.method, "$") {
+		if g.allowed(ctx, c.object, AboutObject) {
+			return nil
+		}
+	} else if g.allowed(ctx, c.object, c.method) || g.allowed(ctx, c.object, readAttribute) {
+		return nil
+	}
+	return g.authorize(ctx, c, &description{})
+}
+
+func (g *Gateway) allowed(ctx context.Context, object, method string) bool {
+	if g.opts.Allowed != nil {
+		return g.opts.Allowed(ctx, object, method)
+	}
+	return g.opts.Authorize == nil || g.opts.Authorize(ctx, object, method) == nil
 }
 
 // authorize refuses what the client may not do.  Without a description of the object nobody knows

@@ -72,7 +72,7 @@ func (g *Gateway) list(ctx context.Context) (objects []listed, more bool, err er
 	}
 	slices.Sort(names) // a stock name server has an order of its own
 	for _, name := range names {
-		if g.opts.Authorize != nil && g.opts.Authorize(ctx, name, AboutObject) != nil {
+		if !g.allowed(ctx, name, AboutObject) {
 			continue
 		}
 		if len(objects) == maxListed {

@@ -27,6 +27,10 @@ type Options struct {
 	// status 403 and the error's text.  ctx belongs to the request's.  The method is "__getattr__"
 	// for an attribute, and [AboutObject] for questions about the object.  Nil allows everything.
 	Authorize func(ctx context.Context, object, method string) error
+	// Allowed reports whether Authorize would accept a request, without its side effects, such as an
+	// audit log entry.  The gateway uses it to filter lists, and to refuse a request before it looks
+	// the object up.  Nil uses Authorize.
+	Allowed func(ctx context.Context, object, method string) bool
 	// CheckKey reports whether a request has the right key, which is in the header
 	// X-Pyro-Gateway-Key or the parameter $key.  Nil asks for no key.  The page at /pyro/ needs
 	// none.
