@@ -91,6 +91,9 @@ func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte,
 	if len(body) == 1 && body[0] == catchUpVersion {
 		return nil, b.durable.catchUp(ctx)
 	}
+	if len(body) == 1 && body[0] == problemsVersion {
+		return b.cursors.answerProblems()
+	}
 	return b.peers.receive(from, body)
 }
 

@@ -13,10 +13,16 @@ import (
 )
 
 const (
-	courierPoll    = 500 * time.Millisecond // how late a new callback gets its first event
-	courierTimeout = 30 * time.Second       // for one call
-	courierPause   = 10 * time.Second       // between two attempts to reach a callback, at most
-	courierEvents  = 100                    // that a courier has
+	courierPause  = 10 * time.Second // between two attempts to reach a callback, at most
+	courierEvents = 100              // that a courier reads ahead
+
+	// courierHold is the ackWait of a courier, in effect no limit: an event stays with a call until
+	// that ends.
+	courierHold = 100 * 365 * 24 * time.Hour
+
+	// maxOverdue bounds the calls of a callback that run beyond the timeout. Each occupies a thread
+	// of a Python daemon.
+	maxOverdue = 8
 
 	// courierAhead is how many handled events wait while others are being acknowledged. With those,
 	// and one more on each side, up to 20 come again when the leader dies.
@@ -30,137 +36,197 @@ const (
 	lastPause  = 5 * time.Minute
 )
 
-// courier calls the callback of a durable subscription, one event at a time, while this node leads.
+// courier calls one callback of a durable subscription, one event at a time, while this node leads.
 // The fence keeps the courier of an earlier leader, whose process may have been stopped, from
 // calling too.
+//
+// Python goes on with a call whose caller has hung up. So a courier that has to stop still waits for
+// its call, and acknowledges the event if the call returns.
 type courier struct {
 	*member
 	fence
-	topic    uint64 // [fsm.Topic].Created
-	created  uint64 // of the subscription
-	delivery fsm.Delivery
-	proxy    *core.Proxy
-	stop     context.CancelFunc
-	handled  chan uint64   // events to acknowledge
-	done     chan struct{} // closed when it has ended, by itself or because of stop
+	topic   uint64 // [fsm.Topic].Created
+	proxy   *core.Proxy
+	stop    context.CancelFunc // makes no further call
+	abort   context.CancelFunc // hangs up as well
+	handled chan uint64        // events to acknowledge
+	slots   chan struct{}      // has a token for each running call
+	calls   sync.WaitGroup
+	done    chan struct{} // closed when it waits for no call any more, and a successor may begin
+
+	stateMu  sync.Mutex // guards what follows
+	consumer consumer
+	timeout  time.Duration
+	spare    bool                 // the subscription can do without the callback, see [couriers.look]
+	failure  failure              // of reaching the callback
+	running  map[uint64]time.Time // starts of the running calls, by offset
 }
 
-// works reports whether the courier goes on with a subscription.
-func (c *courier) works(x *fsm.Cursor) bool {
+// run delivers events until ctx ends or the node does not lead. Calls last until life ends.
+func (c *courier) run(ctx, life context.Context) {
+	var acks sync.WaitGroup
+	acks.Go(func() { c.settle(life) })
+	c.work(ctx, life)
+	close(c.handled)
+	acks.Wait()
+}
+
+func (c *courier) work(ctx, life context.Context) {
+	reached := c.id.isOfBus() // a subscriber of the bus is judged only when it has an event
+	for wait := callbackRetry; c.confirm(ctx); {
+		var err error
+		if !reached {
+			err = c.ping(ctx) // without an event, which other callbacks can have meanwhile
+		}
+		if err == nil {
+			err = c.deliverNext(ctx, life)
+		}
+		switch reached = err == nil; {
+		case reached:
+			wait = callbackRetry
+			continue
+		case errors.Is(err, errElsewhere) || ctx.Err() != nil:
+			return
+		case errors.Is(err, errFenced):
+			continue
+		}
+		if c.giveUp(ctx, err) || !patience.Pause(ctx, wait) {
+			return
+		}
+		wait = min(2*wait, courierPause)
+	}
+}
+
+func (c *courier) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
+	defer cancel()
+	err := c.proxy.Ping(ctx)
+	c.stateMu.Lock()
+	defer c.stateMu.Unlock()
+	// An object that lacks the method answers pings, too.
+	if err == nil && !errors.Is(c.failure.err, python.AttributeError) {
+		c.failure.note(nil)
+	}
+	return err
+}
+
+// deliverNext waits for an event, and calls the callback with it. The error is errElsewhere if the
+// courier has to stop, or says why the callback did not get the event.
+func (c *courier) deliverNext(ctx, life context.Context) error {
 	select {
-	case <-c.done:
-		return false
-	default:
-		return c.created == x.Created && c.delivery == x.Delivery
+	case c.slots <- struct{}{}:
+	case <-c.reign:
+		return errElsewhere
+	case <-ctx.Done():
+		return errElsewhere
 	}
+	events, err := c.take(ctx, c.member, 1, maxReadWait)
+	if len(events) > 0 && c.confirm(ctx) {
+		return c.deliver(life, &events[0])
+	}
+	<-c.slots
+	c.ahead.events = nil
+	switch {
+	case len(events) > 0:
+		c.giveBack(events[0].Number)
+		return errElsewhere
+	case errors.Is(err, errElsewhere) || isRefused(err):
+		return errElsewhere
+	case err != nil:
+		patience.Pause(ctx, callbackRetry)
+	}
+	return nil
 }
 
-// couriers are those of a node, by subscription. One goroutine uses it.
-type couriers struct {
-	*cursors
-	proxy core.ProxyOptions
-	all   map[cursorID]*courier
-	begin time.Time // when they may begin to call; zero while this node does not lead
-}
-
-// look begins and ends couriers, so that there is one for each callback while this node leads.
-func (cs *couriers) look() {
-	if !cs.isRunning() || !cs.cluster.IsLeader() {
-		cs.end()
-		return
-	}
-	if cs.begin.IsZero() {
-		cs.begin, cs.all = time.Now().Add(ownerHold), map[cursorID]*courier{}
-	}
-	seen := map[cursorID]bool{}
-	for t := range cs.cluster.LocalView().Topics("") {
-		for x := range t.Cursors() {
-			if x.Callback == "" {
-				continue
+// deliver waits for a call until the timeout of the subscription. After that the call goes on
+// beside later ones, and keeps its event.
+func (c *courier) deliver(ctx context.Context, e *delivery) error {
+	result, overdue := make(chan error), make(chan struct{})
+	c.calls.Go(func() {
+		defer func() { <-c.slots }()
+		err := c.invoke(ctx, e)
+		select {
+		case result <- err:
+		case <-overdue:
+			if c.conclude(e.Number, err) {
+				c.commit(ctx, []uint64{e.Number})
 			}
-			if may, err := cs.rights.mayGet(cs.ctx, t.Name, x.By); err != nil || !may {
-				continue // its events wait
-			}
-			id := cursorID{t.Name, x.Name}
-			seen[id] = true
-			if old := cs.all[id]; old != nil && old.works(&x) {
-				continue
-			} else if old != nil {
-				old.stop()
-			}
-			cs.start(id, t.Created, &x)
-		}
-	}
-	for id, c := range cs.all {
-		if !seen[id] {
-			c.stop()
-			delete(cs.all, id)
-		}
-	}
-}
-
-func (cs *couriers) end() {
-	for _, c := range cs.all {
-		c.stop()
-	}
-	cs.all, cs.begin = nil, time.Time{}
-}
-
-// start begins to call a callback.
-func (cs *couriers) start(id cursorID, topic uint64, x *fsm.Cursor) {
-	uri, err := python.ParseURI(x.Callback)
-	if err != nil {
-		cs.log.Error("events: callback in the state", "topic", id.topic, "subscription", id.name, "error", err)
-		return
-	}
-	of, err := cs.of(id)
-	if err != nil {
-		return
-	}
-	m, err := of.join(2 * courierTimeout)
-	if err != nil {
-		return
-	}
-	c := &courier{member: m, topic: topic, created: x.Created, delivery: x.Delivery, handled: make(chan uint64, courierAhead), done: make(chan struct{})}
-	opts := cs.proxy
-	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = x.Serializer, true, callbackConnect, 0, 1
-	opts.Dial, opts.Plain = c.fenced(opts.Dial), true
-	c.proxy = core.NewProxy(uri, opts)
-	ctx, stop := context.WithCancel(cs.ctx)
-	c.stop = stop
-	cs.all[id] = c
-	begin := cs.begin
-	cs.wg.Go(func() {
-		defer close(c.done)
-		defer stop()
-		defer c.proxy.Close()
-		defer c.Close()
-		if patience.Pause(ctx, time.Until(begin)) {
-			c.run(ctx)
 		}
 	})
-}
-
-func (c *courier) run(ctx context.Context) {
-	var acks sync.WaitGroup
-	defer acks.Wait()
-	defer close(c.handled)
-	acks.Go(func() { c.settle(ctx) })
-	for ctx.Err() == nil {
-		events, err := c.take(ctx, c.member, courierEvents, maxReadWait)
-		switch {
-		case errors.Is(err, errElsewhere) || isRefused(err):
-			return
-		case err != nil:
-			patience.Pause(ctx, callbackRetry)
-		}
-		for i := range events {
-			c.extend(c.member, []fsm.Range{{First: events[i].Number, Last: events[len(events)-1].Number}})
-			if !c.deliver(ctx, &events[i]) {
-				return
-			}
+	c.stateMu.Lock()
+	timeout := c.timeout
+	c.stateMu.Unlock()
+	var expired <-chan time.Time
+	if timeout > 0 {
+		expired = time.After(timeout)
+	}
+	select {
+	case <-expired:
+		close(overdue)
+		c.log.Warn("events: callback exceeds its timeout", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "timeout", timeout)
+	case err := <-result:
+		if c.conclude(e.Number, err) {
+			c.handled <- e.Number
+		} else if isUnreachable(err) {
+			return err
 		}
 	}
+	return nil
+}
+
+func (c *courier) invoke(ctx context.Context, e *delivery) error {
+	method, args, err := c.message(e)
+	if err != nil {
+		return err
+	}
+	c.stateMu.Lock()
+	c.running[e.Number] = time.Now()
+	c.stateMu.Unlock()
+	err = c.call(ctx, c.proxy, method, args...)
+	c.stateMu.Lock()
+	defer c.stateMu.Unlock()
+	delete(c.running, e.Number)
+	if !isUnreachable(err) {
+		c.failure.note(nil)
+	}
+	return err
+}
+
+// conclude takes the result of a call, and reports whether the event is to be acknowledged.
+func (c *courier) conclude(number uint64, err error) (handled bool) {
+	switch {
+	case err == nil:
+		c.counters.callbacks.Add(1)
+		c.receive(fsm.Range{First: number, Last: number})
+	case isUnreachable(err):
+		c.giveBack(number)
+	default: // it failed, or nobody knows
+		c.log.Warn("events: callback failed", "topic", c.id.topic, "subscription", c.id.name, "event", number, "error", err)
+		c.retry(number)
+	}
+	return err == nil
+}
+
+// giveUp notes that the callback is unreachable, and removes it if that has lasted too long.
+func (c *courier) giveUp(ctx context.Context, cause error) bool {
+	c.stateMu.Lock()
+	first := c.failure.err == nil
+	c.failure.note(cause)
+	away, l, spare := time.Since(c.failure.since), c.consumer, c.spare
+	c.stateMu.Unlock()
+	log := c.log.With("topic", c.id.topic, "subscription", c.id.name, "uri", l.uri, "error", cause)
+	switch {
+	case first:
+		log.Warn("events: callback is unreachable")
+	case c.id.isOfBus() && away > callbackPatience:
+		log.Warn("events: subscriber of the message bus is gone")
+		_, err := c.cursors.run(ctx, removal(c.id))
+		return err == nil
+	case spare:
+		log.Warn("events: removing an unreachable callback")
+		return c.removeConsumer(ctx, l) == nil
+	}
+	return false
 }
 
 // isRefused reports whether an error says that there is no such topic or subscription any more.
@@ -169,49 +235,13 @@ func isRefused(err error) bool {
 	return ok && e.Attributes[codeAttribute] != nil
 }
 
-// deliver calls the callback with an event until it has got it. If it fails then, it gets the event
-// again later, and others meanwhile. It returns false if the courier has to stop.
-func (c *courier) deliver(ctx context.Context, e *fsm.Event) bool {
-	method, args, err := c.message(e)
-	begin := time.Now()
-	for wait := callbackRetry; err == nil; wait = min(2*wait, courierPause) {
-		if !c.confirm(ctx) {
-			return false
-		}
-		calling, cancel := context.WithTimeout(ctx, courierTimeout)
-		err = c.call(calling, c.proxy, method, args...)
-		cancel()
-		if err == nil {
-			c.counters.callbacks.Add(1)
-			c.handled <- e.Number
-			return true
-		}
-		if _, local := errors.AsType[*core.LocalError](err); local || core.OutcomeOf(err) != core.CallNotExecuted {
-			break // it failed, or nobody knows
-		}
-		if c.id.isOfBus() && time.Since(begin) > callbackPatience {
-			c.log.Warn("events: subscriber of the message bus is gone", "topic", c.id.topic, "uri", c.delivery.Callback, "error", err)
-			_, _ = c.cursors.run(ctx, removal(c.id)) // or the next courier does it
-			return false
-		}
-		if !patience.Pause(ctx, wait) {
-			return false
-		}
-		err = nil
-		c.extend(c.member, []fsm.Range{{First: e.Number, Last: e.Number + courierEvents}})
-	}
-	c.log.Warn("events: callback failed", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "error", err)
-	c.retry(c.member, e.Number)
-	return ctx.Err() == nil
-}
-
 // message returns the call for an event.
-func (c *courier) message(e *fsm.Event) (method string, args []any, err error) {
+func (c *courier) message(e *delivery) (method string, args []any, err error) {
 	if len(e.Data) == 0 {
 		return "", nil, errMalformed
 	}
 	if c.id.isOfBus() {
-		message, err := busMessage(c.topic, e)
+		message, err := busMessage(c.topic, &e.Event)
 		return "incoming_message", []any{c.id.topic, message}, err
 	}
 	event, err := callbackEvent(c.id.topic, e)
@@ -219,8 +249,8 @@ func (c *courier) message(e *fsm.Event) (method string, args []any, err error) {
 }
 
 // callbackEvent returns an event as callbacks get it.
-func callbackEvent(topic string, e *fsm.Event) (map[string]any, error) {
-	kept := keptEvent(topic, e)
+func callbackEvent(topic string, e *delivery) (map[string]any, error) {
+	kept := keptEvent(topic, &e.Event)
 	event, err := kept.dict()
 	if err != nil {
 		return nil, err
@@ -231,6 +261,9 @@ func callbackEvent(topic string, e *fsm.Event) (map[string]any, error) {
 	}
 	if e.Key != "" {
 		event["key"] = e.Key
+	}
+	if e.lost > 0 {
+		event["lost"] = e.lost
 	}
 	return event, nil
 }
@@ -260,18 +293,26 @@ func (c *courier) settle(ctx context.Context) {
 		for len(c.handled) > 0 {
 			numbers = append(numbers, <-c.handled)
 		}
-		for {
-			err := c.acknowledge(ctx, c.id, rangesOf(numbers))
-			if err == nil || isRefused(err) {
-				break
-			}
-			if !patience.Pause(ctx, callbackRetry) {
-				// Another node leads by now, perhaps. It need not deliver them again.
-				last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastAck)
-				_ = c.acknowledge(last, c.id, rangesOf(numbers))
-				cancel()
-				break
-			}
+		c.commit(ctx, numbers)
+	}
+}
+
+// commit acknowledges events, and retries until that is done or ctx ends.
+func (c *courier) commit(ctx context.Context, numbers []uint64) {
+	for {
+		if t, _ := c.cluster.LocalView().Topic(c.id.topic); t.Created != c.topic {
+			return // the offsets are those of a topic that is gone
+		}
+		err := c.acknowledge(ctx, c.id, rangesOf(numbers))
+		if err == nil || isRefused(err) {
+			return
+		}
+		if !patience.Pause(ctx, callbackRetry) {
+			// Another node leads by now, perhaps. It need not deliver them again.
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastAck)
+			defer cancel()
+			_ = c.acknowledge(last, c.id, rangesOf(numbers))
+			return
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package events
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -9,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -25,6 +25,7 @@ const (
 	maxAckWait     = 24 * time.Hour
 	defaultAckWait = 30 * time.Second
 	maxTries       = 1_000_000
+	buryPause      = 10 * time.Second // between two attempts to write to a dead-letter topic
 )
 
 // cursors are the durable subscriptions that this node serves while it leads. Which subscriber has
@@ -32,6 +33,7 @@ const (
 // next leader hands out nothing that was.
 type cursors struct {
 	*durable
+	problems atomic.Pointer[[]Problem] // result of the latest check; nil while this node does not lead
 
 	mu      sync.Mutex
 	all     map[cursorID]*cursor
@@ -50,15 +52,19 @@ type cursor struct {
 	mu       sync.Mutex // guards what follows
 	handouts handouts
 	freed    chan struct{} // closed and replaced when an event can be had before its time is over
+	idle     int           // subscribers that wait for events
+	health   health
 }
 
 // member is a subscriber of a durable subscription.
 type member struct {
 	*cursor
-	key     string        // in cursors.members
-	ackWait time.Duration // how long it may keep an event
-	grant   *grant
-	gone    bool // cursor.mu guards it
+	key      string        // in cursors.members
+	ackWait  time.Duration // how long it may keep an event
+	receipts bool          // it reports which events its program has received; clients of earlier releases do not
+	grant    *grant
+	gone     bool       // cursor.mu guards it
+	ahead    *readAhead // nil for a subscriber that takes events in batches
 }
 
 // Close lets others have what the subscriber has, and gives it nothing more. It is called when its
@@ -76,10 +82,10 @@ func (m *member) Close() error {
 }
 
 // join adds a subscriber to a subscription.
-func (c *cursor) join(ackWait time.Duration) (*member, error) {
+func (c *cursor) join(ackWait time.Duration, receipts bool) (*member, error) {
 	var random [16]byte
 	rand.Read(random[:])
-	m := &member{cursor: c, key: hex.EncodeToString(random[:]), ackWait: ackWait, grant: &grant{topics: []string{c.id.topic}}}
+	m := &member{cursor: c, key: hex.EncodeToString(random[:]), ackWait: ackWait, receipts: receipts, grant: &grant{topics: []string{c.id.topic}}}
 	c.cursors.mu.Lock()
 	defer c.cursors.mu.Unlock()
 	switch {
@@ -105,8 +111,7 @@ var errElsewhere = errors.New("events: this node does not lead")
 // follow forgets who has which event when this node does not lead any more, and has couriers call
 // the callbacks while it does.
 func (cs *cursors) follow(proxy core.ProxyOptions) {
-	callbacks := &couriers{cursors: cs, proxy: proxy}
-	defer callbacks.end()
+	callbacks := &couriers{cursors: cs, proxy: proxy, all: map[courierID]*courier{}}
 	defer cs.resign()
 	for looked, swept := (time.Time{}), (time.Time{}); ; {
 		period := leadPoll
@@ -120,11 +125,12 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 			cs.resign()
 		}
 		if time.Since(looked) > courierPoll-leadPoll/2 {
-			callbacks.look()
+			cs.check(callbacks.look())
 			looked = time.Now()
 		}
 		if time.Since(swept) >= sweepPoll {
 			cs.sweep()
+			cs.sweepDocuments()
 			swept = time.Now()
 		}
 	}
@@ -136,6 +142,7 @@ func (cs *cursors) resign() {
 	if cs.reigns != nil {
 		close(cs.reigns)
 		cs.reigns, cs.all, cs.members = nil, nil, nil
+		cs.problems.Store(nil)
 	}
 }
 
@@ -170,6 +177,21 @@ func (cs *cursors) of(id cursorID) (*cursor, error) {
 	return c, nil
 }
 
+// learnLocked takes over a view of the state, and counts the losses that it shows; false if the
+// subscription is gone.
+func (c *cursor) learnLocked(v *fsm.View) bool {
+	created, lost := c.handouts.cursor.Created, c.handouts.lost
+	known := c.handouts.learn(v, c.id.topic, c.id.name)
+	if c.handouts.cursor.Created != created {
+		c.health, lost = health{}, 0
+	}
+	if n := c.handouts.lost - lost; n > 0 {
+		c.counters.lost.Add(n)
+		c.health.noteLoss(n, time.Now())
+	}
+	return known
+}
+
 // resume lets a subscriber keep events that it had from another leader, as far as nobody else has
 // them.
 func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm.Range, error) {
@@ -179,13 +201,13 @@ func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.handouts.learn(view, c.id.topic, c.id.name)
+	c.learnLocked(view)
 	now := time.Now()
 	var kept []uint64
 	looked := 0
 	for _, r := range held {
 		for n := max(r.First, c.handouts.next()); n <= min(r.Last, c.handouts.last) && looked < maxHandouts; n++ {
-			if looked++; c.handouts.claim(n, m, now, now.Add(m.ackWait)) > 0 {
+			if looked++; c.handouts.claim(n, m, now, now.Add(m.ackWait)) != nil {
 				kept = append(kept, n)
 			}
 		}
@@ -193,9 +215,16 @@ func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm
 	return rangesOf(kept), nil
 }
 
+// delivery is an event on its way to a subscriber.
+type delivery struct {
+	fsm.Event
+	lost    uint64 // events lost before it
+	confirm bool   // the subscriber sends the receipt before its program gets the event
+}
+
 // take hands up to most events, at least one, to a subscriber. If there are none it waits, and then
 // returns none.
-func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Duration) ([]fsm.Event, error) {
+func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Duration) ([]delivery, error) {
 	c.arrivals.expect(c.id.topic)
 	defer c.arrivals.leave(c.id.topic)
 	over := time.NewTimer(wait)
@@ -210,18 +239,29 @@ func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Durati
 		if err != nil || len(events) > 0 {
 			return events, err
 		}
+		c.addIdle(1)
+		done := false
 		select {
 		case <-more:
 		case <-again.freed:
 		case <-again.later:
 		case <-over.C:
-			return nil, nil
+			done = true
 		case <-c.reign:
-			return nil, errElsewhere
+			err = errElsewhere
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			err = ctx.Err()
+		}
+		if c.addIdle(-1); done || err != nil {
+			return nil, err
 		}
 	}
+}
+
+func (c *cursor) addIdle(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle += n
 }
 
 // occasion is when a subscriber should ask again.
@@ -231,11 +271,14 @@ type occasion struct {
 }
 
 // hand hands over what there is at the moment.
-func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (events []fsm.Event, again occasion, err error) {
+func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (events []delivery, again occasion, err error) {
 	c.mu.Lock()
-	known := c.handouts.learn(v, c.id.topic, c.id.name)
+	known := c.learnLocked(v) && (m.ahead == nil || m.ahead.subscription == c.handouts.cursor.Created)
 	from, later := c.handouts.available(time.Now())
 	size := c.handouts.bytes(most)
+	if m.ahead != nil {
+		size = c.handouts.bytes(courierEvents)
+	}
 	again.freed = c.freed
 	gone := m.gone
 	c.mu.Unlock()
@@ -250,7 +293,7 @@ func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (ev
 		}
 		return nil, again, nil
 	}
-	found, err := c.cluster.ReadEvents(ctx, c.id.topic, from, size)
+	found, err := m.read(ctx, from, size)
 	if err != nil {
 		return nil, again, unavailable(err)
 	}
@@ -266,33 +309,61 @@ func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (ev
 	return events, again, nil
 }
 
-// claim gives a subscriber those events that nobody else has. Dead are those that were tried too
-// often.
-func (c *cursor) claim(found []fsm.Event, m *member, most int) (events, dead []fsm.Event) {
+// readAhead is events that were read for a subscriber that takes one at a time. They are not handed
+// out yet, so other subscribers can have them.
+type readAhead struct {
+	subscription uint64 // [fsm.Cursor].Created
+	events       []fsm.Event
+}
+
+// read returns about size bytes of events, from an offset on.
+func (m *member) read(ctx context.Context, from uint64, size int) ([]fsm.Event, error) {
+	if a := m.ahead; a != nil && len(a.events) > 0 {
+		if first := a.events[0].Number; from >= first && from-first < uint64(len(a.events)) {
+			return a.events[from-first:], nil
+		}
+	}
+	found, err := m.cluster.ReadEvents(ctx, m.id.topic, from, size)
+	if m.ahead != nil {
+		m.ahead.events = found
+	}
+	if ctx.Err() == nil {
+		m.cursor.mu.Lock()
+		defer m.cursor.mu.Unlock()
+		m.health.read.note(err)
+	}
+	return found, err
+}
+
+// claim gives a subscriber those events that nobody else has. Dead are those that have used up
+// their attempts.
+func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []fsm.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
-	tries := c.handouts.cursor.Tries
+	h, now := &c.handouts, time.Now()
+	limit := h.cursor.Tries
 	for _, e := range found {
 		if len(events) == most || m.gone {
 			break
 		}
-		switch try := c.handouts.claim(e.Number, m, now, now.Add(m.ackWait)); {
-		case try == 0:
-		case tries > 0 && try > tries:
+		switch x := h.claim(e.Number, m, now, now.Add(m.ackWait)); {
+		case x == nil:
+		case limit > 0 && x.tries >= limit:
+			x.free(now.Add(buryPause))
 			dead = append(dead, e)
 		default:
-			if try > 1 {
+			if x.received {
 				c.counters.redelivered.Add(1)
 			}
-			events = append(events, e)
+			x.received, x.lost, h.unreported = false, x.lost+h.unreported, 0
+			events = append(events, delivery{Event: e, lost: x.lost, confirm: limit > 0 && x.orphaned})
 		}
 	}
 	return events, dead
 }
 
 // bury moves an event that nobody could handle to the topic that the subscription has for them. If
-// that fails, it is tried again when the event's time is over.
+// that fails, it is tried again after buryPause.
 func (c *cursor) bury(ctx context.Context, e *fsm.Event) {
 	c.mu.Lock()
 	x := c.handouts.cursor
@@ -307,30 +378,53 @@ func (c *cursor) bury(ctx context.Context, e *fsm.Event) {
 		c.counters.dead.Add(1)
 	}
 	c.log.Warn("events: nobody could handle an event", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "moved to", x.Dead, "error", err)
-}
-
-// extend lets a subscriber have events for as long again.
-func (c *cursor) extend(m *member, ranges []fsm.Range) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.handouts.extend(ranges, m, time.Now().Add(m.ackWait))
+	c.health.bury.note(err)
 }
 
-// retry lets a subscriber that failed with an event, or another one, have it again after a pause,
-// which grows with each try.
-func (c *cursor) retry(m *member, number uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	place, ok := c.handouts.find(number)
-	if !ok || c.handouts.out[place].to != m {
-		return
+// receive notes that the subscriber's program has received events.
+func (m *member) receive(ranges ...fsm.Range) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.handouts.heldBy(m, ranges...) {
+		x.receive()
 	}
-	x := &c.handouts.out[place]
-	x.to, x.until = nil, time.Now()
-	if most := c.handouts.cursor.Tries; most == 0 || x.tries < most {
-		x.until = x.until.Add(min(firstPause<<min(x.tries-1, 20), lastPause))
+}
+
+// reconcile is [handouts.reconcile]. It reports whether another subscriber waits for events.
+func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	if m.handouts.reconcile(m, buffered, time.Now()) {
+		m.wakeLocked()
 	}
-	c.wakeLocked()
+	return m.idle > 0
+}
+
+// retry counts a failed attempt. Any subscriber can have the event again after a pause, which grows
+// with each attempt.
+func (m *member) retry(number uint64) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.handouts.heldBy(m, fsm.Range{First: number, Last: number}) {
+		x.receive()
+		x.free(time.Now())
+		if most := m.handouts.cursor.Tries; most == 0 || x.tries < most {
+			x.until = x.until.Add(min(firstPause<<min(x.tries-1, 20), lastPause))
+		}
+	}
+	m.wakeLocked()
+}
+
+// giveBack frees an event that did not reach the subscriber's program, which is no attempt.
+func (m *member) giveBack(number uint64) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.handouts.heldBy(m, fsm.Range{First: number, Last: number}) {
+		x.free(time.Now())
+	}
+	m.wakeLocked()
 }
 
 func (c *cursor) wakeLocked() {
@@ -353,79 +447,9 @@ func (cs *cursors) acknowledge(ctx context.Context, id cursorID, ranges []fsm.Ra
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	wasFull := c.handouts.isFull()
-	c.handouts.learn(c.cluster.LocalView(), id.topic, id.name)
+	c.learnLocked(c.cluster.LocalView())
 	if wasFull {
 		c.wakeLocked()
 	}
 	return nil
 }
-
-// deliverySettings are what a subscriber wants of a durable subscription.
-type deliverySettings struct {
-	from  uint64 // the first event of a new one; 0 means the next that comes
-	again bool   // the subscription was there before: do not make it anew if it was removed
-	fsm.Delivery
-}
-
-// ensure makes a durable subscription, or changes it. Zero values leave what it has.
-func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySettings) error {
-	view, err := cs.cluster.View(ctx)
-	if err != nil {
-		return unavailable(err)
-	}
-	t, ok := view.Topic(id.topic)
-	if !ok {
-		return refusal(id.topic, fsm.Result{Code: fsm.UnknownTopic})
-	}
-	old, known := t.Cursor(id.name)
-	if !known && want.again {
-		return refusal(id.topic, fsm.Result{Code: fsm.UnknownCursor})
-	}
-	if known && (old.Callback == "") != (want.Callback == "") {
-		return python.ValueError.New("subscription %s of topic %s: it has a callback, or its subscribers ask for events, and cannot have both", quoted(id.name), quoted(id.topic))
-	}
-	d := want.Delivery
-	d.Tries, d.Dead = cmp.Or(d.Tries, old.Tries), cmp.Or(d.Dead, old.Dead)
-	if d.Tries > 0 {
-		d.Dead = foldTopic(cmp.Or(d.Dead, deadTopic(id)))
-		if err := CheckTopic(d.Dead); err != nil {
-			return python.ValueError.New("topic for dead events: %v", err)
-		}
-		_, exists := view.Topic(d.Dead)
-		if err := cs.permitDead(ctx, id, d.Dead, exists || d.Dead == old.Dead); err != nil {
-			return err
-		}
-		if !exists {
-			if err := cs.create(ctx, d.Dead, fsm.Limits{}, ""); err != nil {
-				return err
-			}
-		}
-	}
-	by := "" // those who ask for events have to show their rights each time
-	if d.Callback != "" {
-		by = cs.rights.Who(ctx)
-	}
-	if known && d == old.Delivery && by == old.By {
-		return nil
-	}
-	_, err = cs.run(ctx, fsm.Command{Kind: fsm.KindPutCursor, Actor: by, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Next: want.from, Delivery: d}})
-	return err
-}
-
-// permitDead returns nil if the caller may have the events go to a topic that nobody could handle.
-// That of the subscription itself needs no right.
-func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exists bool) error {
-	if dead == foldTopic(deadTopic(id)) {
-		return nil
-	}
-	if !exists {
-		if err := cs.rights.Check(ctx, registerAction, dead); err != nil {
-			return err
-		}
-	}
-	return cs.rights.Check(ctx, publishAction, dead)
-}
-
-// deadTopic is where the events go that no subscriber could handle, unless the subscription says
-// otherwise.
-func deadTopic(id cursorID) string { return "dead." + id.topic + "." + id.name }

@@ -28,10 +28,12 @@ func (cs *cursors) methods() []expose.Method {
 		return expose.Param{Name: name, Optional: true, Default: value}
 	}
 	return []expose.Method{
-		{Name: "subscribe_durable", Params: append(params("topic", "name", "subscriber"), optional("start", "new"), optional("tries", int64(0)), optional("dead", "")),
+		{Name: "subscribe_durable", Params: append(params("topic", "name", "subscriber"), optional("start", "new"), optional("tries", int64(0)), optional("dead", ""), optional("timeout", nil)),
 			Contract: expose.Idempotent, Func: cs.callSubscribe},
 		{Name: "open_subscription", Params: params("topic", "name", "options", "held"), Func: cs.callOpen},
-		{Name: "next_events", Params: params("subscriber", "most", "kept", "wait"), Direct: cs.callNext},
+		{Name: "next_events", Params: append(params("subscriber", "most", "kept", "wait"), optional("received", []byte{})), Direct: cs.callNext},
+		{Name: "confirm_receipt", Params: params("subscriber", "received"), Contract: expose.Idempotent, Func: cs.callReceipt},
+		{Name: "subscription_problems", Contract: expose.ReadOnly, Func: cs.callProblems},
 		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
 		{Name: "ack_events", Params: params("topic", "name", "events"), Contract: expose.Idempotent, Func: cs.callAck},
 		{Name: "remove_subscription", Params: params("topic", "name"), Contract: expose.Idempotent, Func: cs.callRemove},
@@ -54,8 +56,8 @@ func (cs *cursors) idFor(ctx context.Context, topic, name any) (id cursorID, err
 	return id, nil
 }
 
-// callSubscribe has the events of a topic delivered to a callback, under a name. Start says where a
-// new subscription begins: "new", "first", "last" or the number of an event.
+// callSubscribe adds a callback to the subscription with that name. Start says where a new
+// subscription begins: "new", "first", "last" or an offset.
 func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	id, err := cs.idFor(ctx, args[0], args[1])
 	if err != nil {
@@ -72,12 +74,23 @@ func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	var timeout *time.Duration // nil leaves what the subscription has
+	if args[6] != nil {
+		d, err := secondsOf("timeout", args[6])
+		if err != nil {
+			return nil, err
+		}
+		timeout = &d
+	}
 	want.Callback, want.Serializer = sub.URI, sub.Serializer
 	if !cs.isRunning() {
 		return nil, errNotRunning()
 	}
 	switch start := args[3].(type) {
 	case int64:
+		if start < 0 {
+			return nil, python.ValueError.New("start: got %d, want new, first, last or an offset from 1", start)
+		}
 		want.from = uint64(max(start, 1))
 	case string:
 		t, _ := cs.cluster.LocalView().Topic(id.topic)
@@ -89,7 +102,10 @@ func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	default:
 		return nil, python.TypeError.New("start: want new, first, last or a number")
 	}
-	return nil, cs.ensure(ctx, id, want)
+	if err := cs.ensure(ctx, id, want); err != nil {
+		return nil, err
+	}
+	return nil, cs.addConsumer(ctx, id, sub, timeout)
 }
 
 // callOpen makes the caller a subscriber until its connection ends. Held are events that it has
@@ -130,7 +146,8 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if key, _ := options["left"].(string); key != "" {
 		cs.leave(ctx, key) // or else it would still have the events
 	}
-	m, err := c.join(ackWait)
+	receipts, _ := options["receipts"].(bool)
+	m, err := c.join(ackWait, receipts)
 	if err != nil {
 		if errors.Is(err, errElsewhere) {
 			return elsewhere, nil
@@ -144,7 +161,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	return map[string]any{"key": m.key, "held": appendRanges(nil, kept)}, nil
+	return map[string]any{"key": m.key, "held": appendRanges(nil, kept), "receipts": receipts}, nil
 }
 
 // settingsOf reads what a subscriber wants.
@@ -168,14 +185,19 @@ func settingsOf(options map[string]any) (want deliverySettings, ackWait time.Dur
 }
 
 // callNext returns events for a subscriber, after its status. Kept are ranges of events that it
-// has, and has not begun with.
+// has prefetched, and received those that its program has got since the last call.
 func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	key, most, encoded, seconds := args.String(), args.Int(), args.Bytes(), args.Float64()
+	var receipts []byte
+	if args.More() {
+		receipts = args.Bytes()
+	}
 	if err := args.Err(); err != nil {
 		return err
 	}
 	kept, err := parseRanges(encoded)
-	if err != nil {
+	received, err2 := parseRanges(receipts)
+	if err := errors.Join(err, err2); err != nil {
 		return valueError(err)
 	}
 	wait, err := secondsOf("wait", seconds)
@@ -187,8 +209,9 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 		result.Bytes([]byte{byte(nextGone)})
 		return nil
 	}
-	m.extend(m, kept)
-	var events []fsm.Event
+	m.receive(received...)
+	contended := m.reconcile(kept)
+	var events []delivery
 	if most > 0 {
 		events, err = m.take(ctx, m, min(most, maxNext), min(wait, maxReadWait))
 	}
@@ -202,8 +225,62 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 	if err != nil {
 		return err
 	}
-	result.Bytes(appendKept([]byte{byte(nextOpen)}, events))
+	answer := []byte{byte(nextOpen)}
+	if m.receipts {
+		answer = appendNotes(answer, contended, events)
+	}
+	plain := make([]fsm.Event, len(events))
+	for i := range events {
+		plain[i] = events[i].Event
+	}
+	result.Bytes(appendKept(answer, plain))
 	return nil
+}
+
+// appendNotes encodes what precedes the events in an answer to a subscriber that sends receipts:
+//
+//	1 byte   1 if another subscriber waits for events
+//	uvarint  count of notes, each of them: uvarint offset, uvarint lost, 1 byte confirm
+func appendNotes(b []byte, contended bool, events []delivery) []byte {
+	var notes []byte
+	count := uint64(0)
+	for i := range events {
+		if e := &events[i]; e.lost > 0 || e.confirm {
+			notes = append(binary.AppendUvarint(binary.AppendUvarint(notes, e.Number), e.lost), boolByte(e.confirm))
+			count++
+		}
+	}
+	return append(binary.AppendUvarint(append(b, boolByte(contended)), count), notes...)
+}
+
+// note is what a subscriber learns of a [delivery] besides the event.
+type note struct {
+	lost    uint64
+	confirm bool
+}
+
+// parseNotes reads what appendNotes wrote. The notes are by offset.
+func parseNotes(r *reader) (contended bool, notes map[uint64]note) {
+	contended, notes = r.byte() == 1, map[uint64]note{}
+	for n := r.uint(); n > 0 && r.err == nil; n-- {
+		offset := r.uint()
+		notes[offset] = note{lost: r.uint(), confirm: r.byte() == 1}
+	}
+	return contended, notes
+}
+
+// callReceipt takes receipts that cannot wait for the subscriber's next poll.
+func (cs *cursors) callReceipt(_ context.Context, args []any) (any, error) {
+	key, _ := args[0].(string)
+	encoded, _ := args[1].([]byte)
+	received, err := parseRanges(encoded)
+	if err != nil {
+		return nil, valueError(err)
+	}
+	if m := cs.member(key); m != nil {
+		m.receive(received...)
+	}
+	return nil, nil
 }
 
 // callLeave ends a subscriber before its connection has ended.
@@ -243,6 +320,13 @@ func (cs *cursors) callAck(ctx context.Context, args []any) (any, error) {
 	}
 	if !cs.isRunning() {
 		return nil, errNotRunning()
+	}
+	var last uint64
+	for _, r := range ranges {
+		last = max(last, r.Last)
+	}
+	if err := cs.checkBounds(ctx, id.topic, last, false); err != nil {
+		return nil, err
 	}
 	return nil, cs.acknowledge(ctx, id, ranges)
 }

@@ -181,6 +181,7 @@ const (
 	numberAttribute = "number"
 
 	otherCluster = -1 // a code for [ErrOtherCluster], which no command gets
+	outOfRange   = -2 // the same for [ErrOffsetOutOfRange]
 )
 
 // checkCluster refuses a reader that knows events of another cluster, whose id it gives.  It may be

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -102,6 +103,9 @@ func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := d.checkBounds(ctx, topic, before, true); err != nil {
+		return nil, err
+	}
 	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topic, Number: before})
 	return r.Count, err
 }
@@ -126,7 +130,8 @@ func (d *durable) callStatus(ctx context.Context, args []any) (any, error) {
 	subscriptions := []any{}
 	for c := range t.Cursors() {
 		pending, _ := t.Pending(&c)
-		subscriptions = append(subscriptions, map[string]any{"name": c.Name, "next": c.Next, "pending": pending, "callback": c.Callback, "tries": c.Tries, "dead": c.Dead})
+		subscriptions = append(subscriptions, map[string]any{"name": c.Name, "next": c.Next, "pending": pending, "callback": c.Callback, "tries": c.Tries, "dead": c.Dead,
+			"callbacks": len(consumersOf(view, &c)), "timeout": timeoutOf(view, &c).Seconds()})
 	}
 	return map[string]any{
 		"topic": t.Name, "keep": t.Limits.Age.Seconds(), "max_bytes": t.Limits.Bytes, "max_events": t.Limits.Events, "settings": t.Settings,
@@ -195,6 +200,9 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	}
 	if err := d.checkCluster(cluster); err != nil {
 		return err
+	}
+	if err := d.checkBounds(ctx, topic, from, true); err != nil {
+		return cmp.Or(d.checkCluster(cluster), err) // another cluster explains it
 	}
 	events, err := d.read(ctx, topic, from, int(min(maxBytes, answerBytes)), min(wait, maxReadWait))
 	if err == nil {

@@ -31,14 +31,16 @@ const (
 type DurableOptions struct {
 	// From is the number of the first event that a new subscription gets: 1 for all that the topic
 	// has. Zero means the next event that is published. One that is there goes on where it was.
+	// A higher offset than that of the next event is refused with [ErrOffsetOutOfRange].
 	From uint64
 	// AckWait is how long the program may take for an event. When it has not acknowledged the event
 	// by then, a subscriber gets it again. Zero means 30 s; at least 1 s.
 	AckWait time.Duration
 	// Pending is how many events that are not acknowledged this subscriber has at most, with those
-	// that Next will return. Zero means 1,000, which is the most.
+	// that Next will return. Zero means 1,000, which is the most. Within that bound the subscriber
+	// prefetches about what the program handles in 0.1 s.
 	Pending int
-	// Tries is how often subscribers get an event that nobody acknowledges. Then it is moved to the
+	// Tries is how often programs get an event from Next that nobody acknowledges. Then it is moved to the
 	// durable topic Dead. Zero leaves what the subscription has, which is no end at first.
 	Tries int
 	// Dead is made if there is no such topic. Empty means "dead.TOPIC.NAME".
@@ -58,11 +60,15 @@ type DurableSubscription struct {
 	roomy       chan struct{} // has a token when the program took or acknowledged events
 
 	mu       sync.Mutex // guards what follows
-	buffer   []Event    // for Next
-	held     map[uint64]time.Time
+	conn     *subscribed
+	buffer   []Event              // for Next
+	held     map[uint64]time.Time // deadlines of unacknowledged events; zero for those in buffer
+	received []uint64             // events from Next for which the node has no receipt yet
+	confirm  map[uint64]bool      // events in buffer whose receipt precedes their return from Next
+	prefetch prefetch
 	acked    map[uint64]bool // since the question under way was asked
 	more     chan struct{}   // closed and replaced when there is something for Next
-	waiting  int             // calls of Next under way
+	waiting  int             // calls of Next that wait
 	active   time.Time       // when the program last called Next or Ack
 	arrived  time.Time       // when the last events came
 	terminal error           // why the subscription has ended
@@ -92,11 +98,15 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
 	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, roomy: make(chan struct{}, 1), acks: make(chan struct{}, 1),
-		held: map[uint64]time.Time{}, more: make(chan struct{}), active: time.Now(), arrived: time.Now()}
+		held: map[uint64]time.Time{}, confirm: map[uint64]bool{}, more: make(chan struct{}), active: time.Now(), arrived: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	ctx, cancel := c.until(ctx, openLimit)
 	defer cancel()
-	conn, err := s.open(ctx, python.URI{}, "")
+	var conn *subscribed
+	err := c.checkOffset(ctx, topic, o.From, name)
+	if err == nil {
+		conn, err = s.open(ctx, python.URI{}, "")
+	}
 	if err != nil {
 		s.cancel(err)
 		return nil, err
@@ -111,8 +121,9 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 
 // subscribed is a subscriber as a node knows it.
 type subscribed struct {
-	proxy *sharedProxy
-	key   string
+	proxy    *sharedProxy
+	key      string
+	receipts bool // the node takes receipts; those of earlier releases do not
 }
 
 // Unsubscribe removes a durable subscription, and reports whether there was one.
@@ -130,7 +141,7 @@ func (s *DurableSubscription) touch() time.Duration { return min(s.opts.AckWait/
 // there.
 func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*subscribed, error) {
 	again := key != ""
-	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.touch()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key}
+	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.touch()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
 	var leader python.URI
 	for wait := backoff(0); ; {
 		node := leader
@@ -171,13 +182,14 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	var answer struct {
 		Leader, Key string
 		Held        []byte
+		Receipts    bool
 	}
 	held := s.numbers()
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, appendRanges(nil, rangesOf(held)))
 	if err == nil && answer.Key != "" {
 		kept, err := parseRanges(answer.Held)
-		conn.key = answer.Key
-		s.keep(kept)
+		conn.key, conn.receipts = answer.Key, answer.Receipts
+		s.keep(conn, kept)
 		return conn, leader, err
 	}
 	s.c.shared.release(conn.proxy)
@@ -194,22 +206,32 @@ func (s *DurableSubscription) numbers() []uint64 {
 	return slices.Collect(maps.Keys(s.held))
 }
 
-// keep drops what another subscriber has by now, or has acknowledged.
-func (s *DurableSubscription) keep(ranges []fsm.Range) {
+// keep goes on at a node. It drops what another subscriber has by now, or has acknowledged.
+func (s *DurableSubscription) keep(conn *subscribed, ranges []fsm.Range) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	gone := func(n uint64) bool { return !(&fsm.Cursor{Acked: ranges}).IsAcked(n) }
+	gone := func(n uint64) bool { return !inRanges(ranges, n) }
 	maps.DeleteFunc(s.held, func(n uint64, _ time.Time) bool { return gone(n) })
 	s.buffer = slices.DeleteFunc(s.buffer, func(e Event) bool { return gone(e.Number) })
+	s.conn, s.received = conn, nil
+	for n, until := range s.held {
+		if !until.IsZero() {
+			s.received = append(s.received, n)
+		}
+	}
 }
 
 // read asks for events until the subscription ends, at whichever node leads.
 func (s *DurableSubscription) read(conn *subscribed) {
-	for {
-		err := s.follow(conn)
+	for wait := backoff(0); ; {
+		err := s.follow(conn, &wait)
 		if err != nil || s.ctx.Err() != nil {
 			// Whoever subscribes next is to get first what was left here.
 			ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
+			s.mu.Lock()
+			received := rangesOf(s.received)
+			s.mu.Unlock()
+			conn.sendReceipts(ctx, received)
 			_ = conn.proxy.Call(ctx, "leave_subscription", nil, conn.key)
 			cancel()
 		}
@@ -222,110 +244,6 @@ func (s *DurableSubscription) read(conn *subscribed) {
 			return
 		}
 	}
-}
-
-// follow gets events from a node until that does not lead any more. The error ends the
-// subscription.
-func (s *DurableSubscription) follow(conn *subscribed) error {
-	for {
-		most, waiting := s.room()
-		if s.ctx.Err() != nil {
-			return core.ErrClosed
-		}
-		events, open, err := s.ask(conn, most, waiting)
-		if isFinal(err, true) {
-			return err
-		}
-		if err != nil || !open {
-			return nil
-		}
-		s.add(events)
-	}
-}
-
-// room returns how many events there is room for, and those that wait in the buffer. It waits until
-// there is much room, or until a node has to hear of the others.
-func (s *DurableSubscription) room() (most int, waiting []fsm.Range) {
-	timer := time.NewTimer(s.touch())
-	defer timer.Stop()
-	for over := false; ; {
-		s.mu.Lock()
-		now := time.Now()
-		if s.waiting == 0 && now.Sub(s.active) > s.opts.AckWait {
-			s.buffer = nil
-			clear(s.held)
-			s.mu.Unlock()
-			select {
-			case <-s.roomy:
-				continue
-			case <-s.ctx.Done():
-				return 0, nil
-			}
-		}
-		maps.DeleteFunc(s.held, func(_ uint64, until time.Time) bool { return !until.IsZero() && now.After(until) })
-		most = s.opts.Pending - len(s.held)
-		if over || len(s.buffer) == 0 && most > 0 || most > s.opts.Pending/2 {
-			var numbers []uint64
-			for _, e := range s.buffer {
-				numbers = append(numbers, e.Number)
-			}
-			s.acked = nil
-			s.mu.Unlock()
-			return most, rangesOf(numbers)
-		}
-		s.mu.Unlock()
-		select {
-		case <-s.roomy:
-		case <-timer.C:
-			over = true
-		case <-s.ctx.Done():
-			return 0, nil
-		}
-	}
-}
-
-// patience is how long a node may keep the next question.
-func (s *DurableSubscription) patience() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return min(max(time.Since(s.arrived), minAskWait), s.touch())
-}
-
-// ask asks a node for events. Open is false if it does not lead.
-func (s *DurableSubscription) ask(conn *subscribed, most int, waiting []fsm.Range) (events []Event, open bool, err error) {
-	wait := s.patience()
-	ctx, cancel := context.WithTimeout(s.ctx, wait+readTimeout)
-	defer cancel()
-	call := core.NewInvocation("next_events")
-	defer call.Free()
-	call.Args.String(conn.key)
-	call.Args.Int(most)
-	call.Args.Bytes(appendRanges(nil, waiting))
-	call.Args.Float64(wait.Seconds())
-	if err := conn.proxy.Invoke(ctx, call); err != nil {
-		return nil, false, meaningOf(s.topic, err)
-	}
-	answer := call.Result.Bytes()
-	if err := call.Result.Err(); err != nil || len(answer) == 0 || nextStatus(answer[0]) != nextOpen {
-		return nil, false, err
-	}
-	events, err = parseEvents(s.topic, answer[1:])
-	return events, true, err
-}
-
-// add gives events to Next, but for those that were acknowledged while they were on their way.
-func (s *DurableSubscription) add(events []Event) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	events = slices.DeleteFunc(events, func(e Event) bool { return s.acked[e.Number] })
-	if len(events) == 0 {
-		return
-	}
-	for _, e := range events {
-		s.held[e.Number] = time.Time{}
-	}
-	s.buffer, s.arrived = append(s.buffer, events...), time.Now()
-	s.wakeLocked()
 }
 
 func (s *DurableSubscription) wakeLocked() {
@@ -346,43 +264,63 @@ func (s *DurableSubscription) end(err error) {
 // Next returns the next event. The program has AckWait to acknowledge it. The error is the cause of
 // ctx when that has ended, [core.ErrClosed] after Close, or wraps [ErrUnknownTopic] or
 // [ErrUnknownSubscription] if these were removed. While no node leads, Next waits.
+// A loss of events is no error: see [Event].Lost.
 func (s *DurableSubscription) Next(ctx context.Context) (Event, error) {
-	s.enter(1)
-	defer s.enter(-1)
 	for {
-		s.mu.Lock()
-		more, err := s.more, s.terminal
-		if s.ctx.Err() != nil {
-			err = core.ErrClosed
-		}
-		if err == nil && len(s.buffer) > 0 {
-			e := s.buffer[0]
-			s.buffer[0] = Event{}
-			s.buffer = s.buffer[1:]
-			s.held[e.Number] = time.Now().Add(s.opts.AckWait)
-			s.mu.Unlock()
-			return e, nil
-		}
-		s.mu.Unlock()
-		if err != nil {
-			return Event{}, err
+		e, more, err := s.pop()
+		if more == nil {
+			return e, err
 		}
 		select {
 		case <-more:
 		case <-s.ctx.Done():
 		case <-ctx.Done():
-			return Event{}, context.Cause(ctx)
+			err = context.Cause(ctx)
+		}
+		s.mu.Lock()
+		s.waiting--
+		s.active = time.Now()
+		s.mu.Unlock()
+		if err != nil {
+			return Event{}, err
 		}
 	}
 }
 
-// enter notes that the program calls Next, or returns from it.
-func (s *DurableSubscription) enter(by int) {
+// pop takes an event from the buffer. If there is none it counts the caller as waiting, and returns
+// what to wait for.
+func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
+	defer s.signalRoom()
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.waiting += by
-	s.active = time.Now()
-	s.signalRoom()
+	s.active, err = time.Now(), s.terminal
+	if s.ctx.Err() != nil {
+		err = core.ErrClosed
+	}
+	if err != nil || len(s.buffer) == 0 {
+		defer s.mu.Unlock()
+		if err != nil {
+			return e, nil, err
+		}
+		s.waiting++
+		s.prefetch.want(time.Since(s.arrived))
+		return e, s.more, nil
+	}
+	e, s.buffer[0] = s.buffer[0], Event{}
+	s.buffer = s.buffer[1:]
+	s.held[e.Number] = s.active.Add(s.opts.AckWait)
+	s.received = append(s.received, e.Number)
+	conn, confirm := s.conn, s.confirm[e.Number]
+	delete(s.confirm, e.Number)
+	s.mu.Unlock()
+	if confirm {
+		ctx, cancel := context.WithTimeout(s.ctx, leaderSilence)
+		defer cancel()
+		conn.sendReceipts(ctx, []fsm.Range{{First: e.Number, Last: e.Number}})
+	}
+	if e.Lost > 0 {
+		s.c.opts.Logger.Warn("events: topic dropped events before they were handled", "topic", s.topic, "subscription", s.name, "lost", e.Lost)
+	}
+	return e, nil, nil
 }
 
 // All returns the events until ctx ends, or the subscription; the last error is yielded if it is

@@ -136,15 +136,18 @@ func TestAckWait(t *testing.T) {
 		defer a.Close()
 		appendSome(t, c, 5)
 		_, events := take(t, a, 1)
-		synctest.Wait() // the client of a has the other events, too
-		b := mustSubscribeDurable(t, c, "group", DurableOptions{AckWait: 10 * time.Second})
-		for range 4 {
-			wantQuiet(t, b, 8*time.Second)
+		if err := a.Ack(t.Context(), events...); err != nil {
+			t.Fatal(err)
+		}
+		_, events = take(t, a, 1) // the client of a prefetches the other events, too
+		for range 3 {
+			time.Sleep(8 * time.Second)
 			if err := a.Ack(t.Context(), events...); err != nil {
 				t.Fatal(err)
 			}
 			_, events = take(t, a, 1)
 		}
+		b := mustSubscribeDurable(t, c, "group", DurableOptions{AckWait: 10 * time.Second})
 		wantQuiet(t, b, 9*time.Second)
 		if got, _ := take(t, b, 1); got[0] != 5 {
 			t.Errorf("got event %d, want 5, which was not acknowledged", got[0])
@@ -165,8 +168,7 @@ func TestStalledSubscriber(t *testing.T) {
 		a := mustSubscribeDurable(t, c, "group", DurableOptions{AckWait: 10 * time.Second})
 		defer a.Close()
 		appendSome(t, c, 3)
-		take(t, a, 1)
-		synctest.Wait() // the client of a has the other events, too
+		take(t, a, 2) // the client of a prefetches the third
 		b := mustSubscribeDurable(t, c, "group", DurableOptions{AckWait: 10 * time.Second})
 		numbers, events := take(t, b, 3)
 		if slices.Sort(numbers); !slices.Equal(numbers, []uint64{1, 2, 3}) {

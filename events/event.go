@@ -50,6 +50,10 @@ func (id publisherID) isOwn() bool {
 
 // Event is what a subscriber gets.
 type Event struct {
+	// The size is a multiple of 16 bytes, the steps in which the compiler copies an event. If the
+	// last step overlaps the one before it, the next copy has to wait for both, which costs a client
+	// a twentieth of a delivery.
+
 	// Topic is the one that it was published to, as the publisher wrote it.
 	Topic string
 	// Time is when the node got it from its publisher, by that node's clock; events of one call
@@ -59,15 +63,14 @@ type Event struct {
 	// durable subscription. Numbers count the events of a topic from 1.
 	Number  uint64
 	ID, Key string
+	// Lost is how many events the topic dropped, by retention or a purge, before the durable
+	// subscription had handled them. The next event that it delivers to any subscriber has the count.
+	Lost uint64
 
 	publisher  publisherID
 	sequence   uint64 // of the publisher's events
 	serializer uint8
 	payload    []byte // the message, encoded; shared with other events, never changed
-	// The compiler copies an event in steps of 16 bytes. If the last step overlaps the one before
-	// it, the next copy has to wait for both. That was a twentieth of what a delivery costs a
-	// client.
-	_ [8]byte
 }
 
 // Decode stores the message in out, as [python.Convert] does. Bytes go into the memory that a

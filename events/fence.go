@@ -23,14 +23,14 @@ const (
 // fence lets a node call a callback only while it is sure to be the one to do so.
 type fence struct {
 	until atomic.Pointer[time.Time] // the lease; nil if there was none yet
-	up    atomic.Bool               // nothing may be written without the lease
+	up    atomic.Int32              // calls under way; while there is one, nothing may be written without the lease
 }
 
 // call calls a callback, whose proxy has connections of fenced. The lease has to last until the
 // call is written.
 func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, args ...any) error {
-	f.up.Store(true)
-	defer f.up.Store(false)
+	f.up.Add(1)
+	defer f.up.Add(-1)
 	return callback.Call(ctx, method, nil, args...)
 }
 
@@ -78,7 +78,7 @@ var errFenced = errors.New("events: the node may not be the callback's any more"
 
 // Write looks as late as possible; what is left is the time between two instructions.
 func (c *fencedConn) Write(b []byte) (int, error) {
-	if c.fence.up.Load() && !c.fence.leased() {
+	if c.fence.up.Load() > 0 && !c.fence.leased() {
 		return 0, errFenced
 	}
 	return c.Conn.Write(b)

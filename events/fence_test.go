@@ -22,7 +22,7 @@ func TestFencedConn(t *testing.T) {
 		return w.proxy.Call(t.Context(), "event", nil, map[string]any{"msg": n, "subject": "t", "time": 1.5})
 	}
 	w.lease(time.Now())
-	w.up.Store(true)
+	w.up.Store(1)
 	if err := call(1); err != nil {
 		t.Fatal(err)
 	}
@@ -33,11 +33,11 @@ func TestFencedConn(t *testing.T) {
 			t.Errorf("got %v, want that the call was not made", err)
 		}
 	}
-	w.up.Store(false)
+	w.up.Store(0)
 	if err := w.proxy.Ping(t.Context()); err != nil {
 		t.Errorf("ping without the lease: %v", err)
 	}
-	w.up.Store(true)
+	w.up.Store(1)
 	w.lease(time.Now())
 	if err := call(3); err != nil {
 		t.Fatal(err)

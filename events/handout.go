@@ -2,6 +2,8 @@ package events
 
 import (
 	"cmp"
+	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -10,8 +12,9 @@ import (
 
 // The bounds of what a durable subscription has under way.
 const (
-	maxHandouts = 10_000 // events that subscribers have
-	maxGaps     = 500    // ranges of acknowledged events behind the oldest that is not
+	// maxHandouts bounds the events that subscribers have, or that wait for another attempt. Each gap
+	// in [fsm.Cursor].Acked has one of them, so it bounds the replicated state as well.
+	maxHandouts = 10_000
 	minRead     = 4 << 10
 )
 
@@ -24,37 +27,105 @@ type handouts struct {
 	average     uint64 // bytes of one of them
 	cursor      fsm.Cursor
 	out         []handout // in the order of their numbers
+	lost        uint64    // events that the topic dropped before they were handled
+	unreported  uint64    // part of lost that no handout carries yet
 }
 
-// handout is an event that a subscriber has, or that waits for another try.
+// handout is an event that a subscriber has, or that waits for another attempt. A subscriber may
+// only have prefetched it: a delivery counts as an attempt when the program has received it.
 type handout struct {
-	number uint64
-	until  time.Time // when others may have it
-	to     *member   // nil while it waits
-	tries  int       // with the present one
+	number   uint64
+	since    time.Time // start of the latest delivery
+	until    time.Time // when others may have it
+	to       *member   // nil while it waits
+	tries    int       // deliveries that a program received
+	received bool      // the latest delivery needs no counting any more
+	// orphaned says that a subscriber vanished without a receipt for the event. The event may have
+	// crashed it, so later subscribers send the receipt before their program gets the event.
+	orphaned bool
+	lost     uint64 // events lost before this one; each delivery reports them
 }
+
+// receive counts the latest delivery as an attempt, once.
+func (x *handout) receive() {
+	if !x.received {
+		x.received = true
+		x.tries++
+	}
+}
+
+// free lets any subscriber have the event from a time on.
+func (x *handout) free(at time.Time) { x.to, x.until = nil, at }
 
 // learn takes over a view of the state; false if the subscription is gone. An older view than
 // before changes nothing.
 func (h *handouts) learn(v *fsm.View, topic, name string) bool {
-	if v.Revision() < h.revision {
-		return h.cursor.Name != ""
+	if v.Revision() > h.revision {
+		t, _ := v.Topic(topic)
+		x, _ := t.Cursor(name)
+		h.update(&t, &x)
+		h.revision = v.Revision()
 	}
-	t, _ := v.Topic(topic)
-	x, ok := t.Cursor(name)
-	if x.Created != h.cursor.Created {
-		h.out = nil // it is another one of that name
+	h.settleDropped(time.Now())
+	return h.cursor.Name != ""
+}
+
+func (h *handouts) update(t *fsm.Topic, x *fsm.Cursor) {
+	if x.Created != h.cursor.Created { // it is another one of that name
+		*h = handouts{cursor: *x}
 	}
-	h.revision, h.first, h.last, h.cursor = v.Revision(), t.First, t.Last, x
+	if x.Name == "" {
+		return
+	}
+	// The previous cursor counts here: an acknowledgement moves Next past all that is gone.
+	h.lose(h.untouched(h.next(), t.First))
+	h.first, h.last, h.cursor = t.First, t.Last, *x
 	h.average = t.Bytes / max(t.Last+1-t.First, 1)
-	next, acked := h.next(), x.Acked
+	acked := x.Acked
 	h.out = slices.DeleteFunc(h.out, func(o handout) bool {
 		for len(acked) > 0 && acked[0].Last < o.number {
 			acked = acked[1:]
 		}
-		return o.number < next || len(acked) > 0 && acked[0].First <= o.number
+		return o.number >= h.first && o.number < x.Next || len(acked) > 0 && acked[0].First <= o.number
 	})
-	return ok
+}
+
+// untouched counts the events in [from, to) that are neither acknowledged nor handed out.
+func (h *handouts) untouched(from, to uint64) uint64 {
+	if from >= to {
+		return 0
+	}
+	n := to - from
+	for _, r := range h.cursor.Acked {
+		if first, end := max(r.First, from), min(r.Last+1, to); first < end {
+			n -= end - first
+		}
+	}
+	i, _ := h.find(from)
+	j, _ := h.find(to)
+	return n - uint64(j-i)
+}
+
+// settleDropped forgets handouts whose events the topic has dropped. One is not lost if a program
+// works on it, and stays undecided while a subscriber has it prefetched.
+func (h *handouts) settleDropped(now time.Time) {
+	end, _ := h.find(h.first)
+	undecided := slices.DeleteFunc(h.out[:end], func(o handout) bool {
+		if o.to != nil && o.until.After(now) {
+			return o.received
+		}
+		h.lose(1)
+		if o.tries == 0 {
+			h.unreported += o.lost
+		}
+		return true
+	})
+	h.out = slices.Delete(h.out, len(undecided), end)
+}
+
+func (h *handouts) lose(n uint64) {
+	h.lost += n
+	h.unreported += n
 }
 
 // next is the oldest event that may need a subscriber.
@@ -98,55 +169,85 @@ func (h *handouts) bytes(events int) int {
 }
 
 // isFull reports whether nobody gets an event that was not handed out before.
-func (h *handouts) isFull() bool { return len(h.out) >= maxHandouts || len(h.cursor.Acked) >= maxGaps }
+func (h *handouts) isFull() bool { return len(h.out) >= maxHandouts }
 
-// claim gives an event to a subscriber until a time, and returns which try it is. It returns 0 if
-// somebody else has the event, or it is acknowledged.
-func (h *handouts) claim(number uint64, to *member, now, until time.Time) (try int) {
+// claim gives an event to a subscriber until a time. It returns nil if somebody else has the event,
+// or it is acknowledged. The pointer is valid until h changes.
+func (h *handouts) claim(number uint64, to *member, now, until time.Time) *handout {
 	if number < h.first || number > h.last || h.cursor.IsAcked(number) {
-		return 0
+		return nil
 	}
 	place, ok := h.find(number)
 	switch {
 	case !ok && h.isFull():
-		return 0
+		return nil
 	case !ok:
 		h.out = slices.Insert(h.out, place, handout{number: number})
 	case h.out[place].until.After(now):
-		return 0
+		return nil
 	}
 	x := &h.out[place]
-	x.to, x.until = to, until
-	x.tries++
-	return x.tries
+	x.to, x.since, x.until = to, now, until
+	return x
 }
 
-// extend lets a subscriber keep events that it has for longer.
-func (h *handouts) extend(ranges []fsm.Range, of *member, until time.Time) {
-	for _, r := range ranges {
-		place, _ := h.find(r.First)
-		for ; place < len(h.out) && h.out[place].number <= r.Last; place++ {
-			if x := &h.out[place]; x.to == of {
-				x.until = until
+// heldBy goes through the events in ranges that a subscriber has.
+func (h *handouts) heldBy(m *member, ranges ...fsm.Range) iter.Seq[*handout] {
+	return func(yield func(*handout) bool) {
+		for _, r := range ranges {
+			place, _ := h.find(r.First)
+			for ; place < len(h.out) && h.out[place].number <= r.Last; place++ {
+				if x := &h.out[place]; x.to == m && !yield(x) {
+					return
+				}
 			}
 		}
 	}
 }
 
-// release lets others have the events of a subscriber that is gone, from a time on. It was at work
-// with the first of them, which may be why it is gone. So the first event counts as tried, and the
-// others do not.
+var allEvents = fsm.Range{First: 1, Last: math.MaxUint64}
+
+// extend lets a subscriber keep events that it has for longer.
+func (h *handouts) extend(ranges []fsm.Range, of *member, until time.Time) {
+	for x := range h.heldBy(of, ranges...) {
+		x.until = until
+	}
+}
+
+// reconcile takes the events that wait in a subscriber's buffer, in their order, after its receipts.
+// The subscriber has given back all others that its program has not received; true if there are any.
+func (h *handouts) reconcile(m *member, buffered []fsm.Range, now time.Time) (freed bool) {
+	h.extend(buffered, m, now.Add(m.ackWait))
+	for x := range h.heldBy(m, allEvents) {
+		switch {
+		case x.received || inRanges(buffered, x.number):
+		case m.receipts:
+			x.free(now)
+			freed = true
+		case len(buffered) > 0 || now.Sub(x.since) < m.ackWait/2:
+			x.receive() // without receipts, what has left the buffer went to the program
+		default:
+			x.received = true // or the client dropped its buffer as the program hung: no attempt
+		}
+	}
+	return freed
+}
+
+func inRanges(sorted []fsm.Range, number uint64) bool {
+	return (&fsm.Cursor{Acked: sorted}).IsAcked(number)
+}
+
+// release lets others have the events of a subscriber that is gone, from a time on. A client that
+// sends no receipts cannot tell that an event crashes it. For such a one the first event counts as
+// received, unless it is the first time that a subscriber vanishes with it.
 func (h *handouts) release(of *member, at time.Time) {
 	first := true
-	for i := range h.out {
-		x := &h.out[i]
-		if x.to != of {
-			continue
+	for x := range h.heldBy(of, allEvents) {
+		if first && x.orphaned && !of.receipts {
+			x.receive()
 		}
-		x.to, x.until = nil, at
-		if !first {
-			x.tries--
-		}
+		x.orphaned = x.orphaned || !x.received
+		x.free(at)
 		first = false
 	}
 }

@@ -46,7 +46,12 @@ func TestHandouts(t *testing.T) {
 	}
 	claim := func(number uint64, to *member, until time.Duration, want int) {
 		t.Helper()
-		if got := h.claim(number, to, now, now.Add(until)); got != want {
+		got := 0
+		if x := h.claim(number, to, now, now.Add(until)); x != nil {
+			x.tries++
+			got = x.tries
+		}
+		if got != want {
 			t.Errorf("claim %d: got try %d, want %d", number, got, want)
 		}
 	}
@@ -106,20 +111,18 @@ func TestHandoutsBounded(t *testing.T) {
 	}
 }
 
-// TestHandoutsOfDeadSubscribers: an event counts as tried only if a subscriber may have died of it.
+// TestHandoutsOfDeadSubscribers: without receipts, an event counts as tried only if it seems to kill
+// one subscriber after the other.
 func TestHandoutsOfDeadSubscribers(t *testing.T) {
 	t.Parallel()
 	h := handouts{first: 1, last: 3, cursor: fsm.Cursor{Name: "c", Next: 1}}
 	now := time.Unix(1000, 0)
-	for death := range 3 {
+	for deaths, tries := range [][3]int{{0, 0, 0}, {0, 0, 0}, {1, 0, 0}, {2, 0, 0}} {
 		m := new(member)
-		for n := uint64(1); n <= 3; n++ {
-			want := 1
-			if n == 1 {
-				want += death
-			}
-			if got := h.claim(n, m, now, now.Add(time.Minute)); got != want {
-				t.Errorf("event %d after %d deaths: got try %d, want %d", n, death, got, want)
+		for i, want := range tries {
+			x := h.claim(uint64(i+1), m, now, now.Add(time.Minute))
+			if x.received = false; x.tries != want {
+				t.Errorf("event %d after %d deaths: got %d attempts, want %d", i+1, deaths, x.tries, want)
 			}
 		}
 		h.release(m, now)

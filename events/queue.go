@@ -47,6 +47,7 @@ type queue struct {
 	bytes    int           // that the runs occupy
 	after    loss          // what was lost after the last event
 	room     chan struct{} // closed when there is room again; nil if nobody waits for that
+	absent   bool          // the subscriber is unreachable, so publishers do not wait for it
 	ended    bool
 	endedBy  string // why it ended; empty if the subscriber is to go elsewhere
 }
@@ -313,7 +314,17 @@ func (q *queue) discard(reason dropReason) {
 }
 
 func (q *queue) fullLocked() bool {
-	return !q.ended && (q.count >= q.capacity || q.bytes >= maxQueueBytes)
+	return !q.ended && !q.absent && (q.count >= q.capacity || q.bytes >= maxQueueBytes)
+}
+
+// setAbsent notes whether the subscriber is unreachable, and lets publishers go on if it is.
+func (q *queue) setAbsent(absent bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.absent = absent; absent && q.room != nil {
+		close(q.room)
+		q.room = nil
+	}
 }
 
 // blocks reports whether publishers wait for the queue when it is full.

@@ -13,9 +13,13 @@ import (
 
 // Replay returns the events that a durable topic has at the time of the call, from the given number
 // on, in their order. It keeps no state about the reader. An error is the last that it yields.
+// It wraps [ErrOffsetOutOfRange] if from is higher than the offset of the next event.
 func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		status, err := c.TopicStatus(ctx, topic)
+		if err == nil {
+			err = meaningOf(topic, checkOffset(status.Topic, from, status.Last))
+		}
 		for err == nil && from <= status.Last {
 			var events []Event
 			events, err = c.readOnce(ctx, topic, from, answerBytes, 0)

@@ -63,7 +63,7 @@ func newRights(g Guard) *rights {
 // note takes what an entry of the log changed.
 func (r *rights) note(changes []fsm.Change) {
 	for i := range changes {
-		if k := changes[i].Kind; k == fsm.ChangeDocument || k == fsm.ChangeRestored {
+		if k := changes[i].Kind; k == fsm.ChangeDocument && !isSubscriptionDocument(changes[i].Name) || k == fsm.ChangeRestored {
 			r.version.Add(1)
 			return
 		}

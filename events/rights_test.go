@@ -172,9 +172,10 @@ func TestRights(t *testing.T) {
 			}
 		}
 		seen := map[string]bool{
-			"read_stream": true, "close_stream": true, "next_events": true, "leave_subscription": true, // need a key, which only who may subscribe has
-			"topics":      true, // see TestRightsOfLists
-			"send_no_ack": true, // is send without an answer
+			"read_stream": true, "close_stream": true, "next_events": true, "confirm_receipt": true, "leave_subscription": true, // need a key, which only who may subscribe has
+			"topics":                true, // see TestRightsOfLists
+			"subscription_problems": true, // see TestProblemDenied
+			"send_no_ack":           true, // is send without an answer
 		}
 		for _, tt := range tests {
 			err := tt.call(t.Context(), proxies["joe"+tt.object])

@@ -28,6 +28,7 @@ type Stats struct {
 	Dropped            [dropReasons]uint64
 	Redelivered        uint64 // events that durable subscriptions handed out again, while this node led
 	Dead               uint64 // events that it moved to topics for those that nobody could handle
+	Lost               uint64 // events that topics dropped before a durable subscription handled them, while it led
 	Streams            int    // of this node
 	Callbacks          int    // that this node delivers to
 	Queued             int    // events that wait in the queues of both
@@ -35,8 +36,8 @@ type Stats struct {
 }
 
 type counters struct {
-	published, forwarded, streams, callbacks, redelivered, dead atomic.Uint64
-	dropped                                                     [dropReasons]atomic.Uint64
+	published, forwarded, streams, callbacks, redelivered, dead, lost atomic.Uint64
+	dropped                                                           [dropReasons]atomic.Uint64
 }
 
 func (c *counters) drop(reason dropReason, n int) { c.dropped[reason].Add(uint64(n)) }
@@ -44,7 +45,7 @@ func (c *counters) drop(reason dropReason, n int) { c.dropped[reason].Add(uint64
 // stats returns what was counted.
 func (c *counters) stats() Stats {
 	s := Stats{
-		Published: c.published.Load(), Forwarded: c.forwarded.Load(), Redelivered: c.redelivered.Load(), Dead: c.dead.Load(),
+		Published: c.published.Load(), Forwarded: c.forwarded.Load(), Redelivered: c.redelivered.Load(), Dead: c.dead.Load(), Lost: c.lost.Load(),
 		DeliveredStreams: c.streams.Load(), DeliveredCallbacks: c.callbacks.Load(),
 	}
 	for i := range s.Dropped {

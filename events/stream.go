@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/beat"
 )
@@ -36,6 +37,13 @@ func (s *stream) put(e *routed) wait { return s.queue.putAndWait(e) }
 func (s *stream) miss(l loss)        { s.queue.miss(l) }
 func (s *stream) isFull() bool       { return s.queue.isFull() }
 
+// Close is called when the connection that opened the stream has ended. The stream stays, since the
+// client may read on over another one.
+func (s *stream) Close() error {
+	s.queue.setAbsent(true)
+	return nil
+}
+
 // streams are those of a node, by their ids.
 type streams struct {
 	*router
@@ -60,6 +68,9 @@ func (s *streams) open(ctx context.Context, patterns []Pattern, policy Policy, c
 	}
 	if err := s.add(st); err != nil {
 		return "", err
+	}
+	if policy == Block && core.CallInfoFrom(ctx) != nil {
+		_ = core.Track(ctx, st) // if the connection has ended already, it calls Close
 	}
 	s.router.mu.Lock()
 	for _, p := range patterns {
@@ -94,6 +105,7 @@ func (s *streams) read(ctx context.Context, id string, wait time.Duration) ([]by
 	}
 	st.reading++
 	s.mu.Unlock()
+	st.queue.setAbsent(false)
 	scratch := takenEvents.Get().(*[]*routed)
 	t := st.take(ctx, *scratch, min(max(wait, 0), maxReadWait))
 	err := s.rights.renew(ctx, st.grant) // after the wait, which may have been long

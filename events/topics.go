@@ -81,9 +81,12 @@ type SubscriptionStatus struct {
 	Name     string `pyro:"name"`
 	Next     uint64 `pyro:"next"`     // the oldest event that was not acknowledged
 	Pending  uint64 `pyro:"pending"`  // events that the topic has, and nobody acknowledged
-	Callback string `pyro:"callback"` // URI of the object that gets the events; empty if subscribers ask for them
+	Callback string `pyro:"callback"` // URI of the callback that subscribed last; empty if subscribers ask for events
 	Tries    int    `pyro:"tries"`    // of an event, after which it goes to Dead; zero means no end
 	Dead     string `pyro:"dead"`     // topic
+
+	Callbacks int     `pyro:"callbacks"` // number of callbacks that share the events
+	Timeout   float64 `pyro:"timeout"`   // seconds that the node waits for a call of one; zero means no limit
 }
 
 // NewEvent is an event for a durable topic.
@@ -111,8 +114,12 @@ func (c *Client) RemoveTopic(ctx context.Context, topic string) (removed bool, e
 	return removed, err
 }
 
-// Purge drops the events of a durable topic before a number, and returns how many those were.
+// Purge drops the events of a durable topic before a number, and returns how many those were. The
+// offset of the next event drops all. For a higher one the error wraps [ErrOffsetOutOfRange].
 func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged int, err error) {
+	if err := c.checkOffset(ctx, topic, before, ""); err != nil {
+		return 0, err
+	}
 	err = c.change(ctx, topic, "purge_topic", &purged, before)
 	return purged, err
 }
@@ -165,7 +172,8 @@ func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, er
 
 // Read returns events of a durable topic, in their order, from the given number on. It waits until
 // there is one, or ctx ends. If events are gone, because of a limit or [Client.Purge], it begins
-// with the oldest one that is there.
+// with the oldest one that is there. For a higher offset than that of the next event, the error
+// wraps [ErrOffsetOutOfRange].
 //
 // Nothing is remembered of readers. To read on, ask for the number after that of the last event.
 func (c *Client) Read(ctx context.Context, topic string, from uint64) ([]Event, error) {
@@ -232,6 +240,9 @@ func meaningOf(topic string, err error) error {
 	code, _ := e.Attributes[codeAttribute].(int64)
 	if code == otherCluster {
 		return ErrOtherCluster
+	}
+	if code == outOfRange {
+		return &refusedError{ErrOffsetOutOfRange, e}
 	}
 	switch fsm.Code(code) {
 	case fsm.UnknownTopic:

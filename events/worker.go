@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	callbackTimeout  = 10 * time.Second       // for one call
+	callbackTimeout  = 10 * time.Second       // for a ping
 	callbackConnect  = 2 * time.Second        // for a connection
 	callbackPatience = 30 * time.Second       // of failing until a callback's subscription ends
 	callbackRetry    = 100 * time.Millisecond // between two attempts; grows to a second
@@ -109,17 +109,24 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 		w.trying = time.Now()
 	}
 	for wait := callbackRetry; ; wait = min(2*wait, time.Second) {
-		ctx, cancel := context.WithTimeout(w.ctx, callbackTimeout)
 		if again := wait > callbackRetry; again {
-			_ = w.proxy.Ping(ctx) // connects, for which the lease may be too short; the call tells if it did not
+			ctx, cancel := context.WithTimeout(w.ctx, callbackTimeout)
+			if w.proxy.Ping(ctx) == nil { // connects, for which the lease may be too short; the call tells if it did not
+				w.queue.setAbsent(false)
+			}
+			cancel()
 		}
 		if !w.confirm() {
-			cancel()
 			w.drop(dropMoved, 1)
 			return false
 		}
-		err := w.call(ctx, w.proxy, "event", event)
-		cancel()
+		// The call has no deadline: Python would go on with it, beside the next one.
+		hangs := time.AfterFunc(callbackPatience, func() { w.queue.setAbsent(true) })
+		err := w.call(w.ctx, w.proxy, "event", event)
+		hangs.Stop()
+		if !errors.Is(err, errFenced) {
+			w.queue.setAbsent(isUnreachable(err))
+		}
 		again, delivered := w.judge(err)
 		if !again {
 			return delivered
@@ -128,6 +135,15 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 			return false
 		}
 	}
+}
+
+// isUnreachable reports whether a call failed because of the callback as a whole, and not because of
+// the event: its program or its object is gone, or has no such method.
+func isUnreachable(err error) bool {
+	if _, local := errors.AsType[*core.LocalError](err); local {
+		return errors.Is(err, python.AttributeError)
+	}
+	return core.OutcomeOf(err) == core.CallNotExecuted && !errors.Is(err, python.SerializeError)
 }
 
 // judge says what the outcome of a call means.

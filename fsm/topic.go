@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strconv"
@@ -179,7 +180,8 @@ func (t *Topic) Pending(c *Cursor) (n, oldest uint64) {
 
 // IsAcked reports whether an event was acknowledged.
 func (c *Cursor) IsAcked(number uint64) bool {
-	return number < c.Next || slices.ContainsFunc(c.Acked, func(r Range) bool { return r.First <= number && number <= r.Last })
+	i, _ := slices.BinarySearchFunc(c.Acked, number, func(r Range, n uint64) int { return cmp.Compare(r.Last, n) })
+	return number < c.Next || i < len(c.Acked) && c.Acked[i].First <= number
 }
 
 func (c *Cursor) acknowledge(more []Range, last uint64) {

@@ -1,0 +1,198 @@
+package events
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+const (
+	prefetchTime   = 100 * time.Millisecond // of work that a subscriber fetches at once
+	prefetchGrowth = 4                      // from one batch to the next, at most
+	// prefetchAge is the time in the buffer after which events go back to the node, if another
+	// subscriber waits for some.
+	prefetchAge = time.Second
+	// reportPeriod is the time between two polls of a subscriber that has events, at most.
+	reportPeriod = 500 * time.Millisecond
+)
+
+// prefetch sizes a subscriber's batches by the speed of its program. A fast program saves round
+// trips, and a slow one leaves the backlog to other subscribers.
+type prefetch struct {
+	wanted    bool // Next has found the buffer empty
+	window    int  // size of the next batch
+	batch     int  // size of the last one, until it is used up
+	contended bool // another subscriber waited for events at the last poll
+}
+
+// want notes that the buffer is empty, at some time after the last batch came.
+func (p *prefetch) want(elapsed time.Duration) {
+	if p.wanted = true; p.batch > 0 {
+		p.window = min(prefetchGrowth*p.batch, int(time.Duration(p.batch)*prefetchTime/max(elapsed, time.Millisecond)))
+		p.batch = 0
+	}
+}
+
+// poll is a subscriber's request for events. One goroutine polls, and it asks for events only when
+// the buffer is empty. So no later event overtakes those that the subscriber gives back.
+type poll struct {
+	most     int
+	buffered []fsm.Range
+	received []uint64
+}
+
+// batchOfEvents is the answer to a poll.
+type batchOfEvents struct {
+	events    []Event
+	notes     map[uint64]note
+	contended bool
+}
+
+// follow gets events from a node until that does not lead any more. The error ends the
+// subscription.
+func (s *DurableSubscription) follow(conn *subscribed, wait *backoff) error {
+	for {
+		p := s.nextPoll(conn)
+		if s.ctx.Err() != nil {
+			return core.ErrClosed
+		}
+		answer, err := s.ask(conn, p)
+		if isFinal(err, true) {
+			return err
+		}
+		if _, refused := errors.AsType[*python.Exception](err); refused {
+			wait.pause(s.ctx) // the node may keep failing, as when it cannot read an event
+		}
+		if err != nil || answer == nil {
+			return nil
+		}
+		*wait = 0
+		s.add(p, answer)
+	}
+}
+
+// nextPoll waits until the program wants events, or the node has to hear of those that it has.
+func (s *DurableSubscription) nextPoll(conn *subscribed) poll {
+	var report <-chan time.Time
+	for due := false; ; {
+		s.mu.Lock()
+		now := time.Now()
+		maps.DeleteFunc(s.held, func(_ uint64, until time.Time) bool { return !until.IsZero() && now.After(until) })
+		due = s.giveBackLocked(conn, now) || due
+		var p poll
+		if s.prefetch.wanted && len(s.buffer) == 0 {
+			p.most = min(max(s.prefetch.window, s.waiting, 1), s.opts.Pending-len(s.held))
+		}
+		if due || p.most > 0 {
+			numbers := make([]uint64, len(s.buffer))
+			for i := range s.buffer {
+				numbers[i] = s.buffer[i].Number
+			}
+			p.buffered, p.received, s.acked = rangesOf(numbers), slices.Clone(s.received), nil
+			s.mu.Unlock()
+			return p
+		}
+		if report == nil && len(s.held)+len(s.received) > 0 {
+			report = time.After(min(reportPeriod, s.touch()))
+		}
+		s.mu.Unlock()
+		select {
+		case <-s.roomy:
+		case <-report:
+			due = true
+		case <-s.ctx.Done():
+			return poll{}
+		}
+	}
+}
+
+// giveBackLocked empties a buffer that the program is too slow for, and reports whether it did. A
+// node without receipts counts that as an attempt, so there it takes a program that hangs.
+func (s *DurableSubscription) giveBackLocked(conn *subscribed, now time.Time) bool {
+	slow := s.prefetch.contended && now.Sub(s.arrived) >= prefetchAge
+	if !conn.receipts {
+		slow = now.Sub(s.active) > s.opts.AckWait
+	}
+	if !slow || len(s.buffer) == 0 {
+		return false
+	}
+	for i := range s.buffer {
+		delete(s.held, s.buffer[i].Number)
+	}
+	clear(s.confirm)
+	s.buffer, s.prefetch = nil, prefetch{wanted: s.waiting > 0}
+	return true
+}
+
+// patience is how long a node may keep the next question.
+func (s *DurableSubscription) patience() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return min(max(time.Since(s.arrived), minAskWait), s.touch())
+}
+
+// ask sends a poll. The answer is nil if the node does not lead.
+func (s *DurableSubscription) ask(conn *subscribed, p poll) (*batchOfEvents, error) {
+	wait := s.patience()
+	ctx, cancel := context.WithTimeout(s.ctx, wait+readTimeout)
+	defer cancel()
+	call := core.NewInvocation("next_events")
+	defer call.Free()
+	call.Args.String(conn.key)
+	call.Args.Int(p.most)
+	call.Args.Bytes(appendRanges(nil, p.buffered))
+	call.Args.Float64(wait.Seconds())
+	if conn.receipts {
+		call.Args.Bytes(appendRanges(nil, rangesOf(p.received)))
+	}
+	if err := conn.proxy.Invoke(ctx, call); err != nil {
+		return nil, meaningOf(s.topic, err)
+	}
+	r := reader{b: call.Result.Bytes()}
+	if err := call.Result.Err(); err != nil || len(r.b) == 0 || nextStatus(r.byte()) != nextOpen {
+		return nil, err
+	}
+	var answer batchOfEvents
+	if conn.receipts {
+		answer.contended, answer.notes = parseNotes(&r)
+	}
+	if r.err == nil {
+		answer.events, r.err = parseEvents(s.topic, r.b)
+	}
+	return &answer, r.err
+}
+
+// add gives events to Next, but for those that were acknowledged while they were on their way.
+func (s *DurableSubscription) add(p poll, answer *batchOfEvents) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.received, s.prefetch.contended = s.received[len(p.received):], answer.contended
+	events := slices.DeleteFunc(answer.events, func(e Event) bool { return s.acked[e.Number] })
+	if len(events) == 0 {
+		return
+	}
+	for i := range events {
+		e := &events[i]
+		n := answer.notes[e.Number]
+		if e.Lost, s.held[e.Number] = n.lost, (time.Time{}); n.confirm {
+			s.confirm[e.Number] = true
+		}
+	}
+	s.buffer, s.arrived = append(s.buffer, events...), time.Now()
+	s.prefetch.wanted, s.prefetch.batch = false, len(events)
+	s.wakeLocked()
+}
+
+// sendReceipts reports events that the program has received, between two polls. A failure costs
+// the events one more attempt at most.
+func (c *subscribed) sendReceipts(ctx context.Context, received []fsm.Range) {
+	if c.receipts && len(received) > 0 {
+		_ = c.proxy.Call(ctx, "confirm_receipt", nil, c.key, appendRanges(nil, received))
+	}
+}
