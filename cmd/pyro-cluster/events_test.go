@@ -182,6 +182,12 @@ func TestDurableEvents(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
 		}
 	}
+	for _, args := range [][]string{{"purge", "orders", "--before"}, {"replay", "orders", "--from"}, {"sub", "orders", "--durable", "new", "--from"}} {
+		r := cli(t, slices.Concat([]string{"events", "--ns", nodes}, args, []string{"20200101"})...)
+		if r.code != exitUsage || !strings.Contains(r.stderr, "beyond the end") || !strings.Contains(r.stderr, "write a date as") {
+			t.Errorf("%v 20200101: exit %d, %q; want a refusal with advice", args, r.code, r.stderr)
+		}
+	}
 	run("purge", "orders", "--before", "3")
 	var info map[string]any
 	if err := json.Unmarshal([]byte(run("info", "orders", "-o", "json")), &info); err != nil {
@@ -196,6 +202,11 @@ func TestDurableEvents(t *testing.T) {
 		t.Errorf("info: got %v, want %v", info, want)
 	}
 	run("remove", "orders", "--durable", "audit")
+	run("pub", "orders", "four", "five", "six")
+	run("purge", "orders", "--before", "last")
+	if r := cli(t, "events", "--ns", nodes, "sub", "orders", "--durable", "billing", "--count", "1"); !strings.Contains(r.stderr, "2 lost") || !strings.Contains(r.stdout, "six") {
+		t.Errorf("after a purge: got %q and %q, want six and 2 lost", r.stdout, r.stderr)
+	}
 	run("remove", "orders")
 	for _, args := range [][]string{{"info", "orders"}, {"remove", "orders"}, {"pub", "orders", "x", "--id", "i"}, {"replay", "orders"}} {
 		r := cli(t, append([]string{"events", "--ns", nodes}, args...)...)

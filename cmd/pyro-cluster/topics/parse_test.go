@@ -8,12 +8,12 @@ import (
 
 func TestParse(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]time.Duration{"0": 0, "90s": 90 * time.Second, "7d": 7 * day, "0.5d": 12 * time.Hour, "d": -1, "-1h": -1, "7": -1, "": -1, "1e99d": -1, "NaNd": -1} {
+	for text, want := range map[string]time.Duration{"0": 0, "90s": 90 * time.Second, "7d": 7 * day, "0.5d": 12 * time.Hour, "1w": 7 * day, "d": -1, "-1h": -1, "7": -1, "": -1, "1e99d": -1, "NaNd": -1} {
 		if got, err := parseAge(text); got != max(want, 0) || (err != nil) != (want < 0) {
 			t.Errorf("age %q: got %v, %v, want %v", text, got, err, want)
 		}
 	}
-	for text, want := range map[string]int64{"0": 0, "17": 17, "10GiB": 10 << 30, "1.5mb": 1_500_000, "2KB": 2000, "8B": 8, "GB": -1, "-1": -1, "x": -1, "1e30TB": -1} {
+	for text, want := range map[string]int64{"0": 0, "17": 17, "10GiB": 10 << 30, "1.5mb": 1_500_000, "2KB": 2000, "8B": 8, "256Mi": 256 << 20, "0.5": -1, "GB": -1, "-1": -1, "x": -1, "1e30TB": -1} {
 		if got, err := ParseSize(text); got != max(want, 0) || (err != nil) != (want < 0) {
 			t.Errorf("size %q: got %v, %v, want %v", text, got, err, want)
 		}

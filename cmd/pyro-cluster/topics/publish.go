@@ -1,7 +1,6 @@
 package topics
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 // publication is what "events pub" is to publish.
@@ -92,7 +92,7 @@ func (f *publication) lines(ctx context.Context, c *events.Client, in io.Reader)
 		case line, ok := <-lines:
 			if !ok {
 				if err := <-failed; err != nil {
-					return f.Usage(fmt.Errorf("standard input: %w", err), fmt.Sprintf("give lines of at most %d bytes", events.MaxEventBytes))
+					return f.Usage(fmt.Errorf("standard input: %w", err), fmt.Sprintf("give lines of UTF-8 or UTF-16 text, of at most %d bytes", events.MaxEventBytes))
 				}
 				return c.Flush(ctx)
 			}
@@ -116,8 +116,7 @@ func readLines(ctx context.Context, in io.Reader) (lines <-chan string, failed <
 	out, end := make(chan string), make(chan error, 1)
 	go func() {
 		defer close(out)
-		scanner := bufio.NewScanner(in)
-		scanner.Buffer(nil, events.MaxEventBytes)
+		scanner := textfile.NewScanner(in, events.MaxEventBytes)
 		for scanner.Scan() {
 			select {
 			case out <- scanner.Text():

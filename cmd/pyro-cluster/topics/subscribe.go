@@ -55,6 +55,11 @@ Lost events are told on standard error.  --timeout is for the beginning only.`,
 			case f.durable != "" && (len(args) > 1 || f.regex):
 				return p.Usage(errors.New("a durable subscription has one topic"), "give one TOPIC, without --regex")
 			}
+			for _, flag := range []string{"policy", "queue"} {
+				if f.durable != "" && cmd.Flags().Changed(flag) {
+					fmt.Fprintf(cmd.ErrOrStderr(), "pyro-cluster: --%s has no effect with --durable: events wait in the topic\n", flag)
+				}
+			}
 			return p.nonEmpty(cmd, "durable")
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -127,15 +132,15 @@ func (f *subFlags) runDurable(cmd *cobra.Command, topic string) error {
 		}
 		s, err := c.SubscribeDurable(beginning, topic, f.durable, o)
 		if err != nil {
-			return err
+			return f.explainOffset("--from", err)
 		}
 		defer s.Close()
-		return f.follow(ctx, s, cmd.OutOrStdout())
+		return f.follow(ctx, s, cmd.OutOrStdout(), cmd.ErrOrStderr())
 	})
 }
 
 // follow prints events, and acknowledges those that are printed while it goes on.
-func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, out io.Writer) error {
+func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, out, stderr io.Writer) error {
 	printed := make(chan events.Event, 100)
 	acked := make(chan error, 1)
 	go func() { acked <- acknowledge(s, printed) }()
@@ -143,6 +148,9 @@ func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, ou
 	for seen := 0; err == nil && (f.count == 0 || seen < f.count); seen++ {
 		var e events.Event
 		if e, err = s.Next(ctx); err == nil {
+			if e.Lost > 0 {
+				fmt.Fprintln(stderr, "pyro-cluster:", &events.LostError{Count: e.Lost, Reason: "dropped by retention or a purge before they were handled"})
+			}
 			err = f.printEvent(out, &e)
 		}
 		if err == nil {
@@ -216,7 +224,7 @@ event of each key, and none without a key.  --timeout is for the beginning only.
 						err = p.printEvent(out, &e)
 					}
 					if err != nil {
-						return err
+						return p.explainOffset("--from", err)
 					}
 				}
 				return nil
@@ -235,6 +243,7 @@ type printed struct {
 	Number  uint64    `json:"number,omitempty"` // these three are of durable topics
 	ID      string    `json:"id,omitempty"`
 	Key     string    `json:"key,omitempty"`
+	Lost    uint64    `json:"lost,omitempty"` // of a durable subscription
 	Message any       `json:"message"`
 }
 
@@ -246,7 +255,7 @@ func (p Program) printEvent(w io.Writer, e *events.Event) error {
 	}
 	message := p.JSON(v)
 	if p.IsJSON() {
-		return encodeLine(w, printed{e.Time.UTC(), e.Topic, e.Number, e.ID, e.Key, message})
+		return encodeLine(w, printed{e.Time.UTC(), e.Topic, e.Number, e.ID, e.Key, e.Lost, message})
 	}
 	text, ok := message.(string)
 	if _, isText := v.(string); !ok || !isText {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -117,6 +118,7 @@ type status struct {
 	Events        uint64         `json:"events"`
 	Bytes         int64          `json:"bytes"`
 	Subscriptions []subscription `json:"subscriptions"`
+	Problems      []problem      `json:"problems,omitempty"`
 }
 
 type subscription struct {
@@ -126,6 +128,15 @@ type subscription struct {
 	Callback string `json:"callback"`
 	Tries    int    `json:"tries"`
 	Dead     string `json:"dead"`
+
+	Callbacks int     `json:"callbacks,omitempty"`
+	Timeout   float64 `json:"timeout,omitempty"` // seconds
+}
+
+type problem struct {
+	Subscription string             `json:"subscription"`
+	Kind         events.ProblemKind `json:"kind"`
+	Detail       string             `json:"detail"`
 }
 
 func (p Program) info() *cobra.Command {
@@ -133,7 +144,7 @@ func (p Program) info() *cobra.Command {
 		Use:   "info TOPIC",
 		Short: "Show what a durable topic has, and its subscriptions",
 		Long: `info shows the numbers of the oldest event and of the newest, what is kept, and for each durable subscription how many events are PENDING: nobody
-has acknowledged them yet.`,
+has acknowledged them yet.  Subscriptions that are stuck or have lost events are listed with their PROBLEM.`,
 		Example: `  pyro-cluster events info orders
   pyro-cluster events info orders -o json`,
 		Args: p.Exactly("TOPIC"),
@@ -143,14 +154,32 @@ has acknowledged them yet.`,
 				if err != nil {
 					return err
 				}
-				s := status{t.Topic, formatAge(t.Keep), t.MaxBytes, t.MaxEvents, t.First, t.Last, t.Last + 1 - t.First, t.Bytes, []subscription{}}
+				s := status{t.Topic, formatAge(t.Keep), t.MaxBytes, t.MaxEvents, t.First, t.Last, t.Last + 1 - t.First, t.Bytes, []subscription{}, nil}
 				for _, x := range t.Subscriptions {
 					s.Subscriptions = append(s.Subscriptions, subscription(x))
+				}
+				if len(t.Subscriptions) > 0 {
+					s.Problems = p.problems(ctx, c, t.Topic, cmd.ErrOrStderr())
 				}
 				return p.Print(cmd.OutOrStdout(), s, func(w io.Writer) { p.printStatus(w, &s) })
 			})
 		},
 	}
+}
+
+// problems returns those of a topic's subscriptions. If they are unknown it warns, since the rest of
+// the status is still of use.
+func (p Program) problems(ctx context.Context, c *events.Client, topic string, stderr io.Writer) (list []problem) {
+	all, err := c.Problems(ctx)
+	if err != nil {
+		fmt.Fprintln(stderr, "pyro-cluster: problems of the subscriptions are unknown:", p.Text(err.Error()))
+	}
+	for _, x := range all {
+		if x.Topic == topic {
+			list = append(list, problem{x.Subscription, x.Kind, x.Detail})
+		}
+	}
+	return list
 }
 
 func (p Program) printStatus(w io.Writer, s *status) {
@@ -162,7 +191,18 @@ func (p Program) printStatus(w io.Writer, s *status) {
 	fmt.Fprintln(w)
 	p.Row(w, "SUBSCRIPTION", "PENDING", "NEXT", "TRIES", "DEAD", "CALLBACK")
 	for _, x := range s.Subscriptions {
+		if x.Callbacks > 1 {
+			x.Callback += fmt.Sprintf(" and %d more", x.Callbacks-1)
+		}
 		p.Row(w, x.Name, x.Pending, x.Next, orNone(int64(x.Tries)), x.Dead, x.Callback)
+	}
+	if len(s.Problems) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	p.Row(w, "SUBSCRIPTION", "PROBLEM", "DETAIL")
+	for _, x := range s.Problems {
+		p.Row(w, x.Subscription, string(x.Kind), x.Detail)
 	}
 }
 
@@ -179,7 +219,7 @@ func (p Program) purge() *cobra.Command {
 		Use:   "purge TOPIC --before PLACE",
 		Short: "Drop the oldest events of a durable topic",
 		Long: `purge drops the events before a PLACE: the number of an event, a time, or "last", which leaves the newest event.  Subscriptions do not get them any
-more.`,
+more.  An offset beyond the end of the topic is refused; --before 0s drops all events.`,
 		Example: `  pyro-cluster events purge orders --before 120000
   pyro-cluster events purge orders --before 30d`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -196,7 +236,7 @@ more.`,
 				}
 				n, err := c.Purge(ctx, args[0], number)
 				if err != nil {
-					return err
+					return p.explainOffset("--before", err)
 				}
 				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) {
 					if n == 1 {
@@ -257,6 +297,14 @@ func (p Program) nonEmpty(cmd *cobra.Command, flag string) error {
 		return p.Usage(fmt.Errorf("--%s is empty", flag), "give a name, or leave the flag out")
 	}
 	return nil
+}
+
+// explainOffset adds advice to the error for an offset beyond the end, which is often a date.
+func (p Program) explainOffset(flag string, err error) error {
+	if !errors.Is(err, events.ErrOffsetOutOfRange) {
+		return err
+	}
+	return p.Usage(fmt.Errorf("%s: %s", flag, strings.TrimPrefix(err.Error(), "events: ")), "a plain number is an offset: write a date as 2026-01-31, and an age as 30d")
 }
 
 // place returns the number of the event that a flag means.
