@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
 )
 
 // connector makes the connections of a proxy, and remembers what the server speaks.
@@ -176,6 +177,9 @@ func (d *connector) dial(ctx context.Context, network, address string) (net.Conn
 		connect = dial.Host
 	}
 	nc, err := connect(ctx, network, address)
+	if err == nil {
+		err = openfiles.Kept().Admit(nc, openfiles.Outgoing)
+	}
 	if err != nil {
 		return nil, err
 	}

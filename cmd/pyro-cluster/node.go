@@ -40,6 +40,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/memory"
+	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -174,14 +175,18 @@ func (n *node) bind() error {
 	opts := n.cfg.clients
 	opts.ValidateHandshake = acl.Direct(opts.ValidateHandshake)
 	opts.Advertise, opts.Logger, opts.Observer = advertised, n.cfg.log, n.watch.served
-	opts.MaxConnections = cmp.Or(opts.MaxConnections, defaultMaxConnections)
+	files, wanted := openfiles.Keep(), cmp.Or(opts.MaxConnections, defaultMaxConnections)
+	if opts.MaxConnections = files.Connections(wanted); opts.MaxConnections < wanted {
+		n.cfg.log.Warn("the limit of open files allows fewer clients than --max-connections: raise it (ulimit -n, LimitNOFILE)",
+			"limit", int(files), "connections", opts.MaxConnections)
+	}
 	opts.MaxCallsPerClient = cmp.Or(opts.MaxCallsPerClient, defaultMaxCalls)
 	if !n.cfg.noRouter {
 		opts.Forward = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) { return n.router.Forward(ctx, v) }
 	}
 	n.spans = n.cfg.traces.Node(n.cfg.host, ln.Addr().(*net.TCPAddr).Port)
 	opts.Forward = n.spans.Forward(n.guard.Forward(n.conductor.Forward(opts.Forward)))
-	if n.daemon, err = core.NewDaemon(ln, opts); err != nil {
+	if n.daemon, err = core.NewDaemon(files.Listener(ln, openfiles.Client, n.cfg.log), opts); err != nil {
 		return err
 	}
 	n.uri = n.daemon.URI(naming.ObjectID)
@@ -198,7 +203,7 @@ func (n *node) bind() error {
 		if n.http, err = listener.TCP(ctx, join(n.cfg.host, n.cfg.httpPort)); err != nil {
 			return bindError(err, "--http-port")
 		}
-		n.http = n.door.Listen(n.http)
+		n.http = n.door.Listen(files.Listener(n.http, openfiles.HTTP, n.cfg.log))
 	}
 	return nil
 }
