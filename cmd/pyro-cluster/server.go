@@ -164,11 +164,16 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 // followPorts sets the ports that were not given, which depend on others.
 func (f *serverFlags) followPorts(flags *pflag.FlagSet) {
 	n := &f.node
+	fixed := hasFixedPorts(n.dataDir)
 	for i, other := range []struct {
 		flag string
 		port *int
 	}{{"udp-port", &n.udpPort}, {"raft-port", &n.raftPort}, {"http-port", &n.httpPort}} {
-		if n.port != 0 && !flags.Changed(other.flag) {
+		switch {
+		case n.port == 0 || flags.Changed(other.flag):
+		case fixed:
+			setOrigin(flags.Lookup(other.flag), "--data-dir")
+		default:
 			*other.port = n.port + 1 + i
 			setOrigin(flags.Lookup(other.flag), "--port")
 		}
@@ -351,6 +356,9 @@ func (cfg *nodeConfig) validateStart() error {
 
 // runServer runs a node until the command's context ends.
 func runServer(cmd *cobra.Command, cfg nodeConfig) error {
+	if err := markFixedPorts(cfg.dataDir); err != nil {
+		return err
+	}
 	out := cmd.OutOrStdout()
 	cfg.onServe = func(uri python.URI) { fmt.Fprintf(out, "URI = %s\n", uri) } // as pyro5-ns does
 	cfg.onReady = func() { fmt.Fprintln(out, "ready") }
