@@ -11,9 +11,11 @@
 //	make chaos DURATION=30m
 //
 // makes one cluster after the other, each with a seed of its own, and strikes it with faults of all
-// kinds in random order (kinds) until a promise breaks.  It prints the seed, and keeps what the
-// clients saw in bin/chaos.  SEED=n begins with the same faults again.  A new kind of fault is a
-// line in kinds.
+// kinds in random order until a promise breaks: those of processes and members (kinds), connections
+// that are slow or deliver late (delays), and snapshots that stall or arrive late (snapshotFaults).
+// It prints the seed, keeps what the clients saw in bin/chaos, and ends with the number of faults of
+// each kind.  SEED=n begins with the same faults again, and -chaos.kinds selects some by name.  A new
+// kind of fault is a line in one of the lists.
 //
 // Porcupine judges what clients saw of names and compare-and-set (model) together with the changes
 // of those names that watchers got (watchedModel), and what clients saw of leases and locks
@@ -40,6 +42,7 @@
 // nodes one after the other while a client writes.
 //
 // With -chaos.machines, as "make chaos" has it, each node has a machine and a disk of its own (see
-// packages machines and powercut).  Then there are two more lists of kinds: partitions of the
-// network (partitions), and cuts of the power (powerCuts), which TestPowerCut repeats.
+// packages machines and powercut).  Then there are three more lists of kinds: partitions of the
+// network (partitions), disks that are slow or hang (slowDisks), and cuts of the power (powerCuts),
+// which TestPowerCut repeats.
 package chaos

@@ -36,7 +36,10 @@ func TestMain(m *testing.M) {
 	case os.Getenv(memberNodes) != "":
 		run = runMember
 	case os.Getenv(subscriberNode) == "":
-		goleak.VerifyTestMain(m)
+		goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+			injected.print(os.Stdout)
+			os.Exit(code)
+		}))
 		return
 	}
 	if err := run(context.Background()); err != nil {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 	"testing"
@@ -23,6 +24,7 @@ var (
 	randomSeed     = flag.Uint64("chaos.seed", 0, "seed of the first world of TestRandomFaults; 0 takes one by chance")
 	randomMachines = flag.Bool("chaos.machines", false, "give each node of TestRandomFaults a machine of its own, and partition their network; see package machines")
 	randomProfile  = flag.String("chaos.profile", "lan", "time-outs of the nodes of TestRandomFaults; wan is for a machine that is busy with other things")
+	randomKinds    = flag.String("chaos.kinds", "", "regular expression that selects kinds of faults by name; empty selects all")
 	randomDuration = flag.Duration("chaos.duration", 0, "how long TestRandomFaults makes one world after the other; 0 makes one with each kind of fault once")
 )
 
@@ -33,7 +35,7 @@ type kind struct {
 	strike func(*testing.T, *world)
 }
 
-// kinds are those that TestRandomFaults draws from.
+// kinds are the faults of processes, members and connections that TestRandomFaults draws from.
 var kinds = []kind{
 	{"a node is killed", func(t *testing.T, w *world) { w.whileDown(t, w.node(), syscall.SIGKILL, func(string) {}) }},
 	{"a node is stopped", func(t *testing.T, w *world) { w.whileDown(t, w.node(), syscall.SIGTERM, func(string) {}) }},
@@ -71,16 +73,26 @@ var kinds = []kind{
 // they saw: "make chaos" does so for long.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
+	all := slices.Concat(kinds, delays, snapshotFaults)
 	if *randomMachines {
-		strikeWorlds(t, slices.Concat(kinds, partitions, powerCuts))
-	} else {
-		strikeWorlds(t, kinds)
+		all = slices.Concat(all, partitions, powerCuts, slowDisks)
 	}
+	strikeWorlds(t, all)
 }
 
 // strikeWorlds makes one world after the other, for as long as the flags say.
 func strikeWorlds(t *testing.T, kinds []kind) {
 	t.Helper()
+	selected, err := regexp.Compile(*randomKinds)
+	if err != nil {
+		t.Fatalf("-chaos.kinds: %v", err)
+	}
+	if kinds = slices.DeleteFunc(slices.Clone(kinds), func(k kind) bool { return !selected.MatchString(k.name) }); len(kinds) == 0 {
+		t.Fatalf("-chaos.kinds %q selects no kind of %s", *randomKinds, t.Name())
+	}
+	for _, k := range kinds {
+		injected.add(k.name, 0)
+	}
 	seed := *randomSeed
 	if seed == 0 {
 		seed = rand.Uint64()
@@ -129,6 +141,7 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 
 func (w *world) strike(t *testing.T, k kind) {
 	t.Helper()
+	injected.add(k.name, 1)
 	start := time.Now()
 	defer func() {
 		t.Logf("%s, undone after %v: longest time without an acknowledged write: %v", k.name,
@@ -144,6 +157,7 @@ type world struct {
 	*trial
 	random         *rand.Rand
 	clients, nodes []*link.Proxy // in front of each node: for its clients, and for the other nodes
+	backends       []string      // where each of nodes leads
 	objects        *objects
 	disks          []*disk  // of the nodes, if they have machines of their own
 	archive        *archive // likewise
@@ -183,6 +197,7 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 
 // front puts links in front of a node.
 func (w *world) front(_ int, clients, nodes string) (frontClients, frontNodes string, err error) {
+	w.backends = append(w.backends, nodes)
 	var addresses []string
 	for _, f := range []struct {
 		backend string
