@@ -269,6 +269,7 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 		requestMessage: n.messenger.handle,
 		requestEvents:  n.handleEvents,
 		requestWanted:  n.handleWanted,
+		requestClock:   n.handleClock,
 		requestFormat: func(context.Context, *preamble, []byte) ([]byte, error) {
 			return binary.AppendUvarint(nil, uint64(*n.opts.format)), nil
 		},
