@@ -264,6 +264,11 @@ func convertValue(dst reflect.Value, value any, depth int) error {
 		if dst.CanAddr() && reflect.PointerTo(dst.Type()).Implements(textUnmarshalerType) {
 			return convertText(dst, v)
 		}
+	case ProxyState:
+		if src := reflect.ValueOf(v); src.CanConvert(dst.Type()) { // the deprecated core.ProxyState
+			dst.Set(src.Convert(dst.Type()))
+			return nil
+		}
 	case ClassDict:
 		if dst.Type() == classDictType { // of a value of a registered type
 			dst.Set(reflect.ValueOf(v))
