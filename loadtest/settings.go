@@ -1,23 +1,19 @@
 package loadtest
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
@@ -82,50 +78,6 @@ func Defaults() Settings {
 // NewSeed returns a seed for a run that was not given one.  It is small, so that people can type
 // it.
 func NewSeed() uint64 { return 1 + rand.Uint64N(999_999_999) }
-
-// maxScenarioBytes bounds a scenario file.
-const maxScenarioBytes = 1 << 20
-
-// ReadScenario reads a scenario file over s: what the file does not say stays.  A key that does not
-// exist is an error.
-func (s *Settings) ReadScenario(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxScenarioBytes+1))
-	if err != nil {
-		return err
-	}
-	if len(b) > maxScenarioBytes {
-		return fmt.Errorf("%s: more than %d bytes", path, maxScenarioBytes)
-	}
-	d := yaml.NewDecoder(bytes.NewReader(b))
-	d.KnownFields(true)
-	if err := d.Decode(s); err != nil {
-		return fmt.Errorf("%s: %w", path, scenarioError(err))
-	}
-	if err := d.Decode(new(yaml.Node)); err != io.EOF {
-		return fmt.Errorf("%s: more than one document", path)
-	}
-	return nil
-}
-
-// scenarioError makes one line of what the parser says, without the names of Go types.
-func scenarioError(err error) error {
-	if err == io.EOF {
-		return errors.New("empty")
-	}
-	text := err.Error()
-	if e, ok := errors.AsType[*yaml.TypeError](err); ok {
-		text = strings.Join(e.Errors, "; ")
-	}
-	text = strings.TrimPrefix(text, "yaml: ")
-	text = strings.ReplaceAll(text, " not found in type loadtest.Settings", " is no setting")
-	text = strings.ReplaceAll(text, " into loadtest.Settings", " as settings")
-	return errors.New(text)
-}
 
 // The words for contracts.
 const (
@@ -198,7 +150,7 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 		}
 		d := duration
 		if hasLength {
-			if d, err = time.ParseDuration(length); err != nil || d <= 0 {
+			if d, err = parse.Duration(length); err != nil || d <= 0 {
 				return nil, fmt.Errorf("--rate has %q: give a time above 0 behind the colon, such as 1000:10s", part)
 			}
 		}

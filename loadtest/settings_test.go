@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
@@ -187,11 +188,11 @@ func TestBadScenario(t *testing.T) {
 	for _, test := range []struct{ name, text, want string }{
 		{"empty", "", "empty"},
 		{"unknown key", "callers: 3\nspede: 9", "line 2: field spede is no setting"},
-		{"wrong type", "callers: many", "line 1: cannot unmarshal"},
-		{"a list", "- callers: 3", "line 1: cannot unmarshal"},
+		{"wrong type", "callers: many", `line 1: callers is "many": want a whole number`},
+		{"a list", "- callers: 3", "line 1: want lines of KEY: VALUE"},
 		{"two documents", "callers: 3\n---\ncallers: 4", "more than one document"},
 		{"no YAML", "callers: [", "line 1"},
-		{"too long", strings.Repeat("#", maxScenarioBytes+1), "more than 1048576 bytes"},
+		{"too long", strings.Repeat("#", yamlfile.MaxBytes+1), "more than 1048576 bytes"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

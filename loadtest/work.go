@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
@@ -143,18 +144,11 @@ func parseWork(text string) (Work, error) {
 }
 
 func parseSize(text string) (int, error) {
-	unit := 1
-	for u, suffix := range sizeUnits() {
-		if rest, ok := strings.CutSuffix(text, suffix); ok {
-			text, unit = rest, u
-			break
-		}
-	}
-	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 || n > maxEchoBytes/unit {
+	n, err := parse.Size(text)
+	if err != nil || n < 1 || n > maxEchoBytes {
 		return 0, fmt.Errorf("a size is 1B to %dMiB", maxEchoBytes>>20)
 	}
-	return n * unit, nil
+	return int(n), nil
 }
 
 func (c *Config) parseWorks() ([]Work, error) {

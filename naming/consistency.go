@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
 // Consistency says how new what is read must be.  The zero value is [Linearizable].
@@ -59,7 +60,7 @@ func ParseConsistency(s string) (Consistency, error) {
 			return LeaderLease, nil
 		}
 	case "age":
-		if d, err := time.ParseDuration(value); err == nil && d >= 0 {
+		if d, err := parse.Duration(value); err == nil && d >= 0 {
 			return MaxAge(d), nil
 		}
 	case "revision":

@@ -5,21 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v3"
 )
 
 // contexts is what the file of contexts holds.  A context is a set of flags by their names, all of
 // them among [connectionFlags].  Secrets are never in it, only the names of their files.
 type contexts struct {
+	Version  uint64                       `yaml:"version,omitempty"`
 	Current  string                       `yaml:"current,omitempty"`
 	Contexts map[string]map[string]string `yaml:"contexts"`
 }
@@ -259,72 +257,4 @@ func newContextRemove(g *globals) *cobra.Command {
 func (c *contexts) unknown(name string) error {
 	return &failure{exitNotFound, fmt.Errorf("there is no context %s", name),
 		didYouMean(name, slices.Collect(maps.Keys(c.Contexts)), `see "pyro-cluster context list"`)}
-}
-
-// contextStore keeps the contexts in a file.
-type contextStore struct {
-	dir string // the configuration directory; empty if there is none
-}
-
-func (g *globals) contexts() contextStore { return contextStore{g.env.configDir} }
-
-func (s contextStore) path() string { return filepath.Join(s.dir, "contexts.yaml") }
-
-// read returns the contexts; without a file there are none.
-func (s contextStore) read() (*contexts, error) {
-	all := &contexts{}
-	if s.dir != "" {
-		text, err := os.ReadFile(s.path())
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, usageError(err, "make it readable")
-		}
-		if err := yaml.Unmarshal(text, all); err != nil {
-			return nil, &failure{exitDamaged, fmt.Errorf("%s: %s", s.path(), strings.TrimPrefix(err.Error(), "yaml: ")), "correct or delete it"}
-		}
-	}
-	if all.Contexts == nil {
-		all.Contexts = map[string]map[string]string{}
-	}
-	for name, saved := range all.Contexts {
-		for flag := range saved {
-			if !slices.Contains(connectionFlags, flag) {
-				return nil, &failure{exitDamaged, fmt.Errorf("%s: context %s: unknown key %q", s.path(), name, flag),
-					didYouMean(flag, connectionFlags, "a context holds "+strings.Join(connectionFlags, ", "))}
-			}
-		}
-	}
-	return all, nil
-}
-
-// update writes the file anew.  Nobody ever reads half of it, and nobody else may read it.
-func (s contextStore) update(change func(*contexts) error) error {
-	if s.dir == "" {
-		return usageError(errors.New("there is no configuration directory"), "set HOME or XDG_CONFIG_HOME")
-	}
-	all, err := s.read()
-	if err != nil {
-		return err
-	}
-	if err := change(all); err != nil {
-		return err
-	}
-	text, err := yaml.Marshal(all)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(s.dir, ".contexts.*") // has mode 0600
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), s.path())
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
 }

@@ -15,9 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
 )
 
 // environment is what the program finds around it.  Tests pass their own.
@@ -120,9 +121,11 @@ func set(flags *pflag.FlagSet, name, value, what, from string) error {
 // settler gives values to the flags that were not typed, and shows where each value came from.
 type settler struct{ g *globals }
 
-// settleAll makes each command look for settings before it checks its arguments.  For "config show"
-// that is all it does.
+// settleAll gives all flags the common parsers, and makes each command look for settings before it
+// checks its arguments.  For "config show" that is all it does.
 func (st settler) settleAll(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(settings.UseParsers)
+	cmd.PersistentFlags().VisitAll(settings.UseParsers)
 	if check, run := cmd.Args, cmd.RunE; check != nil && run != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
 			if err := st.settle(cmd); err != nil || st.shows() {
@@ -157,7 +160,7 @@ func (st settler) settle(cmd *cobra.Command) error {
 	var err error
 	flags.VisitAll(func(f *pflag.Flag) {
 		name := variable(cmd, f.Name)
-		value := st.g.env.variables[name]
+		value := strings.TrimRight(st.g.env.variables[name], "\r\n") // from a file with CRLF
 		// A context that was typed stands for the whole connection: variables that are meant for
 		// another cluster must not get into it.
 		if err != nil || f.Changed || value == "" || !settable(cmd, f.Name) || typedContext && slices.Contains(connectionFlags, f.Name) {
@@ -181,7 +184,7 @@ func (st settler) settle(cmd *cobra.Command) error {
 // its port, as they do for pyro5-ns.
 func (st settler) settlePyro(cmd *cobra.Command) error {
 	const hostVariable, portVariable = "PYRO_NS_HOST", "PYRO_NS_PORT"
-	host, port := st.g.env.variables[hostVariable], st.g.env.variables[portVariable]
+	host, port := textfile.Trim(st.g.env.variables[hostVariable]), textfile.Trim(st.g.env.variables[portVariable])
 	if n, err := strconv.Atoi(port); port != "" && (err != nil || n < 1 || n > 65535) {
 		return usageError(fmt.Errorf("%s is %q", portVariable, port), "give a port from 1 to 65535, or unset it")
 	}
@@ -215,12 +218,13 @@ func (st settler) settleFile(cmd *cobra.Command) error {
 		return nil
 	}
 	path := f.Value.String()
-	document, err := settings.ReadFile(path)
+	root, err := yamlfile.Read(path)
 	if err != nil {
 		return usageError(fmt.Errorf("--config: %w", err), "name a YAML file with the names of flags as keys")
 	}
-	if document == nil {
-		return nil
+	entries, err := yamlfile.Settings(root)
+	if err != nil {
+		return usageError(inFile(path, err), "correct it")
 	}
 	var keys []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -228,42 +232,45 @@ func (st settler) settleFile(cmd *cobra.Command) error {
 			keys = append(keys, f.Name)
 		}
 	})
-	seen := map[string]bool{}
-	for i := 0; i < len(document.Content); i += 2 {
-		key, value := document.Content[i], document.Content[i+1]
-		place := fmt.Sprintf("%s:%d", path, key.Line)
-		switch {
-		case !slices.Contains(keys, key.Value):
-			return usageError(fmt.Errorf("%s: unknown key %q", place, key.Value), didYouMean(key.Value, keys, seeHelp(cmd)))
-		case seen[key.Value]:
-			return usageError(fmt.Errorf("%s: %s is there twice", place, key.Value), "leave one of them")
+	for _, e := range entries {
+		place := fmt.Sprintf("%s:%d", path, e.Line)
+		if !slices.Contains(keys, e.Name()) {
+			return usageError(fmt.Errorf("%s: unknown key %q", place, e.Key), didYouMean(e.Key, keys, seeHelp(cmd)))
 		}
-		seen[key.Value] = true
-		if err := setFromYAML(cmd.Flags(), key.Value, value, place); err != nil {
+		if err := setFromYAML(cmd.Flags(), e, place); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// setFromYAML sets a flag, unless the command line or a variable has.
-func setFromYAML(flags *pflag.FlagSet, name string, value *yaml.Node, place string) error {
-	f := flags.Lookup(name)
-	values := []*yaml.Node{value}
-	if _, ok := f.Value.(pflag.SliceValue); ok && value.Kind == yaml.SequenceNode {
-		values = value.Content
+// inFile puts the file in front of an error, as FILE:LINE if the error has a line.
+func inFile(path string, err error) error {
+	if e, ok := errors.AsType[*yamlfile.Error](err); ok {
+		return fmt.Errorf("%s:%d: %s", path, e.Line, e.Text)
 	}
-	texts := make([]string, len(values))
-	for i, v := range values {
-		if v.Kind != yaml.ScalarNode || v.Tag == "!!null" {
-			return usageError(fmt.Errorf("%s: %s has no plain value", place, name), "write KEY: VALUE; only flags that take several values take a list")
-		}
-		texts[i] = v.Value
+	return fmt.Errorf("%s: %w", path, err)
+}
+
+// setFromYAML sets a flag, unless the command line or a variable has.  A list is like repeating the
+// flag.
+func setFromYAML(flags *pflag.FlagSet, e yamlfile.Entry, place string) error {
+	f := flags.Lookup(e.Name())
+	_, takesList := f.Value.(pflag.SliceValue)
+	_, single := e.Text()
+	values, ok := e.List()
+	if !ok || !single && !takesList {
+		return usageError(fmt.Errorf("%s: %s has no plain value", place, f.Name), "write KEY: VALUE; only flags that take several values take a list")
 	}
 	if f.Changed {
 		return nil
 	}
-	return set(flags, name, strings.Join(texts, ","), place+": "+name, place)
+	for _, value := range values {
+		if err := set(flags, f.Name, value, place+": "+f.Name, place); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // settleContext takes the connection from a context, unless the nodes were named in another way.

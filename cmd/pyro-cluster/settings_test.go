@@ -81,7 +81,7 @@ func TestBadSettings(t *testing.T) {
 	home := filepath.Join(dir, "home")
 	writeFile(t, filepath.Join(home, "contexts.yaml"), "contexts:\n  prod: {ns: 'p1:1'}\n")
 	damaged := filepath.Join(dir, "damaged")
-	writeFile(t, filepath.Join(damaged, "contexts.yaml"), "contexts:\n  prod: {ns: 'p1:1', tls_ca: x}\n")
+	writeFile(t, filepath.Join(damaged, "contexts.yaml"), "contexts:\n  prod: {ns: 'p1:1', tlsca: x}\n")
 	for i, c := range []struct {
 		file string // content
 		vars map[string]string
@@ -90,24 +90,24 @@ func TestBadSettings(t *testing.T) {
 		code int
 		want string
 	}{
-		{"data_dir: x", nil, home, "server", 2, `server: FILE:1: unknown key "data_dir": did you mean "data-dir"?`},
+		{"datadir: x", nil, home, "server", 2, `server: FILE:1: unknown key "datadir": did you mean "data-dir"?`},
 		{"\nlisten: x", nil, home, "server", 2, `server: FILE:2: unknown key "listen": see "pyro-cluster server --help"`},
 		{"ns: x", nil, home, "server", 2, `server: FILE:1: unknown key "ns": see "pyro-cluster server --help"`},
-		{"port: x", nil, home, "server", 2, `server: FILE:1: port is "x": strconv.ParseInt: parsing "x": invalid syntax: correct it`},
-		{"port: 1\nport: 2", nil, home, "server", 2, `server: FILE:2: port is there twice: leave one of them`},
+		{"port: x", nil, home, "server", 2, `server: FILE:1: port is "x": want a whole number without separators, such as 1000: correct it`},
+		{"port: 1\nport: 2", nil, home, "server", 2, `server: FILE:2: port is there twice: correct it`},
 		{"port: [1, 2]", nil, home, "server", 2, `server: FILE:1: port has no plain value: write KEY: VALUE; only flags that take several values take a list`},
 		{"join:", nil, home, "server", 2, `server: FILE:1: join has no plain value: write KEY: VALUE; only flags that take several values take a list`},
-		{"x", nil, home, "server", 2, `server: --config: FILE: want lines of KEY: VALUE: name a YAML file with the names of flags as keys`},
-		{"a: b: c", nil, home, "server", 2, `server: --config: FILE: mapping values are not allowed in this context: name a YAML file with the names of flags as keys`},
-		{"---\n---\n", nil, home, "server", 2, `server: --config: FILE has more than one document: name a YAML file with the names of flags as keys`},
+		{"x", nil, home, "server", 2, `server: FILE:1: want lines of KEY: VALUE: correct it`},
+		{"a: b: c", nil, home, "server", 2, `server: --config: FILE: mapping values are not allowed in this context (check the indentation, and quote a value that has ": " in it): name a YAML file with the names of flags as keys`},
+		{"port: 1\n---\nport: 2\n", nil, home, "server", 2, `server: --config: FILE has more than one document: name a YAML file with the names of flags as keys`},
 		{"# empty", nil, home, "server", 2, `server: no --data-dir: name a directory of this node's own for its log`},
-		{"", map[string]string{"PCLUSTER_TIMEOUT": "soon"}, home, "ns list", 2, `ns list: PCLUSTER_TIMEOUT is "soon": time: invalid duration "soon": correct it`},
+		{"", map[string]string{"PCLUSTER_TIMEOUT": "soon"}, home, "ns list", 2, `ns list: PCLUSTER_TIMEOUT is "soon": want a duration such as 500ms, 1.5s, 5m, 12h, 1d12h or 2w: correct it`},
 		{"", map[string]string{"PYRO_NS_PORT": "tcp://10.0.0.1:9090"}, home, "ns list", 2, `ns list: PYRO_NS_PORT is "tcp://10.0.0.1:9090": give a port from 1 to 65535, or unset it`},
 		{"", map[string]string{"PCLUSTER_NS_LIST_PREFIX": "a"}, home, "ns list --regex b", 2, `ns list: PCLUSTER_NS_LIST_PREFIX and --regex exclude each other: give one of them`},
 		{"", nil, home, "ns list --context prd", 4, `ns list: there is no context prd: did you mean "prod"?`},
 		{"", nil, home, "ns list --context prod --ns x:1", 2, `ns list: --context and --ns exclude each other: give one of them`},
 		{"", nil, home, "server --context prod", 2, `server: --context means nothing here: see "pyro-cluster server --help"`},
-		{"", nil, damaged, "ns list", 6, `ns list: ` + damaged + `/contexts.yaml: context prod: unknown key "tls_ca": did you mean "tls-ca"?`},
+		{"", nil, damaged, "ns list", 6, `ns list: ` + damaged + `/contexts.yaml:2: context prod: unknown key "tlsca": did you mean "tls-ca"?`},
 	} {
 		file := filepath.Join(dir, fmt.Sprint(i))
 		args := strings.Fields(c.args)

@@ -35,3 +35,15 @@ func Choice(s string, allowed ...string) (string, error) {
 	}
 	return "", fmt.Errorf("want %s", strings.Join(allowed, ", "))
 }
+
+// List splits s at its commas and trims the items.  A blank s has none.
+func List(s string) []string {
+	if textfile.Trim(s) == "" {
+		return nil
+	}
+	items := strings.Split(s, ",")
+	for i := range items {
+		items[i] = textfile.Trim(items[i])
+	}
+	return items
+}

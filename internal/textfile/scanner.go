@@ -10,6 +10,9 @@ import (
 // Scanner decodes a stream line by line, and returns each line as soon as it is complete.  It is
 // used like a [bufio.Scanner], but never returns a line that an error cut short.
 type Scanner struct {
+	// SkipComments skips lines that begin with #, in whatever encoding they are, as [Lines] does.
+	SkipComments bool
+
 	source  io.Reader
 	r       *bufio.Reader // source as UTF-8; nil before the first Scan
 	limit   int
@@ -24,16 +27,18 @@ func NewScanner(r io.Reader, limit int) *Scanner { return &Scanner{source: r, li
 
 // Scan advances to the next line.  It returns false at the end of the input or after an error.
 func (s *Scanner) Scan() bool {
-	if s.err != nil {
-		return false
-	}
 	if s.r == nil {
 		s.r = bufio.NewReader(toUTF8(bufio.NewReader(s.source)))
 	}
-	s.number++
-	s.err = s.readLine()
-	if s.line = trimMarks(s.line); s.err != nil && (s.err != io.EOF || len(s.line) == 0) {
-		return false
+	for more := true; more; more = s.SkipComments && isComment(s.line) {
+		if s.err != nil {
+			return false
+		}
+		s.number++
+		s.err = s.readLine()
+		if s.line = trimMarks(s.line); s.err != nil && (s.err != io.EOF || len(s.line) == 0) {
+			return false
+		}
 	}
 	if err := checkUTF8(s.number, s.line); err != nil {
 		s.err = err
@@ -61,7 +66,7 @@ func (s *Scanner) readLine() error {
 			end = len(chunk)
 		}
 		if s.line = append(s.line, chunk[:end]...); len(s.line) > s.limit {
-			return fmt.Errorf("line %d: more than %d bytes", s.number, s.limit)
+			return fmt.Errorf("line %d: longer than %d bytes", s.number, s.limit)
 		}
 		if complete {
 			s.afterCR = chunk[end] == '\r'

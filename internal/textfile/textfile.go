@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -113,17 +112,21 @@ func Lines(b []byte) (lines []Line, hasComments bool, err error) {
 	n := 0
 	for line := range bytes.Lines(b) {
 		n++
-		text := Trim(string(line))
-		if strings.HasPrefix(text, "#") && !strings.Contains(text, "\x00") {
+		if isComment(line) {
 			hasComments = true
 			continue
 		}
 		if err := checkUTF8(n, line); err != nil {
 			return nil, false, err
 		}
-		if text != "" {
+		if text := Trim(string(line)); text != "" {
 			lines = append(lines, Line{n, text})
 		}
 	}
 	return lines, hasComments, nil
+}
+
+// isComment reports whether a line begins with #.  A line with a NUL is not text at all.
+func isComment(line []byte) bool {
+	return bytes.HasPrefix(bytes.TrimLeftFunc(line, IsSpace), []byte("#")) && bytes.IndexByte(line, 0) < 0
 }

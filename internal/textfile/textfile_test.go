@@ -118,7 +118,7 @@ func TestLimits(t *testing.T) {
 	if _, err := textfile.Read(strings.NewReader("abcd"), 3); err == nil {
 		t.Error("Read accepts more than its limit")
 	}
-	if got, err := scan(strings.NewReader("abc\nabcd\n"), 3); len(got) != 1 || err == nil || err.Error() != "line 2: more than 3 bytes" {
+	if got, err := scan(strings.NewReader("abc\nabcd\n"), 3); len(got) != 1 || err == nil || err.Error() != "line 2: longer than 3 bytes" {
 		t.Errorf("got %q, %v; want one line and an error for the second", got, err)
 	}
 }
@@ -129,5 +129,14 @@ func TestScannerReturnsCompleteLinesOnly(t *testing.T) {
 	got, err := scan(io.MultiReader(strings.NewReader("y\rhalf"), iotest.ErrReader(broken)), 100)
 	if !slices.Equal(got, []string{"y"}) || !errors.Is(err, broken) {
 		t.Errorf("got %q, %v; want y and the error", got, err)
+	}
+}
+
+func TestScannerSkipsComments(t *testing.T) {
+	t.Parallel()
+	s := textfile.NewScanner(strings.NewReader("# J\xfcrgen\na\n #"), 100)
+	s.SkipComments = true
+	if !s.Scan() || s.Text() != "a" || s.Line() != 2 || s.Scan() || s.Err() != nil {
+		t.Errorf("at line %d: %q, %v; want line 2 alone", s.Line(), s.Text(), s.Err())
 	}
 }

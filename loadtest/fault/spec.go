@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
 // Spec is a fault of a schedule, as the text
@@ -29,7 +31,7 @@ const form = "kind:target@when[+duration][,every=interval][,delay=time]"
 // where none is taken or none where one is needed, an Every that is not longer than Duration, kill
 // or stop again and again without starting again.
 func Parse(s string) (Spec, error) {
-	spec, err := parse(s)
+	spec, err := parseSpec(s)
 	if err == nil {
 		err = spec.check()
 	}
@@ -39,7 +41,7 @@ func Parse(s string) (Spec, error) {
 	return spec, nil
 }
 
-func parse(s string) (Spec, error) {
+func parseSpec(s string) (Spec, error) {
 	aim, times, ok := strings.Cut(s, "@")
 	if !ok {
 		return Spec{}, errors.New("no time: write " + form)
@@ -83,7 +85,7 @@ func (s *Spec) parseOptions(options []string) error {
 
 // parseTime parses a time of at least least.
 func parseTime(d *time.Duration, what, s string, least time.Duration) error {
-	t, err := time.ParseDuration(s)
+	t, err := parse.Duration(s)
 	if err != nil || strings.HasPrefix(s, "+") || t < 0 {
 		return fmt.Errorf("%s %q is no time: write it as 10s, 1m30s or 50ms", what, s)
 	}

@@ -9,6 +9,8 @@ import (
 	"math"
 	"reflect"
 	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 // Bounds of what Read takes.
@@ -108,6 +110,9 @@ func read(r io.Reader, limit int64) (*Report, error) {
 	}
 	if int64(len(b)) > limit {
 		return nil, fmt.Errorf("report: more than %d bytes: no report of a load test is that large", limit)
+	}
+	if b, err = textfile.Decode(b); err != nil {
+		return nil, fmt.Errorf("report: %w", err)
 	}
 	if n := bytes.Count(b, []byte(",")); n > maxCommas {
 		return nil, fmt.Errorf("report: %d values: want %d at most", n, maxCommas)

@@ -7,7 +7,8 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
-	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
 // Check is one condition of the SLO.
@@ -161,7 +162,7 @@ func parseCondition(text string) (Condition, error) {
 func (c *Condition) parseLimit(value string) error {
 	switch c.figure.unit {
 	case unitTime:
-		d, err := time.ParseDuration(value)
+		d, err := parse.Duration(value)
 		if err != nil || d < 0 {
 			return fmt.Errorf("%s is a time: write it like 5ms or 1.5s", c.figure.name)
 		}
