@@ -80,6 +80,9 @@ func (g *Guard) Rules() *Rules {
 			g.opts.Logger.Error("the rules cannot be read, so nobody may do anything", "error", err, "revision", revision)
 			rules = &Rules{}
 		}
+		for _, warning := range rules.Warnings() {
+			g.opts.Logger.Warn("a stored ACL rule may not match what was meant", "problem", warning, "revision", revision)
+		}
 		next.Rules = rules
 	}
 	g.rules.Store(next)
@@ -298,6 +301,9 @@ func (g *Guard) CheckRules(ctx context.Context, text string) error {
 	if text != "" {
 		var err error
 		if rules, err = Parse(text); err != nil {
+			return err
+		}
+		if err := rules.Check(); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
 )
 
 // Action is something that a caller does.
@@ -59,6 +60,7 @@ type rule struct {
 	line     int
 	who      []string
 	may, not []permission
+	findings []finding
 }
 
 // permission allows or forbids an action.
@@ -69,7 +71,8 @@ type permission struct {
 	text   string // as it was written
 }
 
-// Parse reads rules.  An error says in which line it is.
+// Parse reads rules.  An error says in which line it is.  Before storing new rules, also call
+// [Rules.Check].
 func Parse(text string) (*Rules, error) {
 	if len(text) > MaxBytes {
 		return nil, fmt.Errorf("rules of %d bytes: want at most %d", len(text), MaxBytes)
@@ -81,7 +84,7 @@ func Parse(text string) (*Rules, error) {
 	d := yaml.NewDecoder(strings.NewReader(text))
 	var file fileNode
 	if err := d.Decode(&file); err != nil && err != io.EOF {
-		return nil, errors.New(strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n  ", " "), "yaml: "))
+		return nil, yamlfile.SyntaxError(err, []byte(text))
 	}
 	if err := d.Decode(new(yaml.Node)); err != io.EOF {
 		return nil, errors.New("want one document")
@@ -169,6 +172,7 @@ func (r *ruleNode) UnmarshalYAML(n *yaml.Node) error {
 		if err != nil {
 			return fmt.Errorf("line %d: %s: %w", key.Line, key.Value, err)
 		}
+		r.findings = append(r.findings, lint(key, value)...)
 	}
 	if len(r.who) == 0 || len(r.may)+len(r.not) == 0 {
 		return fmt.Errorf(`line %d: want "who", and "may" or "may not"`, n.Line)
@@ -197,6 +201,9 @@ func textsOf(n *yaml.Node) ([]string, error) {
 	}
 	var texts []string
 	for _, item := range items {
+		if item.Kind == yaml.MappingNode {
+			return nil, errors.New("want a text, or a list of texts, without a space after a colon, as in call:bank.close")
+		}
 		if item.Kind != yaml.ScalarNode || item.Value == "" || item.Tag == "!!null" {
 			return nil, errors.New("want a text, or a list of texts")
 		}
@@ -220,6 +227,8 @@ func parsePermission(text string) (permission, error) {
 	action, name, named := strings.Cut(text, ":")
 	p := permission{action: action, name: "*", method: "*", text: text}
 	switch {
+	case !slices.Contains(actions, p.action) && len(splitPermissions(action)) > 1:
+		return p, fmt.Errorf("%q is one permission: write a list in brackets, such as [lookup, lock]", text)
 	case !slices.Contains(actions, p.action):
 		return p, fmt.Errorf("%q: unknown action %q: want one of %s", text, action, strings.Join(actions, ", "))
 	case !named:

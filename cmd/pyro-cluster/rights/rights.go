@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -85,14 +86,28 @@ func (p Program) read(cmd *cobra.Command, file string) (string, error) {
 		defer f.Close()
 		in = f
 	}
-	text, err := io.ReadAll(io.LimitReader(in, acl.MaxBytes+1))
-	if err != nil {
-		return "", err
+	text, err := textfile.Read(in, acl.MaxBytes)
+	var r *acl.Rules
+	if err == nil {
+		r, err = acl.Parse(string(text))
 	}
-	if _, err := acl.Parse(string(text)); err != nil {
+	if err == nil {
+		err = r.Check()
+	}
+	if err != nil {
 		return "", p.Usage(fmt.Errorf("%s: %w", file, err), "see docs/rights.md for an example")
 	}
+	warn(cmd, string(text))
 	return string(text), nil
+}
+
+// warn prints the items of rules that are unlikely to match what was meant.
+func warn(cmd *cobra.Command, text string) {
+	if r, err := acl.Parse(text); err == nil {
+		for _, warning := range r.Warnings() {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+		}
+	}
 }
 
 // rules is what list prints.
@@ -116,6 +131,7 @@ func (p Program) list() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				warn(cmd, now.Text)
 				r := rules{Text: now.Text, Revision: now.Revision, By: now.Actor}
 				what := "nobody has set rules: these are the default"
 				if now.Text == "" {
@@ -184,6 +200,7 @@ for.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
 					if now.Text == "" {
 						now.Text = acl.Default
 					}
+					warn(cmd, now.Text)
 					return p.decide(cmd, now.Text, q)
 				}
 				do, name, err := acl.ParseAction(q.do)
