@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"math/big"
+	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 // callFlags are the flags of one call.
@@ -74,7 +77,7 @@ A call that surely did not run is sent again to another server of the group; wit
 }
 
 func (f *callFlags) addHandshake(flags *pflag.FlagSet) {
-	flags.StringVar(&f.handshakeFile, "handshake-file", "", "`file` whose first line the object's servers ask of clients: a secret, a token, or a JSON object")
+	flags.StringVar(&f.handshakeFile, "handshake-file", "", "`file` with what the object's servers ask of clients: a secret or a token in its first line, or a JSON object")
 }
 
 func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
@@ -214,15 +217,29 @@ func (f *callFlags) handshake() (any, error) {
 	if f.handshakeFile == "" {
 		return nil, nil
 	}
-	line, err := firstLine("--handshake-file", f.handshakeFile)
+	lines, err := secretLines("--handshake-file", f.handshakeFile)
 	if err != nil {
 		return nil, err
 	}
-	if dict, ok := jsonValue(line).(map[string]any); ok {
-		return dict, nil
+	var all strings.Builder
+	for _, line := range lines {
+		all.WriteString(line.Text + "\n")
 	}
-	return line, nil // a secret of digits, too
+	first := lines[0]
+	for _, text := range []string{first.Text, all.String()} {
+		if dict, ok := jsonValue(text).(map[string]any); ok {
+			return dict, nil
+		}
+	}
+	if objectStart.MatchString(first.Text) {
+		return nil, usageError(fmt.Errorf("--handshake-file %s: line %d begins an object that is not valid JSON", f.handshakeFile, first.Number),
+			"use double quotes, and no comma before the closing brace")
+	}
+	return first.Text, nil // a secret of digits, too
 }
+
+// objectStart tells an attempt at a JSON object from a random secret that begins with a brace.
+var objectStart = regexp.MustCompile(`^\{\s*(?:$|["'][\w-]+["']\s*:)`)
 
 // explain says what is known of a call that failed.  An exception of the method is a plain failure,
 // whatever its class: the exit codes of the name server's exceptions are for its own.
@@ -274,10 +291,14 @@ func (f *callFlags) value(arg string) any {
 
 // jsonValue returns what s means, or s itself if it is no JSON.
 func jsonValue(s string) any {
-	d := json.NewDecoder(strings.NewReader(s))
+	if !utf8.ValidString(s) { // the decoder would replace the bytes silently
+		return s
+	}
+	text := textfile.Trim(s)
+	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
 	var v any
-	if err := d.Decode(&v); err != nil || d.InputOffset() != int64(len(s)) {
+	if err := d.Decode(&v); err != nil || d.InputOffset() != int64(len(text)) {
 		return s
 	}
 	v, ok := exactNumbers(v)

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -63,9 +62,12 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 		if err == nil {
 			continue
 		}
+		if l.last { // the error names the line
+			return &failure{exitFailed, err, "write NAME URI [TAG...]"}
+		}
 		code, hint := classify(err)
 		err = fmt.Errorf("line %d: %w", l.number, err)
-		if l.last || code == exitUnreachable || cmd.Context().Err() != nil {
+		if code == exitUnreachable || cmd.Context().Err() != nil {
 			return &failure{code, err, hint}
 		}
 		printError(cmd.ErrOrStderr(), fmt.Errorf("%s: %w", strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" "), err))
@@ -81,6 +83,9 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 // together.
 const maxFromLines = 256
 
+// maxNameLineBytes bounds a line of a file with names.
+const maxNameLineBytes = 64 << 10
+
 // fromLine is a line of a file with names.
 type fromLine struct {
 	number int
@@ -95,11 +100,13 @@ type fromLine struct {
 func (im importer) registerLines(ctx context.Context, c *naming.Client, in io.Reader, lines chan<- *fromLine) {
 	defer close(lines)
 	latest := map[string]*fromLine{} // that has a name
-	scanner := bufio.NewScanner(in)
-	for n := 1; ; n++ {
-		l := &fromLine{number: n, done: make(chan struct{})}
-		if !scanner.Scan() {
-			if l.err = lineError(scanner.Err()); l.err == nil {
+	scanner := textfile.NewScanner(in, maxNameLineBytes)
+	scanner.SkipComments = true
+	for {
+		more := scanner.Scan()
+		l := &fromLine{number: scanner.Line(), done: make(chan struct{})}
+		if !more {
+			if l.err = scanner.Err(); l.err == nil {
 				return
 			}
 			l.last = true
@@ -156,21 +163,24 @@ func (r *nameRow) names() []string {
 	return names
 }
 
-func lineError(err error) error {
-	if errors.Is(err, bufio.ErrTooLong) {
-		err = fmt.Errorf("longer than %d bytes", bufio.MaxScanTokenSize)
-	}
-	if err != nil {
-		return &failure{exitFailed, err, "write NAME URI [TAG...]"}
-	}
-	return nil
-}
-
-// parseLine returns the name in a line; an empty one, or one that begins with #, has none.
+// parseLine returns the name in a line; a blank one or a comment has none.  A # that stands alone
+// begins a comment, too.
 func parseLine(line string, tags []string) (*nameRow, error) {
-	words := strings.Fields(line)
+	words := strings.Fields(textfile.Trim(line))
 	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 		return nil, nil
+	}
+	for i, word := range words {
+		if strings.Trim(word, "#") == "" {
+			words = words[:i]
+			break
+		}
+		switch {
+		case word[0] == '#':
+			return nil, usageError(fmt.Errorf("%.100q may be a tag or a comment", word), `write a space after the # of a comment, or give the tag with --tag`)
+		case word[0] == '"', strings.HasSuffix(word, ","):
+			return nil, usageError(fmt.Errorf("%.100q has a quote or a comma that would become part of it", word), "write NAME URI [TAG...], separated by spaces")
+		}
 	}
 	if len(words) == 1 {
 		return nil, usageError(fmt.Errorf("%.100q has no URI", line), "write NAME URI [TAG...]")

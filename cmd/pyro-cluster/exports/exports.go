@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/pyrodb"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -177,57 +175,12 @@ members with a lease are left out: their servers register them by themselves.`,
 	return cmd
 }
 
-// readImport reads a file in either format; "-" is standard input.
-func (p Program) readImport(in io.Reader, path string) ([]exportRow, error) {
-	if path != "-" {
-		if pyrodb.Is(path) {
-			return readStock(path)
-		}
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, p.File(err)
-		}
-		defer f.Close()
-		in = f
-	}
-	const hint = `give what "pyro-cluster ns export" printed`
-	var rows []exportRow
-	lines := json.NewDecoder(bufio.NewReader(in))
-	for {
-		var r exportRow
-		err := lines.Decode(&r)
-		if err == io.EOF {
-			return rows, nil
-		}
-		if err == nil && (r.Name == "" || r.URI != "" && r.Members != nil) {
-			err = errors.New("want a name with a URI, or a group with members")
-		}
-		if err != nil {
-			return nil, p.Failed(fmt.Errorf("line %d: %w", len(rows)+1, err), hint)
-		}
-		rows = append(rows, r)
-	}
-}
-
-func readStock(path string) ([]exportRow, error) {
-	names, err := pyrodb.Read(path)
-	if err != nil {
-		return nil, err
-	}
-	var rows []exportRow
-	for _, n := range names {
-		if n.Name != naming.ObjectID { // the old name server's own
-			rows = append(rows, exportRow{Name: n.Name, URI: n.URI, Tags: n.Tags})
-		}
-	}
-	return rows, nil
-}
-
 // importer registers what a file has, and counts.
 type importer struct {
 	Program `json:"-"`
 	cmd     *cobra.Command
 	force   bool
+	mu      sync.Mutex // protects Groups and standard error while groups are joined
 
 	Names     int `json:"names"`
 	Groups    int `json:"groups"`
@@ -338,10 +291,17 @@ func (i *importer) joinAll(ctx context.Context, c *naming.Client, r exportRow) e
 		return nil
 	}
 	err := c.SetTags(ctx, r.Name, r.Tags)
-	if errors.Is(err, naming.ErrUnknownName) {
-		return nil // all of its members have leases
+	if !errors.Is(err, naming.ErrUnknownName) {
+		return err
 	}
-	return err
+	// All of its members have leases, or the line is a name that lacks its URI.
+	if len(r.Members) == 0 {
+		i.mu.Lock()
+		defer i.mu.Unlock()
+		i.Groups--
+		fmt.Fprintf(i.cmd.ErrOrStderr(), "warning: left out the tags of %q, which has neither a URI nor members\n", r.Name)
+	}
+	return nil
 }
 
 func (i *importer) report() error {
