@@ -60,13 +60,33 @@ cross: ## check that the program and the tests compile for macOS and Windows
 chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSION.tgz
 	@go run ./internal/release/mkchart -version '$(VERSION)'
 
-# The race detector needs a C compiler; nothing else does.
+# The race detector needs a C compiler; nothing else does.  By default it waits a second at the end of
+# each package.  "make lint" runs vet.
+RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
+RACEFLAGS = -race -vet=off -count=1 -timeout 20m
+# The suites that kill and pause processes for minutes.
+FAULTS = ./internal/e2e/chaos ./internal/e2e/agents
+# The tools that build releases, measure and deploy have modules of their own, with large dependencies.
+TOOLS = ./deploy/k8s/... ./internal/powercut/... ./internal/release/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
+
 .PHONY: test
-test: export CGO_ENABLED ?= 1
-test: venv ## all tests, with the race detector and with stock Python programs
-	go vet work
-	go test -race -timeout 20m work
-	go test -run Alloc ./core ./failover ./metrics
+test: venv ## unit tests, clusters in one process and stock Python programs, with the race detector, five minutes
+	@echo 'go test -short $(RACEFLAGS) ./...'
+	@$(RACE) go test -short $(RACEFLAGS) -p 4 $$(GOWORK=off go list ./... | grep -vE '/internal/e2e/(chaos|agents)$$')
+	CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -run Alloc ./core ./failover ./metrics
+	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
+
+.PHONY: test-long
+test-long: venv ## the tests that "make test" shortens or leaves out, at their full size
+	$(RACE) scripts/test-long.sh $(RACEFLAGS)
+
+.PHONY: test-faults
+test-faults: venv ## nodes, servers and hosts of agents as real processes that are killed and paused
+	$(RACE) go test $(RACEFLAGS) $(FAULTS)
+
+.PHONY: test-tools
+test-tools: venv ## the release tools, the Kubernetes manifests and the benchmark programs
+	$(RACE) go test $(RACEFLAGS) $(TOOLS)
 
 .PHONY: chaos
 chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"go/ast"
@@ -96,7 +97,11 @@ func annotationsInCode(t *testing.T) map[string]string {
 		case entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go"):
 			return nil
 		}
-		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
+		source, err := os.ReadFile(path)
+		if err != nil || !bytes.Contains(source, []byte(`"PC`)) && !bytes.Contains(bytes.ToLower(source), []byte("annotation")) {
+			return err
+		}
+		file, err := parser.ParseFile(files, path, source, parser.SkipObjectResolution)
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // bugs is a handler that keeps what must never be logged, whatever clients send.
@@ -161,7 +162,7 @@ func TestMutatedMessages(t *testing.T) {
 			h.honest()
 			spoilt := mutate.Mutator{Rand: rand.New(rand.NewPCG(seed, 0)), Sources: d.sources}
 			before := heapInUse()
-			for i := range mutate.Inputs / d.many {
+			for i := range tier.Samples(mutate.Inputs) / d.many {
 				sent := bytes.Clone(d.before)
 				for range d.many {
 					sent = append(sent, d.message(spoilt.Next())...)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // fileLimit raises the limit of open files as far as that goes, and returns it.
@@ -38,6 +39,7 @@ func fileLimit(t *testing.T) int {
 //
 // spec: X1 X7
 func TestIdleConnections(t *testing.T) {
+	tier.Long(t)
 	hello := func(a Annotations) []byte {
 		return must(wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: 4}, a,
 			must(python.Msgpack{}.AppendValue(nil, map[string]any{"handshake": "hello", "object": "account"}))))

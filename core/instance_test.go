@@ -21,10 +21,9 @@ import (
 type counted struct {
 	number int64
 	closed chan<- int64
-	Calls  int
 }
 
-func (c *counted) Number() int64 { c.Calls++; return c.number }
+func (c *counted) Number() int64 { return c.number }
 
 func (c *counted) Close() error {
 	c.closed <- c.number

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // keeper is a servant whose methods keep the bytes they get and return.
@@ -243,6 +244,7 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 // A caller's deadline holds while the peer takes nothing.  What the caller has sent arrives all the
 // same, as it was.
 func TestLargeRequestOfImpatientCaller(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	k := &keeper{got: make(chan []byte, 1)}
 	d := serve(t, DaemonOptions{})

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/mutate"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // recordedConn keeps what is written to a connection.
@@ -73,7 +74,7 @@ func recordCalls(t *testing.T, uri python.URI, opts ProxyOptions) []byte {
 // spec: Z1
 func TestMutatedConnections(t *testing.T) {
 	t.Parallel()
-	const connections = 2000
+	connections := tier.Samples(2000)
 	_, d, p := serveAccount(t, DaemonOptions{MaxMessageBytes: 1 << 20, AcceptXML: true}, ProxyOptions{})
 	var sources [][]byte
 	for _, s := range []string{"", "serpent", "marshal", "json", "msgpack", "xml"} {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // Callers that are woken in waves get their own replies, also when the socket takes only a part of
@@ -35,7 +36,7 @@ func TestWaves(t *testing.T) {
 	var callers sync.WaitGroup
 	for caller := range 90 {
 		callers.Go(func() {
-			for n := range 150 {
+			for n := range tier.Samples(150) {
 				want := strings.Repeat(string([]byte{byte('!' + caller), byte('a' + n%26)}), 4)
 				patience := time.Minute
 				if caller%9 == 0 {

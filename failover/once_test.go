@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // The environment of a process that is a member: its directory, its address, and whether it tells
@@ -194,6 +195,7 @@ var ledgerCalls = flag.Int64("ledger", 100_000, "calls of the tests *WhileMember
 // members do not tell what became of the calls of others, one that was interrupted in the midst of
 // its method may fail, as nobody knows how far it came.
 func TestOnceWhileMembersDie(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, tells := range map[string]string{"members tell": "yes", "members do not tell": ""} {
 		t.Run(name, func(t *testing.T) {
@@ -206,12 +208,14 @@ func TestOnceWhileMembersDie(t *testing.T) {
 // TestPlainWhileMembersDie has the same faults.  A call may end with an unknown outcome, but none
 // runs twice, and each one that was answered has run.
 func TestPlainWhileMembersDie(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	callWhileMembersDie(t, expose.Plain, "", direct)
 }
 
 // TestIdempotentWhileMembersDie has the same faults.  A call may run twice, but none fails.
 func TestIdempotentWhileMembersDie(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	callWhileMembersDie(t, expose.Idempotent, "", direct)
 }
@@ -219,6 +223,7 @@ func TestIdempotentWhileMembersDie(t *testing.T) {
 // TestRoutedWhileMembersDie has kills, pauses and cuts behind a router, whose client speaks as
 // Python does.  Each call runs once, and is answered.
 func TestRoutedWhileMembersDie(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	callWhileMembersDie(t, expose.Once, "yes", routed)
 }
@@ -298,7 +303,7 @@ func callWhileMembersDie(t *testing.T, contract expose.Contract, tells string, b
 		}
 	}
 	total := *ledgerCalls
-	if testing.Short() || tells == "" || by == routed {
+	if tells == "" || by == routed {
 		total /= 10
 	}
 	for i := 0; i < 4 || calls.Load() < total; i++ { // the fourth fault is the first pause

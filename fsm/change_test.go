@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // An observer hears what changed, and nothing of commands that changed nothing.
@@ -276,7 +278,7 @@ func TestChangesTellTheState(t *testing.T) {
 	s.Observe(func(changes []Change) { told = append(told, changes...) })
 	var now int64
 	var kinds [ChangeDocument + 1]int
-	for step := range 5000 {
+	for step := range tier.Samples(5000) {
 		commands := randomEntry(r, &now)
 		verdictsThatFit(r, s.View(), commands)
 		before := s.View()

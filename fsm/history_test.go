@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // The history has the latest 50,000 changes for 30 days, and says when it does not go back further.
 func TestHistoryIsBounded(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	s := New()
 	apply(t, s, Command{Kind: KindSetFormat, Format: Format})

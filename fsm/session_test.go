@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // noop is a command of a session that changes nothing, so that its revision tells whether it ran.
@@ -40,6 +42,7 @@ func TestSessionResultsBounded(t *testing.T) {
 
 // The least recently used sessions go when there are too many.
 func TestSessionsBounded(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	s := New()
 	begin := func(from, to int, now int64) {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // twinTopic is a topic of the twin, with all its events.
@@ -336,6 +338,7 @@ func TestParseEvent(t *testing.T) {
 
 // A publisher that repeats an id long after the first time adds another event: the state forgets.
 func TestEventIDsAreBounded(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	var x eventIDs
 	for n := range uint64(maxEventIDs + 2) {

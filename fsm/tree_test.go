@@ -7,6 +7,8 @@ import (
 	"math/rand"
 	"slices"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 func TestTreeAgainstMap(t *testing.T) {
@@ -19,13 +21,14 @@ func TestTreeAgainstMap(t *testing.T) {
 	var v version
 	v.twin = map[string]int{}
 	var old []version
-	for step := range 12_000 {
+	steps := tier.Samples(12_000)
+	for step := range steps {
 		if step%7 == 0 { // what was made before must not change, what is made from now on may
 			old = append(old, version{v.tree, maps.Clone(v.twin)})
 			v.tree.edit = uint64(step/7) * uint64(r.Intn(2))
 		}
 		key := fmt.Sprint(r.Intn(2000))
-		if r.Intn(5) < 1+step/3000%2*3 { // now growing, now shrinking
+		if r.Intn(5) < 1+step/(steps/4)%2*3 { // now growing, now shrinking
 			v.tree = v.tree.remove(key)
 			delete(v.twin, key)
 		} else {

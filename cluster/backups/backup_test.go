@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // lost is what smallBackup says of an event.
@@ -65,6 +66,7 @@ func smallBackup(t testing.TB, events bool) []byte {
 }
 
 func TestDamagedBackup(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, events := range []bool{false, true} {
 		testDamagedBackup(t, events)

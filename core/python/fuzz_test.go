@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 func FuzzSerpent(f *testing.F) { fuzzSerializer(f, Serpent{}) }
@@ -343,6 +344,7 @@ func TestHostileMessages(t *testing.T) {
 // TestMemoryOfDenseMessages takes the valid messages with most values for their size.  It has no
 // t.Parallel as above.
 func TestMemoryOfDenseMessages(t *testing.T) {
+	tier.Long(t)
 	const n = 1 << 19
 	many := func(head, item, tail string) []byte { return []byte(head + strings.Repeat(item, n) + tail) }
 	tests := []struct {

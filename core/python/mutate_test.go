@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/mutate"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // valueSources are messages of a serializer.
@@ -49,11 +50,12 @@ func valueSources(t *testing.T, s Serializer) [][]byte {
 //
 // spec: Z1
 func TestMutatedValues(t *testing.T) {
+	inputs := tier.Samples(mutate.Inputs)
 	for _, s := range []Serializer{Serpent{}, Marshal{}, JSON{}, Msgpack{}, XML{}} {
 		t.Run(s.Name(), func(t *testing.T) {
 			m := mutate.Mutator{Rand: rand.New(rand.NewPCG(1, uint64(s.ID()))), Sources: valueSources(t, s)}
 			refused := 0
-			for range mutate.Inputs {
+			for range inputs {
 				data := m.Next()
 				before := heapAllocs()
 				v, err := s.ParseValue(data)
@@ -69,8 +71,8 @@ func TestMutatedValues(t *testing.T) {
 					fuzzRequest(t, s, r)
 				}
 			}
-			if refused < mutate.Inputs/4 || refused > mutate.Inputs*99/100 {
-				t.Errorf("%d of %d refused", refused, mutate.Inputs)
+			if refused < inputs/4 || refused > inputs*99/100 {
+				t.Errorf("%d of %d refused", refused, inputs)
 			}
 		})
 	}
