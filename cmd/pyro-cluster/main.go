@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
 	"github.com/pyro-cluster/pyro-cluster/internal/memory"
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -326,13 +327,11 @@ func (e *enum) String() string {
 }
 
 func (e *enum) Set(s string) error {
-	for _, a := range e.allowed {
-		if s == a {
-			*e.value = s
-			return nil
-		}
+	word, err := parse.Choice(s, e.allowed...)
+	if err == nil {
+		*e.value = word
 	}
-	return fmt.Errorf("want %s", strings.Join(e.allowed, ", "))
+	return err
 }
 
 func (e *enum) Type() string { return strings.Join(e.allowed, "|") }
