@@ -27,8 +27,8 @@ var (
 	ErrEventsLost = segments.ErrLost
 	// ErrNewerVersion refuses data that a newer version of the program has written.  It is not damaged.
 	ErrNewerVersion = versions.ErrNewer
-	// ErrDiverged stops a node that was sent the same snapshot again and again: its log has a tail
-	// that its leader's log does not have (hashicorp/raft issue 697).  The next start repairs it.
+	// ErrDiverged stops a node that is about to load a snapshot older than its state.  The next
+	// start repairs it.
 	ErrDiverged = errors.New("cluster: the log does not fit the leader's, the next start repairs it")
 )
 
