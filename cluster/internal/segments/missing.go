@@ -84,7 +84,8 @@ func (f *Files) saveLocked() error {
 	if text == f.saved {
 		return nil
 	}
-	if err := durable.WriteFile(filepath.Join(f.path, missingFile), []byte(text)); err != nil {
+	write := func() error { return durable.WriteFile(filepath.Join(f.path, missingFile), []byte(text)) }
+	if err := withDescriptor(write); err != nil {
 		return fmt.Errorf("segments: %w", err)
 	}
 	f.saved = text
@@ -174,7 +175,8 @@ func (f *Files) inherit() error {
 
 // sizes returns the size of each file of a topic, by the segment's number.
 func (f *Files) sizes(topic uint64) (map[uint64]uint64, error) {
-	entries, err := os.ReadDir(f.file(ID{Topic: topic}))
+	var entries []fs.DirEntry
+	err := withDescriptor(func() (err error) { entries, err = os.ReadDir(f.file(ID{Topic: topic})); return err })
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("segments: %w", err)
 	}

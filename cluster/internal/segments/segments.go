@@ -123,8 +123,7 @@ func (f *Files) Write(writes []fsm.Write) error {
 func (f *Files) write(id ID, w *fsm.Write) error {
 	file := f.open[id]
 	if file == nil {
-		var err error
-		if file, err = f.create(id); err != nil {
+		if err := withDescriptor(func() (err error) { file, err = f.create(id); return err }); err != nil {
 			return err
 		}
 		if len(f.open) >= maxOpen {
@@ -247,7 +246,7 @@ func (f *Files) Sync() error {
 	for id := range dirty {
 		room <- struct{}{}
 		syncs.Go(func() {
-			if err := f.sync(id); err != nil {
+			if err := withDescriptor(func() error { return f.sync(id) }); err != nil {
 				select {
 				case errs <- fmt.Errorf("segments: %w", err):
 				default: // one is enough
