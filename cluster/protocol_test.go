@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+// peerOfVersion answers each preamble as a node with another version of the protocol does.
+func peerOfVersion(t *testing.T, version byte) (address string) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			if _, _, err := readHello(conn); err == nil {
+				conn.Write(append([]byte(preambleMagic), version, 0, 4, byte(statusVersion), 0, 0, 0))
+			}
+			conn.Close()
+		}
+	}()
+	return l.Addr().String()
+}
+
+func TestPeerOfOtherProtocol(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, 1)[0]
+	for version, want := range map[byte]string{protocolVersion - 1: versions.OlderProtocol, protocolVersion + 1: versions.NewerProtocol} {
+		address := peerOfVersion(t, version)
+		var h Health
+		h.ID, h.RaftAddress = "n-other", address
+		if n.checkup.look(t.Context(), &h); h.Alive || h.Reason != want {
+			t.Errorf("health of a peer of version %d: got alive %t, %q, want %q", version, h.Alive, h.Reason, want)
+		}
+		e := n.explainer()
+		e.watch = &leaderWatch{} // as if it had no leader
+		if got := strings.Join(e.unreachableFor([]peer{{"", address}}), "; "); got != address+": "+want {
+			t.Errorf("log about a peer of version %d: got %q, want %q", version, got, want)
+		}
+	}
+}
