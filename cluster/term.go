@@ -24,7 +24,7 @@ type termConfig struct {
 	watch   *leaderWatch
 	view    func() *fsm.View // the state that this node has applied
 	writing *stopwatch.Watch // runs while raft writes to this node's log
-	// applying runs while the state machine applies an entry or restores a snapshot.
+	// applying runs while the state machine applies an entry.
 	applying *stopwatch.Watch
 }
 
