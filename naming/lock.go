@@ -2,9 +2,12 @@ package naming
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"math"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // LockOptions say how to get a lock; the zero value waits for it.
@@ -44,7 +47,7 @@ func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (
 		l := &Lock{name: name, lease: opts.Lease, owned: opts.Lease == nil}
 		if l.owned {
 			var err error
-			if l.lease, err = c.Grant(ctx, opts.TTL); err != nil {
+			if l.lease, err = c.grant(ctx, opts.TTL, fsm.OneLockPrefix+rand.Text()); err != nil {
 				return nil, err
 			}
 		}
@@ -94,6 +97,10 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions) erro
 
 // Lost returns a channel that is closed when the lock is lost, as [Lease.Lost] tells.
 func (l *Lock) Lost() <-chan struct{} { return l.lease.Lost() }
+
+// Left returns how long the lock surely stays held if its lease is not renewed, as [Lease.Left]
+// does.
+func (l *Lock) Left() time.Duration { return l.lease.Left() }
 
 // Context returns a context that ends with parent, and when the lock is lost.  The cause is then
 // [ErrLeaseEnded].  Call cancel when you need the context no more.
