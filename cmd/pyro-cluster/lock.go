@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/proctree"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -31,8 +31,9 @@ func newLock(g *globals) *cobra.Command {
 		Long: `lock waits until it holds the lock NAME, runs COMMAND, and gives the lock back when the command has ended.  Its exit code is that of the command.
 A signal that ends the wait gives the exit code that it gives a command: 130 for Ctrl-C.
 
-The command gets the signals that lock gets.  If the lock is lost, because no node can be reached for --ttl, the command is stopped: by SIGTERM, and by
-SIGKILL before anybody else gets the lock.  Its variable ` + fenceVariable + ` is a number that grows with each holder of the lock (docs/locks.md).`,
+The command gets the signals that lock gets.  If the lock is lost, because no node can be reached for --ttl, the command and the processes that it started
+are stopped: by SIGTERM, and by SIGKILL before anybody else gets the lock.  Processes that the command leaves behind are stopped before the lock is given back.
+The variable ` + fenceVariable + ` has the fencing token, a number that grows with each holder of the lock (docs/locks.md).`,
 		Example: `  pyro-cluster lock nightly-report -- ./report.sh
   pyro-cluster lock nightly-report --wait 0s --ttl 10s -- ./report.sh`,
 		Args: lockArgs,
@@ -48,9 +49,9 @@ SIGKILL before anybody else gets the lock.  Its variable ` + fenceVariable + ` i
 				if err != nil {
 					return err
 				}
-				lost, err := g.runLocked(cmd, l, opts.TTL/10, args[1:], stops)
+				lost, err := g.runLocked(cmd, l, opts.TTL, args[1:], stops)
 				if lost {
-					return &failure{exitFailed, errors.New("the lock was lost, and the command was stopped"), `no node could be reached for --ttl, or somebody revoked the lease: see "pyro-cluster ns holder"`}
+					return &failure{exitFailed, errors.New("the lock was lost, and the command was stopped"), `no node could be reached for --ttl, somebody revoked the lease, or the cluster was restored: see "pyro-cluster ns holder"`}
 				}
 				return err
 			})
@@ -87,7 +88,7 @@ when the command ends by itself, with the same exit code, or when a signal ends 
 					if err != nil {
 						return err
 					}
-					lost, err := g.runLocked(cmd, l, opts.TTL/10, args[1:], stops)
+					lost, err := g.runLocked(cmd, l, opts.TTL, args[1:], stops)
 					if !lost {
 						return err
 					}
@@ -136,7 +137,7 @@ func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func
 	}
 	defer c.Close()
 	stops := make(chan os.Signal, 8) // from here on, so that none is missed between the wait for the lock and the command
-	signal.Notify(stops, syscall.SIGINT, syscall.SIGTERM)
+	notifyUnlessIgnored(stops, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(stops)
 	err = c.Ping(ctx) // within --timeout: from here on it waits for as long as it takes
 	switch {
@@ -169,9 +170,9 @@ func (s exitStatus) Error() string { return fmt.Sprintf("exit code %d", int(s)) 
 // as long as an election may take.  Without an answer the lock ends by itself.
 const unlockTimeout = 3 * time.Second
 
-// runLocked runs a command and gives the lock back.  It returns true if the lock was lost, and the
-// command was stopped for that: grace is the time between SIGTERM and SIGKILL.
-func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, grace time.Duration, args []string, stops <-chan os.Signal) (lost bool, err error) {
+// runLocked runs a command, and gives the lock back when all of its processes are gone.  It returns
+// true if the lock was lost, and the command was stopped for that.
+func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, ttl time.Duration, args []string, stops <-chan os.Signal) (lost bool, err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), unlockTimeout)
 		defer cancel()
@@ -188,70 +189,27 @@ func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, grace time.Durat
 	if o, ok := child.Stderr.(*outlet.Outlet); ok {
 		child.Stderr = o.Stream() // the command may want to know whether it is a terminal
 	}
-	child.SysProcAttr = spawn.NoOrphan() // nobody would renew the lock
-	// A command on a terminal stays in this process group, so that it can read what is typed.  The
-	// terminal sends its signals to the whole group.  Elsewhere a group of its own lets a signal
-	// reach all that the command has started.
 	onTerminal := hasTerminal()
-	if onTerminal {
-		spawn.LeaveGroup(child.SysProcAttr)
-	}
-
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, passedSignals...)
-	defer signal.Stop(signals)
-	if err := child.Start(); err != nil {
+	signals, stopForwarding := forwardedSignals(cmd.Context(), stops, onTerminal)
+	defer stopForwarding()
+	r, err := proctree.Run(child, proctree.Options{
+		Lease: l, Terminal: onTerminal, Signals: signals,
+		// The lock counts as lost a tenth of the TTL early.  The rest of that tenth is for SIGKILL to
+		// take effect.
+		Grace: ttl / 12,
+		Leftover: func() {
+			g.log.Warn("the command has ended and left processes running: the lock is held until they are stopped")
+		},
+	})
+	switch {
+	case errors.Is(err, proctree.ErrSupervisorEnded):
+		return false, &failure{exitFailed, err, "to stop the command, send the signal to pyro-cluster itself"}
+	case err != nil:
 		return false, &failure{exitFailed, err, "check that it can be run"}
+	case r.Code != 0:
+		return r.Lost, exitStatus(r.Code)
 	}
-	send := func(s syscall.Signal) {
-		// Either fails if the command has just ended.
-		if onTerminal {
-			_ = child.Process.Signal(s)
-			return
-		}
-		_ = spawn.SignalGroup(child.Process.Pid, s)
-	}
-	forward := func(s os.Signal) {
-		if fromTerminal := onTerminal && (s == syscall.SIGINT || s == syscall.SIGQUIT); !fromTerminal {
-			send(s.(syscall.Signal))
-		}
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- child.Wait() }()
-	stopped, gone := cmd.Context().Done(), l.Lost()
-	var kill <-chan time.Time
-	for {
-		select {
-		case err := <-ended:
-			return lost, exitOf(child.ProcessState, err)
-		case s := <-stops:
-			forward(s)
-		case s := <-signals:
-			forward(s)
-		case <-stopped:
-			stopped = nil
-			if context.Cause(cmd.Context()) == context.Canceled { // not by a signal, which stops has as well
-				send(syscall.SIGTERM)
-			}
-		case <-gone:
-			gone, lost = nil, true
-			send(syscall.SIGTERM)
-			kill = time.After(grace)
-		case <-kill:
-			send(syscall.SIGKILL)
-		}
-	}
-}
-
-// exitOf returns how a command ended, in the form that shells have for it.
-func exitOf(state *os.ProcessState, err error) error {
-	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return exitStatus(128 + int(status.Signal()))
-	}
-	if code := state.ExitCode(); code != 0 {
-		return exitStatus(code)
-	}
-	return err
+	return r.Lost, nil
 }
 
 // lockRow is a lock as it is printed.

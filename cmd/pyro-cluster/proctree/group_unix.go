@@ -1,0 +1,53 @@
+//go:build unix
+
+package proctree
+
+import (
+	"os/exec"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+)
+
+// group is a tree as far as a process group reaches.  On a terminal the group is the caller's, and
+// may hold the caller's shell script, so only the command is controlled.
+type group struct {
+	cmd      *exec.Cmd
+	terminal bool
+	killed   atomic.Bool
+}
+
+func startGroup(cmd *exec.Cmd, terminal bool) (tree, error) {
+	cmd.SysProcAttr = spawn.NoOrphan()
+	cmd.SysProcAttr.Setpgid = !terminal
+	return &group{cmd: cmd, terminal: terminal}, cmd.Start()
+}
+
+func (g *group) signalCommand(s syscall.Signal) {
+	// Either fails if the processes have just ended.
+	if g.terminal {
+		_ = g.cmd.Process.Signal(s)
+	} else {
+		_ = syscall.Kill(-g.cmd.Process.Pid, s)
+	}
+}
+
+func (g *group) signalAll(s syscall.Signal, butCommand bool) {
+	if !butCommand {
+		g.signalCommand(s)
+	}
+	if s == syscall.SIGKILL {
+		g.killed.Store(true)
+	}
+}
+
+func (g *group) wait(exited chan<- int) {
+	_ = g.cmd.Wait() // the outcome is in ProcessState
+	exited <- exitCode(g.cmd.ProcessState.Sys().(syscall.WaitStatus))
+	// Zombies that nobody reaps keep a group alive, so the wait ends with SIGKILL.
+	for !g.terminal && !g.killed.Load() && syscall.Kill(-g.cmd.Process.Pid, 0) == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+}

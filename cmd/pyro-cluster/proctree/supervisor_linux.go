@@ -1,0 +1,154 @@
+package proctree
+
+import (
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// supervisorName is the supervisor's argv[0] and process name.  Its command line names neither this
+// program nor the command, so that a pkill for either spares it.
+const supervisorName = "lock-supervisor"
+
+// The caller and the supervisor exchange gob values over a socket pair:
+//
+//	supervisor  an empty report, when it is ready
+//	caller      an order, and then requests
+//	supervisor  reports, the last one with Done
+type (
+	order struct {
+		Path     string
+		Args     []string
+		Settings settings
+	}
+	report struct {
+		Leftover, Done bool
+		Result         Result
+		Error          string
+	}
+)
+
+// monotonic reads a clock that is never stepped, and is the same in both processes.
+func monotonic() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // fails only for a bad clock or address
+	return time.Duration(t.Nano())
+}
+
+// subprocess is the caller's end of a supervisor process.
+type subprocess struct {
+	cmd     *exec.Cmd
+	started uint64 // see process
+	socket  *os.File
+	encoder *gob.Encoder
+	decoder *gob.Decoder
+}
+
+// newSupervisor starts a supervisor, and returns when it is ready.
+func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
+	// Without /proc, or with that of another PID namespace, descendants cannot be found.
+	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) || becomeSubreaper() != nil {
+		return newInProcess(cmd, s)
+	}
+	if cmd.Err != nil {
+		return nil, cmd.Err
+	}
+	socket, theirs, err := socketPair()
+	if err != nil {
+		return nil, fmt.Errorf("connect to the supervisor: %w", err)
+	}
+	p := &subprocess{socket: socket, encoder: gob.NewEncoder(socket), decoder: gob.NewDecoder(socket), cmd: &exec.Cmd{
+		Path: "/proc/self/exe", Args: []string{supervisorName, strconv.Itoa(theirs)},
+		Env: cmd.Env, Stdin: cmd.Stdin, Stdout: cmd.Stdout, Stderr: cmd.Stderr,
+		WaitDelay: time.Second, // for streams that are no files, and that orphans keep open
+	}}
+	err = p.cmd.Start()
+	unix.Close(theirs)
+	if err != nil {
+		socket.Close()
+		return nil, fmt.Errorf("start the supervisor: %w", err)
+	}
+	if self, err := readProcess(p.cmd.Process.Pid); err == nil {
+		p.started = self.started
+	}
+	if p.decoder.Decode(new(report)) != nil || p.encoder.Encode(order{cmd.Path, cmd.Args, s}) != nil {
+		p.reap()
+		return nil, fmt.Errorf("start the supervisor: %v", p.cmd.ProcessState)
+	}
+	return p, nil
+}
+
+// socketPair returns this process's end, and a descriptor that a child inherits.  That one is not
+// passed by exec.Cmd.ExtraFiles, which would replace descriptor 3: the command may expect one from the
+// caller's shell.  It has a high number, since os/exec uses the numbers just above those that it passes.
+func socketPair() (ours *os.File, theirs int, err error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer unix.Close(fds[1])
+	if theirs, err = unix.FcntlInt(uintptr(fds[1]), unix.F_DUPFD, 1000); err != nil {
+		theirs, err = unix.Dup(fds[1]) // the limit of open files is lower
+	}
+	if err != nil {
+		unix.Close(fds[0])
+		return nil, 0, err
+	}
+	return os.NewFile(uintptr(fds[0]), supervisorName), theirs, nil
+}
+
+func (p *subprocess) send(r request) { _ = p.encoder.Encode(r) } // wait learns of a supervisor that has ended
+
+func (p *subprocess) wait(leftover func()) (Result, error) {
+	for {
+		var r report
+		switch err := p.decoder.Decode(&r); {
+		case err != nil:
+			p.reap()
+			p.killOrphans()
+			return Result{}, fmt.Errorf("%w (%v), so the command was killed", ErrSupervisorEnded, p.cmd.ProcessState)
+		case r.Leftover:
+			leftover()
+		case r.Done:
+			if p.reap(); r.Error != "" {
+				return r.Result, errors.New(r.Error)
+			}
+			return r.Result, nil
+		}
+	}
+}
+
+// reap waits for the end of the supervisor.
+func (p *subprocess) reap() {
+	p.socket.Close()
+	_ = p.cmd.Wait() // its report counts, not its exit code
+}
+
+// killOrphans kills the processes that this one has adopted from a dead supervisor.  Children that
+// are older than the supervisor stay: a shell that has replaced itself by this program started them.
+func (p *subprocess) killOrphans() {
+	self := os.Getpid()
+	adopted := func(child process) bool { return p.started > 0 && child.started >= p.started }
+	for pause := time.Millisecond; ; pause = min(2*pause, time.Second) {
+		orphans := descendants(self, adopted)
+		if len(orphans) == 0 {
+			return
+		}
+		for _, o := range orphans {
+			_ = syscall.Kill(o.pid, syscall.SIGKILL) // the next round finds what is left
+			if o.parent == self {
+				_, _ = unix.Wait4(o.pid, nil, unix.WNOHANG|unix.WALL, nil)
+			}
+		}
+		time.Sleep(pause)
+	}
+}
+
+func becomeSubreaper() error { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
