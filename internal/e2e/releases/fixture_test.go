@@ -1,0 +1,187 @@
+package releases
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+)
+
+// timeout is for each step, on a machine that may be busy.
+const timeout = 2 * time.Minute
+
+// answer is what a release has printed for a command with -o json.
+type answer struct {
+	Args   []string
+	Output []any
+}
+
+// fixture is what a release has stored, unpacked for one test.
+type fixture struct {
+	*testing.T
+	dir     string
+	env     []string
+	answers map[string][]answer // by section, see make.py
+}
+
+// forEachRelease runs a test on a fresh copy of each fixture that has a section.
+func forEachRelease(t *testing.T, section string, test func(*fixture)) {
+	t.Parallel()
+	files, err := filepath.Glob("testdata/*.json")
+	must(t, err)
+	tested := 0
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		must(t, err)
+		f := &fixture{}
+		if must(t, json.Unmarshal(text, &f.answers)); f.answers[section] == nil {
+			continue // the release did not have that yet
+		}
+		tested++
+		release := strings.TrimSuffix(file, ".json")
+		t.Run(filepath.Base(release), func(t *testing.T) {
+			t.Parallel()
+			f.T, f.dir = t, t.TempDir()
+			f.env = []string{"XDG_CONFIG_HOME=" + f.path("config")}
+			if out, err := exec.Command("tar", "-xzf", release+".tar.gz", "-C", f.dir).CombinedOutput(); err != nil {
+				t.Fatalf("unpack: %v\n%s", err, out)
+			}
+			test(f)
+		})
+	}
+	if tested == 0 {
+		t.Fatalf("no fixture has the section %q", section)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (f *fixture) path(name string) string { return filepath.Join(f.dir, name) }
+
+// try runs today's program.
+func (f *fixture) try(args ...string) (stdout []byte, stderr string, code int) {
+	f.Helper()
+	program := e2e.Program(f)
+	ctx, cancel := context.WithTimeout(f.Context(), timeout)
+	defer cancel()
+	var errs strings.Builder
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Dir, cmd.Env, cmd.Stderr = f.dir, f.env, &errs
+	stdout, err := cmd.Output()
+	if _, ended := errors.AsType[*exec.ExitError](err); !ended {
+		must(f.T, err)
+	}
+	return stdout, errs.String(), cmd.ProcessState.ExitCode()
+}
+
+// run is try for a command that has to succeed.
+func (f *fixture) run(args ...string) []byte {
+	f.Helper()
+	stdout, stderr, code := f.try(args...)
+	if code != 0 {
+		f.Fatalf("%q: exit code %d: %s", args, code, stderr)
+	}
+	return stdout
+}
+
+// start runs a program until the test ends.
+func (f *fixture) start(program string, args ...string) *spawn.Process {
+	f.Helper()
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Env = f.dir, f.env
+	p, err := spawn.Start(filepath.Base(program), cmd)
+	must(f.T, err)
+	f.Cleanup(func() {
+		if f.Failed() {
+			f.Logf("%s %q:\n%s", filepath.Base(program), args, p.Tail())
+		}
+		p.End(syscall.SIGKILL)
+	})
+	return p
+}
+
+// await returns the rest of the next line of a process that has a prefix.
+func (f *fixture) await(p *spawn.Process, prefix string) string {
+	f.Helper()
+	ctx, cancel := context.WithTimeout(f.Context(), timeout)
+	defer cancel()
+	rest, err := p.Line(ctx, prefix)
+	must(f.T, err)
+	return rest
+}
+
+// nodeArgs are the arguments for a node on free ports.
+func nodeArgs(dir string, more ...string) []string {
+	return append([]string{
+		"server", "--data-dir", dir, "--host", "127.0.0.1", "--port", "0", "--raft-port", "0", "--udp-port", "0", "--http-port", "0",
+	}, more...)
+}
+
+// startNode starts a node, to which all later commands and programs turn.
+func (f *fixture) startNode(dir string, flags ...string) *spawn.Process {
+	f.Helper()
+	node := f.start(e2e.Program(f), nodeArgs(dir, flags...)...)
+	_, address, _ := strings.Cut(f.await(node, "URI = "), "@")
+	f.await(node, "ready")
+	host, port, _ := strings.Cut(address, ":")
+	f.env = append(f.env, "PCLUSTER_NS="+address, "PYRO_NS_HOST="+host, "PYRO_NS_PORT="+port, "PCLUSTER_TIMEOUT="+timeout.String())
+	return node
+}
+
+// compare asks today's program all that the release was asked in some sections.
+func (f *fixture) compare(sections ...string) {
+	f.Helper()
+	for _, section := range sections {
+		for _, want := range f.answers[section] {
+			text := f.run(slices.Concat(want.Args, []string{"-o", "json"})...)
+			var got []any
+			for values := json.NewDecoder(bytes.NewReader(text)); ; {
+				var v any
+				err := values.Decode(&v)
+				if err == io.EOF {
+					break
+				}
+				must(f.T, err)
+				got = append(got, v)
+			}
+			if !includes(got, want.Output) {
+				f.Errorf("%q:\n got %v\nwant %v", want.Args, got, want.Output)
+			}
+		}
+	}
+}
+
+// includes reports whether two JSON values are equal, but for more keys in the objects of got.
+func includes(got, want any) bool {
+	switch want := want.(type) {
+	case map[string]any:
+		object, isObject := got.(map[string]any)
+		for key, w := range want {
+			if g, ok := object[key]; !ok || !includes(g, w) {
+				return false
+			}
+		}
+		return isObject
+	case []any:
+		list, isList := got.([]any)
+		return isList && slices.EqualFunc(list, want, includes)
+	}
+	return got == want
+}

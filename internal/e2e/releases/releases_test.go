@@ -1,0 +1,136 @@
+package releases
+
+import (
+	"bytes"
+	"encoding/json"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+)
+
+// The directory has a snapshot and a log behind it.  It opens as the release left it, and again
+// after today's program has written to it and was killed, too.
+func TestDataDirectory(t *testing.T) {
+	forEachRelease(t, "names", func(f *fixture) {
+		if _, notes, code := f.try("fsck", "data"); code != 0 || notes != "" {
+			f.Errorf("fsck: exit code %d: %s", code, notes)
+		}
+		node := f.startNode("data")
+		f.compare("names", "state", "directory")
+		f.run("ns", "register", "added", "PYRO:today@localhost:1")
+		must(f.T, node.End(syscall.SIGKILL))
+		f.startNode("data")
+		f.run("ns", "lookup", "added")
+		f.compare("names", "state", "directory")
+		f.comparePrograms()
+	})
+}
+
+func TestRecover(t *testing.T) {
+	forEachRelease(t, "names", func(f *fixture) {
+		f.run("recover", "data")
+		f.startNode("data")
+		f.compare("names", "state")
+	})
+}
+
+func TestBackup(t *testing.T) {
+	forEachRelease(t, "files", func(f *fixture) {
+		f.run("restore", "pyro.backup", "--data-dir", "restored")
+		f.startNode("restored")
+		f.compare("names", "state")
+		f.comparePrograms()
+	})
+}
+
+// comparePrograms starts empty replicas and a new host of agents.  They get their state from what
+// those of the release have stored in the cluster.
+func (f *fixture) comparePrograms() {
+	if f.answers["objects"] == nil {
+		return
+	}
+	host := f.start(e2e.Program(f), "agent", "host", "today", "--signers", "signer.pub", "--host", "127.0.0.1")
+	member := f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/member.py"))
+	replicas := f.start(e2e.Build(f, "internal/e2e/releases/testdata/tally"))
+	f.await(member, "serving")
+	f.await(replicas, "serving")
+	f.await(replicas, "serving")
+	f.compare("objects")
+	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
+		var agents []struct{ At string }
+		must(f.T, json.Unmarshal(f.run("agent", "list", "-o", "json"), &agents))
+		adopted := 0
+		for _, a := range agents {
+			if a.At == "today" {
+				adopted++
+			}
+		}
+		if adopted == len(f.answers["agents"]) {
+			break
+		}
+		if time.Now().After(deadline) {
+			f.Fatalf("the new host has %d of the agents %v:\n%s", adopted, agents, host.Tail())
+		}
+	}
+	f.compare("agents")
+}
+
+// Contexts, the audit log and the backup are read, the export is imported, and a node goes on with
+// the audit log.
+func TestFiles(t *testing.T) {
+	forEachRelease(t, "files", func(f *fixture) {
+		f.compare("files")
+		f.run("context", "add", "today", "--ns", "localhost:1")
+		f.run("context", "remove", "today")
+		f.compare("files")
+
+		before, err := os.ReadFile(f.path("audit.jsonl"))
+		must(f.T, err)
+		node := f.startNode("empty", "--expect", "1", "--audit-log", "audit.jsonl")
+		f.run("ns", "import", "export.jsonl")
+		f.compare("names")
+		must(f.T, node.End(syscall.SIGTERM))
+		f.run("audit", "audit.jsonl")
+		if after, err := os.ReadFile(f.path("audit.jsonl")); len(after) <= len(before) || !bytes.HasPrefix(after, before) {
+			f.Errorf("the audit log had %d bytes, and has %d, %v; want the old lines and more", len(before), len(after), err)
+		}
+	})
+}
+
+// The files get the version mark of a later format.  The program refuses them as newer, and leaves
+// them alone.
+func TestNewerFiles(t *testing.T) {
+	forEachRelease(t, "files", func(f *fixture) {
+		f.startNode("empty", "--expect", "1")
+		for _, tt := range []struct {
+			file, added string
+			commands    [][]string
+		}{
+			{"export.jsonl", `{"version":2,"name":["a"],"more":1}`, [][]string{{"ns", "import", "export.jsonl"}}},
+			{"audit.jsonl", `{"version":2}`, [][]string{{"audit", "audit.jsonl"}, nodeArgs("other", "--expect", "1", "--audit-log", "audit.jsonl")}},
+			{"data/topics/version", "2", [][]string{{"fsck", "data"}, nodeArgs("data")}},
+			{"config/pyro-cluster/contexts.yaml", "version: 2\nmore: 1", [][]string{{"context", "list"}, {"context", "use", "test"}}},
+		} {
+			text, _ := os.ReadFile(f.path(tt.file))
+			text = append(text, tt.added+"\n"...)
+			must(f.T, os.WriteFile(f.path(tt.file), text, 0o600))
+			for _, args := range tt.commands {
+				const exitRefused, want = 5, "written by a newer version"
+				if _, stderr, code := f.try(args...); code != exitRefused || !strings.Contains(stderr, want) || strings.Contains(stderr, "damaged") {
+					f.Errorf("%q: got exit code %d, %q, want %d, %q", args, code, stderr, exitRefused, want)
+				}
+			}
+			if now, err := os.ReadFile(f.path(tt.file)); !bytes.Equal(now, text) {
+				f.Errorf("%s was changed: %v", tt.file, err)
+			}
+		}
+		must(f.T, os.Remove(f.path("config/pyro-cluster/contexts.yaml")))
+		if names := f.run("ns", "list", "--prefix", "log.", "-o", "json"); strings.TrimSpace(string(names)) != "[]" {
+			f.Errorf("a part of the refused export was imported: %s", names)
+		}
+	})
+}
