@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -32,16 +31,10 @@ const newRules = "rules: [{who: anyone, may: all}]"
 // docs/operating.md says, while a client registers.  Old and new nodes work together whichever of
 // them leads, and refuse what needs the new format until the last one is updated.
 func TestUpgrade(t *testing.T) {
-	previous, present := buildPrevious(t), e2e.Program(t)
+	previous, present := buildCommit(t, previousCommit), e2e.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	u := &upgrade{
-		Cluster: start(t, &spawn.Cluster{Program: previous, Dir: t.TempDir()}),
-		present: present,
-		ledger:  ledger{gaps: newGaps(), names: map[string]python.URI{}},
-	}
-	u.ns = connect(t, u.Addresses())
-	defer u.ns.Close()
+	u := startUpgrade(t, previous, present)
 	var client sync.WaitGroup
 	client.Go(func() { u.ledger.run(ctx, t, 1, u.Addresses()) })
 	stopClient := func() { cancel(); client.Wait() }
@@ -89,15 +82,15 @@ func TestUpgrade(t *testing.T) {
 	judgeStates(t, u.Cluster)
 }
 
-// buildPrevious builds the program of previousCommit.
-func buildPrevious(t *testing.T) string {
+// buildCommit builds the program of an earlier commit.
+func buildCommit(t *testing.T, commit string) string {
 	t.Helper()
 	dir := t.TempDir()
 	archive, program := filepath.Join(dir, "source.tar"), filepath.Join(dir, "previous")
-	git := exec.CommandContext(t.Context(), "git", "-C", "../../..", "archive", "-o", archive, previousCommit)
+	git := exec.CommandContext(t.Context(), "git", "-C", "../../..", "archive", "-o", archive, commit)
 	if out, err := git.CombinedOutput(); err != nil {
 		t.Fatalf("this test needs a clone that has commit %s; if yours is shallow, run "+
-			"\"git fetch --unshallow\": git archive: %v\n%s", previousCommit, err, out)
+			"\"git fetch --unshallow\": git archive: %v\n%s", commit, err, out)
 	}
 	for _, args := range [][]string{
 		{"tar", "-xf", archive},
@@ -105,7 +98,7 @@ func buildPrevious(t *testing.T) string {
 		{"go", "build", "-trimpath", "-buildvcs=false", "-o", program, "./cmd/pyro-cluster"},
 	} {
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK="+filepath.Join(dir, "go.work"))
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%q: %v\n%s", args, err, out)
 		}
