@@ -85,6 +85,7 @@ var codes = []struct {
 	code int
 	hint string
 }{
+	{cluster.ErrNewerVersion, exitRefused, "leave it as it is, and use that version"},
 	{cluster.ErrDamaged, exitDamaged, ""}, // says itself what to do
 	{backups.ErrUnusable, exitDamaged, "take another one"},
 	{cluster.ErrNoNode, exitNotFound, "name the --data-dir of a node"},
