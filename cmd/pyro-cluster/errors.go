@@ -76,7 +76,7 @@ func oneLine(s string) string {
 const (
 	hintReach   = "check --ns, and that a majority of the nodes runs"
 	hintServers = "check that its servers run"
-	hintRemove  = "give it an empty --data-dir to join anew"
+	hintRemove  = `keep its directory until "pyro-cluster cluster members" at the other nodes no longer lists it; then give it an empty --data-dir to join anew`
 )
 
 // codes maps what the packages below report to exit codes and advice.  The first match counts.
