@@ -89,6 +89,13 @@ func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions
 	return p, nil
 }
 
+// Handshake returns the handshake that Connect sends: the client's, unless SetHandshake replaced it.
+func (v *Visitor) Handshake() any { return v.handshake }
+
+// SetHandshake replaces the handshake that Connect sends, for instance to remove credentials that
+// are meant for this daemon only.
+func (v *Visitor) SetHandshake(handshake any) { v.handshake = handshake }
+
 // Describe says what the object offers, for a [Forwarder] that connects to no server.
 func (v *Visitor) Describe(m Metadata) { v.meta, v.response = m, defaultHandshake }
 

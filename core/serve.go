@@ -32,6 +32,7 @@ type serverConn struct {
 	ctx        context.Context      // of all calls
 	tls        *tls.ConnectionState // nil without TLS
 	principal  string               // see SetPrincipal
+	value      any                  // see SetConnValue
 	name       connect.Name         // see CallerName
 	session    session
 	share      *share.Conn                               // of what the daemon can do; nil if there is none for it

@@ -66,6 +66,17 @@ func (r rights) seen(ctx context.Context) (func(name string) bool, error) {
 	return func(name string) bool { return name == ObjectID || allowed(name) }, nil
 }
 
+// checkLeases returns nil if the caller may use leases, which are only good for registering names
+// and holding locks.  A [Guard] without the method CheckAny lets everybody use them.
+func (r rights) checkLeases(ctx context.Context) error {
+	if g, ok := r.Guard.(interface {
+		CheckAny(ctx context.Context, first string, others ...string) error
+	}); ok {
+		return g.CheckAny(ctx, registerAction, lockAction)
+	}
+	return nil
+}
+
 // permit returns nil if the caller may run a command.
 func (r rights) permit(ctx context.Context, c *fsm.Command) error {
 	switch c.Kind {
@@ -97,6 +108,8 @@ func (r rights) permit(ctx context.Context, c *fsm.Command) error {
 		return r.Check(ctx, removeAction, "*")
 	case fsm.KindLock, fsm.KindUnlock:
 		return r.Check(ctx, lockAction, c.Name)
+	case fsm.KindGrantLease:
+		return r.checkLeases(ctx)
 	case fsm.KindTransact:
 		return r.permitTransaction(ctx, c)
 	case fsm.KindPutDocument:

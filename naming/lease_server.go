@@ -59,6 +59,9 @@ func (s leaseServant) renew(ctx context.Context, args *expose.Decoder, result *e
 	if err != nil {
 		return err
 	}
+	if err := s.guard.checkLeases(ctx); err != nil {
+		return err
+	}
 	ctx, cancel := forStore(ctx)
 	defer cancel()
 	ended := []any{}
@@ -138,6 +141,9 @@ func (s leaseServant) timeLeft(ctx context.Context, args []any) (any, error) {
 // permitChange returns nil if the caller may change all that a lease keeps.  Whoever may have a
 // lock sees the id of its holder's lease, which may keep other things as well.
 func (s leaseServant) permitChange(ctx context.Context, id string) error {
+	if err := s.guard.checkLeases(ctx); err != nil {
+		return err
+	}
 	mayRegister, err := s.guard.Allowed(ctx, registerAction)
 	if err != nil {
 		return err

@@ -34,6 +34,9 @@ const tokenVersion = "p1"
 type Signer struct {
 	Name string // as the server knows it; without a colon
 	Key  []byte // 16 bytes at least, random
+	// Audience restricts the tokens to one server, which checks them with [ForAudience].  That
+	// server cannot replay them to others that know the key.  It is signed but not sent.
+	Audience string
 }
 
 // Credentials is for [core.ProxyOptions.Credentials]: a new token for each connection.
@@ -48,7 +51,16 @@ func (s Signer) Token() (string, error) {
 		return "", fmt.Errorf("auth: signer %q with a key of %d bytes: want a short name without colon, and %d bytes or more", s.Name, len(s.Key), minKeyBytes)
 	}
 	signed := fmt.Sprintf("%s:%s:%d:%s", tokenVersion, s.Name, time.Now().Unix(), rand.Text())
-	return signed + ":" + string(sign(s.Key, signed)), nil
+	return signed + ":" + string(sign(s.Key, withAudience(signed, s.Audience))), nil
+}
+
+// withAudience returns the text that a token's signature covers.  With an audience it has more
+// fields than any token, so the two kinds of signature cannot be confused.
+func withAudience(signed, audience string) string {
+	if audience == "" {
+		return signed
+	}
+	return signed + ":" + audience
 }
 
 // sign returns the HMAC-SHA256 of text in hexadecimal digits.
@@ -111,8 +123,12 @@ func (t *Tokens) check(ctx context.Context, handshake any, keys map[string][]byt
 	}
 	name, at := parts[1], parts[2]
 	key, known := keys[name]
-	if !hmac.Equal([]byte(signature), sign(key, signed)) || !known {
+	scope := tokenScopeOf(ctx)
+	if !hmac.Equal([]byte(signature), sign(key, withAudience(signed, scope.audience))) || !known {
 		return denied("token of %.100q has a wrong signature", name)
+	}
+	if scope.recheck {
+		return nil
 	}
 	// From here on it is a client with a key, who may be told what is wrong.
 	seconds, err := strconv.ParseInt(at, 10, 64)

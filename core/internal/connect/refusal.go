@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -25,7 +26,7 @@ const (
 // somebody changes credentials, certificates or settings.
 func IsFinal(err error) bool {
 	if e, ok := errors.AsType[*RefusedError](err); ok {
-		return e.Final || e.Reason == ReasonDenied || e.Reason == ReasonNoTLS
+		return e.Final || e.Reason == ReasonDenied || strings.HasPrefix(e.Reason, ReasonDenied+": ") || e.Reason == ReasonNoTLS
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" { // an alert of TLS
 		return true
