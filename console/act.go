@@ -33,7 +33,7 @@ type plan struct {
 	Danger string   // what gets worse; empty if nothing does
 	// Blocked says why the change cannot be made; empty if it can.
 	Blocked string
-	Command string // that does the same
+	Command string // shell command that does the same; may be empty
 	Back    string // address of the page to go on with
 
 	action, name string                                                                  // the right that it takes
@@ -76,7 +76,7 @@ func planLead(n Node, to *member) *plan {
 	x := &plan{
 		Title: "Make " + title(to) + " the leader", Button: "Make it the leader", Back: "/", action: "admin",
 		Said:    []string{title(to) + " takes over from the node that leads now.", "Changes and lookups wait for a moment, mostly for less than a tenth of a second. None is lost."},
-		Command: "pyro-cluster cluster transfer --to " + to.ID,
+		Command: shellCommand("cluster transfer --to", to.ID),
 	}
 	switch {
 	case to.Role == naming.RoleLeader:
@@ -95,7 +95,7 @@ func planLead(n Node, to *member) *plan {
 func planRemoveNode(n Node, now *picture, gone *member) *plan {
 	x := &plan{
 		Title: "Remove " + title(gone) + " from the cluster", Button: "Remove it for good", Back: "/", action: "admin",
-		Command: "pyro-cluster cluster remove " + gone.ID,
+		Command: shellCommand("cluster remove", gone.ID),
 	}
 	voters, alive := 0, 0
 	for i := range now.nodes {
@@ -200,7 +200,7 @@ func planUnregister(n Node, name string) (*plan, error) {
 	x := &plan{
 		Title: "Unregister " + name, Button: "Unregister it", Back: nameURL(name), action: "remove", name: name,
 		Said:    []string{"Programs that look up " + name + " are told that there is no such name."},
-		Command: "pyro-cluster ns remove " + name,
+		Command: shellCommand("ns remove", name),
 	}
 	if isGroup {
 		x.Said = append(x.Said, fmt.Sprintf("The object group ends, with its %s.", plural(len(g.Members), "member")))
@@ -231,7 +231,7 @@ func planLeave(n Node, group, id string) (*plan, error) {
 	x := &plan{
 		Title: "Take " + cmp.Or(where(m.URI), id) + " out of " + group, Button: "Take it out", Back: nameURL(group), action: "register", name: group,
 		Said:    []string{fmt.Sprintf("%d of %s stay%s, and %d of them answer%s.", len(g.Members)-1, plural(len(g.Members), "member"), does(len(g.Members)-1, "s", ""), answering, does(answering, "s", ""))},
-		Command: "pyro-cluster ns leave " + group + " " + id,
+		Command: shellCommand("ns leave", group, id),
 	}
 	switch {
 	case len(g.Members) == 1:

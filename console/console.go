@@ -5,7 +5,9 @@ import (
 	"crypto/rand"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 )
@@ -19,24 +21,35 @@ func New(opts Options) *Page {
 	p.watch.sooner = make(chan struct{}, 1)
 	rand.Read(p.tokens.key[:])
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", p.showCluster)
-	mux.HandleFunc("GET /names", p.showNames)
-	mux.HandleFunc("GET /name", p.showName)
-	mux.HandleFunc("GET /events", p.showTopics)
-	mux.HandleFunc("GET /topic", p.showTopic)
-	mux.HandleFunc("GET /topic/live", p.followTopic)
-	mux.HandleFunc("GET /calls", p.showCalls)
-	mux.HandleFunc("GET /change", p.confirm)
-	mux.HandleFunc("POST /change", p.change)
-	mux.HandleFunc("GET /sign-in", p.showSignIn)
-	mux.HandleFunc("POST /sign-in", p.signIn)
-	mux.HandleFunc("POST /sign-out", p.signOut)
-	mux.HandleFunc("GET /assets/", serveAsset)
-	mux.HandleFunc("/", p.notFound)
+	for pattern, handler := range p.routes() {
+		mux.HandleFunc(pattern, handler)
+	}
 	// Other sites cannot make a browser send a change, whatever the cookie says.
 	p.handler = http.NewCrossOriginProtection().Handler(mux)
 	return p
 }
+
+func (p *Page) routes() map[string]http.HandlerFunc {
+	return map[string]http.HandlerFunc{
+		"GET /{$}":        p.showCluster,
+		"GET /names":      p.showNames,
+		"GET /name":       p.showName,
+		"GET /events":     p.showTopics,
+		"GET /topic":      p.showTopic,
+		"GET /topic/live": p.followTopic,
+		"GET /calls":      p.showCalls,
+		"GET /change":     p.confirm,
+		"POST /change":    p.change,
+		"GET /sign-in":    p.showSignIn,
+		"POST /sign-in":   p.signIn,
+		"POST /sign-out":  p.signOut,
+		"GET /assets/":    serveAsset,
+		"/":               p.notFound,
+	}
+}
+
+// Patterns returns the [http.ServeMux] patterns that the web UI serves, sorted.
+func (p *Page) Patterns() []string { return slices.Sorted(maps.Keys(p.routes())) }
 
 // policy lets a page load what comes from this node, and nothing else.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +

@@ -1,0 +1,44 @@
+package console_test
+
+import (
+	"html"
+	"net/http"
+	"net/url"
+	"regexp"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/consoletest"
+)
+
+func TestCommandsAreQuoted(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		p := n.Serve(console.Options{Who: func(*http.Request) string { return "joe" }})
+		synctest.Wait()
+		offered := func(path string, query url.Values) string {
+			return html.UnescapeString(regexp.MustCompile(`pyro-cluster (ns|events) [^<]*`).FindString(get(p, path+"?"+query.Encode()).Body.String()))
+		}
+		for name, want := range map[string]string{
+			"bank.eu-1": "pyro-cluster ns remove bank.eu-1",
+			"a b; c":    "pyro-cluster ns remove 'a b; c'",
+			"it's $x":   `pyro-cluster ns remove 'it'"'"'s $x'`,
+			"--prefix":  "pyro-cluster ns remove -- --prefix",
+			"a\nb":      "",
+			`a\`:        "",
+		} {
+			n.Do(fsm.Command{Kind: fsm.KindRegister, Name: name, URI: "PYRO:x@h:1"})
+			if got := offered("/change", url.Values{"do": {"unregister"}, "name": {name}}); got != want {
+				t.Errorf("%q: got %q, want %q", name, got, want)
+			}
+		}
+		n.Do(fsm.Command{Kind: fsm.KindJoin, Name: "g h", Member: fsm.Member{ID: "a;b", URI: "PYRO:a@h:1"}})
+		if got, want := offered("/change", url.Values{"do": {"leave"}, "name": {"g h"}, "member": {"a;b"}}), "pyro-cluster ns leave 'g h' 'a;b'"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		if got, want := offered("/topic", url.Values{"name": {"a;b"}}), "pyro-cluster events sub 'a;b'"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
