@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/agents"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
@@ -68,9 +69,9 @@ func printError(stderr io.Writer, err error) int {
 }
 
 // oneLine keeps what others wrote into an error (a remote text, a path) from making more than one
-// line of it.
+// line of it, and from controlling the terminal.
 func oneLine(s string) string {
-	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
+	return escape.String(strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; "))
 }
 
 const (

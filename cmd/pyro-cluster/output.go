@@ -18,26 +18,34 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // print writes value as JSON, or calls table for the form that people read.  Cells are separated by
-// tabs.
+// tabs.  Both forms have control characters escaped, also in a pipe, which often ends at a terminal.
 func (g *globals) print(w io.Writer, value any, table func(w io.Writer)) error {
 	if g.output == "json" {
 		return printJSON(w, value)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	table(t)
+	var text strings.Builder
+	table(&text)
+	io.WriteString(t, escape.String(text.String())) // Flush has its error
 	return t.Flush()
 }
 
 func printJSON(w io.Writer, value any) error {
-	e := json.NewEncoder(w)
+	var text strings.Builder
+	e := json.NewEncoder(&text)
 	e.SetIndent("", "  ")
 	e.SetEscapeHTML(false)
-	return e.Encode(value)
+	if err := e.Encode(value); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, escape.String(text.String())) // the encoder leaves DEL and the C1 controls
+	return err
 }
 
 // alignedRows is how many lines of a long table are held back, so that their columns are aligned.
@@ -84,7 +92,7 @@ func printJSONList[R any](out *bufio.Writer, entries iter.Seq2[naming.Entry, err
 		if err := encoder.Encode(rowOf(e)); err != nil {
 			return err
 		}
-		if _, err := out.Write(bytes.TrimSuffix(item.Bytes(), []byte("\n"))); err != nil {
+		if _, err := out.WriteString(escape.String(strings.TrimSuffix(item.String(), "\n"))); err != nil {
 			return err
 		}
 		before, end = ",\n  ", "\n]\n"
@@ -119,7 +127,7 @@ type stream interface {
 }
 
 // printResult writes what a call returned: text as it is, everything else as JSON, and of a stream
-// each item when it comes.
+// each item when it comes.  Text is data for scripts, so only a terminal gets it escaped (see main).
 func (g *globals) printResult(ctx context.Context, w io.Writer, v any) error {
 	if s, ok := v.(stream); ok {
 		for item, err := range s.All(ctx) {
