@@ -16,6 +16,7 @@ import (
 func newTop(g *globals) *cobra.Command {
 	return without(top.New(top.Program{
 		Client: g.client, Error: g.unseen, Print: g.print,
+		Proxy:  func() (core.ProxyOptions, error) { return g.secureFor(g.nodes).client() },
 		IsJSON: func() bool { return g.output == "json" }, Usage: usageError, Exactly: exactly, Choice: choice,
 	}), "timeout")
 }

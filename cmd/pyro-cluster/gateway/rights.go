@@ -23,15 +23,30 @@ var nameServer = map[string]acl.Action{
 // those of a node: so a caller needs here what lets it use the method for any name.
 func Authorize(guard *acl.Guard) func(ctx context.Context, object, method string) error {
 	return func(ctx context.Context, object, method string) error {
-		action, known := nameServer[method]
-		switch {
-		case method == gateway.AboutObject:
-			return guard.Check(ctx, acl.Lookup, object)
-		case object == naming.ObjectID && known:
-			return guard.Check(ctx, action, "*")
-		case strings.HasPrefix(object, "Pyro."):
-			return guard.Check(ctx, acl.Admin, "")
-		}
-		return guard.CheckCall(ctx, object, method)
+		action, name := permission(object, method)
+		return guard.Check(ctx, action, name)
 	}
+}
+
+// Allowed is [Authorize] without entries in the audit log.
+func Allowed(guard *acl.Guard) func(ctx context.Context, object, method string) bool {
+	return func(ctx context.Context, object, method string) bool {
+		action, name := permission(object, method)
+		allowed, err := guard.Allowed(ctx, action)
+		return err == nil && allowed(name)
+	}
+}
+
+// permission returns what a request to the gateway requires.
+func permission(object, method string) (action acl.Action, name string) {
+	action, known := nameServer[method]
+	switch {
+	case method == gateway.AboutObject:
+		return acl.Lookup, object
+	case object == naming.ObjectID && known:
+		return action, "*"
+	case strings.HasPrefix(object, "Pyro."):
+		return acl.Admin, ""
+	}
+	return acl.Call, object + "." + method
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -26,6 +28,8 @@ import (
 type Program struct {
 	// Client returns a client of the nodes that the flags name.
 	Client func() (*naming.Client, error)
+	// Proxy returns the options for connections to the nodes.  Nil scrapes them anonymously.
+	Proxy func() (core.ProxyOptions, error)
 	// Error makes an error of the client one that says what to do.
 	Error func(err error) error
 	// Print writes value as JSON, or calls text for the form that people read.
@@ -103,11 +107,20 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	defer transport.CloseIdleConnections()
 	l := &looker{names: names, http: &http.Client{Transport: transport}, targets: t.targets, found: make(chan []server, 1)}
+	if t.Proxy != nil {
+		opts, err := t.Proxy()
+		if err != nil {
+			return err
+		}
+		if l.authenticated = newAuthenticated(opts); l.authenticated != nil {
+			defer l.authenticated.CloseIdleConnections()
+		}
+	}
 	defer l.finding.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if !t.once && !t.IsJSON() {
-		if f, ok := out.(*os.File); ok {
+		if f, ok := escape.Raw(out).(*os.File); ok {
 			if s, err := openScreen(f); err == nil {
 				return t.live(ctx, l, s)
 			}
@@ -206,9 +219,10 @@ const (
 
 // looker looks at all servers.  It is for one goroutine.
 type looker struct {
-	names   *naming.Client
-	http    *http.Client
-	targets []string
+	names         *naming.Client
+	http          *http.Client
+	authenticated *authenticated // transport for nodes; nil without credentials
+	targets       []string
 
 	nodes   []server // that were known last
 	found   chan []server
@@ -239,7 +253,7 @@ func (l *looker) look(ctx context.Context) ([]looked, error) {
 				all[i].err = errors.New("has no HTTP port (--http-port)")
 				return
 			}
-			all[i].scraped, all[i].err = scrape(ctx, l.http, s.address)
+			all[i].scraped, all[i].err = l.scrape(ctx, s)
 		})
 	}
 	asking.Wait()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 )
 
@@ -23,11 +24,15 @@ type Options struct {
 	// TLS is that of the port for Pyro's clients; nil takes plain connections alone.  A client may
 	// show a certificate and need not, since probes and browsers have none.
 	TLS *tls.Config
-	// Secret checks the secret of a client, as the port for Pyro's clients does.  Nil means that
-	// there is none.
+	// Policy authenticates callers, as on the Pyro port.  Those who lack a credential that it
+	// requires are strangers ([acl.Caller]).
+	Policy authn.Policy
+	// Refused is called for each request that [Door.Handler] refuses for lack of credentials.  It
+	// may be nil.
+	Refused func(r *http.Request)
+	// Deprecated: Use Policy.
 	Secret auth.Check
-	// Closed says that Pyro's clients have to show a certificate or a secret.  Then those who have
-	// shown none here are strangers ([acl.Caller]).
+	// Deprecated: Use Policy.
 	Closed bool
 	Port   int          // tells the cookies of several nodes on one host apart
 	Logger *slog.Logger // gets successful and failed sign-ins
@@ -41,8 +46,14 @@ type Door struct {
 
 // New returns a door.
 func New(opts Options) *Door {
+	if !opts.Policy.Closed() {
+		opts.Policy = authn.Policy{Secret: opts.Secret, Certificate: opts.Closed && opts.Secret == nil}
+	}
 	return &Door{opts: opts, sessions: newSessions()}
 }
+
+// Closed reports whether callers must present credentials.
+func (d *Door) Closed() bool { return d.opts.Policy.Closed() }
 
 // Guard puts the [acl.Caller] of each request into its context.  Whoever shows wrong credentials
 // gets status 401.
@@ -57,8 +68,31 @@ func (d *Door) Guard(next http.Handler) http.Handler {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
 		}
-		next.ServeHTTP(w, r.WithContext(acl.WithCaller(r.Context(), c)))
+		ctx, cancel := untilRevoked(acl.WithCaller(r.Context(), c.Caller), c.identity)
+		defer cancel()
+		next.ServeHTTP(w, r.WithContext(ctx))
 	})
+}
+
+// recheckInterval is how long a streaming response may outlive the secret of its request.
+const recheckInterval = 5 * time.Second
+
+// untilRevoked returns a context that ends when the secret of id is removed.
+func untilRevoked(ctx context.Context, id authn.Identity) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	var recheck func()
+	recheck = func() {
+		if ctx.Err() != nil || id.Revoked() {
+			cancel()
+			return
+		}
+		time.AfterFunc(recheckInterval, recheck)
+	}
+	first := time.AfterFunc(recheckInterval, recheck)
+	return ctx, func() {
+		first.Stop()
+		cancel()
+	}
 }
 
 var (
@@ -66,30 +100,34 @@ var (
 	errDenied = errors.New("access denied")
 )
 
-// caller finds out who makes a request: by the Authorization header, a session cookie, or
-// a certificate.
-func (d *Door) caller(r *http.Request) (acl.Caller, error) {
-	if secret, given := credentials(r); given {
-		return d.bySecret(r, secret)
+// caller is who makes a request, with the identity whose revocation ends that.
+type caller struct {
+	acl.Caller
+	identity authn.Identity
+}
+
+// caller finds out who makes a request: by its session cookie, or by its Authorization header and
+// certificate.
+func (d *Door) caller(r *http.Request) (caller, error) {
+	secret, given := credentials(r)
+	if !given && !mayBeForged(r) {
+		if c, ok := d.sessions.find(d.cookie(r)); ok {
+			c.Address = r.RemoteAddr
+			return c, nil
+		}
 	}
-	if c, ok := d.sessions.find(d.cookie(r)); ok && !mayBeForged(r) {
-		c.Address = r.RemoteAddr
-		return c, nil
+	c, err := d.authenticate(r, secret, given)
+	if errors.Is(err, authn.ErrNoCertificate) || errors.Is(err, authn.ErrNoSecret) {
+		return caller{Caller: acl.Caller{Address: r.RemoteAddr, Stranger: true}}, nil // public routes still answer
 	}
-	c := acl.Caller{Address: r.RemoteAddr}
-	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && d.opts.Secret == nil { // which Pyro's clients need as well
-		c.Name = auth.NameOf(r.TLS.PeerCertificates[0])
-		return c, nil
-	}
-	c.Stranger = d.opts.Closed
-	return c, nil
+	return c, err
 }
 
 // mayBeForged reports whether a request of a browser may call an object for a page of somebody
 // else.  A GET does that, too, and pages of other hosts in the same domain send the cookie along.
 // Browsers say where a request comes from if they reach the node by TLS or as localhost.
 func mayBeForged(r *http.Request) bool {
-	if !strings.HasPrefix(r.URL.Path, "/pyro/") {
+	if !isGateway(r) {
 		return false // no GET changes anything there
 	}
 	site := r.Header.Get("Sec-Fetch-Site")
@@ -105,20 +143,26 @@ func credentials(r *http.Request) (secret string, given bool) {
 		}
 		return user + ":" + password, true
 	}
-	return strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	if secret, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
+		return secret, true
+	}
+	return "", false
 }
 
-// bySecret returns the caller that a secret identifies.
-func (d *Door) bySecret(r *http.Request, secret string) (acl.Caller, error) {
-	c := acl.Caller{Address: r.RemoteAddr}
+// authenticate applies the policy to the certificate of a request, and to a secret if one is given.
+func (d *Door) authenticate(r *http.Request, secret string, given bool) (caller, error) {
 	switch {
-	case d.opts.TLS != nil && r.TLS == nil && !isLoopback(r.RemoteAddr):
-		return c, errPlain
-	case d.opts.Secret == nil || d.opts.Secret(r.Context(), secret) != nil:
-		return c, errDenied
+	case given && d.opts.TLS != nil && r.TLS == nil && !isLoopback(r.RemoteAddr):
+		return caller{}, errPlain
+	case given && d.opts.Policy.Secret == nil:
+		return caller{}, errDenied
 	}
-	c.Name = auth.SecretName(secret)
-	return c, nil
+	presented := authn.Credentials{Secret: secret}
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		presented.Certificate = r.TLS.PeerCertificates[0]
+	}
+	id, err := d.opts.Policy.Authenticate(r.Context(), presented)
+	return caller{acl.Caller{Name: id.Name, Address: r.RemoteAddr}, id}, err
 }
 
 func isLoopback(address string) bool {
@@ -136,13 +180,16 @@ func (d *Door) Who(r *http.Request) string {
 }
 
 // SignIn remembers who makes the request, by a cookie.  Secret is that of a client, or a ticket of
-// [Door.Ticket].
+// [Door.Ticket].  The session ends when the client's secret is removed.
 func (d *Door) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
 	c, ok := d.sessions.useTicket(secret)
 	if !ok {
 		var err error
-		if c, err = d.bySecret(r, secret); err != nil {
+		if c, err = d.authenticate(r, secret, true); err != nil {
 			d.opts.Logger.Info("sign-in refused", "peer", r.RemoteAddr, "error", err)
+			if errors.Is(err, authn.ErrNoCertificate) {
+				return errors.New(`this node requires a client certificate, too: use the link that "pyro-cluster cluster page" prints`)
+			}
 			return err
 		}
 		if c.Name == "" {
@@ -170,7 +217,7 @@ func (d *Door) Ticket(ctx context.Context) (string, error) {
 	if c.Local = c.IsLocal(); c.Name == "" && !c.Local { // a session would change nothing but end that of somebody else
 		return "", errors.New("nobody knows who you are: run this on the node's own machine, or show a secret or a certificate")
 	}
-	return d.sessions.issue(c), nil
+	return d.sessions.issue(caller{c, authn.FromContext(ctx)}), nil
 }
 
 func (d *Door) cookieName() string { return fmt.Sprintf("pyro-cluster-%d", d.opts.Port) }

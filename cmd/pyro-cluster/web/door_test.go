@@ -11,6 +11,7 @@ import (
 	"net/http/cookiejar"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
@@ -99,7 +101,7 @@ func newClient(t *testing.T, config *tls.Config) *http.Client {
 func TestCredentials(t *testing.T) {
 	t.Parallel()
 	_, open := serveDoor(t, Options{})
-	_, closed := serveDoor(t, Options{Secret: secretOf(t, "joe:geheim", "nameless"), Closed: true})
+	_, closed := serveDoor(t, Options{Policy: authn.Policy{Secret: secretOf(t, "joe:geheim", "nameless")}})
 	basic := func(user, password string) http.Header {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.SetBasicAuth(user, password)
@@ -128,7 +130,7 @@ func TestCredentials(t *testing.T) {
 
 func TestSignIn(t *testing.T) {
 	t.Parallel()
-	d, address := serveDoor(t, Options{Secret: secretOf(t, "joe:geheim", "nameless"), Closed: true, Port: 9093})
+	d, address := serveDoor(t, Options{Policy: authn.Policy{Secret: secretOf(t, "joe:geheim", "nameless")}, Port: 9093})
 	url := "http://" + address
 	c := newClient(t, nil)
 	for _, secret := range []string{"", "x", "joe:x", "nameless"} {
@@ -176,8 +178,8 @@ func TestTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, address := serveDoor(t, Options{TLS: files.Server(), Closed: true})
-	_, withSecret := serveDoor(t, Options{TLS: files.Server(), Secret: secretOf(t, "ann:geheim"), Closed: true})
+	_, address := serveDoor(t, Options{TLS: files.Server(), Policy: authn.Policy{Certificate: true}})
+	_, withSecret := serveDoor(t, Options{TLS: files.Server(), Policy: authn.Policy{Secret: secretOf(t, "ann:geheim")}})
 	joeCert, joeKey := ours.Issue(t, "joe")
 	joe, err := certs.Open(certs.Options{Cert: joeCert, Key: joeKey, CA: ours.File})
 	if err != nil {
@@ -208,8 +210,8 @@ func TestSessionsEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSessions()
-		first := s.begin(acl.Caller{Name: "joe"})
-		ticket := s.issue(acl.Caller{Name: "joe"})
+		first := s.begin(caller{})
+		ticket := s.issue(caller{})
 		time.Sleep(ticketTime + time.Second)
 		if _, ok := s.useTicket(ticket); ok {
 			t.Error("an old ticket is good")
@@ -218,15 +220,47 @@ func TestSessionsEnd(t *testing.T) {
 			t.Error("the session has ended early")
 		}
 		for range maxSessions {
-			s.begin(acl.Caller{})
+			s.begin(caller{})
 		}
 		if _, ok := s.find(first); ok || len(s.byID) != maxSessions {
 			t.Errorf("%d sessions, the oldest is among them: %v", len(s.byID), ok)
 		}
-		last := s.begin(acl.Caller{})
+		last := s.begin(caller{})
 		time.Sleep(sessionTime + time.Second)
 		if _, ok := s.find(last); ok {
 			t.Error("a session never ends")
+		}
+	})
+}
+
+// A streaming response ends when the secret of its request is removed.
+func TestStreamEndsWithSecret(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var removed atomic.Bool
+		d := New(Options{Policy: authn.Policy{Secret: func(context.Context, any) error {
+			if removed.Load() {
+				return errDenied
+			}
+			return nil
+		}}})
+		r := httptest.NewRequest(http.MethodGet, "/", nil)
+		r.Header.Set("Authorization", "Bearer joe:geheim")
+		served := false
+		d.Guard(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			served = true
+			time.Sleep(time.Minute)
+			if r.Context().Err() != nil {
+				t.Error("the request ended while its secret was valid")
+			}
+			removed.Store(true)
+			time.Sleep(2 * recheckInterval)
+			if r.Context().Err() == nil {
+				t.Error("the request outlives its secret")
+			}
+		})).ServeHTTP(httptest.NewRecorder(), r)
+		if !served {
+			t.Error("the request was refused")
 		}
 	})
 }

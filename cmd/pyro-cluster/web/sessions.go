@@ -4,8 +4,6 @@ import (
 	"crypto/rand"
 	"sync"
 	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/acl"
 )
 
 const (
@@ -22,7 +20,7 @@ type sessions struct {
 }
 
 type session struct {
-	caller acl.Caller
+	caller caller
 	ends   time.Time
 }
 
@@ -31,12 +29,12 @@ func newSessions() *sessions {
 }
 
 // begin returns the id of a new session.
-func (s *sessions) begin(c acl.Caller) string { return s.add(s.byID, c, sessionTime) }
+func (s *sessions) begin(c caller) string { return s.add(s.byID, c, sessionTime) }
 
 // issue returns a ticket, which is good for one session.
-func (s *sessions) issue(c acl.Caller) string { return s.add(s.tickets, c, ticketTime) }
+func (s *sessions) issue(c caller) string { return s.add(s.tickets, c, ticketTime) }
 
-func (s *sessions) add(to map[string]session, c acl.Caller, lasts time.Duration) string {
+func (s *sessions) add(to map[string]session, c caller, lasts time.Duration) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, oldest := time.Now(), ""
@@ -55,11 +53,18 @@ func (s *sessions) add(to map[string]session, c acl.Caller, lasts time.Duration)
 	return id
 }
 
-func (s *sessions) find(id string) (acl.Caller, bool) {
+// isValid may read the secret file, so it runs outside the lock.
+func (x session) isValid() bool { return time.Now().Before(x.ends) && !x.caller.identity.Revoked() }
+
+func (s *sessions) find(id string) (caller, bool) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	x, ok := s.byID[id]
-	return x.caller, ok && time.Now().Before(x.ends)
+	s.mu.Unlock()
+	if ok && !x.isValid() {
+		s.end(id) // for good, even if the secret comes back
+		return caller{}, false
+	}
+	return x.caller, ok
 }
 
 func (s *sessions) end(id string) {
@@ -68,10 +73,10 @@ func (s *sessions) end(id string) {
 	delete(s.byID, id)
 }
 
-func (s *sessions) useTicket(ticket string) (acl.Caller, bool) {
+func (s *sessions) useTicket(ticket string) (caller, bool) {
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	x, ok := s.tickets[ticket]
 	delete(s.tickets, ticket)
-	return x.caller, ok && time.Now().Before(x.ends)
+	s.mu.Unlock()
+	return x.caller, ok && x.isValid()
 }

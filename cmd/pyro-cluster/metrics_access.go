@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/pyro-cluster/pyro-cluster/acl"
+)
+
+// metricsHandler answers scrapes, with whatever metrics can be read.  Callers that may not see
+// names get pseudonyms in their place.  Each kind has its own limit of concurrent scrapes, so
+// anonymous callers cannot crowd out an authenticated Prometheus.
+func (n *node) metricsHandler() http.Handler {
+	registry := n.watch.registry
+	opts := promhttp.HandlerOpts{
+		ErrorLog:            slog.NewLogLogger(n.cfg.log.Handler(), slog.LevelWarn),
+		ErrorHandling:       promhttp.ContinueOnError,
+		Registry:            registry,
+		MaxRequestsInFlight: maxScrapes,
+		EnableOpenMetrics:   true,
+	}
+	full, pseudonymous := promhttp.HandlerFor(registry, opts), promhttp.HandlerFor(withPseudonyms(registry), opts)
+	return promhttp.InstrumentMetricHandler(registry, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if n.maySeeMetricNames(r.Context()) {
+			full.ServeHTTP(w, r)
+			return
+		}
+		pseudonymous.ServeHTTP(w, r)
+	}))
+}
+
+// scrapeRulesTimeout bounds how long a scrape waits for a starting node to learn the ACL.
+const scrapeRulesTimeout = time.Second
+
+func (n *node) maySeeMetricNames(ctx context.Context) bool {
+	if !n.door.Closed() {
+		return true // a scraper has no way to identify itself
+	}
+	if c, _ := acl.CallerFrom(ctx); c.Stranger {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, scrapeRulesTimeout)
+	defer cancel()
+	mayLookUp, err := n.guard.Allowed(ctx, acl.Lookup)
+	return err == nil && mayLookUp("*")
+}
+
+// withPseudonyms replaces the names that users chose by keyed hashes.  Unlike one shared label,
+// these keep the series apart, so alerts on a single group or subscription still fire.  The key is
+// random, so nobody can confirm a guessed name.
+func withPseudonyms(g prometheus.Gatherer) prometheus.Gatherer {
+	key := []byte(rand.Text())
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		families, err := g.Gather()
+		for _, family := range families {
+			if strings.HasPrefix(family.GetName(), "pyro_server_") {
+				continue // its objects are the node's own services
+			}
+			for _, m := range family.Metric {
+				m.Label = slices.Clone(m.Label) // collectors share them between scrapes
+				for i, label := range m.Label {
+					if isUsersName(label) {
+						mac := hmac.New(sha256.New, key)
+						mac.Write([]byte(label.GetValue()))
+						m.Label[i] = &dto.LabelPair{Name: label.Name, Value: new("hidden-" + hex.EncodeToString(mac.Sum(nil)[:8]))}
+					}
+				}
+			}
+			// The order of the real names would let a caller who can create names find others by bisection.
+			slices.SortFunc(family.Metric, func(a, b *dto.Metric) int {
+				return slices.CompareFunc(a.Label, b.Label, func(a, b *dto.LabelPair) int { return strings.Compare(a.GetValue(), b.GetValue()) })
+			})
+		}
+		return families, err
+	})
+}
+
+func isUsersName(label *dto.LabelPair) bool {
+	return slices.Contains([]string{"group", "object", "subscription", "topic"}, label.GetName()) && label.GetValue() != "other"
+}
