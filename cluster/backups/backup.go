@@ -18,6 +18,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // ErrUnusable refuses a backup file that is damaged or cut off, or made by a newer version.
@@ -59,7 +60,8 @@ type Info struct {
 //	32 bytes  SHA-256 of all bytes before
 //
 // A backup without events begins with bareMagic, and has nothing between the snapshot and
-// backupEnd.
+// backupEnd.  The last byte of the magic is the version.  Every version ends with backupEnd and the
+// checksum, so that damage can be told from a newer one.
 const (
 	backupMagic = "pyrobak\x02"
 	bareMagic   = "pyrobak\x01"
@@ -180,7 +182,8 @@ func checkParts(f io.ReaderAt, size int64, checksum func() ([]byte, error)) (c c
 		return c, err
 	}
 	magic := string(start[:min(n, len(backupMagic))])
-	if n == 0 || !strings.HasPrefix(backupMagic, magic) && !strings.HasPrefix(bareMagic, magic) {
+	const versionAt = len(backupMagic) - 1
+	if n == 0 || !strings.HasPrefix(backupMagic, magic[:min(n, versionAt)]) {
 		return c, fmt.Errorf("%w: it does not begin as one", ErrUnusable)
 	}
 	c.HasEvents = magic == backupMagic
@@ -201,6 +204,9 @@ func checkParts(f io.ReaderAt, size int64, checksum func() ([]byte, error)) (c c
 	}
 	if want := end[len(backupEnd):]; !bytes.Equal(got, want) {
 		return c, fmt.Errorf("%w: it is damaged: SHA-256 is %x, want %x", ErrUnusable, got, want)
+	}
+	if err := versions.Check(uint64(magic[versionAt]), uint64(backupMagic[versionAt])); err != nil {
+		return c, fmt.Errorf("%w: %w", ErrUnusable, err)
 	}
 	c.saved = time.Unix(0, int64(binary.BigEndian.Uint64(start[len(backupMagic):])))
 	if !c.HasEvents {
@@ -253,8 +259,8 @@ func open(path string, use func(b *Backup, events io.Reader) error) (*Backup, er
 	}
 	v, err := cluster.ReadState(c.state)
 	switch {
-	case errors.Is(err, fsm.ErrUnknownCommand):
-		return nil, fmt.Errorf("%s: %w: a newer version of the program made it", path, ErrUnusable)
+	case errors.Is(err, versions.ErrNewer):
+		return nil, fmt.Errorf("%s: %w: %w", path, ErrUnusable, versions.ErrNewer)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w: %v", path, ErrUnusable, err) // only if it was made to deceive
 	}
