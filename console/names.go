@@ -53,7 +53,7 @@ func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {
 	}
 	v, query := n.LocalView(), r.URL.Query()
 	t := &tree{page: p, allowed: allowed, request: r, view: v, query: query, open: query["open"][:min(len(query["open"]), maxOpen)]}
-	names := &namesPage{Query: strings.TrimSpace(query.Get("q")), Under: query.Get("under"), HasNone: v.Count() == 0}
+	names := &namesPage{Query: strings.TrimSpace(query.Get("q")), Under: query.Get("under")}
 	names.Query = names.Query[:min(len(names.Query), maxSearch)]
 	after := query.Get("after")
 	var f found
@@ -66,6 +66,7 @@ func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {
 		f, names.Path = p.lookups.children(v, names.Under, after), pathTo(names.Under)
 	}
 	names.Count, names.Items = f.names, t.items(f.items, 0)
+	names.HasNone = v.Count() == 0 && f.names == 0
 	names.Hidden = len(f.items) - len(names.Items)
 	if after != "" {
 		names.First = t.with("after")

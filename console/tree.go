@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // item is a line of the tree: a name, or a branch with all names that begin alike.
@@ -21,6 +22,8 @@ type item struct {
 	Where   string // host:port of a single object
 	URI     string
 	Lease   bool // the name lasts as long as its program
+	// Replicated says that the name is a replicated Python object, and nothing else.
+	Replicated bool
 }
 
 // IsBranch reports whether names are below the item.
@@ -80,8 +83,9 @@ func (l *lookups) searchAmong(v *fsm.View, text, after string, allowed func(name
 func children(v *fsm.View, under, after string, limit int) (items []item, names int, more bool) {
 	entries, n := gather(v.Entries(under), func(e *fsm.Entry) string { return e.Name }, entryItem, under, after, limit+1)
 	groups, m := gather(v.Groups(under), func(g *fsm.Group) string { return g.Name }, groupItem, under, after, limit+1)
-	// A branch can have entries and groups.
-	for _, g := range groups {
+	replicated, k := gather(replicatedOnly(v, under), func(name *string) string { return *name }, replicatedItem, under, after, limit+1)
+	// A branch can have names of all kinds.
+	for _, g := range append(groups, replicated...) {
 		i, found := slices.BinarySearchFunc(entries, g, compareItems)
 		if found {
 			entries[i].Names += g.Names
@@ -89,7 +93,7 @@ func children(v *fsm.View, under, after string, limit int) (items []item, names 
 			entries = slices.Insert(entries, i, g)
 		}
 	}
-	return entries[:min(len(entries), limit)], n + m, len(entries) > limit
+	return entries[:min(len(entries), limit)], n + m + k, len(entries) > limit
 }
 
 func compareItems(a, b item) int { return cmp.Compare(a.Name, b.Name) }
@@ -129,6 +133,22 @@ func gather[T any](all iter.Seq[T], nameOf func(*T) string, itemOf func(*T) item
 
 func entryItem(e *fsm.Entry) item { return item{Name: e.Name, URI: e.URI, Lease: e.Lease != ""} }
 
+func replicatedItem(name *string) item { return item{Name: *name, Replicated: true} }
+
+// replicatedOnly returns the replicated objects with a prefix whose names nobody has registered, in
+// their order.
+func replicatedOnly(v *fsm.View, prefix string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for t := range v.Topics(naming.ReplicatedPrefix + prefix) {
+			name := t.Name[len(naming.ReplicatedPrefix):]
+			_, isEntry := v.Entry(name)
+			if _, isGroup := v.Group(name); !isEntry && !isGroup && !yield(name) {
+				return
+			}
+		}
+	}
+}
+
 func groupItem(g *fsm.Group) item {
 	x := item{Name: g.Name, Members: len(g.Members)}
 	for i := range g.Members {
@@ -144,7 +164,7 @@ func groupItem(g *fsm.Group) item {
 // not allowed are left out; nil allows all.
 func search(v *fsm.View, text, after string, limit int, allowed func(name string) bool) (items []item, count int, more bool) {
 	text = strings.ToLower(text)
-	var groups []item
+	var groups, replicated []item
 	add := func(to *[]item, x item) {
 		if allowed != nil && !allowed(x.Name) {
 			return
@@ -168,7 +188,12 @@ func search(v *fsm.View, text, after string, limit int, allowed func(name string
 			add(&groups, groupItem(&g))
 		}
 	}
-	items = append(items, groups...)
+	for name := range replicatedOnly(v, "") {
+		if has(name, text) {
+			add(&replicated, replicatedItem(&name))
+		}
+	}
+	items = slices.Concat(items, groups, replicated)
 	slices.SortFunc(items, compareItems)
 	return items[:min(len(items), limit)], count, len(items) > limit
 }

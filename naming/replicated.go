@@ -36,3 +36,20 @@ func (s *Server) takers(v *fsm.View, name string) fsm.Group {
 	}
 	return g
 }
+
+// ReplicatedTag marks a replicated Python object in a list of names, unless a server has registered
+// itself under the object's name.
+const ReplicatedTag = "pyro-cluster:replicated"
+
+// replicatedOnly returns the replicated objects with a prefix whose names nobody has registered,
+// sorted.
+func (s *Server) replicatedOnly(v *fsm.View, prefix string) (objects []found) {
+	for t := range v.Topics(ReplicatedPrefix + prefix) {
+		name := t.Name[len(ReplicatedPrefix):]
+		_, isEntry := v.Entry(name)
+		if _, isGroup := v.Group(name); !isEntry && !isGroup {
+			objects = append(objects, found{name, s.replicatedHere(name).String(), []string{ReplicatedTag}})
+		}
+	}
+	return objects
+}

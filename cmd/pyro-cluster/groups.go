@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -13,19 +14,22 @@ import (
 // listRow is a name in a list: of a group with how many of its members are alive.
 type listRow struct {
 	nameRow
-	Kind string `json:"kind"` // kindObject or kindGroup
+	Kind string `json:"kind"` // kindObject, kindGroup or kindReplicated
 	*naming.GroupHealth
 }
 
 const (
-	kindObject = "object"
-	kindGroup  = "group"
+	kindObject     = "object"
+	kindGroup      = "group"
+	kindReplicated = "replicated"
 )
 
 func listRowOf(e naming.Entry, groups map[string]naming.GroupHealth) listRow {
 	r := listRow{nameRow: rowOf(e), Kind: kindObject}
 	if health, ok := groups[e.Name]; ok {
 		r.Kind, r.GroupHealth = kindGroup, &health
+	} else if slices.Contains(e.Tags, naming.ReplicatedTag) {
+		r.Kind = kindReplicated
 	}
 	return r
 }

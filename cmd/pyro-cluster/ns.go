@@ -265,10 +265,23 @@ func (rm remover) removeName(name string) error {
 			return err
 		}
 		if !removed {
+			if isReplicated(ctx, c, name) {
+				return &failure{exitNotFound, fmt.Errorf("%s is a replicated object, and no registered name", name),
+					fmt.Sprintf(`"pyro-cluster replicate end %s" ends it, and deletes its saved state`, name)}
+			}
 			return &failure{exitNotFound, fmt.Errorf("unknown name: %s", name), `see "pyro-cluster ns list"`}
 		}
 		return rm.printRemoved(1)
 	})
+}
+
+// isReplicated reports whether the list has a name as that of a replicated object.  It is for a
+// hint, so an error means no.
+func isReplicated(ctx context.Context, c *naming.Client, name string) bool {
+	for e, err := range c.Entries(ctx, naming.Query{Prefix: name}) {
+		return err == nil && e.Name == name && slices.Contains(e.Tags, naming.ReplicatedTag) // it would be the first
+	}
+	return false
 }
 
 func (rm remover) printRemoved(n int) error {
@@ -298,11 +311,13 @@ func (rm remover) removeMatching(q naming.Query, yes bool) error {
 func (rm remover) confirmRemoval(q naming.Query) error {
 	found := 0
 	err := rm.g.withClient(rm.cmd, func(ctx context.Context, c *naming.Client) error {
-		for _, err := range c.Entries(ctx, q) {
+		for e, err := range c.Entries(ctx, q) {
 			if err != nil {
 				return err
 			}
-			found++
+			if !slices.Contains(e.Tags, naming.ReplicatedTag) { // those stay
+				found++
+			}
 		}
 		return nil
 	})
