@@ -2,6 +2,8 @@ package console
 
 import (
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // Facts are what a node tells about itself.  They go to the pages of the other nodes as JSON, so
@@ -21,6 +23,8 @@ type Facts struct {
 	Out          string        `json:"out"`    // why the node is out of the load; empty if it is not
 	Calls        float64       `json:"calls"`  // a second, answered and passed on
 	Connections  int           `json:"connections"`
+	// Conditions are from [Options].Conditions.  They are nil if the node checks none, and else never.
+	Conditions []naming.Condition `json:"conditions"`
 }
 
 // Certificate is one that a node uses, or an authority that it trusts.

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
@@ -14,18 +15,18 @@ const (
 	diskLeft        = .1 // of the disk
 	certificateLeft = 14 * 24 * time.Hour
 	authorityLeft   = 30 * 24 * time.Hour
-	writesWait      = 10 * time.Second
-	backupLate      = 1.1 // intervals
-	backupFirst     = 15 * time.Minute
 )
 
-// judge says how the cluster is: as "pyro-cluster cluster status" does, and with what only the
-// nodes themselves know.
+// judge says how the cluster is: as "pyro-cluster cluster status" does.  It also warns of disks
+// and certificates that will need a person soon.
 func (p *Page) judge(ctx context.Context, now *picture) *diagnosis.Status {
 	rows := make([]diagnosis.Node, len(now.nodes))
 	for i, n := range now.nodes {
 		rows[i] = n.Node
 		rows[i].Name = title(&n)
+		if n.Facts != nil {
+			rows[i].Conditions = p.visibleConditions(ctx, &n)
+		}
 	}
 	s := diagnosis.Judge(rows)
 	for i := range now.nodes {
@@ -44,7 +45,35 @@ func (p *Page) judge(ctx context.Context, now *picture) *diagnosis.Status {
 	return s
 }
 
-// judgeFacts says what is wrong with a node that answers.
+// visibleConditions returns the conditions of a node that answers.  Those of objects and topics
+// that the person may not know about are redacted.
+func (p *Page) visibleConditions(ctx context.Context, n *member) []naming.Condition {
+	if n.Facts.Conditions == nil {
+		return n.vitals().Conditions(title(n))
+	}
+	all := slices.Clone(n.Facts.Conditions)
+	for i, c := range all {
+		if c.Object != "" && !p.allows(ctx, "lookup", c.Object) || c.Topic != "" && !p.allows(ctx, "subscribe", c.Topic) {
+			all[i] = c.Redacted()
+		}
+	}
+	return all
+}
+
+func (f *Facts) vitals() diagnosis.Vitals {
+	v := diagnosis.Vitals{Started: f.Started, WritesWait: f.WritesWait, LacksEvents: f.LostEvents > 0}
+	if f.Backup != nil {
+		v.BackupEvery, v.BackupLatest = f.Backup.Every, f.Backup.Latest
+	}
+	for _, c := range f.Certificates {
+		if !c.Authority && time.Now().After(c.Expires) {
+			v.Expired = append(v.Expired, c.Flag)
+		}
+	}
+	return v
+}
+
+// judgeFacts warns of what will go wrong with a node that answers.
 func judgeFacts(s *diagnosis.Status, n *member) {
 	add := func(do, format string, args ...any) {
 		s.Problems = append(s.Problems, diagnosis.Problem{What: title(n) + " " + fmt.Sprintf(format, args...), Do: do})
@@ -52,27 +81,13 @@ func judgeFacts(s *diagnosis.Status, n *member) {
 	if n.Disk > 0 && float64(n.Free) < diskLeft*float64(n.Disk) {
 		add("Make room, or give it a larger volume: the node stops when it cannot write its log", "has %s of its disk left", size(n.Free))
 	}
-	if n.WritesWait > writesWait {
-		add("Look at the disks of the nodes: each change waits for those of a majority", "has committed nothing for %s", duration(n.WritesWait))
-	}
-	if n.LostEvents > 0 {
-		add("Its log names the topic and the events.  If a disk with them still exists, start its node again", "lacks events that no other node has")
-	}
-	if b := n.Backup; b != nil {
-		due := b.Latest.Add(time.Duration(backupLate * float64(b.Every)))
-		if time.Now().After(due) && time.Since(n.Started) > backupFirst {
-			add("Its log says why.  Mostly its --backup-dir is full or cannot be written", "saves no backups")
-		}
-	}
 	for _, c := range n.Certificates {
 		left := time.Until(c.Expires)
 		switch {
 		case c.Authority && left > 0 && left < authorityLeft:
 			add("Add the new authority to the file of every node first, then issue certificates by it",
 				"trusts %s by --%s, which expires in %s", c.Subject, c.Flag, duration(left))
-		case !c.Authority && left < 0:
-			add("Put a new one into the file; it needs no restart", "has an expired certificate in --%s", c.Flag)
-		case !c.Authority && left < certificateLeft:
+		case !c.Authority && left >= 0 && left < certificateLeft:
 			add("Put a new one into the file; it needs no restart", "has a certificate in --%s that expires in %s", c.Flag, duration(left))
 		}
 	}

@@ -84,6 +84,9 @@ type Events interface {
 type Options struct {
 	// Facts tells about this node.  It must be quick.
 	Facts func() Facts
+	// Conditions returns what this node has found to be stuck.  It must be quick.  With nil the
+	// page judges the node by its Facts alone.
+	Conditions func() []naming.Condition
 	// Traffic tells what this node has done since it began.  It must be quick.
 	Traffic func() Traffic
 	// Clients tells who is connected; nil means that nobody can tell.

@@ -243,6 +243,9 @@ func (p *Page) facts() Facts {
 	if p.opts.Load != nil {
 		f.Out = p.opts.Load.Out()
 	}
+	if p.opts.Conditions != nil {
+		f.Conditions = append([]naming.Condition{}, p.opts.Conditions()...)
+	}
 	f.Calls, f.Connections = p.traffic.now()
 	return f
 }

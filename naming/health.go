@@ -30,7 +30,12 @@ func (h NodeHealth) dict() map[string]any {
 
 // health answers without a majority: it tells what this node sees, right or wrong.
 func (s adminServant) health(ctx context.Context, _ []any) (any, error) {
+	var conditions []Condition
+	var checked []string
+	var asking sync.WaitGroup // both wait for a node that is down, so they do it together
+	asking.Go(func() { conditions, checked = conditionsOf(ctx, s.admin) })
 	self, nodes, err := s.admin.Health(ctx)
+	asking.Wait()
 	if err != nil {
 		return nil, unavailable(err)
 	}
@@ -38,13 +43,28 @@ func (s adminServant) health(ctx context.Context, _ []any) (any, error) {
 	for i, n := range nodes {
 		list[i] = n.dict()
 	}
-	return map[string]any{"id": self, "nodes": list}, nil
+	view := map[string]any{"id": self, "nodes": list}
+	if len(checked) > 0 {
+		found, ids := make([]any, len(conditions)), make([]any, len(checked))
+		for i, c := range conditions {
+			found[i] = c.dict()
+		}
+		for i, id := range checked {
+			ids[i] = id
+		}
+		view["conditions"], view["checked"] = found, ids
+	}
+	return view, nil
 }
 
 // NodeView is how one node sees the cluster.
 type NodeView struct {
 	ID    string       `pyro:"id"` // of the node that was asked
 	Nodes []NodeHealth `pyro:"nodes"`
+	// Conditions are those of the nodes whose ids are in Checked.  That lacks the nodes that did not
+	// answer, and those of releases that check nothing.
+	Conditions []Condition `pyro:"conditions"`
+	Checked    []string    `pyro:"checked"`
 }
 
 // Views asks the nodes one by one how they see the cluster, those as well that the answers name.

@@ -23,7 +23,7 @@ func TestViews(t *testing.T) {
 	admins[2].err = python.ConnectionClosedError.New("no leader")
 	c := newClient(t, ClientOptions{}, all[0].PyroAddress)
 	got, err := c.Views(t.Context())
-	if want := []NodeView{{"1", admins[0].health}, {"2", admins[1].health}}; err != nil || !reflect.DeepEqual(got, want) {
+	if want := []NodeView{{ID: "1", Nodes: admins[0].health}, {ID: "2", Nodes: admins[1].health}}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 	c = newClient(t, ClientOptions{}, down.PyroAddress)

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/monitor"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/page"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
@@ -23,7 +24,8 @@ type watch struct {
 	served   *metrics.Calls
 	routed   *metrics.Failover // calls that the node passes on
 	node     *metricsnode.Metrics
-	traffic  *page.Traffic // served and routed, for the page
+	traffic  *page.Traffic    // served and routed, for the page
+	monitor  *monitor.Monitor // set by openMonitor
 }
 
 func newWatch(ready func() bool, broker *events.Broker, objects *conductor.Service) (*watch, error) {

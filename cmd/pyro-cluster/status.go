@@ -17,6 +17,7 @@ func newClusterStatus(g *globals) *cobra.Command {
 		Use:   "status",
 		Short: "Say whether all is well, and what to do if not",
 		Long: `status asks all nodes, and needs no majority.  It says who leads, how many nodes may fail, what is wrong and what to do about it.
+It also names the objects, topics and subscriptions that are stuck: see docs/status.md.
 
 The exit code is 0 if all is well, 1 if something needs a person, and 3 without a majority: then names can be neither changed nor surely read.`,
 		Example: "  pyro-cluster cluster status\n  pyro-cluster cluster status -o json",
@@ -29,10 +30,12 @@ The exit code is 0 if all is well, 1 if something needs a person, and 3 without 
 				}
 				s := diagnosis.Judge(rows)
 				if noMajority == nil {
-					if groups, err := c.Groups(ctx, ""); err == nil {
-						s.AddGroups(groups)
+					groups, err := c.Groups(ctx, "")
+					if s.AddGroups(groups); err != nil {
+						s.AddUnchecked("Object groups", err)
 					}
 				}
+				s.NoteUnchecked(rows)
 				s.Conclude(rows)
 				if err := g.print(cmd.OutOrStdout(), s, func(w io.Writer) { printStatus(w, s) }); err != nil || s.OK {
 					return err
@@ -55,6 +58,6 @@ func printStatus(w io.Writer, s *diagnosis.Status) {
 		fmt.Fprintln(w, note+".")
 	}
 	for _, p := range s.Problems {
-		fmt.Fprintf(w, "%s.\n    %s.\n", oneLine(p.What), p.Do)
+		fmt.Fprintf(w, "%s.\n    %s.\n", oneLine(p.What), oneLine(p.Do))
 	}
 }

@@ -200,6 +200,79 @@ groups:
           summary: "{{ $labels.instance }} uses most of its file descriptors"
           description: Raise the limit (ulimit -n, LimitNOFILE); a connection takes one.
 
+  # The conditions of "pyro-cluster cluster status" for which no alert above fires, see docs/status.md.
+  - name: pyro-cluster-conditions
+    rules:
+      - alert: PyroObjectDown
+        expr: max by (job, condition, object) (pyro_problems{job="pyro-cluster", condition=~"group_down|replicas_down|replicated_down"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "no server answers for {{ $labels.object }} ({{ $labels.condition }})"
+          description: 'Calls of the object fail. Start one of its servers; "pyro-cluster cluster status" says more.'
+
+      - alert: PyroReplicatedObjectStuck
+        expr: max by (job, condition, object) (pyro_problems{job="pyro-cluster", condition=~"replicated_stalled|replicated_error"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the replicated object {{ $labels.object }} is stuck ({{ $labels.condition }})"
+          description: 'A call hangs on all members, or the state cannot be saved. "pyro-cluster replicate status OBJECT" says why.'
+
+      - alert: PyroSubscriptionStuck
+        expr: max by (job, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_stuck"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} gets no events of {{ $labels.topic }}"
+          description: '"pyro-cluster cluster status" says why, and what to do.'
+
+      - alert: PyroSubscriptionLosesEvents
+        expr: max by (job, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_loss"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.topic }} has dropped events that {{ $labels.subscription }} had not handled"
+          description: Raise the retention of the topic, add subscribers, or remove the subscription. pyro_events_lost_total counts the events.
+
+      - alert: PyroSeparateClusters
+        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="foreign_cluster"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the --join of {{ $labels.instance }} names nodes of another cluster"
+          description: 'Each cluster has names, locks and events of its own. "pyro-cluster cluster status" says what to do.'
+
+      - alert: PyroClusterForming
+        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="forming"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is in no cluster yet"
+          description: 'Start as many nodes as --expect says, and name them all in --join. The log of the node says what it waits for.'
+
+      - alert: PyroNodeStalled
+        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="checks_stalled"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} hangs"
+          description: 'Mostly its disk does not answer. Save "pyro-cluster support bundle", then restart the node.'
+
+      - alert: PyroRepairStalled
+        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="repair_stalled"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot get the event files that it lacks"
+          description: 'These events have fewer copies than there are nodes. Its log says why. Start the nodes that are down.'
+
+      - alert: PyroClockWrong
+        expr: max by (job) (pyro_problems{job="pyro-cluster", condition="wrong_clock"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the clocks of {{ $value }} nodes are more than 10 s off"
+          description: '"pyro-cluster cluster status" names them. Fix their time synchronization (NTP).'
+
   - name: pyro-cluster-groups
     rules:
       - alert: PyroMembersSuspect

@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -29,7 +30,7 @@ type metric struct {
 }
 
 // closed are the labels whose values are all in the catalog.
-var closed = map[string]bool{"outcome": true, "state": true, "suffrage": true, "health": true, "subscriber": true, "reason": true, "flag": true, "kind": true}
+var closed = map[string]bool{"outcome": true, "state": true, "suffrage": true, "health": true, "subscriber": true, "reason": true, "flag": true, "kind": true, "condition": true}
 
 type source struct{}
 
@@ -69,6 +70,9 @@ var catalog = sync.OnceValues(func() (map[string]*metric, error) {
 		}
 		return all
 	}); err != nil {
+		return nil, err
+	}
+	if err := node.NewProblems(reg, func() []naming.Condition { return nil }); err != nil {
 		return nil, err
 	}
 	if err := node.NewRouter(reg, func() int { return 1 }); err != nil {

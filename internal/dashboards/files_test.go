@@ -109,6 +109,7 @@ func TestDashboard(t *testing.T) {
 var notShown = []string{
 	"pyro_raft_has_leader", "pyro_raft_snapshot_errors_total", "pyro_disk_bytes", // in alerts
 	"pyro_backup_timestamp_seconds", "pyro_backup_interval_seconds", // in an alert
+	"pyro_problems", "pyro_events_lost_total", // in alerts, and in the web UI
 	"pyro_raft_log_write_errors_total",                                                                      // mostly too late
 	"pyro_client_call_duration_seconds", "pyro_client_sent_bytes_total", "pyro_client_received_bytes_total", // calls to groups
 	"pyro_client_connections_opened_total", "pyro_client_connections_closed_total",

@@ -20,7 +20,15 @@ type Node struct {
 	// Knows are the ids of the cluster's nodes according to this one; empty if it was not asked
 	// itself.
 	Knows []string `json:"knows"`
+	// Conditions are what the node has found itself.  They are unknown unless Checked is set.
+	Conditions []naming.Condition `json:"-"`
+	Checked    bool               `json:"-"`
+
+	unreachedWhy []string // the reasons of UnreachedBy
 }
+
+func (r *Node) title() string { return cmp.Or(r.Name, r.ID) }
+func (r *Node) votes() bool   { return r.Role != "nonvoter" }
 
 // Merge makes one row for each node of what all nodes say of it.  What a node says of itself counts
 // most, then that of nodes which reach it.
@@ -38,7 +46,7 @@ func Merge(views []naming.NodeView) []Node {
 				r.NodeHealth = n
 			}
 			if !n.Alive {
-				r.UnreachedBy = append(r.UnreachedBy, v.ID)
+				r.UnreachedBy, r.unreachedWhy = append(r.UnreachedBy, v.ID), append(r.unreachedWhy, n.Reason)
 			}
 			furthest = max(furthest, n.Applied)
 		}
@@ -48,6 +56,12 @@ func Merge(views []naming.NodeView) []Node {
 			byID[v.ID].Knows = append(byID[v.ID].Knows, n.ID)
 		}
 		slices.Sort(byID[v.ID].Knows)
+		for _, id := range v.Checked {
+			if r := byID[id]; r != nil && (!r.Checked || id == v.ID) {
+				r.Checked = true
+				r.Conditions = slices.DeleteFunc(slices.Clone(v.Conditions), func(c naming.Condition) bool { return c.Node != id })
+			}
+		}
 	}
 	rows := make([]Node, 0, len(byID))
 	for _, r := range byID {
@@ -124,50 +138,46 @@ type Status struct {
 type Problem struct {
 	What string `json:"what"`
 	Do   string `json:"do"`
+	// The rest is from the [naming.Condition] behind the problem, if there is one.
+	Condition    string `json:"condition,omitempty"`
+	Object       string `json:"object,omitempty"`
+	Topic        string `json:"topic,omitempty"`
+	Subscription string `json:"subscription,omitempty"`
 }
 
 // Judge says how the cluster is, from what the nodes say.
 func Judge(rows []Node) *Status {
 	s := &Status{Problems: []Problem{}, Notes: []string{}}
+	s.judgeQuorum(rows)
 	versions := map[string]bool{}
 	for _, r := range rows {
-		if r.Role == naming.RoleLeader {
-			s.Leader = r.ID
-		}
-		if r.Role != "nonvoter" {
-			s.Voters++
-			if r.Alive {
-				s.Alive++
-			}
-		}
 		if r.Alive {
 			versions[r.Version] = true
 		}
 		s.addNode(&r)
 	}
-	s.MayFail = max(s.Alive-s.Voters/2-1, -1)
-	if s.Leader == "" {
-		s.MayFail = -1
-	}
-	if s.MayFail < 0 {
-		s.Problems = slices.Insert(s.Problems, 0, Problem{
-			fmt.Sprintf("No majority: %d of %d nodes answer, and %d are needed", s.Alive, s.Voters, s.Voters/2+1),
-			`Start the nodes that do not answer.  If their disks are lost for good, see "pyro-cluster recover --help"`,
-		})
-	} else if s.Voters%2 == 0 {
-		s.note("A cluster of %d nodes survives no more losses than one of %d", s.Voters, s.Voters-1)
-	}
+	s.addConditions(rows)
 	if len(versions) > 1 {
 		s.note("The nodes run different versions: what only the new one knows waits until all run it")
 	}
 	return s
 }
 
+// NoteUnchecked says if the leader has not reported its conditions.  That is no problem, or a script
+// that waits for a good status would stop a rolling upgrade for ever.
+func (s *Status) NoteUnchecked(rows []Node) {
+	for _, r := range rows {
+		if r.ID == s.Leader && !r.Checked {
+			s.note("Replicated objects and subscriptions were not checked: the leader %s runs an earlier release, or has just started", r.title())
+		}
+	}
+}
+
 func (s *Status) note(format string, args ...any) {
 	s.Notes = append(s.Notes, fmt.Sprintf(format, args...))
 }
 
-func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{what, do}) }
+func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{What: what, Do: do}) }
 
 // Drained begins the reason of a node that is not ready because somebody has taken it out of the
 // load.
@@ -175,10 +185,13 @@ const Drained = "drained by "
 
 // addNode says what is wrong with a node.
 func (s *Status) addNode(r *Node) {
-	name := cmp.Or(r.Name, r.ID)
+	name := r.title()
 	switch {
+	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
 	case r.Alive && !r.Ready && strings.HasPrefix(r.Reason, Drained):
 		s.note("%s is out of the load: %s.  Its page puts it back", name, r.Reason)
+	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed
+		s.add(fmt.Sprintf("%s does not answer: %s", name, r.Reason), "Start it with its data directory")
 	case !r.Alive:
 		s.add(fmt.Sprintf("%s does not answer: %s", name, r.Reason),
 			fmt.Sprintf(`Start it.  If it is gone for good and a majority runs, start a new node with --join, which takes its place, or "pyro-cluster cluster remove %s"`, r.ID))
@@ -207,7 +220,14 @@ func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	if n := len(dead) - 5; n > 0 {
 		names += fmt.Sprintf(" and %d more groups", n)
 	}
-	s.add("No server answers for "+names, `Start one of them; "pyro-cluster ns members NAME" says where they were`)
+	s.Problems = append(s.Problems, Problem{
+		What: "No server answers for " + names, Do: `Start one of them; "pyro-cluster ns members NAME" says where they were`, Condition: GroupDown,
+	})
+}
+
+// AddUnchecked says that something could not be checked, so that all may not be well.
+func (s *Status) AddUnchecked(what string, err error) {
+	s.add(fmt.Sprintf("%s could not be checked: %v", what, err), "Ask again.  If that fails too, read the log of the node")
 }
 
 // Conclude says it all in a sentence.

@@ -25,12 +25,13 @@ var (
 	queued    = desc("pyro_events_queued", "Events that wait in the queues of this node's subscribers.")
 	again     = desc("pyro_events_redelivered_total", "Events that durable subscriptions handed out again, as nobody acknowledged them in time, counted by the leader.")
 	dead      = desc("pyro_events_dead_total", "Events that nobody could handle, and that went to a topic for dead events, counted by the leader.")
+	unhandled = desc("pyro_events_lost_total", "Events that retention or a purge dropped before a durable subscription had handled them, counted by the leader.")
 	peers     = desc("pyro_events_peers", "Other nodes that this one exchanges events with.")
 )
 
 // Describe implements prometheus.Collector.
 func (e *Events) Describe(c chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{published, forwarded, delivered, dropped, listening, queued, again, dead, peers} {
+	for _, d := range []*prometheus.Desc{published, forwarded, delivered, dropped, listening, queued, again, dead, unhandled, peers} {
 		c <- d
 	}
 }
@@ -50,5 +51,6 @@ func (e *Events) Collect(c chan<- prometheus.Metric) {
 	gauge(c, queued, float64(s.Queued))
 	total(c, again, s.Redelivered)
 	total(c, dead, s.Dead)
+	total(c, unhandled, s.Lost)
 	gauge(c, peers, float64(s.Peers))
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
 )
 
 // TestLags has subscriptions that acknowledge some events, or none.
@@ -57,9 +58,9 @@ func TestLags(t *testing.T) {
 		check("all acknowledged", "quick", 0, 0)
 		check("none acknowledged", "stuck", 4, 4)
 		check("all but the first", "slow", 3, 3)
-		for _, l := range new(lags).all(fake{}, s.LocalView()) { // which cannot read events
-			if l.subscription == "slow" && l.age != time.Hour {
-				t.Errorf("events cannot be read: got an age of %v, want that of the last event", l.age)
+		for _, l := range new(backlog.Ages).All(t.Context(), fake{}, s.LocalView()) { // which cannot read events
+			if l.Subscription == "slow" && l.Age != time.Hour {
+				t.Errorf("events cannot be read: got an age of %v, want that of the last event", l.Age)
 			}
 		}
 		if series, sum := count(gather(t, reg), "pyro_subscription_pending_events"); series != maxSeries+1 || sum != 7 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
 )
 
 // Source is what figures are read from at each scrape; a *cluster.Node is one.  Stats and
@@ -26,7 +27,7 @@ type Source interface {
 // Metrics are those of one node.  They are safe for concurrent use.
 type Metrics struct {
 	source atomic.Pointer[Source] // nil until Follow
-	lags   lags
+	lags   backlog.Ages
 
 	written, writtenBytes, writeErrors prometheus.Counter
 	snapshotErrors                     prometheus.Counter
@@ -163,7 +164,7 @@ func (m *Metrics) Collect(c chan<- prometheus.Metric) {
 	collectRegistry(view, c)
 	collectTopics(view, c)
 	if stats.State == "leader" {
-		collectLags(m.lags.all(*source, view), c)
+		collectLags(m.lags.All(context.Background(), *source, view), c) // a collector gets no context
 	}
 }
 

@@ -17,6 +17,9 @@ type Status struct {
 	Changes    uint64 `json:"changes"`
 	Saved      uint64 `json:"saved"`
 	StateBytes int    `json:"state_bytes"`
+	// Answered is the number of the last event whose call a member has answered to the present
+	// leader.
+	Answered uint64 `json:"answered"`
 	// Repaired counts members that had another state than the others.  Different are methods of
 	// which members gave different answers.  Both are since the present leader began.
 	Repaired  int      `json:"repaired"`
@@ -48,7 +51,7 @@ func (c *conductor) status() *Status {
 	if c.err != nil {
 		trouble = c.err
 	}
-	s.Trouble, s.Changes = textOf(trouble), c.read
+	s.Trouble, s.Changes, s.Answered = textOf(trouble), c.read, c.answers
 	if c.state != nil {
 		s.Saved, s.StateBytes = c.state.through, len(c.state.data)
 	}

@@ -220,8 +220,15 @@ func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 	b.silence = err
 	nodes := diagnosis.Merge(views)
 	b.addJSON("nodes.json", "the nodes, and how they see each other", func(context.Context) (any, error) { return nodes, err })
-	b.addJSON("status.json", "whether all is well, and what to do if not", func(context.Context) (any, error) {
+	b.addJSON("status.json", "whether all is well, and what to do if not", func(ctx context.Context) (any, error) {
 		s := diagnosis.Judge(nodes)
+		if s.MayFail >= 0 {
+			groups, err := names.Groups(ctx, "")
+			if s.AddGroups(groups); err != nil {
+				s.AddUnchecked("Object groups", err)
+			}
+		}
+		s.NoteUnchecked(nodes)
 		s.Conclude(nodes)
 		return s, err
 	})

@@ -1,0 +1,61 @@
+package monitor
+
+import (
+	"context"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// checker is the state that the checks keep between rounds.  Only [Monitor.Run] uses it.
+type checker struct {
+	Options
+	node    Node
+	started time.Time
+
+	found           []naming.Condition // in this round
+	before, pending map[suspicion]time.Time
+
+	ages    backlog.Ages
+	lagsAt  time.Time // of the latest look at the lags
+	lagging []backlog.Lag
+}
+
+// suspicion is a condition that is normal for a short while.
+type suspicion struct {
+	kind, object string
+	progress     uint64
+}
+
+// check runs one round.  The leader alone checks objects, topics and subscriptions.
+func (c *checker) check(ctx context.Context) []naming.Condition {
+	c.found, c.before, c.pending = nil, c.pending, map[suspicion]time.Time{}
+	stats := c.node.Stats()
+	c.checkNode(stats)
+	if stats.State == "leader" {
+		v := c.node.LocalView()
+		c.checkClocks(v)
+		c.checkGroups(v)
+		c.checkReplicas(v)
+		c.checkReplicated()
+		c.checkTopics(v)
+		c.checkSubscriptions(ctx, v)
+	}
+	return c.found
+}
+
+func (c *checker) report(conditions ...naming.Condition) { c.found = append(c.found, conditions...) }
+
+// reportAfter reports a condition once every round of the grace period has found it with the same
+// progress, which is any number that changes while the thing still moves.
+func (c *checker) reportAfter(grace time.Duration, progress uint64, condition naming.Condition) {
+	key := suspicion{condition.Kind, condition.Object, progress}
+	since, ok := c.before[key]
+	if !ok {
+		since = time.Now()
+	}
+	if c.pending[key] = since; time.Since(since) >= grace {
+		c.report(condition)
+	}
+}

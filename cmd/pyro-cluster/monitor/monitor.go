@@ -1,0 +1,148 @@
+// Package monitor checks a node for conditions under which calls, events or saved state are stuck.
+// Its one list is the source of "cluster status", of the web UI and of the metric pyro_problems, so
+// they agree.
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+const (
+	period = 2 * time.Second // between two rounds of checks
+	// maxJoinPeriod is the longest pause between two probes of --join.  They are frequent at first,
+	// when the other nodes may be starting.
+	maxJoinPeriod = 16 * time.Second
+	staleAfter    = time.Minute // without a round
+	// maxPerKind bounds the conditions of one kind, and with them the series of the metric.  One
+	// more summarizes the rest.
+	maxPerKind = 20
+)
+
+// Node is what a [Monitor] needs of its node; *cluster.Node has it.
+type Node interface {
+	backlog.Reader
+	ID() string
+	Stats() cluster.Stats
+	LocalView() *fsm.View
+	LostEvents() []cluster.LostEvents
+	WrongClocks() map[string]time.Duration
+	Formation(ctx context.Context) cluster.Formation
+	Send(ctx context.Context, node string, body []byte) ([]byte, error)
+}
+
+// Options name the other parts of the node.
+type Options struct {
+	Name          string                           // of the node; empty means its id
+	Replicated    func() conductor.Stats           // of replicated Python objects
+	Subscriptions func() []events.Problem          // of durable subscriptions
+	Certificates  func() []metricsnode.Certificate // nil if there are none
+	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
+	Backup      func() int64
+	BackupEvery time.Duration
+}
+
+// Monitor checks one node.  Its methods are safe for concurrent use.
+type Monitor struct {
+	opts      Options
+	latest    atomic.Pointer[round] // nil until Run
+	formation atomic.Pointer[cluster.Formation]
+}
+
+// round is the result of all checks.
+type round struct {
+	node       Node
+	name       string
+	at         time.Time
+	conditions []naming.Condition
+}
+
+// New returns a monitor that reports nothing until Run is called.
+func New(opts Options) *Monitor {
+	m := &Monitor{opts: opts}
+	m.formation.Store(new(cluster.Formation))
+	return m
+}
+
+// Run checks n until ctx ends.
+func (m *Monitor) Run(ctx context.Context, n Node) {
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	probing.Go(func() { m.probeJoin(ctx, n) })
+	c := &checker{Options: m.opts, node: n, started: time.Now()}
+	c.Name = cmp.Or(c.Name, n.ID())
+	m.latest.Store(&round{n, c.Name, time.Now(), nil})
+	for {
+		conditions := bounded(c.check(ctx))
+		m.latest.Store(&round{n, c.Name, time.Now(), conditions})
+		if !beat.Wait(ctx, period) {
+			return
+		}
+	}
+}
+
+// probeJoin runs apart from the other checks, since it waits for the network.
+func (m *Monitor) probeJoin(ctx context.Context, n Node) {
+	for pause := period / 4; ; {
+		f := n.Formation(ctx)
+		m.formation.Store(&f)
+		if !f.Forming {
+			pause = min(2*pause, maxJoinPeriod)
+		}
+		if !beat.Wait(ctx, pause) {
+			return
+		}
+	}
+}
+
+// Local returns the conditions that this node found in its latest round.  It waits for nothing.
+func (m *Monitor) Local() []naming.Condition {
+	r := m.latest.Load()
+	if r == nil {
+		return nil
+	}
+	all := append(formationConditions(r.name, m.formation.Load()), r.conditions...)
+	if age := time.Since(r.at); age > staleAfter {
+		all = append(all, naming.Condition{
+			Kind: diagnosis.ChecksStalled, What: fmt.Sprintf("%s has not completed its checks for %.0f s", r.name, age.Seconds()),
+			Do: `Look at its disk, which may hang.  Save "pyro-cluster support bundle", then restart the node`,
+		})
+	}
+	for i := range all {
+		all[i].Node = r.node.ID()
+	}
+	return all
+}
+
+// bounded keeps the first conditions of each kind, and summarizes the others.
+func bounded(all []naming.Condition) (kept []naming.Condition) {
+	counts := map[string]int{}
+	for _, c := range all {
+		if counts[c.Kind]++; counts[c.Kind] <= maxPerKind {
+			kept = append(kept, c)
+		}
+	}
+	for _, k := range diagnosis.Kinds {
+		if more := counts[k.Name] - maxPerKind; more > 0 {
+			kept = append(kept, naming.Condition{
+				Kind: k.Name, More: more, What: fmt.Sprintf("%d more have the condition %s", more, k.Name),
+				Do: "They are listed when the first ones are fixed",
+			})
+		}
+	}
+	return kept
+}

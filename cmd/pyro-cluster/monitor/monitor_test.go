@@ -1,0 +1,233 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+// fakeNode is a leader with a real state.  Tests set its fields before the monitor runs.
+type fakeNode struct {
+	*events.Standalone
+	t         *testing.T
+	id        string
+	opts      Options
+	stats     cluster.Stats
+	formation cluster.Formation
+	lost      []cluster.LostEvents
+	clocks    map[string]time.Duration
+	hang      chan struct{} // Stats waits for it, unless it is nil
+	peers     map[string]*Monitor
+}
+
+func newFakeNode(t *testing.T, id string) *fakeNode {
+	return &fakeNode{
+		Standalone: events.NewStandalone(nil), t: t, id: id, stats: cluster.Stats{State: "leader"},
+		opts: Options{Replicated: func() conductor.Stats { return conductor.Stats{} }, Subscriptions: func() []events.Problem { return nil }},
+	}
+}
+
+func (n *fakeNode) ID() string                                  { return n.id }
+func (n *fakeNode) Formation(context.Context) cluster.Formation { return n.formation }
+func (n *fakeNode) LostEvents() []cluster.LostEvents            { return n.lost }
+func (n *fakeNode) WrongClocks() map[string]time.Duration       { return n.clocks }
+
+func (n *fakeNode) Stats() cluster.Stats {
+	if n.hang != nil {
+		<-n.hang
+	}
+	return n.stats
+}
+
+func (n *fakeNode) Send(ctx context.Context, to string, body []byte) ([]byte, error) {
+	if peer := n.peers[to]; peer != nil {
+		return peer.Message(nil)(ctx, n.id, body)
+	}
+	return nil, errors.New("unreachable")
+}
+
+func (n *fakeNode) do(commands ...fsm.Command) {
+	n.t.Helper()
+	for _, c := range commands {
+		if r, err := n.Apply(n.t.Context(), c); err != nil || r.Code != fsm.OK {
+			n.t.Fatalf("command %v: got %+v, %v", c.Kind, r, err)
+		}
+	}
+}
+
+func (n *fakeNode) deadGroup(name string) {
+	n.join(name)
+	g, _ := n.LocalView().Group(name)
+	n.do(fsm.Command{Kind: fsm.KindHealth, Verdicts: []fsm.Verdict{{Group: name, Member: "a", Joined: g.Members[0].Joined, Health: fsm.Suspect}}})
+}
+
+func (n *fakeNode) join(group string) {
+	n.do(fsm.Command{Kind: fsm.KindJoin, Name: group, Member: fsm.Member{ID: "a", URI: "PYRO:a@h:1"}})
+}
+
+func (n *fakeNode) goObject(topic string) {
+	n.do(fsm.Command{Kind: fsm.KindPutTopic, Name: topic, Settings: events.ObjectLog}, fsm.Command{Kind: fsm.KindPutTopic, Name: topic + ".snapshots", Settings: events.ObjectLog})
+}
+
+func (n *fakeNode) pendingEvent() {
+	n.do(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders"},
+		fsm.Command{Kind: fsm.KindPutCursor, Name: "orders", Cursor: &fsm.Cursor{Name: "billing", Next: 1}},
+		fsm.Command{Kind: fsm.KindAppend, Name: "orders", Events: []fsm.NewEvent{{Data: []byte("x")}}})
+}
+
+// bank gives the node a replicated Python object, whose answers go on by step in each round.
+func (n *fakeNode) bank(trouble string, step uint64, members ...conductor.MemberStatus) {
+	s := conductor.Status{Object: "bank", Trouble: trouble, Members: members}
+	n.opts.Replicated = func() conductor.Stats {
+		s.Answered += step
+		return conductor.Stats{Objects: []conductor.Status{s}}
+	}
+}
+
+func (n *fakeNode) run() *Monitor {
+	m := New(n.opts)
+	var running sync.WaitGroup
+	running.Go(func() { m.Run(n.t.Context(), n) })
+	n.t.Cleanup(func() {
+		if n.hang != nil {
+			close(n.hang)
+		}
+		running.Wait()
+	})
+	synctest.Wait()
+	return m
+}
+
+// TestConditions has a row for each kind of condition, and for states that resemble one.
+func TestConditions(t *testing.T) {
+	t.Parallel()
+	inSync, busy := conductor.MemberStatus{InStep: true}, conductor.MemberStatus{InStep: true, Behind: 3}
+	dead := conductor.MemberStatus{Trouble: "connection refused"}
+	expired := func(flag string) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.opts.Certificates = func() []metricsnode.Certificate { return []metricsnode.Certificate{{Flag: flag}} }
+		}
+	}
+	subscription := func(kind events.ProblemKind) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.opts.Subscriptions = func() []events.Problem {
+				return []events.Problem{{Topic: "orders", Subscription: "billing", Kind: kind, Detail: "the cause"}}
+			}
+		}
+	}
+	covered := map[string]bool{}
+	for name, row := range map[string]struct {
+		set   func(*fakeNode)
+		kind  string        // empty if there must be none
+		grace time.Duration // during which there is none
+		says  string
+	}{
+		"forming":         {func(n *fakeNode) { n.formation = cluster.Formation{Forming: true, Found: 2, Expected: 3} }, diagnosis.Forming, 0, "2 of 3 expected nodes"},
+		"joining":         {func(n *fakeNode) { n.formation.Forming = true }, diagnosis.Forming, 0, "n1 has not joined"},
+		"another cluster": {func(n *fakeNode) { n.formation.Foreign = []string{"h:9092"} }, diagnosis.ForeignCluster, 0, "h:9092"},
+		"a hung disk":     {func(n *fakeNode) { n.hang = make(chan struct{}) }, diagnosis.ChecksStalled, staleAfter, "n1"},
+		"waiting writes":  {func(n *fakeNode) { n.stats.WritesWaiting = time.Minute }, diagnosis.WritesStalled, 0, "n1 has committed nothing for 60 s"},
+		"a certificate":   {expired("tls-cert"), diagnosis.CertificateExpired, 0, "--tls-cert"},
+		"a replaced CA":   {expired("tls-ca"), "", 0, ""},
+		"lost events":     {func(n *fakeNode) { n.lost = []cluster.LostEvents{{Topic: "orders", First: 3, Last: 7}} }, diagnosis.EventsLost, 0, "purge orders --before 8"},
+		"no repair":       {func(n *fakeNode) { n.stats.SegmentsMissing = 2 }, diagnosis.RepairStalled, repairGrace, "2 files"},
+		"a wrong clock":   {func(n *fakeNode) { n.clocks = map[string]time.Duration{"n2": -time.Hour} }, diagnosis.WrongClock, 0, "n2 is 1h0m0s behind"},
+		"no backups": {func(n *fakeNode) { n.opts.BackupEvery, n.opts.Backup = time.Hour, func() int64 { return 0 } },
+			diagnosis.BackupFailing, 15 * time.Minute, "n1 saves no backups"},
+		"a full disk": {func(n *fakeNode) {
+			n.do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n2"}}, fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n2"}})
+		}, diagnosis.TopicsFull, 0, "n2"},
+		"a dead group":          {func(n *fakeNode) { n.deadGroup("bank") }, diagnosis.GroupDown, 0, "bank"},
+		"on a follower":         {func(n *fakeNode) { n.deadGroup("bank"); n.stats.State = "follower" }, "", 0, ""},
+		"no Go replica":         {func(n *fakeNode) { n.goObject("replica.^bank") }, diagnosis.ReplicasDown, restartGrace, "serves Bank"},
+		"a Go replica":          {func(n *fakeNode) { n.goObject("replica.^bank"); n.join("Bank") }, "", 0, ""},
+		"dead members":          {func(n *fakeNode) { n.bank("", 0, dead, dead) }, diagnosis.ReplicatedDown, resyncGrace, "bank has no member in sync, so its calls fail: connection refused"},
+		"one member is left":    {func(n *fakeNode) { n.bank("", 0, dead, inSync) }, "", 0, ""},
+		"the state is unsaved":  {func(n *fakeNode) { n.bank("get_state: TypeError", 0, inSync) }, diagnosis.ReplicatedError, errorGrace, "TypeError"},
+		"a call hangs":          {func(n *fakeNode) { n.bank("", 0, busy, busy) }, diagnosis.ReplicatedStalled, callGrace, "bank"},
+		"calls keep it busy":    {func(n *fakeNode) { n.bank("", 1, busy, busy) }, "", 0, ""},
+		"one member is slow":    {func(n *fakeNode) { n.bank("", 0, busy, inSync) }, "", 0, ""},
+		"no callback answers":   {subscription(events.ProblemUnreachable), diagnosis.SubscriptionStuck, 0, "billing of topic orders is stuck: the cause"},
+		"events were dropped":   {subscription(events.ProblemLost), diagnosis.SubscriptionLoss, 0, "billing of topic orders has lost events: the cause"},
+		"an event is unhandled": {(*fakeNode).pendingEvent, diagnosis.SubscriptionLagging, maxLag, "billing of topic orders has 1 pending"},
+	} {
+		covered[row.kind] = true
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				n := newFakeNode(t, "n1")
+				row.set(n)
+				m := n.run()
+				time.Sleep(row.grace - time.Second)
+				if got := m.Local(); row.grace > 0 && len(got) > 0 {
+					t.Errorf("within the grace period: got %+v", got)
+				}
+				time.Sleep(2 * time.Minute)
+				got := m.Local()
+				if row.kind == "" && len(got) == 0 {
+					return
+				}
+				if len(got) != 1 || got[0].Kind != row.kind || got[0].Node != "n1" || got[0].Do == "" || !strings.Contains(got[0].What+got[0].Do, row.says) {
+					t.Errorf("got %+v, want %q with %q", got, row.kind, row.says)
+				}
+			})
+		})
+	}
+	for _, k := range diagnosis.Kinds {
+		if !covered[k.Name] {
+			t.Errorf("no row for %s", k.Name)
+		}
+	}
+}
+
+func TestConditionEnds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode(t, "n1")
+		n.pendingEvent()
+		m := n.run()
+		time.Sleep(maxLag + time.Minute)
+		before := m.Local()
+		n.do(fsm.Command{Kind: fsm.KindAck, Name: "orders", Cursor: &fsm.Cursor{Name: "billing", Acked: []fsm.Range{{First: 1, Last: 1}}}})
+		time.Sleep(period + time.Second)
+		if after := m.Local(); len(before) != 1 || len(after) != 0 {
+			t.Errorf("got %+v, and after the acknowledgement %+v", before, after)
+		}
+	})
+}
+
+// A follower reports what the leader has found, in bounded size, and says who did not answer.
+func TestConditionsOfPeers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		leader, follower := newFakeNode(t, "n1"), newFakeNode(t, "n2")
+		for i := range maxPerKind + 5 {
+			leader.deadGroup(fmt.Sprint("group", i))
+		}
+		follower.stats.State, follower.peers = "follower", map[string]*Monitor{"n1": leader.run()}
+		for _, id := range []string{"n1", "n2", "n3"} {
+			follower.do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: id}})
+		}
+		got, checked := follower.run().Conditions(t.Context())
+		if len(got) != maxPerKind+1 || got[maxPerKind].More != 5 || slices.ContainsFunc(got, func(c naming.Condition) bool { return c.Node != "n1" }) {
+			t.Errorf("got %+v, want %d of n1, and a summary of 5", got, maxPerKind)
+		}
+		if !slices.Equal(checked, []string{"n2", "n1"}) {
+			t.Errorf("checked: got %v, want n2 and n1", checked)
+		}
+	})
+}

@@ -1,0 +1,102 @@
+package monitor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+const (
+	resyncGrace  = 3 * time.Second // a new leader resyncs all members of a replicated object
+	errorGrace   = 5 * time.Second // a save that has failed is retried each second
+	callGrace    = time.Minute     // for one call, behind which all others wait
+	restartGrace = time.Minute     // for a Go replica, which replays its log before it joins its group
+)
+
+// checkGroups finds object groups without a live member.
+func (c *checker) checkGroups(v *fsm.View) {
+	for g := range v.Groups("") {
+		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive }) {
+			c.report(naming.Condition{
+				Kind: diagnosis.GroupDown, Object: g.Name, What: "No server answers for " + g.Name,
+				Do: `Start one of them; "pyro-cluster ns members NAME" says where they were`,
+			})
+		}
+	}
+}
+
+// checkReplicas finds replicated Go objects that have a log and no replica.  Their group ends with
+// its last member, so checkGroups does not see them.
+func (c *checker) checkReplicas(v *fsm.View) {
+	const prefix, snapshots = "replica.", ".snapshots" // as in package replica
+	for t := range v.Topics(prefix) {
+		if _, isLog := v.Topic(t.Name + snapshots); !isLog || t.Settings != events.ObjectLog {
+			continue
+		}
+		object := unescapeCase(strings.TrimPrefix(t.Name, prefix))
+		if _, served := v.Group(object); !served {
+			c.reportAfter(restartGrace, 0, naming.Condition{
+				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica serves %s, whose state the cluster keeps", object),
+				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, t.Name, t.Name+snapshots),
+			})
+		}
+	}
+}
+
+// unescapeCase undoes how package replica spells a name in a topic, which has no upper case: "^b"
+// is "B", and "^^" is "^".
+func unescapeCase(topic string) string {
+	var name strings.Builder
+	escaped := false
+	for _, r := range topic {
+		switch {
+		case escaped:
+			name.WriteRune(unicode.ToUpper(r))
+			escaped = false
+		case r == '^':
+			escaped = true
+		default:
+			name.WriteRune(r)
+		}
+	}
+	return name.String()
+}
+
+// checkReplicated checks the replicated Python objects.
+func (c *checker) checkReplicated() {
+	for _, o := range c.Replicated().Objects {
+		condition := func(kind, do, format string, args ...any) naming.Condition {
+			return naming.Condition{
+				Kind: kind, Object: o.Object, What: "The replicated object " + o.Object + " " + fmt.Sprintf(format, args...),
+				Do: fmt.Sprintf(`%s; "pyro-cluster replicate status %s" shows its members`, do, o.Object),
+			}
+		}
+		inSync := slices.DeleteFunc(slices.Clone(o.Members), func(m conductor.MemberStatus) bool { return !m.InStep })
+		if len(inSync) == 0 {
+			why := o.Trouble
+			if len(o.Members) > 0 {
+				why = cmp.Or(why, o.Members[0].Trouble)
+			}
+			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown,
+				"Start one of them, which gets the saved state", "has no member in sync, so its calls fail: %.300s", why))
+			continue
+		}
+		if o.Trouble != "" {
+			c.reportAfter(errorGrace, 0, condition(diagnosis.ReplicatedError,
+				"Fix the cause: until then its log grows, and calls stop when that is full", "cannot save its state or read its log: %.300s", o.Trouble))
+		}
+		if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {
+			c.reportAfter(callGrace, o.Answered, condition(diagnosis.ReplicatedStalled,
+				"Look for a method that hangs, or servers that are paused", "has answered none of its waiting calls for over a minute"))
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package monitor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+const (
+	question   = "monitor conditions" // the answer is a JSON list of [naming.Condition]
+	askTimeout = 2 * time.Second      // the same as for the health of a node
+)
+
+// messageFunc is the type of cluster.Options.Message.
+type messageFunc = func(ctx context.Context, from string, body []byte) ([]byte, error)
+
+// Message answers the monitors of other nodes, and passes all other messages to others.
+func (m *Monitor) Message(others messageFunc) messageFunc {
+	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
+		switch {
+		case string(body) != question:
+			return others(ctx, from, body)
+		case m.latest.Load() == nil:
+			return nil, errors.New("monitor: this node is starting")
+		}
+		return json.Marshal(m.Local())
+	}
+}
+
+// Conditions implements [naming.Diagnoser].  It asks the other nodes because a client may reach
+// only this one, as through a load balancer, while only the leader knows about objects.
+func (m *Monitor) Conditions(ctx context.Context) (conditions []naming.Condition, checked []string) {
+	r := m.latest.Load()
+	if r == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	conditions, checked = m.Local(), []string{r.node.ID()}
+	var mu sync.Mutex // guards the results
+	var asking sync.WaitGroup
+	for _, peer := range r.node.LocalView().Nodes() {
+		if peer.ID == r.node.ID() {
+			continue
+		}
+		asking.Go(func() {
+			var theirs []naming.Condition
+			body, err := r.node.Send(ctx, peer.ID, []byte(question))
+			if err != nil || json.Unmarshal(body, &theirs) != nil {
+				return // it is down, or of a release without a monitor; checked tells the caller
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			conditions, checked = append(conditions, theirs...), append(checked, peer.ID)
+		})
+	}
+	asking.Wait()
+	return conditions, checked
+}

@@ -1,0 +1,47 @@
+package console_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/consoletest"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+func TestConditions(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		p := n.Serve(console.Options{
+			Conditions: func() []naming.Condition {
+				return []naming.Condition{
+					{Kind: "replicated_down", Object: "bank", What: "bank is down", Do: "Start it"},
+					{Kind: "subscription_lagging", Topic: "salaries", What: "salaries lags", Do: "Start it"},
+				}
+			},
+			Allowed: func(context.Context, string) (func(string) bool, error) {
+				return func(name string) bool { return name == "bank" }, nil
+			},
+		})
+		synctest.Wait()
+		got := textOf(get(p, "/").Body.String())
+		if !strings.Contains(got, "2 things to do bank is down.") || strings.Contains(got, "salaries") {
+			t.Errorf("got %s, want two problems, and only bank named", got)
+		}
+	})
+}
+
+func TestReplicatedObjectsAreListed(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		n.Do(fsm.Command{Kind: fsm.KindPutTopic, Name: naming.ReplicatedPrefix + "shop.bank"})
+		p := n.Serve(console.Options{})
+		synctest.Wait()
+		for path, want := range map[string]string{"/names": "shop. 1 name", "/names?under=shop.": "bank replicated object", "/names?q=BAN": "replicated object"} {
+			if got := textOf(get(p, path).Body.String()); !strings.Contains(got, want) || strings.Contains(got, "Nothing is registered") {
+				t.Errorf("%s: got no %q in %s", path, want, got)
+			}
+		}
+	})
+}

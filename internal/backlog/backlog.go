@@ -1,0 +1,96 @@
+// Package backlog says how far durable subscriptions are behind their topics.
+package backlog
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+const (
+	lagTimeout = time.Second      // for reading events in one call of All
+	lagError   = 10 * time.Second // by which the age of an event may be too high
+)
+
+// Reader reads the events of durable topics; *cluster.Node is one.
+type Reader interface {
+	ReadEvents(ctx context.Context, topic string, from uint64, maxBytes int) ([]fsm.Event, error)
+}
+
+// Lag is how far a durable subscription is behind its topic.
+type Lag struct {
+	Topic, Subscription string
+	Created             uint64        // revision of the subscription
+	Pending             uint64        // events that were not acknowledged
+	Age                 time.Duration // of the oldest of them; 0 if there is none
+
+	topic  fsm.Topic
+	oldest uint64 // offset
+}
+
+// Ages finds out how old pending events are.  The state has the times of segments only, so some
+// events have to be read.  The zero value is ready for concurrent use.
+type Ages struct {
+	// known are the times of the events that were the oldest ones at the last call.  For a
+	// subscription that is stuck it is the same event each time.
+	known atomic.Pointer[map[eventPlace]int64]
+}
+
+type eventPlace struct{ topic, number uint64 } // topic is [fsm.Topic].Created
+
+// All returns how far all subscriptions are behind.  If there are too many events to read in a
+// second, the ages of the others are too low, by as much as their segment covers.
+func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) {
+	for t := range v.Topics("") {
+		for c := range t.Cursors() {
+			pending, oldest := t.Pending(&c)
+			all = append(all, Lag{Topic: t.Name, Subscription: c.Name, Created: c.Created, Pending: pending, topic: t, oldest: oldest})
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	known, next, now := l.known.Load(), map[eventPlace]int64{}, time.Now().UnixNano()
+	for _, i := range rand.Perm(len(all)) { // so that all get their turn if the time is too short
+		x := &all[i]
+		if x.Pending == 0 {
+			continue
+		}
+		place := eventPlace{x.topic.Created, x.oldest}
+		at, ok := next[place]
+		if !ok && known != nil {
+			at, ok = (*known)[place]
+		}
+		if !ok {
+			at, ok = publishedAt(ctx, source, &x.topic, x.oldest)
+		}
+		if ok {
+			next[place] = at
+		}
+		x.Age = time.Duration(max(now-at, 0))
+	}
+	l.known.Store(&next)
+	return all
+}
+
+// publishedAt returns when an event was published, in nanoseconds since 1970.  If that cannot be
+// read it returns a later time, and false.
+func publishedAt(ctx context.Context, source Reader, t *fsm.Topic, number uint64) (at int64, sure bool) {
+	for s := range t.Segments(number) {
+		switch {
+		case number == s.Last:
+			return s.Ended, true
+		case number == s.First, time.Duration(s.Ended-s.Begun) <= lagError:
+			return s.Begun, true
+		case ctx.Err() == nil:
+			events, err := source.ReadEvents(ctx, t.Name, number, 1)
+			if err == nil && len(events) > 0 && events[0].Number == number {
+				return events[0].Time, true
+			}
+		}
+		return s.Ended, false
+	}
+	return time.Now().UnixNano(), false // cannot be: a pending event has a segment
+}

@@ -1,0 +1,39 @@
+package dashboards
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+)
+
+// TestConditionsHaveAlerts checks that each kind of condition has its alert, and a row in the manual
+// that names it.
+func TestConditionsHaveAlerts(t *testing.T) {
+	t.Parallel()
+	var r rules
+	strict(t, read(t, "prometheus", "alerts.yaml"), &r)
+	exprs := map[string]string{}
+	for _, g := range r.Groups {
+		for _, a := range g.Rules {
+			exprs[a.Alert] = a.Expr
+		}
+	}
+	manual, err := os.ReadFile("../../docs/status.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, k := range diagnosis.Kinds {
+		// An alert may use the figure behind the condition instead.
+		if expr := exprs[k.Alert]; expr == "" || strings.Contains(expr, "pyro_problems") && !strings.Contains(expr, k.Name) {
+			t.Errorf("%s: the alert %s is missing, or does not select it: %q", k.Name, k.Alert, expr)
+		}
+		if !slices.ContainsFunc(strings.Split(string(manual), "\n"), func(row string) bool {
+			return strings.HasPrefix(row, "| `"+k.Name+"`") && strings.Contains(row, k.Alert)
+		}) {
+			t.Errorf("docs/status.md has no row for %s with %s", k.Name, k.Alert)
+		}
+	}
+}

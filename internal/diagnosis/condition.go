@@ -1,0 +1,126 @@
+package diagnosis
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// The kinds of [naming.Condition].  They are label values of a metric, and never change.
+const (
+	Forming             = "forming"
+	ForeignCluster      = "foreign_cluster"
+	ChecksStalled       = "checks_stalled"
+	WritesStalled       = "writes_stalled"
+	CertificateExpired  = "certificate_expired"
+	EventsLost          = "events_lost"
+	RepairStalled       = "repair_stalled"
+	TopicsFull          = "topics_full"
+	BackupFailing       = "backup_failing"
+	GroupDown           = "group_down"
+	ReplicasDown        = "replicas_down"
+	ReplicatedDown      = "replicated_down"
+	ReplicatedStalled   = "replicated_stalled"
+	ReplicatedError     = "replicated_error"
+	SubscriptionStuck   = "subscription_stuck"
+	SubscriptionLoss    = "subscription_loss"
+	SubscriptionLagging = "subscription_lagging"
+	WrongClock          = "wrong_clock"
+)
+
+// Kind is a kind of condition, with the alert in deploy/prometheus/alerts.yaml that fires for it.
+type Kind struct{ Name, Alert string }
+
+// Kinds are all kinds, the worst first.  docs/status.md explains them.
+var Kinds = []Kind{
+	{Forming, "PyroClusterForming"},
+	{ForeignCluster, "PyroSeparateClusters"},
+	{ChecksStalled, "PyroNodeStalled"},
+	{WritesStalled, "PyroNoWrites"},
+	{CertificateExpired, "PyroCertificateExpiresSoon"},
+	{EventsLost, "PyroEventsLost"},
+	{RepairStalled, "PyroRepairStalled"},
+	{TopicsFull, "PyroTopicsRefuseEvents"},
+	{BackupFailing, "PyroBackupMissing"},
+	{GroupDown, "PyroObjectDown"},
+	{ReplicasDown, "PyroObjectDown"},
+	{ReplicatedDown, "PyroObjectDown"},
+	{ReplicatedStalled, "PyroReplicatedObjectStuck"},
+	{ReplicatedError, "PyroReplicatedObjectStuck"},
+	{SubscriptionStuck, "PyroSubscriptionStuck"},
+	{SubscriptionLoss, "PyroSubscriptionLosesEvents"},
+	{SubscriptionLagging, "PyroSubscriptionLags"},
+	{WrongClock, "PyroClockWrong"},
+}
+
+// rank is the place of a condition in [Kinds].  Kinds of a later version come last.
+func rank(c naming.Condition) int {
+	if i := slices.IndexFunc(Kinds, func(k Kind) bool { return k.Name == c.Kind }); i >= 0 {
+		return i
+	}
+	return len(Kinds)
+}
+
+// Thresholds of [Vitals].  The alerts have the same.
+const (
+	writesWait  = 10 * time.Second
+	backupLate  = 1.1              // intervals
+	backupFirst = 15 * time.Minute // after the start of the node
+)
+
+// Vitals are the figures that every release of a node reports to the web UI.
+type Vitals struct {
+	Started      time.Time
+	WritesWait   time.Duration // without a commit, at the leader
+	LacksEvents  bool          // that no other node has
+	BackupEvery  time.Duration // 0 if the node saves no backups
+	BackupLatest time.Time
+	Expired      []string // flags that name expired certificates
+}
+
+// Conditions returns those that the figures show, for a node with that name.
+func (v Vitals) Conditions(node string) (all []naming.Condition) {
+	add := func(kind, what, do string) {
+		all = append(all, naming.Condition{Kind: kind, What: node + " " + what, Do: do})
+	}
+	if v.WritesWait > writesWait {
+		add(WritesStalled, fmt.Sprintf("has committed nothing for %.0f s", v.WritesWait.Seconds()),
+			"Look at the disks of the nodes: each change waits for those of a majority")
+	}
+	if v.LacksEvents {
+		add(EventsLost, "lacks events that no other node has", "Its log names the topic and the events.  If a disk with them still exists, start its node again")
+	}
+	due := v.BackupLatest.Add(time.Duration(backupLate * float64(v.BackupEvery)))
+	if v.BackupEvery > 0 && time.Now().After(due) && time.Since(v.Started) > backupFirst {
+		add(BackupFailing, "saves no backups", "Its log says why.  Mostly its --backup-dir is full or cannot be written")
+	}
+	for _, flag := range v.Expired {
+		add(CertificateExpired, "has an expired certificate in --"+flag, "Put a new one into the file; it needs no restart")
+	}
+	return all
+}
+
+// addConditions adds what the nodes have found themselves.  Several may have found the same.
+func (s *Status) addConditions(rows []Node) {
+	var all []naming.Condition
+	for _, r := range rows {
+		all = append(all, r.Conditions...)
+	}
+	slices.SortStableFunc(all, func(a, b naming.Condition) int { return rank(a) - rank(b) })
+	for _, c := range all {
+		switch p := problemOf(c); {
+		case c.Kind == Forming: // judgeQuorum knows whether that still holds
+		case c.Kind == GroupDown && (c.Object != "" || c.More > 0): // AddGroups has all that are not redacted
+		case c.Warning:
+			s.note("%s.  %s", c.What, c.Do)
+		case !slices.Contains(s.Problems, p):
+			s.Problems = append(s.Problems, p)
+		}
+	}
+}
+
+func problemOf(c naming.Condition) Problem {
+	return Problem{What: c.What, Do: c.Do, Condition: c.Kind, Object: c.Object, Topic: c.Topic, Subscription: c.Subscription}
+}
