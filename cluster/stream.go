@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/idle"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
@@ -67,6 +68,7 @@ func listen(ctx context.Context, opts *Options) (*stream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cluster: listen for other nodes: %w", err)
 	}
+	l = openfiles.Kept().Listener(l, openfiles.Peer, opts.Logger)
 	s := &stream{
 		opts: opts, listener: l, advertise: opts.Advertise, dialer: dialer.New(opts.dial),
 		raft: make(chan net.Conn), conns: map[net.Conn]bool{},
