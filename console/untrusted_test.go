@@ -15,7 +15,7 @@ import (
 
 func TestCommandsAreQuoted(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
-		p := n.Serve(console.Options{Who: func(*http.Request) string { return "joe" }})
+		p := n.Serve(console.Options{Events: &speaker{}, Who: func(*http.Request) string { return "joe" }})
 		synctest.Wait()
 		offered := func(path string, query url.Values) string {
 			return html.UnescapeString(regexp.MustCompile(`pyro-cluster (ns|events) [^<]*`).FindString(get(p, path+"?"+query.Encode()).Body.String()))

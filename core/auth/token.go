@@ -34,9 +34,6 @@ const tokenVersion = "p1"
 type Signer struct {
 	Name string // as the server knows it; without a colon
 	Key  []byte // 16 bytes at least, random
-	// Audience restricts the tokens to one server, which checks them with [ForAudience].  That
-	// server cannot replay them to others that know the key.  It is signed but not sent.
-	Audience string
 }
 
 // Credentials is for [core.ProxyOptions.Credentials]: a new token for each connection.
@@ -46,12 +43,16 @@ func (s Signer) Credentials(context.Context) (any, error) {
 }
 
 // Token returns a token that is good now, and once.
-func (s Signer) Token() (string, error) {
+func (s Signer) Token() (string, error) { return s.TokenFor("") }
+
+// TokenFor is Token for one server, which checks it with [ForAudience].  That server cannot replay
+// the token to others that know the key.  The audience is signed but not sent.
+func (s Signer) TokenFor(audience string) (string, error) {
 	if len(s.Key) < minKeyBytes || strings.Contains(s.Name, ":") || len(s.Name) > maxToken/2 {
 		return "", fmt.Errorf("auth: signer %q with a key of %d bytes: want a short name without colon, and %d bytes or more", s.Name, len(s.Key), minKeyBytes)
 	}
 	signed := fmt.Sprintf("%s:%s:%d:%s", tokenVersion, s.Name, time.Now().Unix(), rand.Text())
-	return signed + ":" + string(sign(s.Key, withAudience(signed, s.Audience))), nil
+	return signed + ":" + string(sign(s.Key, withAudience(signed, audience))), nil
 }
 
 // withAudience returns the text that a token's signature covers.  With an audience it has more

@@ -8,7 +8,7 @@ import (
 // tokenScope changes how a token is verified.  It travels in the context, so that it reaches the
 // token check inside any [Check].
 type tokenScope struct {
-	audience string // see Signer.Audience
+	audience string // see Signer.TokenFor
 	recheck  bool   // see Recheck
 }
 
@@ -19,7 +19,7 @@ func tokenScopeOf(ctx context.Context) tokenScope {
 	return scope
 }
 
-// ForAudience returns check for the tokens of a [Signer] with this Audience.  It refuses all other
+// ForAudience returns check for the tokens of [Signer.TokenFor] this audience.  It refuses all other
 // tokens.  Secrets and passwords are checked as before.
 func ForAudience(audience string, check Check) Check {
 	return func(ctx context.Context, handshake any) error {

@@ -39,10 +39,10 @@ func ForServer(opts core.ProxyOptions, server python.URI) (core.ProxyOptions, er
 		return opts, nil
 	}
 	_, key, _ := strings.Cut(secret, ":")
-	signer := auth.Signer{Name: name, Key: []byte(key), Audience: server.String()}
+	signer := auth.Signer{Name: name, Key: []byte(key)}
 	if _, err := signer.Token(); err != nil {
 		return core.ProxyOptions{}, err
 	}
-	opts.Handshake, opts.Credentials = nil, signer.Credentials
+	opts.Handshake, opts.Credentials = nil, func(context.Context) (any, error) { return signer.TokenFor(server.String()) }
 	return opts, nil
 }
