@@ -1,0 +1,18 @@
+// Package api checks that programs written against a release keep working.  "make api" runs its
+// tests, which have the build tag api.
+//
+// The Go library is compared with each release by apidiff, and the examples of each release are
+// compiled against it.  Both need the history of git.
+//
+// Everything else that programs use is a line in an inventory: commands, flags, environment
+// variables, HTTP routes, Pyro methods, JSON keys, metrics and exit codes.  testdata has the lists:
+//
+//	COMMIT.txt  what that release added; lines are never removed
+//	next.txt    what is not released yet; "make api-update" rewrites it
+//	except.txt  what a release had and could not be kept; docs/upgrading.md has the remedies
+//
+// To make a commit a release, append it to the variable releases, and run
+//
+//	go test -tags api -run TestInventory ./internal/e2e/api -record COMMIT
+//	make api-update
+package api
