@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"time"
@@ -21,6 +22,9 @@ import (
 
 // Flags are the settings of a gateway, which a node has, too.
 type Flags struct {
+	// Log is told of a key file that has become unusable; nil discards that.
+	Log *slog.Logger
+
 	expose  string
 	keyFile string
 	origins []string
@@ -46,7 +50,7 @@ func (f *Flags) Options(usage func(err error, hint string) error) (gateway.Optio
 		return opts, usage(fmt.Errorf("--gateway-timeout is %v", f.timeout), "give a time above zero, such as 1m")
 	}
 	if f.keyFile != "" {
-		check, err := auth.SecretFile(f.keyFile)
+		check, err := auth.SecretFileWithLogger(f.keyFile, f.Log)
 		if err != nil {
 			return opts, usage(fmt.Errorf("--gateway-key-file: %w", err), "name a file with the key in its first line")
 		}
@@ -86,6 +90,7 @@ It has the addresses of Pyro5's own gateway (pyro5-httpgateway).  See docs/gatew
   curl 'http://localhost:8080/pyro/bank/balance?account=irmen'`,
 		Args: p.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			f.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 			opts, err := f.Options(p.Usage)
 			if err != nil {
 				return err
