@@ -25,6 +25,8 @@
 //	...
 //	err = http.ListenAndServe("localhost:8080", g)
 //
+// Each request has its own session instance of an object that has such.
+//
 // Calls follow the rules of package failover: one that surely did not run is sent to another server
 // of the object, and one that may have run only if its method allows that.
 package gateway
