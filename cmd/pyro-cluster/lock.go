@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/proctree"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -185,9 +186,9 @@ func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, ttl time.Duratio
 	}
 	child := exec.Command(args[0], args[1:]...)
 	child.Env = append(os.Environ(), fmt.Sprintf("%s=%d", fenceVariable, l.Fence))
-	child.Stdin, child.Stdout, child.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+	child.Stdin, child.Stdout, child.Stderr = cmd.InOrStdin(), escape.Raw(cmd.OutOrStdout()), cmd.ErrOrStderr()
 	if o, ok := child.Stderr.(*outlet.Outlet); ok {
-		child.Stderr = o.Stream() // the command may want to know whether it is a terminal
+		child.Stderr = escape.Raw(o.Stream()) // the command may want to know whether it is a terminal
 	}
 	onTerminal := hasTerminal()
 	signals, stopForwarding := forwardedSignals(cmd.Context(), stops, onTerminal)
