@@ -227,7 +227,7 @@ func TestPortRefusesBadFrames(t *testing.T) {
 			switch requestKind(kind) {
 			case requestTerm, requestStatus, requestReadIndex, requestTransfer, requestProgress:
 				continue // have no body, or one that may be empty
-			case requestHealth, requestReach, requestFormat, requestWanted:
+			case requestHealth, requestReach, requestFormat, requestWanted, requestClock:
 				continue // nor have these
 			}
 			if _, err := n.links.call(ctx, n.Address(), n.ID(), requestKind(kind), body, nil); err == nil {
