@@ -1,6 +1,7 @@
 package segments
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -111,12 +112,17 @@ func resync(b []byte, at int, damaged, last uint64) (offset int, number uint64) 
 		}
 	}
 	for at++; at < len(b); at++ {
+		if at%sectorBytes == 0 && bytes.HasPrefix(b[at:], zeroSector[:]) {
+			at += sectorBytes - numberAt // a missing file is all zeros, and no event has the length 0
+		}
 		if number, size := eventAt(b, at, damaged+1, last); size > 0 {
 			return at, number
 		}
 	}
 	return len(b), last + 1
 }
+
+var zeroSector [sectorBytes]byte
 
 // numberAt is where an event has its number, see [fsm.AppendEvent].
 const numberAt = 8
