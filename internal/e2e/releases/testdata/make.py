@@ -63,7 +63,9 @@ class Release:
 
     def build(self, package: str) -> str:
         program = str(self.work / Path(package).name)
-        subprocess.run(["go", "build", "-trimpath", "-buildvcs=false", "-o", program, f"./{package}"], cwd=self.source, check=True)
+        subprocess.run(
+            ["go", "build", "-trimpath", "-buildvcs=false", "-o", program, f"./{package}"], cwd=self.source, check=True
+        )
         return program
 
     def run(self, *args: str, stdin: str = "") -> str:
@@ -144,7 +146,9 @@ def store_objects(r: Release) -> None:
         for word in WORDS:
             r.run("call", f"PYRONAME:{name}", "add", word)
         r.record("objects", "call", f"PYRONAME:{name}", "words")
-    wait_for("a replica's snapshot that replaces calls", lambda: r.ask("events", "info", "replica.tally")[0]["first"] > 1)
+    wait_for(
+        "a replica's snapshot that replaces calls", lambda: r.ask("events", "info", "replica.tally")[0]["first"] > 1
+    )
 
 
 def store_agents(r: Release) -> None:
@@ -153,7 +157,9 @@ def store_agents(r: Release) -> None:
     module = str(ROOT / "internal/e2e/agents/testdata/waiter.wasm")
     # A small state is in the agent's record, a large one in a topic.
     for name, state in ("small", WORDS), ("large", " ".join(WORDS * 30)):
-        r.run("agent", "send", module, "--to", "site", "--key", "signer.key", "--id", name, "--state", json.dumps(state))
+        r.run(
+            "agent", "send", module, "--to", "site", "--key", "signer.key", "--id", name, "--state", json.dumps(state)
+        )
         r.answers.setdefault("agents", []).append({"args": ["agent", "recall", name], "output": [state]})
     wait_for("waiting agents", lambda: all(a["status"] == "waiting" for a in r.ask("agent", "list")[0]))
 
@@ -182,7 +188,9 @@ def store(r: Release) -> None:
     r.record("state", "events", "info", "orders")
     r.record("state", "events", "replay", "orders")
     r.record("directory", "ns", "history", "snapshot.gone")
-    r.start(r.program, "lock", "report", "--ttl", "1h", "--value", "holder", "--", "sh", "-c", "echo held; exec sleep 600")
+    r.start(
+        r.program, "lock", "report", "--ttl", "1h", "--value", "holder", "--", "sh", "-c", "echo held; exec sleep 600"
+    )
     r.record("directory", "ns", "locks")
     others = len(r.processes)
     store_objects(r)
