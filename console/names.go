@@ -23,7 +23,6 @@ type namesPage struct {
 	Path    []link // the branches that Under is in
 	Count   int    // names found, or below Under
 	Items   []treeItem
-	Hidden  int    // items that the person may not look up
 	First   string // address of the first items, if these are not
 	More    string // address of the next ones
 	HasNone bool   // there is no name at all
@@ -63,15 +62,14 @@ func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {
 	case names.Query != "":
 		f = p.lookups.searchAmong(v, names.Query, after, allowed)
 	default:
-		f, names.Path = p.lookups.children(v, names.Under, after), pathTo(names.Under)
+		f, names.Path = t.children(names.Under, after), pathTo(names.Under)
 	}
 	names.Count, names.Items = f.names, t.items(f.items, 0)
-	names.HasNone = v.Count() == 0 && f.names == 0
-	names.Hidden = len(f.items) - len(names.Items)
+	names.HasNone = v.Count() == 0 && f.names == 0 && allowed("*")
 	if after != "" {
 		names.First = t.with("after")
 	}
-	if f.more && len(names.Items) > 0 { // the link has no name that the person may not look up
+	if f.more && len(names.Items) > 0 {
 		names.More = t.with("after", names.Items[len(names.Items)-1].Name)
 	}
 	if names.Query != "" {
@@ -105,6 +103,14 @@ type tree struct {
 	open    []string
 }
 
+// children returns the items below a prefix, made of the names that the user may look up.
+func (t *tree) children(under, after string) found {
+	if t.allowed("*") {
+		return t.page.lookups.children(t.view, under, after)
+	}
+	return t.page.lookups.childrenAmong(t.view, under, after, t.allowed)
+}
+
 // with returns the address of the page with other values of one parameter.
 func (t *tree) with(key string, values ...string) string {
 	q := url.Values{}
@@ -126,16 +132,13 @@ func (t *tree) items(items []item, depth int) []treeItem {
 	for _, x := range items {
 		i := treeItem{item: x, Before: x.Label}
 		if !x.IsBranch() {
-			if !t.allowed(x.Name) {
-				continue
-			}
 			i.Where, i.URL = where(x.URI), nameURL(x.Name)
 			all = append(all, i)
 			continue
 		}
 		i.URL = "/names?" + url.Values{"under": {x.Name}}.Encode()
 		if i.Open = slices.Contains(t.open, x.Name) && depth < maxOpen; i.Open {
-			below := t.page.lookups.children(t.view, x.Name, "")
+			below := t.children(x.Name, "")
 			i.Items, i.More = t.items(below.items, depth+1), below.more
 			i.Toggle = t.with("open", slices.DeleteFunc(slices.Clone(t.open), func(s string) bool { return s == x.Name })...)
 		} else {

@@ -65,6 +65,15 @@ func (l *lookups) children(v *fsm.View, under, after string) found {
 	return l.find(v, fmt.Sprintf("below %q after %q", under, after), func() ([]item, int, bool) { return children(v, under, after, maxItems) })
 }
 
+// childrenAmong is children for a user who may not look up all names.  The others appear in no
+// branch and in no count.
+func (l *lookups) childrenAmong(v *fsm.View, under, after string, allowed func(name string) bool) (f found) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f.items, f.names, f.more = allowedChildren(v, under, after, maxItems, allowed)
+	return f
+}
+
 func (l *lookups) search(v *fsm.View, text, after string) found {
 	return l.find(v, fmt.Sprintf("with %q after %q", text, after), func() ([]item, int, bool) { return search(v, text, after, maxItems, nil) })
 }
@@ -81,9 +90,14 @@ func (l *lookups) searchAmong(v *fsm.View, text, after string, allowed func(name
 // children returns the first items after one, at most limit, of those directly below a
 // prefix.  names counts all names below it, and more tells whether further items follow.
 func children(v *fsm.View, under, after string, limit int) (items []item, names int, more bool) {
-	entries, n := gather(v.Entries(under), func(e *fsm.Entry) string { return e.Name }, entryItem, under, after, limit+1)
-	groups, m := gather(v.Groups(under), func(g *fsm.Group) string { return g.Name }, groupItem, under, after, limit+1)
-	replicated, k := gather(replicatedOnly(v, under), func(name *string) string { return *name }, replicatedItem, under, after, limit+1)
+	return allowedChildren(v, under, after, limit, nil)
+}
+
+// allowedChildren is children without the names that are not allowed; nil allows all.
+func allowedChildren(v *fsm.View, under, after string, limit int, allowed func(name string) bool) (items []item, names int, more bool) {
+	entries, n := gather(v.Entries(under), func(e *fsm.Entry) string { return e.Name }, entryItem, under, after, limit+1, allowed)
+	groups, m := gather(v.Groups(under), func(g *fsm.Group) string { return g.Name }, groupItem, under, after, limit+1, allowed)
+	replicated, k := gather(replicatedOnly(v, under), func(name *string) string { return *name }, replicatedItem, under, after, limit+1, allowed)
 	// A branch can have names of all kinds.
 	for _, g := range append(groups, replicated...) {
 		i, found := slices.BinarySearchFunc(entries, g, compareItems)
@@ -100,11 +114,14 @@ func compareItems(a, b item) int { return cmp.Compare(a.Name, b.Name) }
 
 // gather returns the first items after one, and how many names there are in all.  The names come in
 // their order, so those of a branch follow each other.  Most of them are only counted.
-func gather[T any](all iter.Seq[T], nameOf func(*T) string, itemOf func(*T) item, under, after string, limit int) (items []item, names int) {
+func gather[T any](all iter.Seq[T], nameOf func(*T) string, itemOf func(*T) item, under, after string, limit int, allowed func(name string) bool) (items []item, names int) {
 	branch, counting := "", false // whether the last item is that branch
 	for x := range all {
-		names++
 		name := nameOf(&x)
+		if allowed != nil && !allowed(name) {
+			continue
+		}
+		names++
 		if branch != "" && strings.HasPrefix(name, branch) {
 			if counting {
 				items[len(items)-1].Names++

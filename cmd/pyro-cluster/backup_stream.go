@@ -10,11 +10,12 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 )
 
 // isStandardOutput reports whether path is "-" or another name of stdout, such as /dev/stdout.
 func isStandardOutput(path string, stdout io.Writer) bool {
-	f, ok := stdout.(*os.File)
+	f, ok := escape.Raw(stdout).(*os.File)
 	if path == "-" || !ok {
 		return path == "-"
 	}
@@ -28,7 +29,7 @@ func isStandardOutput(path string, stdout io.Writer) bool {
 
 // streamBackup is [backups.Save] for standard output.
 func streamBackup(stdout io.Writer, write func(io.Writer) error) (backups.Info, error) {
-	f, isFile := stdout.(*os.File)
+	f, isFile := escape.Raw(stdout).(*os.File)
 	if isFile && term.IsTerminal(int(f.Fd())) {
 		return backups.Info{}, usageError(errors.New("standard output is a terminal"), "redirect it to a file or a pipe")
 	}

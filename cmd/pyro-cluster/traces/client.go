@@ -43,11 +43,17 @@ type client struct {
 func newClient(endpoint, headers string) (*client, error) {
 	if !strings.Contains(endpoint, "://") {
 		if _, _, err := net.SplitHostPort(endpoint); err != nil {
+			if e, ok := errors.AsType[*net.AddrError](err); ok && strings.Contains(endpoint, "@") {
+				return nil, errors.New(e.Err) // without the address, which has a password
+			}
 			return nil, err
 		}
 		endpoint = "http://" + endpoint
 	}
 	u, err := url.Parse(endpoint)
+	if err != nil && strings.Contains(endpoint, "@") { // err would quote the password
+		return nil, errors.New("invalid URL: percent-encode special characters in the user name and password")
+	}
 	if err != nil {
 		return nil, err
 	}
