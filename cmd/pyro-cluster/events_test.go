@@ -204,7 +204,8 @@ func TestDurableEvents(t *testing.T) {
 	run("remove", "orders", "--durable", "audit")
 	run("pub", "orders", "four", "five", "six")
 	run("purge", "orders", "--before", "last")
-	if r := cli(t, "events", "--ns", nodes, "sub", "orders", "--durable", "billing", "--count", "1"); !strings.Contains(r.stderr, "2 lost") || !strings.Contains(r.stdout, "six") {
+	if r := cli(t, "events", "--ns", nodes, "sub", "orders", "--durable", "billing", "--count", "1", "--queue", "5"); !strings.Contains(r.stderr, "2 lost") ||
+		!strings.Contains(r.stderr, "--queue has no effect") || !strings.Contains(r.stdout, "six") {
 		t.Errorf("after a purge: got %q and %q, want six and 2 lost", r.stdout, r.stderr)
 	}
 	run("remove", "orders")
