@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -16,10 +17,13 @@ import (
 
 // newHangingCluster returns three nodes, and a function that makes the state machine of one hang in
 // its next change, until the test ends.
-func newHangingCluster(t *testing.T) (nodes []*Node, hang func(*Node)) {
+func newHangingCluster(t *testing.T, change ...func(*Options)) (nodes []*Node, hang func(*Node)) {
 	t.Helper()
 	var hangs [3]atomic.Bool
 	nodes = newCluster(t, 3, func(i int, o *Options) {
+		for _, f := range change {
+			f(o)
+		}
 		o.Changes = func([]fsm.Change) {
 			if hangs[i].Load() {
 				<-t.Context().Done()
@@ -48,6 +52,32 @@ func TestLeaderWithHungStateMachineHandsOver(t *testing.T) {
 	register(t, rest[0], "meanwhile")
 	mustSee(t, rest[1], "meanwhile")
 	awaitHung(t, old)
+}
+
+// An operator, or SIGTERM, need not wait until the hang counts as a stall.
+func TestTransferBeforeHangIsAStall(t *testing.T) {
+	t.Parallel()
+	nodes, hang := newHangingCluster(t, func(o *Options) {
+		o.timing = &timing{election: calm.election, lease: calm.lease, request: time.Hour, patience: calm.patience}
+	})
+	old := leaderOf(t, nodes...)
+	next := others(nodes, old)[0]
+	leading, err := old.leadership.term()
+	if err != nil {
+		t.Fatal(err)
+	}
+	hang(old)
+	go old.Apply(t.Context(), fsm.Command{Kind: fsm.KindRegister, Name: "hangs", URI: "PYRO:o@h:1"})
+	eventually(t, "the state machine hangs", func() error { return atLeast(int(old.machine.applying.Elapsed()), int(quick.election)) })
+	eventually(t, "a transfer", func() error { // a busy machine may need several attempts
+		if !old.IsLeader() {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		return leading.transfer(ctx, next.ID())
+	})
+	register(t, next, "after")
 }
 
 // A command that needs the exact state waits for the entries in flight, and the batcher cannot

@@ -156,9 +156,7 @@ const eagerQuestions = 16
 // elect has a voter stand for election.  It returns nil when this node is deposed, or the other one
 // says that it leads.
 func (t *term) elect(ctx context.Context, to candidate) (err error) {
-	// The voter needs all of this node's log.  An entry in flight may not be in that log yet, and
-	// never lands while this node is stalled.
-	for asked := 0; t.batcher.flying.Load() > 0 && t.stall() == nil || to.lastIndex < t.raft.LastIndex(); asked++ {
+	for asked := 0; t.logMayGrow() || to.lastIndex < t.raft.LastIndex(); asked++ {
 		if asked >= eagerQuestions && !await.Sleep(ctx, time.Millisecond, nil) {
 			return errors.New("it did not get the end of the log in time")
 		}
@@ -178,6 +176,13 @@ func (t *term) elect(ctx context.Context, to candidate) (err error) {
 		}
 	}
 	return errors.New("it was not elected")
+}
+
+// logMayGrow reports whether an entry in flight may still get into this node's log, all of which a
+// successor needs.  An entry never gets there while the log hangs.  And one that waits behind a slow
+// state machine is there already, although it does not land.
+func (t *term) logMayGrow() bool {
+	return t.batcher.flying.Load() > 0 && t.stall() == nil && t.applying.Elapsed() < t.opts.timing.election/4
 }
 
 // leadsBeyond reports whether a node says that it leads in a later term.
