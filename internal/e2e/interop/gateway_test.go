@@ -189,6 +189,12 @@ func TestGateway(t *testing.T) {
 		{name: "a slash and no method", path: "/pyro/http.thing/"},
 		{name: "a call", path: "/pyro/http.thing/echo?message=hello+world"},
 		{name: "text that is not ASCII", path: "/pyro/http.thing/echo?message=%C3%A9%F0%9D%84%9E"},
+		{name: "a semicolon", path: "/pyro/http.thing/echo?message=a;b"},
+		{name: "percent signs that begin no escape", path: "/pyro/http.thing/echo?message=%zz%%41+100%"},
+		{name: "a parameter without a value", path: "/pyro/http.thing/echo?message=a=b&&flag"},
+		{name: "text and JSON are accepted", path: "/pyro/http.thing/echo?message=hi", header: header{"Accept": "text/plain, application/json, application/*+json, */*"}},
+		{name: "a session", path: "/pyro/http.session/write?line=first"},
+		{name: "the next request has another session", path: "/pyro/http.session/write?line=second"},
 		{name: "a parameter twice", path: "/pyro/http.thing/echo?message=a&message=b"},
 		{name: "an empty parameter is not there", path: "/pyro/http.thing/echo?message="},
 		{name: "a slash in the name", path: "/pyro/http.a/b/echo?message=hi"},
@@ -249,6 +255,8 @@ func TestGateway(t *testing.T) {
 	}{
 		{"an item stream", "/pyro/http.thing/count?to=3", nil, "", "A server error occurred.  Please contact the administrator.", "[0, 1, 2]"},
 		{"arguments in a body", "/pyro/http.thing/add", header{"Content-Type": "application/json"}, `{"args": [1], "kwargs": {"b": 2}}`, "", "3"},
+		{"text is preferred", "/pyro/http.thing/echo?message=hi", header{"Accept": "text/plain"}, "", `"hi"`, "hi"},
+		{"an escape that is not UTF-8", "/pyro/http.thing/echo?message=%E9", nil, "", "\"\ufffd\"", "Error 400: parameters: an escape is not UTF-8, perhaps Latin-1: encode text as UTF-8, and a percent sign as %25"},
 		{"a form", "/pyro/http.thing/echo", header{"Content-Type": "application/x-www-form-urlencoded"}, "message=hi", `"nothing"`, `"hi"`},
 	} {
 		t.Run("differs: "+tt.name, func(t *testing.T) {

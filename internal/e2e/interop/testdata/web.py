@@ -57,10 +57,23 @@ class Thing:
         return "slept"
 
 
+@Pyro5.api.expose
+class Session:
+    """Registered as a class, so each connection has an instance."""
+
+    def __init__(self):
+        self.lines = []
+
+    def write(self, line):
+        self.lines.append(line)
+        return self.lines
+
+
 with Pyro5.api.Daemon(host="127.0.0.1") as daemon:
     uri = daemon.register(Thing(), "thing")
     with Pyro5.api.locate_ns(sys.argv[1], int(sys.argv[2])) as ns:
         for name in ["http.thing", "http.a/b", "private"]:
             ns.register(name, uri)
+        ns.register("http.session", daemon.register(Session))
     print("uri", uri, flush=True)
     daemon.requestLoop()
