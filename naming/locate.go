@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 const (
@@ -66,7 +67,7 @@ type environment struct {
 }
 
 func readEnvironment(get func(string) string) (environment, error) {
-	env := environment{host: cmp.Or(get("PYRO_NS_HOST"), "localhost")}
+	env := environment{host: cmp.Or(textfile.Trim(get("PYRO_NS_HOST")), "localhost")}
 	var err1, err2 error
 	env.port, err1 = portVariable(get, "PYRO_NS_PORT", python.DefaultPort)
 	env.broadcastPort, err2 = portVariable(get, "PYRO_NS_BCPORT", python.DefaultPort+1)
@@ -83,7 +84,7 @@ func readEnvironment(get func(string) string) (environment, error) {
 }
 
 func portVariable(get func(string) string, name string, standard int) (int, error) {
-	text := get(name)
+	text := textfile.Trim(get(name))
 	if text == "" {
 		return standard, nil
 	}

@@ -47,6 +47,7 @@ func TestSpellingsInFlagsVariablesAndFiles(t *testing.T) {
 		{"pprof", "yes", "true"},
 		{"pprof", "Off", "false"},
 		{"pprof", "maybe", "want true or false"},
+		{"log-level", "WARN", "warn"},
 		{"join", "a:1, b:2", "a:1,b:2"},
 	} {
 		name := variablePrefix + strings.ToUpper(strings.ReplaceAll(c.flag, "-", "_"))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
 // marks are the directives above a method.
@@ -81,7 +83,7 @@ func (m *marks) add(directive string) error {
 		m.hedged = true
 	case "within":
 		var err error
-		if m.within, err = time.ParseDuration(argument); err != nil || m.within <= 0 {
+		if m.within, err = parse.Duration(argument); err != nil || m.within <= 0 {
 			return fmt.Errorf("%swithin %q is no time such as 200ms", markPrefix, argument)
 		}
 	default:

@@ -44,18 +44,29 @@ func Read(path string) (*yaml.Node, error) {
 	}
 }
 
-var tabIndent = regexp.MustCompile(`(?m)^ *\t\s*[^\s#]`)
+// causes are frequent reasons for syntax errors, which the parser reports in its own terms.
+var causes = []struct {
+	message *regexp.Regexp
+	text    *regexp.Regexp // matches the line at fault
+	advice  string
+}{
+	{regexp.MustCompile(`any token`), regexp.MustCompile("(?m)^```"), "is a Markdown fence: remove it"},
+	{regexp.MustCompile(`any token|tab character`), regexp.MustCompile(`(?m)^ *\t[ \t]*[^\s#]`), "has a tab: indent with spaces, not tabs"},
+	{regexp.MustCompile(`mapping values|did not find|could not find`), regexp.MustCompile(`(?m)^(?:[^#\n]*[:-]| *)\x{a0}`), "has a no-break space: replace it with a space"},
+	{regexp.MustCompile(`mapping values`), regexp.MustCompile(`(?m)^[^#"'{\n]*: [^#"'{\n]*: `), `has a second ": ": remove the space, or quote the value`},
+	{regexp.MustCompile(`escape character|hexdecimal`), regexp.MustCompile(`"[^"\n]*\\`), "has a backslash in double quotes: use single quotes"},
+}
 
 // SyntaxError makes one line of an error of the YAML parser, and adds the likely cause.
 func SyntaxError(err error, text []byte) error {
 	message := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n  ", " "), "yaml: ")
-	switch {
-	case (strings.Contains(message, "cannot start any token") || strings.Contains(message, "tab character")) && tabIndent.Match(text):
-		message += " (indent with spaces, not tabs)"
-	case strings.Contains(message, "mapping values are not allowed"):
-		message += ` (check the indentation, and quote a value that has ": " in it)`
-	case strings.Contains(message, "unknown escape character"), strings.Contains(message, "expected hexdecimal number"):
-		message += ` (put a value with backslashes in single quotes)`
+	for _, c := range causes {
+		if !c.message.MatchString(message) {
+			continue
+		}
+		if at := c.text.FindIndex(text); at != nil {
+			return fmt.Errorf("%s (line %d %s)", message, 1+bytes.Count(text[:at[0]], []byte("\n")), c.advice)
+		}
 	}
 	return errors.New(message)
 }

@@ -164,6 +164,9 @@ members with a lease are left out: their servers register them by themselves.`,
 			if err != nil {
 				return err
 			}
+			if len(rows) == 0 { // as a failed export leaves it
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the input has no names")
+			}
 			i := &importer{Program: p, cmd: cmd, force: force}
 			if err := i.run(rows); err != nil {
 				return err
