@@ -179,6 +179,9 @@ func (g *Guard) Forward(next ForwardFunc) ForwardFunc {
 		p := &piped{visitor: v, caller: c}
 		free := g.Rules().mayCallAll(c)
 		if !free {
+			if err := g.checkConnect(ctx, c, v.Object); err != nil {
+				return nil, err
+			}
 			v.Inspect()
 		}
 		f, err := next(ctx, v)
@@ -245,10 +248,8 @@ func (f *guarded) Forward(ctx context.Context, r *core.Forwarded) error {
 // forwardBound passes on a request to another object than the client has connected to: mostly to
 // that of the server itself, for the items of a stream.
 func (f *guarded) forwardBound(ctx context.Context, r *core.Forwarded) error {
-	if r.Object() != "Pyro.Daemon" {
-		if err := f.guard.CheckCall(ctx, "*", "*"); err != nil {
-			return err
-		}
+	if err := f.guard.checkBound(ctx, r); err != nil {
+		return err
 	}
 	return f.Forwarder.Forward(ctx, r)
 }

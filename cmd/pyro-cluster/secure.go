@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
@@ -177,18 +178,13 @@ func (s *security) server(clientCA string, log *slog.Logger, opts *core.DaemonOp
 	if _, err := s.secret(); err != nil {
 		return nil, err
 	}
-	var checks []auth.Check
 	if s.secretFile != "" {
 		if secret, err = auth.SecretFileWithLogger(s.secretFile, log); err != nil {
 			return nil, usageError(err, "")
 		}
-		checks = append(checks, secret)
 	}
-	if clientCA != "" {
-		checks = append(checks, auth.Named)
-	}
-	if len(checks) > 0 {
-		opts.ValidateHandshake = auth.Require(checks...)
+	if policy := (authn.Policy{Secret: secret, Certificate: clientCA != ""}); policy.Closed() {
+		opts.ValidateHandshake = policy.ValidateHandshake
 	}
 	return secret, nil
 }

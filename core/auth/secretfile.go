@@ -43,7 +43,7 @@ func SecretFileWithLogger(file string, log *slog.Logger) (Check, error) {
 			return denied("%s has only comments", file)
 		}
 		if token, ok := field(handshake, "token"); ok && strings.HasPrefix(token, tokenVersion+":") {
-			return tokens.check(ctx, handshake, now.keyFor(token))
+			return tokens.check(ctx, handshake, now.keyFor(token, tokenScopeOf(ctx).audience))
 		}
 		return now.check(ctx, handshake)
 	}, nil
@@ -107,11 +107,11 @@ type secrets struct {
 }
 
 // keyFor returns the key that signed a token, by its name; nil if there is none.
-func (s *secrets) keyFor(token string) map[string][]byte {
+func (s *secrets) keyFor(token, audience string) map[string][]byte {
 	name := SecretName(token)
 	signed, signature := cutLast(token)
 	for _, key := range s.keys[name] {
-		if len(token) <= maxToken && hmac.Equal([]byte(signature), sign(key, signed)) {
+		if len(token) <= maxToken && hmac.Equal([]byte(signature), sign(key, withAudience(signed, audience))) {
 			return map[string][]byte{name: key}
 		}
 	}
