@@ -72,7 +72,7 @@ TOOLS = ./deploy/k8s/... ./internal/powercut/... ./internal/release/... ./loadte
 .PHONY: test
 test: venv ## unit tests, clusters in one process and stock Python programs, with the race detector, five minutes
 	@echo 'go test -short $(RACEFLAGS) ./...'
-	@$(RACE) go test -short $(RACEFLAGS) -p 4 $$(GOWORK=off go list ./... | grep -vE '/internal/e2e/(chaos|agents)$$')
+	@$(RACE) go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vE '/internal/e2e/(chaos|agents)$$')
 	CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -run Alloc ./core ./failover ./metrics
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
 
