@@ -22,6 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/audit"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	gatewaycmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/notify"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/page"
@@ -31,7 +32,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/web"
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
@@ -70,9 +70,8 @@ type nodeConfig struct {
 	tls                               func() *tls.Config               // between nodes; nil means plain TCP
 	nodeURI                           string                           // in certificates of nodes
 	tlsOptional                       bool                             // between nodes
-	clients                           core.DaemonOptions               // TLS, ValidateHandshake and limits
-	secret                            auth.Check                       // of clients; nil if there is none
-	closed                            bool                             // clients have to show a certificate or a secret
+	clients                           core.DaemonOptions               // TLS and limits
+	authn                             authn.Policy                     // credentials that clients must present
 	others                            core.ProxyOptions                // for members that are probed and callbacks
 	certificates                      func() []metricsnode.Certificate // of which metrics tell when they expire; may be nil
 	insecure                          bool
@@ -173,7 +172,7 @@ func (n *node) bind() error {
 	}
 	advertised := address(n.cfg.advertise, n.cfg.host, ln.Addr().(*net.TCPAddr).Port)
 	opts := n.cfg.clients
-	opts.ValidateHandshake = acl.Direct(opts.ValidateHandshake)
+	opts.ValidateHandshake = acl.Direct(n.cfg.authn.ValidateHandshake)
 	opts.Advertise, opts.Logger, opts.Observer = advertised, n.cfg.log, n.watch.served
 	files, wanted := openfiles.Keep(), cmp.Or(opts.MaxConnections, defaultMaxConnections)
 	if opts.MaxConnections = files.Connections(wanted); opts.MaxConnections < wanted {
@@ -185,12 +184,12 @@ func (n *node) bind() error {
 		opts.Forward = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) { return n.router.Forward(ctx, v) }
 	}
 	n.spans = n.cfg.traces.Node(n.cfg.host, ln.Addr().(*net.TCPAddr).Port)
-	opts.Forward = n.spans.Forward(n.guard.Forward(n.conductor.Forward(opts.Forward)))
+	opts.Forward = n.spans.Forward(n.guard.Forward(n.cfg.authn.Forward(n.conductor.Forward(opts.Forward))))
 	if n.daemon, err = core.NewDaemon(files.Listener(ln, openfiles.Client, n.cfg.log), opts); err != nil {
 		return err
 	}
 	n.uri = n.daemon.URI(naming.ObjectID)
-	n.door = web.New(web.Options{TLS: n.cfg.clients.TLS, Secret: n.cfg.secret, Closed: n.cfg.closed, Port: n.cfg.httpPort, Logger: n.cfg.log})
+	n.door = web.New(web.Options{TLS: n.cfg.clients.TLS, Policy: n.cfg.authn, Refused: n.auditUnauthenticated, Port: n.cfg.httpPort, Logger: n.cfg.log})
 	if n.page, err = page.New(n.pageOptions()); err != nil {
 		return err
 	}
@@ -452,16 +451,19 @@ var silence = map[cluster.Profile]time.Duration{cluster.ProfileLAN: 300 * time.M
 func (n *node) serveClients(ctx context.Context, services *sync.WaitGroup, fail context.CancelCauseFunc) error {
 	raft := n.raft.Load()
 	n.names = naming.NewServer(raft, naming.ServerOptions{URI: n.uri, Guard: n.guard, Leader: raft.LeaderAddress, Consistency: n.cfg.consistency, Events: n.daemon.URI(events.ObjectID), Route: n.cfg.route, Logger: n.cfg.log})
-	n.router = failover.NewRouter(n.names.Groups(), failover.Options{SilenceTimeout: silence[n.cfg.profile], Proxy: n.cfg.others, Observer: n.watch.routed, Logger: n.cfg.log})
+	routed := newRegisteredGroups(n.watch.routed, n.isRegistered)
+	n.router = failover.NewRouter(n.names.Groups(), failover.Options{SilenceTimeout: silence[n.cfg.profile], Proxy: n.cfg.others, Observer: routed, Logger: n.cfg.log})
 	if err := metricsnode.NewRouter(n.watch.registry, n.router.Clients); err != nil {
 		return err
 	}
-	if err := n.openGateway(); err != nil {
+	if err := n.openGateway(routed); err != nil {
 		return err
 	}
+	adminServant := naming.AdminServant(n.names.Guarded(operator{admin{raft}, n}))
+	adminServant.Methods = append(adminServant.Methods, naming.IdentifyMethod(n.cfg.authn.Identify))
 	for id, servant := range map[string]*expose.Servant{
 		naming.ObjectID:    n.names.Servant(),
-		naming.AdminID:     naming.AdminServant(n.names.Guarded(operator{admin{raft}, n})),
+		naming.AdminID:     adminServant,
 		events.ObjectID:    n.events.Servant(),
 		events.BusID:       n.events.Bus(),
 		conductor.ObjectID: n.conductor.Servant(),
@@ -506,14 +508,14 @@ func (n *node) servePage(w http.ResponseWriter, r *http.Request) {
 }
 
 // openGateway makes the gateway that serveGateway answers with.
-func (n *node) openGateway() error {
+func (n *node) openGateway(observer failover.Observer) error {
 	if n.cfg.gateway == nil || n.http == nil {
 		return nil
 	}
 	opts := n.pagesOptions()
-	opts.Proxy, opts.Observer = n.cfg.others, n.watch.routed
+	opts.Proxy, opts.Observer = n.cfg.others, observer
 	opts.Proxy.Intercept = n.cfg.traces.Call()
-	opts.Authorize = gatewaycmd.Authorize(n.guard)
+	opts.Authorize, opts.Allowed = gatewaycmd.Authorize(n.guard), gatewaycmd.Allowed(n.guard)
 	g, err := gateway.New(n.names.Groups(), opts)
 	n.gateway.Store(g)
 	return err
@@ -636,7 +638,7 @@ func (n *node) ready(ctx context.Context) error {
 
 func (n *node) serveHTTP(services *sync.WaitGroup, fail context.CancelCauseFunc) *http.Server {
 	server := &http.Server{
-		Handler:           n.door.Guard(n.handler()),
+		Handler:           n.door.Handler(n.routes()),
 		ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout:       time.Minute,
 		ErrorLog:          slog.NewLogLogger(n.cfg.log.Handler(), slog.LevelDebug),
@@ -649,36 +651,6 @@ func (n *node) serveHTTP(services *sync.WaitGroup, fail context.CancelCauseFunc)
 		})
 	}
 	return server
-}
-
-// handler answers people, probes and scrapes.  Liveness never depends on the other nodes: to
-// restart a node that lost its leader makes it worse.
-func (n *node) handler() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("/", n.servePage)
-	mux.Handle("GET /metrics", n.watch.handler(n.cfg.log))
-	if n.cfg.pprof {
-		handlePprof(mux)
-	}
-	if n.cfg.gateway != nil {
-		mux.HandleFunc("/pyro/", n.serveGateway)
-	}
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) {
-		err := n.ready(r.Context())
-		if err != nil {
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-		switch {
-		case r.URL.Query().Has("verbose"):
-			n.writeChecks(w, err)
-		case err != nil:
-			fmt.Fprintln(w, "not ready:", err)
-		default:
-			fmt.Fprintln(w, "ok")
-		}
-	})
-	return mux
 }
 
 // writeChecks lists what readiness consists of, a line each.

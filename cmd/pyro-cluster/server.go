@@ -221,11 +221,11 @@ func (f *serverFlags) configSecurity(cfg *nodeConfig) (err error) {
 	if cfg.tls == nil && cfg.tlsOptional {
 		return usageError(errors.New("--node-tls optional without certificates"), "give --node-cert, --node-key and --node-ca")
 	}
-	if cfg.secret, err = f.secure.server(f.clientCA, cfg.log, &cfg.clients); err != nil {
+	if cfg.authn.Secret, err = f.secure.server(f.clientCA, cfg.log, &cfg.clients); err != nil {
 		return err
 	}
 	cfg.clients.TLSOptional = f.clientTLS == tlsOptional
-	cfg.closed = cfg.secret != nil || f.clientCA != "" && !cfg.clients.TLSOptional
+	cfg.authn.Certificate = f.clientCA != "" && !cfg.clients.TLSOptional
 	if cfg.clients.TLS == nil && cfg.clients.TLSOptional {
 		return usageError(errors.New("--tls optional without a certificate"), "give --tls-cert and --tls-key")
 	}
