@@ -302,7 +302,7 @@ func (s *Server) count(ctx context.Context, _ []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.Count() + 1, nil
+	return v.Count() + len(s.replicatedOnly(v, "")) + 1, nil
 }
 
 // found is a name as callers see it: an entry, a group, or what the node makes up.
@@ -367,6 +367,10 @@ func (s *Server) all(v *fsm.View, prefix string) iter.Seq[found] {
 	var others []found // what is no entry
 	for g := range v.Groups(prefix) {
 		others = append(others, found{g.Name, pick(&g).URI, g.Tags})
+	}
+	if replicated := s.replicatedOnly(v, prefix); replicated != nil {
+		others = append(others, replicated...)
+		slices.SortFunc(others, func(a, b found) int { return strings.Compare(a.name, b.name) })
 	}
 	if strings.HasPrefix(ObjectID, prefix) {
 		at, _ := slices.BinarySearchFunc(others, ObjectID, func(f found, id string) int { return strings.Compare(f.name, id) })

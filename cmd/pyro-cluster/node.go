@@ -153,6 +153,9 @@ func bindNode(cfg nodeConfig) (*node, error) {
 			return nil, err
 		}
 	}
+	if err := n.openMonitor(); err != nil {
+		return nil, err
+	}
 	if err := n.bind(); err != nil {
 		n.closeSockets()
 		return nil, err
@@ -218,6 +221,7 @@ func (n *node) pageOptions() page.Options {
 		Value: jsonable, Stage: &n.stage, Logger: n.cfg.log,
 		Console: console.Options{Who: n.door.Who, SignIn: n.door.SignIn, SignOut: n.door.SignOut, Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients},
 	}
+	opts.Console.Conditions = n.watch.monitor.Local
 	if n.saver != nil {
 		opts.BackupEvery, opts.Backup = n.cfg.backupEvery, n.saver.Latest
 	}
@@ -390,7 +394,7 @@ func (n *node) clusterOptions() cluster.Options {
 		Ready:       n.ready,
 		Logger:      n.cfg.log,
 		Observer:    n.watch.node.Observer(),
-		Message:     n.page.Message(n.conductor.Message(n.events.Message)),
+		Message:     n.page.Message(n.watch.monitor.Message(n.conductor.Message(n.events.Message))),
 		Changes:     n.changed,
 	}
 	switch {
@@ -538,6 +542,7 @@ func (n *node) startBackground(ctx context.Context, services *sync.WaitGroup, fa
 	services.Go(func() { n.page.Run(ctx, admin{raft}) })
 	services.Go(func() { n.events.Run(ctx, raft) }) // its error is that ctx ended
 	services.Go(func() { n.conductor.Run(ctx, raft) })
+	services.Go(func() { n.watch.monitor.Run(ctx, raft) })
 	services.Go(func() {
 		prober := naming.Prober{Store: raft, Leader: raft, Proxy: n.cfg.others, Logger: n.cfg.log}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
@@ -745,6 +750,11 @@ func (o operator) SignIn(ctx context.Context) (string, error) {
 		scheme = "https"
 	}
 	return fmt.Sprintf("%s://%s/sign-in?ticket=%s", scheme, join(o.node.uri.Host, o.node.cfg.httpPort), ticket), nil
+}
+
+// Conditions implements [naming.Diagnoser].
+func (o operator) Conditions(ctx context.Context) ([]naming.Condition, []string) {
+	return o.node.watch.monitor.Conditions(ctx)
 }
 
 func (o operator) Clients(context.Context) ([]naming.ClientInfo, error) { return o.node.clients(), nil }
