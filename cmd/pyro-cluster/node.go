@@ -246,7 +246,9 @@ func (n *node) run(ctx context.Context) error {
 	defer n.closeSockets()
 	if n.cfg.auditLog != "" {
 		var err error
-		if n.audit, err = audit.Open(n.cfg.auditLog, n.cfg.log); err != nil {
+		if n.audit, err = audit.Open(n.cfg.auditLog, n.cfg.log); errors.Is(err, cluster.ErrNewerVersion) {
+			return err
+		} else if err != nil {
 			return &failure{exitFailed, err, "name a file that the node may write with --audit-log"}
 		}
 		defer n.audit.Close()
