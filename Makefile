@@ -88,6 +88,15 @@ test-faults: venv ## nodes, servers and hosts of agents as real processes that a
 test-tools: venv ## the release tools, the Kubernetes manifests and the benchmark programs
 	$(RACE) go test $(RACEFLAGS) $(TOOLS)
 
+.PHONY: api
+api: ## programs of each release keep working: the Go API, the releases' examples, commands, flags, routes, JSON, metrics
+	go vet -tags api ./internal/e2e/api
+	go test -tags api -count=1 -v -timeout 20m ./internal/e2e/api
+
+.PHONY: api-update
+api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
+	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
+
 .PHONY: chaos
 chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
 	@mkdir -p bin/chaos

@@ -203,6 +203,7 @@ func (f *serverFlags) config(cmd *cobra.Command) (nodeConfig, error) {
 		return cfg, err
 	}
 	if !f.noGateway {
+		f.gateway.Log = cfg.log
 		opts, err := f.gateway.Options(usageError)
 		if err != nil {
 			return cfg, err
