@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// maxCalled is how many objects a host has connections to, unless agents call more at the same
+// maxCalled is how many proxies a host keeps open, unless agents call more at the same
 // time.
 const maxCalled = 256
 
@@ -17,15 +17,18 @@ const maxCalled = 256
 // with the host's rights.
 const calledAs = "PCAS"
 
-// callers are the proxies of the objects that agents call, which share them.
+// callers are the proxies of the objects that agents call.  Only agents of one signer share a proxy:
+// a session instance belongs to a connection, and one signer must not see what another left there.
 type callers struct {
 	names failover.Resolver
 	opts  failover.Options
 
 	mu    sync.Mutex // guards what follows
-	open  map[string]*caller
+	open  map[callerKey]*caller
 	clock uint64 // counts uses
 }
+
+type callerKey struct{ signer, object string }
 
 type caller struct {
 	*failover.Proxy
@@ -33,15 +36,16 @@ type caller struct {
 	used  uint64
 }
 
-func (all *callers) enter(object string) *caller {
+func (all *callers) enter(signer, object string) *caller {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	c := all.open[object]
+	key := callerKey{signer, object}
+	c := all.open[key]
 	if c == nil {
 		opts := all.opts
 		opts.Proxy.ConnectAnnotations = core.Annotations{calledAs: []byte(object)}
 		c = &caller{Proxy: failover.New(object, all.names, opts)}
-		all.open[object] = c
+		all.open[key] = c
 	}
 	all.clock++
 	c.users, c.used = c.users+1, all.clock
@@ -53,14 +57,14 @@ func (all *callers) leave(c *caller) {
 	all.mu.Lock()
 	c.users--
 	var oldest *caller
-	var object string
+	var oldestKey callerKey
 	if len(all.open) > maxCalled {
-		for name, other := range all.open {
+		for key, other := range all.open {
 			if other.users == 0 && (oldest == nil || other.used < oldest.used) {
-				oldest, object = other, name
+				oldest, oldestKey = other, key
 			}
 		}
-		delete(all.open, object)
+		delete(all.open, oldestKey)
 	}
 	all.mu.Unlock()
 	if oldest != nil {

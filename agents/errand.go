@@ -48,7 +48,7 @@ func (e *errand) Call(ctx context.Context, object, method string, args []byte) (
 	if err := e.check(ctx); err != nil {
 		return nil, err
 	}
-	c := e.callers.enter(object)
+	c := e.callers.enter(e.grant.signer, object)
 	defer e.callers.leave(c)
 	var result any
 	if err := c.Call(number.Context(ctx), method, &result, list...); err != nil {

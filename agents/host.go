@@ -112,7 +112,7 @@ func NewHost(name string, names *naming.Client, topics *events.Client, opts Opti
 	}
 	h := &Host{
 		name: name, names: names, topics: topics, opts: opts, queue: newQueue(opts.Running, opts.Visits),
-		callers: callers{names: names, opts: opts.Calling, open: make(map[string]*caller)},
+		callers: callers{names: names, opts: opts.Calling, open: make(map[callerKey]*caller)},
 		grants:  make(map[hash]*grant), stored: make(map[hash]storedCode),
 	}
 	if opts.Runner != nil {
