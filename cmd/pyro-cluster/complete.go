@@ -31,7 +31,8 @@ func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 		}
 		var matching []string
 		for _, s := range suggest[len(args)](cmd, args) {
-			if strings.HasPrefix(s, toComplete) {
+			// The shell prints suggestions as they are, and reads tabs and line ends as separators.
+			if strings.HasPrefix(s, toComplete) && printableText(s) == s {
 				matching = append(matching, s)
 			}
 		}
