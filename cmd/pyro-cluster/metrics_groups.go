@@ -6,6 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // registeredGroups observes calls only to names that exist or have existed.  Clients of the router
@@ -33,7 +34,8 @@ func (n *node) isRegistered(name string) bool {
 	view := n.raft.Load().LocalView()
 	_, isEntry := view.Entry(name)
 	_, isGroup := view.Group(name)
-	return isEntry || isGroup
+	_, isReplicated := view.Topic(naming.ReplicatedPrefix + name)
+	return isEntry || isGroup || isReplicated
 }
 
 // Group implements failover.Observer.  It decides later: a proxy asks before it resolves the name,

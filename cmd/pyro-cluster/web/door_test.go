@@ -264,3 +264,29 @@ func TestStreamEndsWithSecret(t *testing.T) {
 		}
 	})
 }
+
+// A browser without credentials is sent to the sign-in form; a program is told what to send.
+func TestRefusal(t *testing.T) {
+	t.Parallel()
+	refused := 0
+	d := New(Options{Policy: authn.Policy{Secret: secretOf(t, "joe:geheim"), Certificate: true}, Refused: func(*http.Request) { refused++ }})
+	handler := d.Handler([]Route{{Pattern: "/", Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the handler ran") })}})
+	for _, tt := range []struct {
+		path, accept string
+		status       int
+		want         string
+	}{
+		{"/names?q=a", "text/html", http.StatusSeeOther, "/sign-in?next=%2Fnames%3Fq%3Da"},
+		{"/names", "*/*", http.StatusForbidden, "send a client certificate and a secret"},
+		{"/pyro/http.bank/close", "text/html", http.StatusForbidden, "sign in first"},
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, tt.path, nil)
+		r.Header.Set("Accept", tt.accept)
+		if handler.ServeHTTP(w, r); w.Code != tt.status || !strings.Contains(w.Body.String(), tt.want) {
+			t.Errorf("%s, %s: got %d %q, want %d and %q", tt.path, tt.accept, w.Code, w.Body, tt.status, tt.want)
+		}
+	}
+	if refused != 3 {
+		t.Errorf("%d refusals were reported, want 3", refused)
+	}
+}
