@@ -305,7 +305,7 @@ func TestRights(t *testing.T) {
 		}})
 		synctest.Wait()
 		for path, want := range map[string]string{
-			"/names":                             "1 name here that you may not look up is left out. open",
+			"/names":                             "1 name open",
 			"/names?q=h:1":                       "1 name with “h:1” in the name, a tag or an address. Show all open",
 			"/names?q=secret":                    "0 names with “secret”",
 			"/name?name=secret":                  "nobody may lookup secret",
@@ -321,12 +321,12 @@ func TestRights(t *testing.T) {
 		if got := textOf(get(p, "/calls").Body.String()); strings.Contains(got, "secret") || strings.Contains(got, "10.0.0.8") || !strings.Contains(got, "look open") {
 			t.Errorf("calls: got\n%s", got)
 		}
-		for i := range 98 { // with the two above they fill a page, whose last name is hidden
+		for i := range 99 { // with the visible one above they fill a page
 			n.Do(fsm.Command{Kind: fsm.KindRegister, Name: fmt.Sprintf("p%02d", i), URI: "PYRO:x@h:1"})
 		}
 		n.Do(fsm.Command{Kind: fsm.KindRegister, Name: "z", URI: "PYRO:x@h:1"})
-		if got := get(p, "/names").Body.String(); strings.Contains(got, "secret") || !strings.Contains(got, "after=p97") {
-			t.Errorf("a page of names: want no secret, and a link to what follows p97, in\n%s", got)
+		if got := get(p, "/names").Body.String(); strings.Contains(got, "secret") || !strings.Contains(got, "after=p98") {
+			t.Errorf("a page of names: want no secret, and a link to what follows p98, in\n%s", got)
 		}
 		if got := textOf(get(p, "/events").Body.String()); strings.Contains(got, "secret") || !strings.Contains(got, "open") {
 			t.Errorf("topics: got\n%s", got)

@@ -1,0 +1,42 @@
+package console_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/consoletest"
+)
+
+// The tree does not depend on names that the user may not look up.  Even a count would reveal them,
+// one letter at a time.
+func TestTreeIgnoresHiddenNames(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		p := n.Serve(console.Options{Authorize: func(_ context.Context, _, name string) error {
+			if !strings.HasPrefix(name, "shop.open") {
+				return errors.New("refused")
+			}
+			return nil
+		}})
+		n.Do(fsm.Command{Kind: fsm.KindRegister, Name: "shop.open", URI: "PYRO:x@h:1"})
+		synctest.Wait()
+		before := map[string]string{}
+		for _, path := range []string{"/names", "/names?under=m", "/names?under=shop.", "/names?open=shop.", "/names?after=a"} {
+			before[path] = textOf(get(p, path).Body.String())
+		}
+		n.Do(fsm.Command{Kind: fsm.KindRegister, Name: "merger.plan", URI: "PYRO:x@h:1"},
+			fsm.Command{Kind: fsm.KindJoin, Name: "shop.vault", Member: fsm.Member{ID: "a", URI: "PYRO:a@h:1"}})
+		for path, want := range before {
+			if got := textOf(get(p, path).Body.String()); got != want {
+				t.Errorf("%s: got\n%s\nwant\n%s", path, got, want)
+			}
+		}
+		if !strings.Contains(before["/names?open=shop."], "shop. 1 name open") {
+			t.Errorf("the visible name is missing in\n%s", before["/names?open=shop."])
+		}
+	})
+}
