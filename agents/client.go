@@ -19,6 +19,8 @@ var ErrUnknownAgent = errors.New("agents: there is no such agent")
 type Client struct {
 	Names *naming.Client
 	Proxy core.ProxyOptions // for the connections to hosts
+	// ProxyFor replaces Proxy if it is set, for credentials that differ from host to host.
+	ProxyFor func(host python.URI) (core.ProxyOptions, error)
 }
 
 // Send sends a signed module ([Sign]) to a host, with a state that may be nil, and returns the id
@@ -28,10 +30,23 @@ func (c Client) Send(ctx context.Context, host string, module []byte, state any,
 	if err != nil {
 		return "", err
 	}
-	p := core.NewProxy(e.URI, c.Proxy)
+	p, err := c.proxy(e.URI)
+	if err != nil {
+		return "", err
+	}
 	defer p.Close()
 	err = p.Call(ctx, "send", &id, module, state, id)
 	return id, err
+}
+
+func (c Client) proxy(host python.URI) (p *core.Proxy, err error) {
+	opts := c.Proxy
+	if c.ProxyFor != nil {
+		if opts, err = c.ProxyFor(host); err != nil {
+			return nil, err
+		}
+	}
+	return core.NewProxy(host, opts), nil
 }
 
 // Find returns where an agent is, and what it does.
@@ -94,12 +109,15 @@ func (c Client) ask(ctx context.Context, id, method string, out any, args ...any
 		}
 		host, err := c.Names.Lookup(ctx, a.At)
 		if err == nil {
-			p := core.NewProxy(host.URI, c.Proxy)
+			var p *core.Proxy
+			if p, err = c.proxy(host.URI); err != nil {
+				return err
+			}
 			err = p.Call(ctx, method, out, args...)
 			_ = p.Close() // always nil
 		}
 		isElsewhere := errors.Is(err, python.NamingError)
-		if err == nil || !isElsewhere && core.OutcomeOf(err) != core.CallNotExecuted {
+		if err == nil || errors.Is(err, core.ErrNotAdmitted) || !isElsewhere && core.OutcomeOf(err) != core.CallNotExecuted {
 			return err
 		}
 		if !patience.Pause(ctx, lookAgain) {

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"fmt"
 	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	agentscmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/agents"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
@@ -25,9 +28,20 @@ func newAgent(g *globals) *cobra.Command {
 			opts, err := g.secure.client()
 			return withoutSecret(opts), err
 		},
+		HostProxy: func(host python.URI) (core.ProxyOptions, error) {
+			opts, err := g.secureFor(g.nodes).client()
+			if err != nil {
+				return opts, err
+			}
+			if opts, err = authn.ForServer(opts, host); err != nil {
+				return opts, usageError(fmt.Errorf("--secret-file: %w", err), "agent hosts need a secret with 16 bytes or more after the name")
+			}
+			return opts, nil
+		},
+		HasSecret: func() bool { return g.secureFor(g.nodes).secretFile != "" },
 		Serve: func(clientCA string, opts *core.DaemonOptions) error {
 			own := g.secure
-			own.secretFile = "" // it is the nodes' alone
+			own.secretFile = "" // the file has only the host's own secret, so the nodes verify those of its clients
 			_, err := own.server(clientCA, slog.New(slog.DiscardHandler), opts)
 			return err
 		},

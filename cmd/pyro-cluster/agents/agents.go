@@ -15,6 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/agents"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -26,6 +27,10 @@ type Program struct {
 	Names  func() (*naming.Client, error)
 	Topics func() (*events.Client, error)
 	Proxy  func() (core.ProxyOptions, error)
+	// HostProxy returns how to connect to a host.  HasSecret reports whether there is a secret for
+	// the nodes.
+	HostProxy func(host python.URI) (core.ProxyOptions, error)
+	HasSecret func() bool
 	// Serve sets up the daemon of a host by the flags about security.
 	Serve func(clientCA string, opts *core.DaemonOptions) error
 	// Ask runs f with a client and a context that ends after --timeout, and returns its error as
@@ -217,7 +222,7 @@ func (p Program) ask(cmd *cobra.Command, f func(ctx context.Context, c agents.Cl
 		return err
 	}
 	return p.Ask(cmd, func(ctx context.Context, names *naming.Client) error {
-		return f(ctx, agents.Client{Names: names, Proxy: proxy})
+		return f(ctx, agents.Client{Names: names, Proxy: proxy, ProxyFor: p.HostProxy})
 	})
 }
 

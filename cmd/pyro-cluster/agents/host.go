@@ -16,9 +16,12 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/agents"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 func (p Program) host() *cobra.Command {
@@ -29,6 +32,7 @@ func (p Program) host() *cobra.Command {
 		Use:   "host NAME --signers FILE",
 		Short: "Run agents that others send to this machine",
 		Long: `host takes agents from those whose keys are in the file of --signers, and runs them until it is stopped.  Then other hosts take its agents.
+If the nodes require a secret, the host requires one too, and has the nodes verify it.
 
 The agents run in a process of their own, which leaves the processors to others if an agent computes for long.  A limit that an agent exceeds ends it, and
 "agent where" says which.`,
@@ -94,8 +98,15 @@ func (p Program) serveHost(cmd *cobra.Command, name, address, clientCA string, o
 	if err := p.Serve(clientCA, &serving); err != nil {
 		return err
 	}
-	d, err := core.Listen(address, serving)
-	if err != nil {
+	var d *core.Daemon
+	if p.HasSecret != nil && p.HasSecret() {
+		// Nodes that cannot verify secrets would make the host refuse every client.
+		if _, err := names.Identify(cmd.Context(), "", name); errors.Is(err, naming.ErrOldNodes) {
+			return fmt.Errorf("the nodes cannot authenticate the clients of a host: %w", err)
+		}
+		serving.ValidateHandshake = authn.Delegate(names, func() python.URI { return d.URI(name) })
+	}
+	if d, err = core.Listen(address, serving); err != nil {
 		return p.Bind(err, "--port")
 	}
 	guard, err := acl.Follow(cmd.Context(), names, acl.GuardOptions{Logger: opts.Logger})
