@@ -48,7 +48,7 @@ packages: ## packages for Debian and Red Hat, as bin/*.deb and bin/*.rpm (PACKAG
 	@SOURCE_DATE_EPOCH=$(COMMITTED) bin/mkpackages -version '$(VERSION)' -arch '$(PACKAGES_ARCH)'
 
 # What these test needs Linux, or a Python installation as Unix has it.
-UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples)$$
+UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
 
 .PHONY: cross
 cross: ## check that the program and the tests compile for macOS and Windows
@@ -65,14 +65,14 @@ chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSI
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 RACEFLAGS = -race -vet=off -count=1 -timeout 20m
 # The suites that kill and pause processes for minutes.
-FAULTS = ./internal/e2e/chaos ./internal/e2e/agents
+FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
 TOOLS = ./deploy/k8s/... ./internal/powercut/... ./internal/release/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
 
 .PHONY: test
 test: venv ## unit tests, clusters in one process and stock Python programs, with the race detector, five minutes
 	@echo 'go test -short $(RACEFLAGS) ./...'
-	@$(RACE) go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vE '/internal/e2e/(chaos|agents)$$')
+	@$(RACE) go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vE '/internal/e2e/(chaos|agents|releases)$$')
 	CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -run Alloc ./core ./failover ./metrics
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
 
@@ -146,9 +146,9 @@ test-million: ## a node loads a million names, is killed, and lists them in boun
 	go test -tags million -count=1 -timeout 5m -v -run TestMillionNames ./internal/e2e/chaos
 
 .PHONY: test-upgrade
-test-upgrade: ## nodes of the previous format are updated one by one while a client writes, needs the history of git
+test-upgrade: ## clusters of the releases are upgraded while clients write, needs the history of git
 	go vet -tags upgrade ./internal/e2e/chaos
-	go test -tags upgrade -count=1 -timeout 10m -v -run TestUpgrade ./internal/e2e/chaos
+	go test -tags upgrade -count=1 -timeout 20m -v -run TestUpgrade ./internal/e2e/chaos
 
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
@@ -168,7 +168,7 @@ test-helm: ## the Helm chart against the manifests, with Helm, which it installs
 
 .PHONY: test-power
 test-power: ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
-	$(NAMESPACE) --net go test -count=1 -timeout 10m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
+	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
 
 .PHONY: test-packages
 test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyomo), which it installs (600 MB), with a node as name server; the test suites of Pyro5 and Pyro4

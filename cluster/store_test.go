@@ -26,6 +26,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 func smallLogs(c *raft.Config) {
@@ -196,7 +197,7 @@ func TestDamagedPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	var found int
-	for i := range 150 {
+	for i := range tier.Samples(150) {
 		b := bytes.Clone(good)
 		page := rand.N(len(b)/4096) * 4096
 		switch i % 6 {
@@ -226,12 +227,13 @@ func TestDamagedPages(t *testing.T) {
 		}
 	}
 	if found == 0 {
-		t.Error("no damage of 150 was found")
+		t.Error("no damage was found")
 	}
 }
 
 // A flipped bit in a file of a snapshot is found, or changes nothing.
 func TestFlippedSnapshot(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	dir := filepath.Join(dataOf(t).DataDir, snapshotDir)
 	want, _, err := checkSnapshots(dir)
