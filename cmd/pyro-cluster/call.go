@@ -235,6 +235,10 @@ func (f *callFlags) handshake() (any, error) {
 		return nil, usageError(fmt.Errorf("--handshake-file %s: line %d begins an object that is not valid JSON", f.handshakeFile, first.Number),
 			"use double quotes, and no comma before the closing brace")
 	}
+	if strings.HasPrefix(first.Text, "// ") || strings.HasPrefix(first.Text, "```") {
+		return nil, usageError(fmt.Errorf("--handshake-file %s: line %d is a comment or a Markdown fence, but would be sent as the secret", f.handshakeFile, first.Number),
+			"remove it, or begin it with #")
+	}
 	return first.Text, nil // a secret of digits, too
 }
 

@@ -148,6 +148,8 @@ func TestHandshakeFileAsPeopleSaveIt(t *testing.T) {
 		savedAsUTF16("{\n  \"user\": \"joe\"\n}\n"): dict,
 		"{\"user\": \"joe\"}\nolder secret\n":       dict,
 		"# of joe\n\n1234\n":                        "1234",
+		"// of joe\n{\"user\": \"joe\"}":            nil,
+		"```json\n{\"user\": \"joe\"}\n```":         nil,
 		"{x7!secret":                                "{x7!secret",
 		"{'user': 'joe'}":                           nil,
 		"{\n\"user\": \"joe\",\n}":                  nil,
