@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
@@ -27,9 +28,10 @@ func main() {
 	// again, so that one more ends a stop that takes too long; not at once, since some (timeout(1),
 	// for one) send theirs to the process and to its group.
 	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, restore) })
-	stderr := outlet.Start(os.Stderr)
+	// Commands print text from other users and servers, which must not control the terminal.
+	stdout, stderr := escape.Terminal(os.Stdout), outlet.Start(escape.Terminal(os.Stderr))
 	memory.SpareCollector()
-	code := printError(stderr, run(ctx, systemEnvironment(), os.Args[1:], os.Stdin, os.Stdout, stderr))
+	code := printError(stderr, run(ctx, systemEnvironment(), os.Args[1:], os.Stdin, stdout, stderr))
 	stderr.Close()
 	os.Exit(code)
 }
@@ -103,7 +105,7 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	flags.DurationVar(&g.timeout, "timeout", 10*time.Second, "for the whole operation, retries included")
 	g.secure.add(flags)
 	flags.StringVar(&g.contextName, "context", "", "`name` of the context that says which nodes to ask, and how (default: the current one)")
-	flags.StringVar(&g.otlp, "otlp", "", "send spans of the calls to the OpenTelemetry collector with this `address`, such as localhost:4318, or URL")
+	flags.Var(urlFlag{&g.otlp}, "otlp", "send spans of the calls to the OpenTelemetry collector with this `address`, such as localhost:4318, or URL")
 	flags.VarP(&enum{&g.output, []string{"table", "json"}}, "output", "o", "how results are printed")
 	root.AddCommand(
 		newServer(g),
