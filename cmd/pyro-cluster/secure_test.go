@@ -100,10 +100,17 @@ func TestSecureNode(t *testing.T) {
 		t.Error("the subscriber was not called")
 	}
 
-	// So it can be told from one that serves without TLS, which is probed as often.
+	// One that serves without TLS is alive too, and callers pass over it.  One with a certificate of
+	// another authority is not.
+	other, otherKey := theirs.Issue(t, "member", "localhost", "127.0.0.1")
+	stranger := start(t, "loadtest", "serve", "--alone", "--tls-ca", theirs.File, "--tls-cert", other, "--tls-key", otherKey).line("serving ")
 	plain := start(t, "loadtest", "serve", "--alone").line("serving ")
 	must(t, ask(known, "ns", "join", "loadtest", strings.TrimPrefix(plain, "serving "), "--member", "plain")...)
-	eventually(t, "who is dead", "[plain]", func() string {
+	for range 5 {
+		must(t, ask(known, "call", "PYRONAME:loadtest", "add", "1", "2")...)
+	}
+	must(t, ask(known, "ns", "join", "loadtest", strings.TrimPrefix(stranger, "serving "), "--member", "stranger")...)
+	eventually(t, "who is dead", "[stranger]", func() string {
 		var rows []struct {
 			Member string
 			Alive  bool
