@@ -21,7 +21,7 @@ import (
 // not mixed up; what concerns the process is in each of them.
 type watch struct {
 	registry *prometheus.Registry
-	served   *metrics.Calls
+	served   *monitor.Refusals
 	routed   *metrics.Failover // calls that the node passes on
 	node     *metricsnode.Metrics
 	traffic  *page.Traffic    // served and routed, for the page
@@ -30,8 +30,9 @@ type watch struct {
 
 func newWatch(ready func() bool, broker *events.Broker, objects *conductor.Service) (*watch, error) {
 	w := &watch{registry: prometheus.NewRegistry(), traffic: page.NewTraffic()}
+	w.served = new(monitor.Refusals)
 	var err error
-	if w.served, err = metrics.NewServer(w.traffic.And(w.registry), metrics.Options{}); err != nil {
+	if w.served.Observer, err = metrics.NewServer(w.traffic.And(w.registry), metrics.Options{}); err != nil {
 		return nil, err
 	}
 	if w.routed, err = metrics.NewFailover(w.traffic.And(w.registry), metrics.Options{}); err != nil {

@@ -15,6 +15,8 @@ const (
 	ChecksStalled       = "checks_stalled"
 	WritesStalled       = "writes_stalled"
 	CertificateExpired  = "certificate_expired"
+	ConnectionsRefused  = "connections_refused"
+	LoopbackMember      = "loopback_member"
 	EventsLost          = "events_lost"
 	RepairStalled       = "repair_stalled"
 	TopicsFull          = "topics_full"
@@ -40,6 +42,7 @@ var Kinds = []Kind{
 	{ChecksStalled, "PyroNodeStalled"},
 	{WritesStalled, "PyroNoWrites"},
 	{CertificateExpired, "PyroCertificateExpiresSoon"},
+	{ConnectionsRefused, "PyroConnectionsRefused"},
 	{EventsLost, "PyroEventsLost"},
 	{RepairStalled, "PyroRepairStalled"},
 	{TopicsFull, "PyroTopicsRefuseEvents"},
@@ -52,6 +55,7 @@ var Kinds = []Kind{
 	{SubscriptionStuck, "PyroSubscriptionStuck"},
 	{SubscriptionLoss, "PyroSubscriptionLosesEvents"},
 	{SubscriptionLagging, "PyroSubscriptionLags"},
+	{LoopbackMember, "PyroMembersSuspect"},
 	{WrongClock, "PyroClockWrong"},
 }
 
@@ -109,10 +113,12 @@ func (s *Status) addConditions(rows []Node) {
 		all = append(all, r.Conditions...)
 	}
 	slices.SortStableFunc(all, func(a, b naming.Condition) int { return rank(a) - rank(b) })
+	split := slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Condition == ForeignCluster })
 	for _, c := range all {
 		switch p := problemOf(c); {
 		case c.Kind == Forming: // judgeQuorum knows whether that still holds
 		case c.Kind == GroupDown && (c.Object != "" || c.More > 0): // AddGroups has all that are not redacted
+		case c.Kind == ForeignCluster && split: // judgeQuorum has listed the clusters
 		case c.Warning:
 			s.note("%s.  %s", c.What, c.Do)
 		case !slices.Contains(s.Problems, p):

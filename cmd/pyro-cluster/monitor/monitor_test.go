@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
@@ -34,10 +35,14 @@ type fakeNode struct {
 	peers     map[string]*Monitor
 }
 
+type fakeObserver struct{ core.Observer }
+
+func (fakeObserver) ObserveConn(core.ConnEvent) {}
+
 func newFakeNode(t *testing.T, id string) *fakeNode {
 	return &fakeNode{
 		Standalone: events.NewStandalone(nil), t: t, id: id, stats: cluster.Stats{State: "leader"},
-		opts: Options{Replicated: func() conductor.Stats { return conductor.Stats{} }, Subscriptions: func() []events.Problem { return nil }},
+		opts: Options{Refusals: &Refusals{Observer: fakeObserver{}}, Replicated: func() conductor.Stats { return conductor.Stats{} }, Subscriptions: func() []events.Problem { return nil }},
 	}
 }
 
@@ -129,6 +134,18 @@ func TestConditions(t *testing.T) {
 			}
 		}
 	}
+	deadOnLoopback := func(node string) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n1", PyroAddress: node}},
+				fsm.Command{Kind: fsm.KindJoin, Name: "bank", Member: fsm.Member{ID: "0", URI: "PYRO:a@localhost:1"}})
+			g, _ := n.LocalView().Group("bank")
+			n.do(fsm.Command{Kind: fsm.KindHealth, Verdicts: []fsm.Verdict{{Group: "bank", Member: "0", Joined: g.Members[0].Joined, Health: fsm.Suspect}}})
+			n.join("bank")
+		}
+	}
+	refusedAt := func(after time.Duration) func(*fakeNode) {
+		return func(n *fakeNode) { time.AfterFunc(after, func() { n.opts.Refusals.ObserveConn(core.ConnRefused) }) }
+	}
 	covered := map[string]bool{}
 	for name, row := range map[string]struct {
 		set   func(*fakeNode)
@@ -151,6 +168,10 @@ func TestConditions(t *testing.T) {
 		"a full disk": {func(n *fakeNode) {
 			n.do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n2"}}, fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n2"}})
 		}, diagnosis.TopicsFull, 0, "n2"},
+		"a loopback member":     {deadOnLoopback("n1:9090"), diagnosis.LoopbackMember, 0, "PYRO_HOST"},
+		"all on one machine":    {deadOnLoopback("127.0.0.1:9090"), "", 0, ""},
+		"a refused client":      {refusedAt(100 * time.Second), diagnosis.ConnectionsRefused, 0, "--max-connections"},
+		"an old refusal":        {refusedAt(time.Second), "", 0, ""},
 		"a dead group":          {func(n *fakeNode) { n.deadGroup("bank") }, diagnosis.GroupDown, 0, "bank"},
 		"on a follower":         {func(n *fakeNode) { n.deadGroup("bank"); n.stats.State = "follower" }, "", 0, ""},
 		"no Go replica":         {func(n *fakeNode) { n.goObject("replica.^bank") }, diagnosis.ReplicasDown, restartGrace, "serves Bank"},

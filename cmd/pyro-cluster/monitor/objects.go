@@ -3,6 +3,7 @@ package monitor
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -22,9 +23,19 @@ const (
 	restartGrace = time.Minute     // for a Go replica, which replays its log before it joins its group
 )
 
-// checkGroups finds object groups without a live member.
+// checkGroups finds object groups without a live member, and warns of a common cause: Pyro's daemons
+// have a loopback address by default.
 func (c *checker) checkGroups(v *fsm.View) {
+	self, _ := v.Node(c.node.ID())
+	onNetwork := self.PyroAddress != "" && !isLocal(self.PyroAddress)
 	for g := range v.Groups("") {
+		if i := slices.IndexFunc(g.Members, isDeadAndLocal); i >= 0 && onNetwork {
+			c.report(naming.Condition{
+				Kind: diagnosis.LoopbackMember, Object: g.Name, Warning: true,
+				What: fmt.Sprintf("A member of %s has registered %.200s, which other machines cannot reach", g.Name, g.Members[i].URI),
+				Do:   "Set PYRO_HOST to the name or address of its machine",
+			})
+		}
 		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive }) {
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupDown, Object: g.Name, What: "No server answers for " + g.Name,
@@ -32,6 +43,17 @@ func (c *checker) checkGroups(v *fsm.View) {
 			})
 		}
 	}
+}
+
+func isDeadAndLocal(m fsm.Member) bool {
+	return m.Health != fsm.Alive && isLocal(m.URI[strings.LastIndexByte(m.URI, '@')+1:])
+}
+
+// isLocal reports whether host:port leads each caller to its own machine.
+func isLocal(address string) bool {
+	host, _, _ := net.SplitHostPort(address) // empty if it is no such address
+	ip := net.ParseIP(host)
+	return ip.IsLoopback() || ip.IsUnspecified() || strings.EqualFold(host, "localhost")
 }
 
 // checkReplicas finds replicated Go objects that have a log and no replica.  Their group ends with
