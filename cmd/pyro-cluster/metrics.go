@@ -2,12 +2,8 @@ package main
 
 import (
 	"errors"
-	"log/slog"
-	"net/http"
-	"net/http/pprof"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/monitor"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/page"
@@ -49,24 +45,3 @@ func newWatch(ready func() bool, broker *events.Broker, objects *conductor.Servi
 
 // maxScrapes is how many scrapes are answered at once; more get 503.
 const maxScrapes = 4
-
-// handler answers scrapes.  What can be read is told even if something else cannot.
-func (w *watch) handler(log *slog.Logger) http.Handler {
-	return promhttp.InstrumentMetricHandler(w.registry, promhttp.HandlerFor(w.registry, promhttp.HandlerOpts{
-		ErrorLog:            slog.NewLogLogger(log.Handler(), slog.LevelWarn),
-		ErrorHandling:       promhttp.ContinueOnError,
-		Registry:            w.registry,
-		MaxRequestsInFlight: maxScrapes,
-		EnableOpenMetrics:   true,
-	}))
-}
-
-// handlePprof serves profiles.  Whoever gets them learns about the program and costs it time, so
-// that is off by default.
-func handlePprof(mux *http.ServeMux) {
-	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
-	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-}
