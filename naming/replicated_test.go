@@ -17,7 +17,10 @@ func TestReplicatedObject(t *testing.T) {
 	here := "PYRO:bank@n1:9090"
 	checkSteps(t, s, []step{
 		call("lookup", uri(here), "bank"),
+		call("list", dict{"bank": here, ObjectID: own}),
+		call("count", 2),
 		call("register", nil, "bank", uriA),
+		call("count", 2),
 		call("lookup", uri(here), "bank"),
 		call("list", dict{"bank": uriA, ObjectID: own}), // its real address, as with routes
 		call("members", group("bank", 4, member(here, here, "", 1, true, ""), member("PYRO:bank@n2:9090", "PYRO:bank@n2:9090", "", 1, true, "")), "bank"),

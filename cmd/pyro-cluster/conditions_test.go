@@ -1,0 +1,114 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"strings"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+)
+
+// awaitStatus waits for an exit code of cluster status and a text in its output.
+func awaitStatus(t *testing.T, ns string, code int, text string) (last result) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("status with exit %d and %q", code, text), "", func() string {
+		if last = cli(t, "cluster", "status", "--ns", ns); last.code != code || !strings.Contains(last.stdout, text) {
+			return fmt.Sprintf("%+v", last)
+		}
+		return ""
+	})
+	return last
+}
+
+// awaitPage waits for a text in the web UI or the metrics of a node.
+func awaitPage(t *testing.T, port int, path, text string) {
+	t.Helper()
+	eventually(t, path+" with "+text, "", func() string {
+		if got := html.UnescapeString(fetch(t, "http://"+join("localhost", port)+path)); !strings.Contains(got, text) {
+			return got
+		}
+		return ""
+	})
+}
+
+func TestStatusOfDeadReplicatedObject(t *testing.T) {
+	t.Parallel()
+	port := freePorts(t, 0)
+	node := start(t, oneNode(t.TempDir(), "--http-port", fmt.Sprint(port))...)
+	uri := uriOf(t, node.line("URI = "))
+	node.line("ready")
+	ns := join(uri.Host, uri.Port)
+
+	d, err := core.Listen("localhost:0", core.DaemonOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	go func() { served <- d.Serve(t.Context()) }()
+	defer func() { d.Close(); <-served }()
+	zero := func(context.Context, []any) (any, error) { return 0, nil }
+	member, err := d.Register("bank", &expose.Servant{Class: "Bank", Methods: []expose.Method{
+		{Name: "get", Func: zero}, {Name: "set", Params: []expose.Param{{Name: "state"}}, Func: zero},
+	}}, expose.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	must(t, "replicate", "bank", "--state", "get,set", member.String(), "--ns", ns)
+	awaitStatus(t, ns, exitOK, "All is well")
+
+	if got := must(t, "ns", "list", "--prefix", "b", "-o", "json", "--ns", ns); !strings.Contains(got, `"kind": "replicated"`) {
+		t.Errorf("ns list: got %s, want bank", got)
+	}
+	awaitPage(t, port, "/names", "replicated object")
+	if r := cli(t, "ns", "remove", "bank", "--ns", ns); r.code != exitNotFound || !strings.Contains(r.stderr, "replicate end bank") {
+		t.Errorf("ns remove: got %+v, want the command that ends the object", r)
+	}
+
+	d.Close()
+	const problem = "The replicated object bank has no member in sync"
+	awaitStatus(t, ns, exitFailed, problem)
+	awaitPage(t, port, "/", problem)
+	awaitPage(t, port, "/metrics", `pyro_problems{condition="replicated_down",object="bank",subscription="",topic=""} 1`)
+}
+
+// TestStatusOfSeparateClusters starts a node with the data of a cluster of its own, and tells it to
+// join another.
+func TestStatusOfSeparateClusters(t *testing.T) {
+	t.Parallel()
+	p := freePorts(t, 0, 1)
+	first := start(t, oneNode(t.TempDir(), "--raft-port", fmt.Sprint(p))...)
+	a := uriOf(t, first.line("URI = "))
+	first.line("ready")
+	backup, dir := t.TempDir()+"/backup", t.TempDir()
+	must(t, "backup", "save", backup, "--ns", join(a.Host, a.Port))
+	must(t, "restore", backup, "--data-dir", dir)
+	second := start(t, oneNode(dir, "--http-port", fmt.Sprint(p+1), "--expect", "2", "--join", join("localhost", p))...)
+	b := uriOf(t, second.line("URI = "))
+	second.line("ready")
+
+	awaitStatus(t, join(a.Host, a.Port)+","+join(b.Host, b.Port), exitFailed, "2 separate clusters")
+	awaitStatus(t, join(b.Host, b.Port), exitFailed, "is in another cluster than")
+	awaitPage(t, p+1, "/", "is in another cluster than")
+	awaitPage(t, p+1, "/metrics", `pyro_problems{condition="foreign_cluster",object="",subscription="",topic=""} 1`)
+}
+
+func TestStatusWhileForming(t *testing.T) {
+	t.Parallel()
+	p := freePorts(t, 0, 1, 2)
+	raft := fmt.Sprintf("localhost:%d,localhost:%d,localhost:%d", p, p+1, p+2)
+	node := func(i int) string {
+		uri := uriOf(t, start(t, oneNode(t.TempDir(), "--raft-port", fmt.Sprint(p+i), "--expect", "3", "--join", raft)...).line("URI = "))
+		return join(uri.Host, uri.Port)
+	}
+	ns, _ := node(0), node(1)
+	if r := awaitStatus(t, ns, exitUnreachable, "2 of 3 expected nodes"); strings.Contains(r.stdout+r.stderr, "recover") {
+		t.Errorf("got %+v, want no word of recover", r)
+	}
+	node(2)
+	if r := awaitStatus(t, ns, exitOK, "leads 3 nodes"); strings.Contains(r.stdout, "not checked") {
+		t.Errorf("got %+v, want the leader checked", r)
+	}
+}
