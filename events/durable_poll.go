@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	prefetchTime   = 100 * time.Millisecond // of work that a subscriber fetches at once
+	prefetchTime   = 500 * time.Millisecond // of work that a subscriber fetches at once
 	prefetchGrowth = 4                      // from one batch to the next, at most
 	// prefetchAge is the time in the buffer after which events go back to the node, if another
 	// subscriber waits for some.

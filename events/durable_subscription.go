@@ -38,7 +38,7 @@ type DurableOptions struct {
 	AckWait time.Duration
 	// Pending is how many events that are not acknowledged this subscriber has at most, with those
 	// that Next will return. Zero means 1,000, which is the most. Within that bound the subscriber
-	// prefetches about what the program handles in 0.1 s.
+	// prefetches about what the program handles in 0.5 s.
 	Pending int
 	// Tries is how often programs get an event from Next that nobody acknowledges. Then it is moved to the
 	// durable topic Dead. Zero leaves what the subscription has, which is no end at first.
