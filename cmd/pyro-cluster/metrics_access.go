@@ -88,5 +88,6 @@ func withPseudonyms(g prometheus.Gatherer) prometheus.Gatherer {
 }
 
 func isUsersName(label *dto.LabelPair) bool {
-	return slices.Contains([]string{"group", "object", "subscription", "topic"}, label.GetName()) && label.GetValue() != "other"
+	return slices.Contains([]string{"group", "object", "subscription", "topic"}, label.GetName()) &&
+		label.GetValue() != "" && label.GetValue() != "other"
 }

@@ -36,10 +36,14 @@ func (n *node) routes() []web.Route {
 			web.Route{Pattern: "/pyro/", Handler: gateway})
 	}
 	if n.cfg.pprof {
-		for name, handler := range map[string]http.HandlerFunc{
-			"": pprof.Index, "cmdline": serveCommandLine, "profile": pprof.Profile, "symbol": pprof.Symbol, "trace": pprof.Trace,
+		for pattern, handler := range map[string]http.HandlerFunc{
+			"GET /debug/pprof/":        pprof.Index,
+			"GET /debug/pprof/cmdline": serveCommandLine,
+			"GET /debug/pprof/profile": pprof.Profile,
+			"GET /debug/pprof/symbol":  pprof.Symbol,
+			"GET /debug/pprof/trace":   pprof.Trace,
 		} {
-			routes = append(routes, web.Route{Pattern: "GET /debug/pprof/" + name, Handler: n.authorizeProfile(handler)})
+			routes = append(routes, web.Route{Pattern: pattern, Handler: n.authorizeProfile(handler)})
 		}
 	}
 	return routes
