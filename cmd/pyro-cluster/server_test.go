@@ -273,7 +273,7 @@ func TestServerRemoved(t *testing.T) {
 		}
 	}
 	must(t, "cluster", "remove", id, "--ns", ns)
-	want := "pyro-cluster: server: cluster: this node was removed from the cluster: give it an empty --data-dir to join anew"
+	want := "pyro-cluster: server: cluster: this node was removed from the cluster: " + id + ": " + hintRemove
 	if r := nodes[2].wait(); r.code != exitRefused || r.lastLine() != want {
 		t.Errorf("removed node: exit %d, %q; want 5 and %q", r.code, r.lastLine(), want)
 	}
