@@ -177,11 +177,8 @@ func (n *node) bind() error {
 	opts := n.cfg.clients
 	opts.ValidateHandshake = acl.Direct(n.cfg.authn.ValidateHandshake)
 	opts.Advertise, opts.Logger, opts.Observer = advertised, n.cfg.log, n.watch.served
-	files, wanted := openfiles.Keep(), cmp.Or(opts.MaxConnections, defaultMaxConnections)
-	if opts.MaxConnections = files.Connections(wanted); opts.MaxConnections < wanted {
-		n.cfg.log.Warn("the limit of open files allows fewer clients than --max-connections: raise it (ulimit -n, LimitNOFILE)",
-			"limit", int(files), "connections", opts.MaxConnections)
-	}
+	files := openfiles.Keep()
+	opts.MaxConnections = n.maxConnections(files)
 	opts.MaxCallsPerClient = cmp.Or(opts.MaxCallsPerClient, defaultMaxCalls)
 	if !n.cfg.noRouter {
 		opts.Forward = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) { return n.router.Forward(ctx, v) }
@@ -371,6 +368,21 @@ func (n *node) sendAway(ctx context.Context) <-chan time.Time {
 // defaultMaxConnections is how many connections a node takes. Each event stream and each durable
 // subscriber has one, and all of the latter have it to the node that leads.
 const defaultMaxConnections = 30_000
+
+// maxConnections returns --max-connections, or as many as the limit of open files allows.
+func (n *node) maxConnections(files openfiles.Limit) int {
+	wanted := cmp.Or(n.cfg.clients.MaxConnections, defaultMaxConnections)
+	fitting := files.Connections(wanted)
+	if fitting < wanted {
+		level := slog.LevelInfo // many systems allow fewer than the default, and few clusters need more
+		if wanted != defaultMaxConnections || fitting < 1000 {
+			level = slog.LevelWarn
+		}
+		n.cfg.log.Log(context.Background(), level, "the limit of open files (ulimit -n, LimitNOFILE) lowers --max-connections",
+			"limit", int(files), "connections", fitting)
+	}
+	return fitting
+}
 
 // defaultMaxCalls is how many calls of a client run at once at a node: those of its subscribers
 // wait for events most of the time.
