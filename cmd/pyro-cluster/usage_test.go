@@ -43,7 +43,7 @@ func TestErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	empty := filepath.Join(dir, "empty")
-	writeFile(t, empty, "\nsecond line")
+	writeFile(t, empty, "\n \n")
 	ca := testcert.New(t, "ca")
 	cert, key := ca.Issue(t, "node", cluster.DefaultNodeURI)
 	otherPort := filepath.Join(dir, "other")
@@ -92,7 +92,7 @@ func TestErrors(t *testing.T) {
 		{"unknown flag", []string{"ns", "list", "--frob"}, 2, `ns list: unknown flag: --frob: see "pyro-cluster ns list --help"`},
 		{"unknown root flag", []string{"--frob"}, 2, `unknown flag: --frob: see "pyro-cluster --help"`},
 		{"bad output", []string{"ns", "list", "-o", "xml"}, 2, `ns list: invalid argument "xml" for "-o, --output" flag: want table, json: see "pyro-cluster ns list --help"`},
-		{"bad duration", []string{"ns", "list", "--timeout", "soon"}, 2, `ns list: invalid argument "soon" for "--timeout" flag: time: invalid duration "soon": see "pyro-cluster ns list --help"`},
+		{"bad duration", []string{"ns", "list", "--timeout", "soon"}, 2, `ns list: invalid argument "soon" for "--timeout" flag: want a duration such as 500ms, 1.5s, 5m, 12h, 1d12h or 2w: see "pyro-cluster ns list --help"`},
 		{"no time", []string{"ns", "list", "--timeout", "0s"}, 2, `ns list: --timeout is 0s: give a time above zero, such as 10s`},
 		{"missing argument", []string{"ns", "lookup"}, 2, `ns lookup: got 0 arguments, want NAME: see "pyro-cluster ns lookup --help"`},
 		{"surplus argument", []string{"version", "x"}, 2, `version: got 1 argument, want none: see "pyro-cluster version --help"`},
