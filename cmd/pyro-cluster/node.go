@@ -179,6 +179,7 @@ func (n *node) bind() error {
 	opts.Advertise, opts.Logger, opts.Observer = advertised, n.cfg.log, n.watch.served
 	files := openfiles.Keep()
 	opts.MaxConnections = n.maxConnections(files)
+	n.cfg.clients.MaxConnections = opts.MaxConnections
 	opts.MaxCallsPerClient = cmp.Or(opts.MaxCallsPerClient, defaultMaxCalls)
 	if !n.cfg.noRouter {
 		opts.Forward = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) { return n.router.Forward(ctx, v) }
@@ -300,7 +301,7 @@ func (n *node) logStart() {
 	if n.http != nil {
 		attrs = append(attrs, "http", n.http.Addr().String())
 	}
-	n.cfg.log.Info("starting", attrs...)
+	n.cfg.log.Info("starting", append(attrs, "max-connections", n.cfg.clients.MaxConnections)...)
 }
 
 // stop ends the node in the reverse of the order in which it started.
@@ -373,13 +374,9 @@ const defaultMaxConnections = 30_000
 func (n *node) maxConnections(files openfiles.Limit) int {
 	wanted := cmp.Or(n.cfg.clients.MaxConnections, defaultMaxConnections)
 	fitting := files.Connections(wanted)
-	if fitting < wanted {
-		level := slog.LevelInfo // many systems allow fewer than the default, and few clusters need more
-		if wanted != defaultMaxConnections || fitting < 1000 {
-			level = slog.LevelWarn
-		}
-		n.cfg.log.Log(context.Background(), level, "the limit of open files (ulimit -n, LimitNOFILE) lowers --max-connections",
-			"limit", int(files), "connections", fitting)
+	// Many systems allow fewer than the default, and few clusters need that many.
+	if fitting < wanted && (wanted != defaultMaxConnections || fitting < 500) {
+		n.cfg.log.Warn("the limit of open files (ulimit -n, LimitNOFILE) lowers --max-connections", "limit", int(files), "connections", fitting)
 	}
 	return fitting
 }
