@@ -47,7 +47,7 @@ var (
 	// now, the same way in both versions.
 	aliased = strings.NewReplacer(
 		"core.ObjectOptions", "Options", "ObjectOptions", "Options", "core/expose.", "",
-		"core/python.ProxyState", "python.ProxyState", "core/python.Exception", "RemoteError", "core/python.", "",
+		"core/python.ProxyState", "python.ProxyState", "core/python.ExceptionClass", "ExceptionClass", "core/python.Exception", "RemoteError", "core/python.", "",
 		"core.CallOutcome", "Outcome", "core/internal/trace.Context", "TraceContext", "events/topic.", "",
 		"core/certs.Files", "TLSFiles", "core/certs.Options", "TLSFileOptions", "core.", "",
 	)
