@@ -64,6 +64,10 @@ chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSI
 # each package.  "make lint" runs vet.
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 RACEFLAGS = -race -vet=off -count=1 -timeout 20m
+# These settings share the compiled packages of "make build".
+PLAIN = CGO_ENABLED=0 go test -trimpath -vet=off -count=1
+# Packages without goroutines, which the race detector only makes ten times slower.
+SEQUENTIAL = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
@@ -71,9 +75,9 @@ TOOLS = ./deploy/k8s/... ./internal/powercut/... ./internal/release/... ./loadte
 
 .PHONY: test
 test: venv ## unit tests, clusters in one process and stock Python programs, with the race detector, five minutes
-	@echo 'go test -short $(RACEFLAGS) ./...'
-	@$(RACE) go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vE '/internal/e2e/(chaos|agents|releases)$$')
-	CGO_ENABLED=0 go test -trimpath -vet=off -count=1 -run Alloc ./core ./failover ./metrics
+	$(RACE) go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(SEQUENTIAL))")
+	$(PLAIN) $(SEQUENTIAL)
+	$(PLAIN) -run Alloc ./core ./failover ./metrics
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
 
 .PHONY: test-long

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // readMeter counts the bytes of entries that are read from a log.
@@ -24,6 +25,7 @@ func (m readMeter) GetLog(index uint64, l *raft.Log) error {
 
 // Raft reads up to 64 entries for a request, of which only a few fit into one.
 func TestCatchUpReadsEntriesOnce(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const events, size = 14, 1 << 20
 	var read [3]atomic.Int64

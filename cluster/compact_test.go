@@ -16,10 +16,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/boltcheck"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // Few entries with much in them are a reason for a snapshot, too, and fewer if no more follow.
 func TestSnapshotByBytes(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, bytes := range []int{compact.SnapshotBytes + 1<<20, 4 << 20} {
 		taken := make(chan error, 100)
@@ -71,6 +73,7 @@ func TestSnapshotWithEvents(t *testing.T) {
 
 // A file that is mostly free is made small when the node starts, with all that is in it.
 func TestLogShrinks(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	n := newCluster(t, 1)[0]
 	register(t, n, "a")

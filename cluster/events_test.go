@@ -16,6 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 func apply(t testing.TB, n *Node, c fsm.Command) fsm.Result {
@@ -95,6 +96,7 @@ func TestEvents(t *testing.T) {
 
 // TestLargeEvents has a node catch up with more than one request may have.
 func TestLargeEvents(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	nodes := newCluster(t, 3)
 	apply(t, nodes[0], fsm.Command{Kind: fsm.KindPutTopic, Name: "news"})

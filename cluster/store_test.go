@@ -64,6 +64,7 @@ func overwrite(t testing.TB, path string, change func([]byte) []byte) {
 }
 
 func TestDamagedDirectory(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	garbage := func(b []byte) []byte {
 		for i := range b {

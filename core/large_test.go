@@ -80,6 +80,7 @@ func echo(p *Proxy, data []byte) ([]byte, error) {
 
 // Many bytes are handed over rather than copied: what a method or a caller got is its own for ever.
 func TestLargeBytesAreOwned(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	ca := testcert.New(t, "ca")
 	for _, tc := range []struct {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // nameClients lets everybody in, under the name in the handshake.
@@ -25,6 +26,7 @@ func nameClients(ctx context.Context, handshake any) (any, error) {
 // than what it may have.  Those beyond that are read when others have ended, and other clients do
 // not notice.
 func TestMemoryPerClient(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, opts := range map[string]ProxyOptions{
 		"shared connections":    {},

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // Many callers share one connection, and each gets its own answers: of methods that the reading
@@ -39,7 +40,7 @@ func TestMuxManyCallers(t *testing.T) {
 			}
 			p := NewProxy(uri, ProxyOptions{})
 			defer p.Close()
-			manyCallers(t, p)
+			manyCallers(t, p, tier.Samples(2000))
 		})
 	}
 }
@@ -64,11 +65,11 @@ func keepSlow(pace *watchdog.Pace) (stop func()) {
 	return func() { close(ended); <-done }
 }
 
-func manyCallers(t *testing.T, p *Proxy) {
+func manyCallers(t *testing.T, p *Proxy, calls int) {
 	var wg sync.WaitGroup
 	for caller := range 64 {
 		wg.Go(func() {
-			for i := range 2000 {
+			for i := range calls {
 				call := NewInvocation("add")
 				call.Args.Int(caller * 1000)
 				call.Args.Int(i * 100)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // testRun makes a run of events whose messages are their numbers.
@@ -46,7 +48,7 @@ func TestQueueOfRuns(t *testing.T) {
 	for _, policy := range []Policy{DropOldest, DropNew, Block} {
 		t.Run(string(policy), func(t *testing.T) {
 			t.Parallel()
-			for seed := range uint64(40) {
+			for seed := range uint64(tier.Samples(40)) {
 				random := rand.New(rand.NewPCG(seed, 0))
 				capacity := 1 + random.IntN(20)
 				var dropped, droppedSingly int

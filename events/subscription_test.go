@@ -216,7 +216,7 @@ func TestSubscriptionWaits(t *testing.T) {
 		s := mustSubscribe(t, f.client("a", "b"), anything)
 		checkHeard(t, messages(t, s, "1"), "1")
 		a.cut()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		if e, err := s.Next(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("got %v, %v, want to wait", e, err)

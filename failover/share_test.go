@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // around answers after d, give or take a fifth.  One call in a hundred takes fifty times as long,
@@ -68,6 +70,7 @@ func sharesOf(t *testing.T, workers []worker, callers, calls int) []float64 {
 //
 // spec: C19
 func TestShares(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	fast := around(time.Millisecond)
 	equal := func(n int) []worker {
@@ -109,6 +112,7 @@ func TestShares(t *testing.T) {
 //
 // spec: C19
 func TestSharesOfSlowMembers(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, tt := range []struct {
 		slower time.Duration
@@ -170,6 +174,7 @@ func TestConnectingIsNoLatency(t *testing.T) {
 // A member that was slow and has recovered has its share again before long, however few calls there
 // are to find out.
 func TestRecoveredMemberGetsCalls(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, pause := range []time.Duration{0, 10 * time.Millisecond, 100 * time.Millisecond} {
 		t.Run(fmt.Sprint("pause ", pause), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // stopped hangs even in connecting, as a machine does whose packets are dropped.
@@ -153,6 +154,7 @@ func TestOnewayCallsLeaveAMemberThatHangs(t *testing.T) {
 // A method that is slower than its callers are patient says nothing against a member that answers
 // others, or a PING.
 func TestSlowMethodEjectsNobody(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, patience := range []time.Duration{time.Millisecond, 100 * time.Millisecond, 800 * time.Millisecond} {
 		for _, others := range []bool{false, true} {

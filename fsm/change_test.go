@@ -278,7 +278,8 @@ func TestChangesTellTheState(t *testing.T) {
 	s.Observe(func(changes []Change) { told = append(told, changes...) })
 	var now int64
 	var kinds [ChangeDocument + 1]int
-	for step := range tier.Samples(5000) {
+	steps := max(tier.Samples(5000), 2500) // fewer miss some kinds of change
+	for step := range steps {
 		commands := randomEntry(r, &now)
 		verdictsThatFit(r, s.View(), commands)
 		before := s.View()

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // twin is the state machine once more, slow and obvious: plain maps, changed in place, everything
@@ -648,7 +650,7 @@ func (w *twin) dump() string {
 // now and then replaced by one restored from its snapshot, and compares them after every entry.
 func TestTwin(t *testing.T) {
 	t.Parallel()
-	for run := range 8 {
+	for run := range max(tier.Samples(8), 1) {
 		seed := *seed*100 + int64(run)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()

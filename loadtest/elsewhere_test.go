@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 )
@@ -66,6 +67,7 @@ esac
 // TestFaultExec: a process that is not a child of the run is paused, killed and started again by
 // commands.
 func TestFaultExec(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	port, claim, err := spawn.ClaimPort()

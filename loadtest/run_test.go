@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 )
@@ -77,6 +78,7 @@ func checkReport(t testing.TB, rep *report.Report) {
 // TestScenario is the scenario that every change has to pass: a replica and the leading node are
 // killed under load, and no call runs twice or is lost.
 func TestScenario(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	rep, n := runOf(t, config(t, func(s *Settings) {
 		if err := s.ReadScenario("scenarios/ci.yaml"); err != nil {
@@ -102,6 +104,7 @@ func TestScenario(t *testing.T) {
 
 // TestLinkFaults puts proxies in front of everything, and breaks what they carry.
 func TestLinkFaults(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	rep, _ := runOf(t, config(t, func(s *Settings) {
 		s.Spawn, s.Work, s.Callers, s.Rate, s.Duration, s.Settle = "nodes=3,replicas=2", "add=9,lookup=1", 8, "200", 6*time.Second, 200*time.Millisecond
@@ -217,6 +220,7 @@ func serveWith(t testing.TB, opts servant.Options) python.URI {
 // TestElsewhere: a target that is not ours has its ledger read over the network, its connections
 // broken, and rates in steps.
 func TestElsewhere(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	uri := serveAlone(t, filepath.Join(t.TempDir(), "ledger"))
 	rep, _ := runOf(t, config(t, func(s *Settings) {
@@ -364,7 +368,7 @@ func TestCannotStart(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			rep, err := Run(t.Context(), config(t, func(s *Settings) {
-				s.Timeout = 300 * time.Millisecond
+				s.Timeout = time.Second
 				test.change(s)
 			}), &notes{t: t})
 			if rep != nil || err == nil || !strings.Contains(err.Error(), test.want) {
@@ -408,6 +412,7 @@ func TestFaultThatCannotBeApplied(t *testing.T) {
 
 // TestTargetThatIsGone: a target that does not come back fails the run, also without an SLO.
 func TestTargetThatIsGone(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	rep, _ := runOf(t, config(t, func(s *Settings) {
 		s.Spawn, s.Callers, s.Timeout, s.Duration, s.Settle = "nodes=1,replicas=1", 2, 200*time.Millisecond, 2*time.Second, 100*time.Millisecond

@@ -195,7 +195,7 @@ func allFree(base int, offsets []int) bool {
 func eventually(t *testing.T, what, want string, get func() string) {
 	t.Helper()
 	got := get()
-	for end := time.Now().Add(deadline); got != want && time.Now().Before(end); {
+	for end := time.Now().Add(deadline); got != want && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		got = get()
 	}
 	if got != want {

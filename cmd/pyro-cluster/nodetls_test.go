@@ -22,6 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -166,6 +167,7 @@ func (w *writer) check(t *testing.T) {
 // TestSwitchOnTLS switches mutual TLS on, and off again, in a cluster of three processes that is
 // written to all the time.
 func TestSwitchOnTLS(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	ca := testcert.New(t, "ca")
 	cert, key := ca.Issue(t, "node", "127.0.0.1", "127.0.0.2", "127.0.0.3", cluster.DefaultNodeURI)

@@ -142,7 +142,7 @@ func broadcast(t *testing.T, port int) string {
 	}
 	defer c.Close()
 	buf := make([]byte, 100)
-	for end := time.Now().Add(deadline); time.Now().Before(end); {
+	for end := time.Now().Add(deadline); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if _, err := c.Write([]byte("GET_NSURI")); err != nil {
 			t.Fatal(err)
 		}
@@ -326,7 +326,7 @@ func TestNodeTLS(t *testing.T) {
 func publishedNodes(t *testing.T, ns string, want int) []naming.NodeInfo {
 	t.Helper()
 	var text string
-	for end := time.Now().Add(deadline); time.Now().Before(end); {
+	for end := time.Now().Add(deadline); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		text = must(t, "cluster", "members", "-o", "json", "--ns", ns)
 		var nodes []naming.NodeInfo
 		if err := json.Unmarshal([]byte(text), &nodes); err != nil {

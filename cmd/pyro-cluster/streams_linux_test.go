@@ -119,7 +119,7 @@ func launch(t *testing.T, cmd *exec.Cmd) <-chan error {
 func awaitReady(t *testing.T, url string, ended <-chan error) {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: deadline}
-	for end := time.Now().Add(deadline); time.Now().Before(end); {
+	for end := time.Now().Add(deadline); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		select {
 		case err := <-ended:
 			t.Fatalf("ended: %v", err)

@@ -108,9 +108,8 @@ func compile(pkg string) (string, error) {
 		return "", err
 	}
 	defer flock.Unlock(lock)
-	// The settings are those of "make build", so that both use the same compiled packages.
-	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-w -X main.version="+Version, "-o", program, "./"+pkg)
-	build.Dir, build.Env = root, append(os.Environ(), "CGO_ENABLED=0")
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags", "-w -X main.version="+Version, "-o", program, "./"+pkg)
+	build.Dir = root
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 var update = flag.Bool("update", false, "write the files that the tests compare with")
@@ -54,6 +55,7 @@ func TestGolden(t *testing.T) {
 
 // TestVet holds the committed files to go vet, which does not look into testdata by itself.
 func TestVet(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	if out, err := exec.CommandContext(t.Context(), "go", "vet", "./testdata/kinds", "./testdata/kinds/shapes").CombinedOutput(); err != nil {
 		t.Errorf("go vet: %v\n%s", err, out)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // Slow makes bytes late in each direction.
@@ -106,6 +107,7 @@ func TestSlowStream(t *testing.T) {
 
 // Delays that come and go neither lose bytes nor change their order.
 func TestSlowComesAndGoes(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, frames := range []bool{false, true} {
 		address, got := collect(t)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // timedWriter notes when what is written arrives, and may take its time.
@@ -113,6 +115,7 @@ func TestLineFull(t *testing.T) {
 
 // Many tiny parcels do not take unbounded memory either.
 func TestLineCountsParcels(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var w timedWriter

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // fakeConn is a connection to a service in the same process, with a hook for what may happen to a
@@ -122,6 +124,7 @@ func runFake(t *testing.T, p Peer, args ...string) (Result, error) {
 // TestKnownServiceTime has calls that take known times, in virtual time, and checks what is said of
 // them.
 func TestKnownServiceTime(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, row := range []struct {
 		name  string

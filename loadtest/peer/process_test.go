@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 const deadline = 60 * time.Second // for what takes no time
 
 // TestProcesses plays the driver: server and client are processes, for each work.
 func TestProcesses(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	always := []string{"work", "calls", "secs", "rate", "cli_cpu_us", "srv_cpu_us", "cli_allocs", "srv_allocs", "conns"}
 	latency := []string{"p50_us", "p99_us", "p999_us", "max_us", "srv_rss_mb"}
@@ -145,6 +147,7 @@ func TestServerGone(t *testing.T) {
 
 // TestServerDies kills the server under load.
 func TestServerDies(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, work := range []string{"W2", "W5", "W7"} {
 		t.Run(work, func(t *testing.T) {

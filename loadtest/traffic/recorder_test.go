@@ -16,6 +16,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
@@ -203,6 +204,7 @@ func orEmpty(c Counts) Counts {
 
 // Whatever is cut when, nothing is lost or counted twice.
 func TestSums(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const ms = time.Millisecond
 	tests := []struct {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // memory is a log store that lives on when a journal is opened again.
@@ -346,6 +348,7 @@ func TestInterruptedWrite(t *testing.T) {
 }
 
 func TestDamage(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	path, active, ends := written(t)
 	good, err := os.ReadFile(active)

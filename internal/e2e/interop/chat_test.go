@@ -10,12 +10,14 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // TestChat has a Go and a Python program in one channel, each at a node of its own.
 //
 // spec: E1 E2 E3 E9
 func TestChat(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	port := devPort(t)
 	dev := beside(t, "dev", "ready", exec.Command(e2e.Program(t), "dev", "--port", fmt.Sprint(port)))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // TestPythonClient calls Go objects with stock Pyro5 proxies.
@@ -93,6 +94,7 @@ func validateHandshake(_ context.Context, handshake any) (any, error) {
 // A request that is too large is an exception with the sizes for stock clients, and the next call
 // works.
 func TestPythonTooLarge(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	const program = `import importlib, sys
 pyro = importlib.import_module(sys.argv[1])

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -39,6 +40,7 @@ func routerTo(t *testing.T, d *core.Daemon, opts core.DaemonOptions) *core.Daemo
 
 // TestPythonClientRouted has a router between the programs of TestPythonClient.
 func TestPythonClientRouted(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, serializer := range serializerNames {
 		t.Run(serializer, func(t *testing.T) {
@@ -153,6 +155,7 @@ print([i for i in range(100) if p.next(i) != i], p._pyroConnection.sock.getpeern
 // TestRoutedKills has a stock client that never repeats a call, while the process that answers is
 // killed again and again.  Its calls go through a node.
 func TestRoutedKills(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	n := startNode(t)
 	members := make(map[string]*process)

@@ -209,10 +209,8 @@ func TestPythonValidators(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hash, err := auth.HashPassword("secret")
-	if err != nil {
-		t.Fatal(err)
-	}
+	// That of "password", with 1,000 iterations: the default takes seconds with the race detector.
+	const hash = "$pbkdf2-sha256$1000$OgeA0DonxLhXitG6V4oRIg$2DPcflSGtC3FSsJfN8xKxNyo3rKXFs1BwgDbUHtOGSc"
 	file := filepath.Join(t.TempDir(), "users")
 	if err := os.WriteFile(file, []byte("joe:"+hash+"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -225,7 +223,7 @@ func TestPythonValidators(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	login := map[string]any{"user": "joe", "password": "secret"}
+	login := map[string]any{"user": "joe", "password": "password"}
 	guess := map[string]any{"user": "joe", "password": "guess"}
 	const denied = "CommunicationError: connection to ('127.0.0.1', PORT) rejected: access denied"
 	for _, tt := range []struct {
@@ -240,7 +238,7 @@ func TestPythonValidators(t *testing.T) {
 		{"password", users.Check, []any{login, guess, "hello"}, []string{"joe", denied, denied}},
 		{"tokens", tokens.Check, []any{"tokens", "p1:joe:1:x:00"}, []string{"joe", "joe", denied}},
 		{"all", auth.All(near, secret, users.Check),
-			[]any{map[string]any{"user": "joe", "password": "secret", "secret": "open sesame"}, login, "open sesame"}, []string{"joe", denied, denied}},
+			[]any{map[string]any{"user": "joe", "password": "password", "secret": "open sesame"}, login, "open sesame"}, []string{"joe", denied, denied}},
 		{"any", auth.Any(far, users.Check, secret), []any{login, "open sesame", guess}, []string{"joe", "", denied}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
