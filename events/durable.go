@@ -129,6 +129,9 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 	for sure := false; ; {
 		more := d.arrivals.next(topic)
 		events, err := d.readTogether(ctx, topic, from, maxBytes)
+		if errors.Is(err, fsm.ErrEventsLost) { // no other node would answer otherwise
+			return nil, python.ValueError.New("topic %s: event %d is lost on all nodes: restore a backup, or read or purge from a later one on", quoted(topic), from)
+		}
 		if err != nil {
 			return nil, unavailable(err)
 		}

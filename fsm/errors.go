@@ -9,4 +9,6 @@ var (
 	// kind of command that is not known here.  The node must stop then: a replica that skips an
 	// entry is no replica.
 	ErrUnknownCommand = errors.New("fsm: unknown command")
+	// ErrEventsLost is the error of a store of events that the state counts, and that no node has.
+	ErrEventsLost = errors.New("events are lost on all nodes")
 )

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // ErrDisagrees means that the object has another state here than on most replicas, although it ran
@@ -344,7 +345,7 @@ func (m *member) apply(e event) error {
 	case kindClaim, kindState:
 		return errors.New("replica: other replicas have the option Primary, and this one has not")
 	default:
-		return fmt.Errorf("replica: kind %d is unknown: a later version wrote it", kind[0])
+		return fmt.Errorf("replica: a record of kind %d was %w", kind[0], versions.ErrNewer)
 	}
 	return r.end()
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // pair is an object of which one replica works.
@@ -204,6 +205,7 @@ func TestSaveEvery(t *testing.T) {
 
 // States that are larger than an event come in parts, and old ones are purged.
 func TestLargeStates(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, 0)

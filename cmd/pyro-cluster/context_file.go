@@ -136,13 +136,17 @@ func (s contextStore) update(change func(*contexts) error) error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(s.dir, ".contexts.*") // has mode 0600
+	path := s.path()
+	if target, err := filepath.EvalSymlinks(path); err == nil { // a link, as to a repository of dotfiles, stays
+		path = target
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".contexts.*") // has mode 0600
 	if err != nil {
 		return err
 	}
 	_, err = f.Write(text)
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), s.path())
+		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))

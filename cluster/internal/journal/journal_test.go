@@ -74,7 +74,7 @@ func entriesOf(t *testing.T, s raft.LogStore) []raft.Log {
 // come while entries move.
 func TestTwin(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(8) {
+	for seed := range uint64(max(tier.Samples(8), 1)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -139,7 +139,7 @@ var (
 	// ErrRemoved is the answer of a node whose state does not have a segment any more.
 	ErrRemoved = errors.New("segments: the events were removed")
 	// ErrLost means that all other nodes lack a segment, too.
-	ErrLost = errors.New("events are lost on all nodes")
+	ErrLost = fsm.ErrEventsLost
 )
 
 // Repair gets a segment from another node.  It returns nil if the segment is right, or gone.  The
