@@ -61,7 +61,8 @@ func (t *term) tend(s raft.Server, ready map[string]int) error {
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
 	st, err := t.members.links.status(ctx, peer{id, string(s.Address)})
-	if err != nil || st.applied+promoteWithin < t.raft.CommitIndex() || t.wantsEvents(ctx, s) {
+	// A node that has applied nothing may still wait for a snapshot, however short the log is.
+	if err != nil || st.applied == 0 || st.applied+promoteWithin < t.raft.CommitIndex() || t.wantsEvents(ctx, s) {
 		ready[id] = 0
 		return nil
 	}
