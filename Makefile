@@ -75,7 +75,7 @@ TOOLS = ./deploy/k8s/... ./internal/powercut/... ./internal/release/... ./loadte
 
 .PHONY: test
 test: venv ## unit tests, clusters in one process and stock Python programs, with the race detector, five minutes
-	$(RACE) go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(SEQUENTIAL))")
+	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(SEQUENTIAL))")
 	$(PLAIN) $(SEQUENTIAL)
 	$(PLAIN) -run Alloc ./core ./failover ./metrics
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'

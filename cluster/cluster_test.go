@@ -532,7 +532,7 @@ func TestTransferLeadership(t *testing.T) {
 
 func TestShutdownHandsOver(t *testing.T) {
 	t.Parallel()
-	nodes := newCluster(t, 3)
+	nodes := newQuietCluster(t, 3)
 	leader := leaderOf(t, nodes...)
 	if err := leader.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)

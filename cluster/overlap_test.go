@@ -23,7 +23,7 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			nodes, hang := newStuckCluster(t, size)
+			nodes, hang := newStuckCluster(t, size, patient)
 			leader := leaderOf(t, nodes...)
 			register(t, leader, "before")
 			entry := leader.raft.LastIndex() + 1

@@ -23,11 +23,17 @@ import (
 // calm are time-outs with which a busy machine elects nobody by itself.
 var calm = timing{election: 2 * time.Second, lease: 2 * time.Second, request: time.Second, patience: time.Second}
 
+// patient is for tests that must finish something before a request times out, or before a disk
+// counts as hung.
+func patient(_ int, o *Options) {
+	o.timing = &timing{election: calm.election, lease: calm.lease, request: limit, patience: calm.patience}
+}
+
 // newQuietCluster returns a calm cluster that has written all that it writes by itself, on every
 // node.
 func newQuietCluster(t *testing.T, n int, change ...func(int, *Options)) []*Node {
 	t.Helper()
-	nodes := newCluster(t, n, append(change, func(_ int, o *Options) { o.timing = &calm })...)
+	nodes := newCluster(t, n, append([]func(int, *Options){func(_ int, o *Options) { o.timing = &calm }}, change...)...)
 	eventually(t, "all is quiet", func() error {
 		leader := leaderOf(t, nodes...)
 		for _, n := range nodes {
@@ -52,10 +58,10 @@ type frost struct {
 	at atomic.Int32
 }
 
-func newFrozenCluster(t *testing.T, n int) ([]*Node, *frost) {
+func newFrozenCluster(t *testing.T, n int, change ...func(int, *Options)) ([]*Node, *frost) {
 	t.Helper()
 	f := &frost{frozen: make([]atomic.Bool, n)}
-	return newQuietCluster(t, n, func(i int, o *Options) {
+	return newQuietCluster(t, n, append(change, func(i int, o *Options) {
 		if i == 0 { // no node runs yet
 			f.addresses = o.Join
 		}
@@ -66,7 +72,7 @@ func newFrozenCluster(t *testing.T, n int) ([]*Node, *frost) {
 			}
 			return &frozenConn{Conn: conn, frost: f, ends: [2]int{i, slices.Index(f.addresses, address)}}, nil
 		}
-	}), f
+	})...), f
 }
 
 func (f *frost) freeze(n *Node) { f.frozen[slices.Index(f.addresses, n.Address())].Store(true) }
@@ -103,7 +109,7 @@ func TestTransferToSilentNode(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			nodes, f := newFrozenCluster(t, 3)
+			nodes, f := newFrozenCluster(t, 3, patient)
 			leader := leaderOf(t, nodes...)
 			rest := others(nodes, leader)
 			test.silence(f, rest[0])
@@ -319,12 +325,12 @@ func (d *stuckDisk) StoreLogs(logs []*raft.Log) error {
 
 // newStuckCluster returns a cluster and a function that lets the disks of nodes hang, until the
 // other function is called or the test ends.
-func newStuckCluster(t *testing.T, n int) (nodes []*Node, hang func(...*Node) (free func())) {
+func newStuckCluster(t *testing.T, n int, change ...func(int, *Options)) (nodes []*Node, hang func(...*Node) (free func())) {
 	t.Helper()
 	disks := make([]atomic.Pointer[chan struct{}], n)
-	nodes = newQuietCluster(t, n, func(i int, o *Options) {
+	nodes = newQuietCluster(t, n, append(change, func(i int, o *Options) {
 		o.disk = func(s raftStore) raftStore { return &stuckDisk{s, &disks[i]} }
-	})
+	})...)
 	return nodes, func(victims ...*Node) func() {
 		c := make(chan struct{})
 		for _, v := range victims {

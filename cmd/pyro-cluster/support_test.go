@@ -59,7 +59,7 @@ func TestSupportBundle(t *testing.T) {
 
 	for _, hide := range []bool{false, true} {
 		file := filepath.Join(dir, map[bool]string{false: "a.tar.gz", true: "b.tar.gz"}[hide])
-		args := append([]string{"support", "bundle", file, "--log", own}, ns...)
+		args := append([]string{"support", "bundle", file, "--log", own, "--timeout", deadline.String()}, ns...)
 		if hide {
 			args = append(args, "--hide-names")
 		}

@@ -108,6 +108,11 @@ func (o *owner) signal(s syscall.Signal) {
 	if err := o.cmd.Process.Signal(s); err != nil {
 		o.t.Fatal(err)
 	}
+	if s == syscall.SIGSTOP { // the threads of a process stop one by one
+		if _, err := syscall.Wait4(o.cmd.Process.Pid, nil, syscall.WUNTRACED, nil); err != nil {
+			o.t.Fatal(err)
+		}
+	}
 }
 
 func (o *owner) do(what string, call uint64) string {

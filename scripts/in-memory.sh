@@ -1,0 +1,12 @@
+#!/bin/sh
+# Runs a command with its temporary files in memory, if the machine has room for that.  Tests of
+# clusters sync their files thousands of times, and on a disk each sync waits for the compiler's files too.
+set -eu
+free=$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 { print $4 }')
+if [ "${free:-0}" -lt 3000000 ] || grep -qs '^[^ ]* /dev/shm .*noexec' /proc/mounts || ! dir=$(mktemp -d /dev/shm/t.XXXXXX); then
+	exec "$@"
+fi
+export TMPDIR="$dir"
+trap 'rm -rf "$TMPDIR"' EXIT
+trap 'exit 130' INT TERM
+"$@"
