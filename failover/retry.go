@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -271,6 +272,9 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		return true, err
 	}
 
+	if d, ok := ctx.Deadline(); ok && c.last != nil && result.outcome == core.CallNotExecuted && !time.Now().Before(d) {
+		err = fmt.Errorf("%w (before that: %v)", err, c.last) // this attempt was cut off, and may say nothing
+	}
 	c.last = err
 	c.tried = append(c.tried, r)
 	c.maybe = c.maybe || result.outcome == core.CallUnknown
