@@ -241,6 +241,7 @@ func TestElsewhere(t *testing.T) {
 
 // TestPython: stock Pyro5 replicas keep the same ledger, and a stock daemon is a baseline.
 func TestPython(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	rep, _ := runOf(t, config(t, func(s *Settings) {
 		s.Python, s.Spawn, s.Work, s.Callers, s.Rate = e2e.Python(t), "nodes=1,replicas=1,python=1", "add,echo:1KiB", 8, "200"

@@ -34,7 +34,7 @@ func TestMoreClientsThanOpenFiles(t *testing.T) {
 		if err := client.CreateTopic(ctx, "at"+strconv.Itoa(len(clients)), events.TopicOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := client.Append(ctx, "at0", events.NewEvent{Message: "connected"}); err != nil {
+		if _, err := client.Latest(ctx, "at0"); err != nil { // readers have connections of their own
 			t.Fatal(err)
 		}
 		clients = append(clients, client)
@@ -59,9 +59,9 @@ func TestMoreClientsThanOpenFiles(t *testing.T) {
 	if _, err := clients[0].Append(ctx, "at1", events.NewEvent{Message: "the first, which begins a file"}); err != nil {
 		t.Fatal(err)
 	}
-	for i := range c.Size() {
-		if err := c.AwaitReady(ctx, i); err != nil {
-			t.Error(err)
+	for i, client := range clients {
+		if _, err := client.Latest(ctx, "at1"); err != nil {
+			t.Errorf("node %d does not read the event: %v", i+1, err)
 		}
 	}
 }

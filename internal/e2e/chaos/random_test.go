@@ -73,9 +73,9 @@ var kinds = []kind{
 // they saw: "make chaos" does so for long.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
-	all := slices.Concat(kinds, delays, snapshotFaults)
-	if *randomMachines {
-		all = slices.Concat(all, partitions, powerCuts, slowDisks)
+	all := slices.Concat(kinds, delays)
+	if *randomMachines { // such runs have no race detector, which the large snapshots would overload
+		all = slices.Concat(all, snapshotFaults, partitions, powerCuts, slowDisks)
 	}
 	strikeWorlds(t, all)
 }
