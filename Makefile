@@ -181,10 +181,11 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 	go test -tags packages -count=1 -timeout 10m ./internal/e2e/packages
 
 .PHONY: lint
-lint: ## formatting, vet, staticcheck
+lint: venv ## formatting, vet, staticcheck; ruff
 	@files=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$files" ] || { echo "not formatted: $$files"; exit 1; }
 	go vet work
 	go tool staticcheck work
+	scripts/ruff.sh check --no-cache
 
 .PHONY: test-kube
 test-kube: image ## the story on the Kubernetes of KUBECONFIG, see docs/kubernetes-story.md (STORY='-out story', IMAGE_LOAD=...)
