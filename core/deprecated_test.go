@@ -38,6 +38,7 @@ func TestDeprecatedNames(t *testing.T) {
 	var served sync.WaitGroup
 	defer served.Wait()
 	defer d.Close()
+	//lint:ignore SA1019 programs of the first release use it
 	uri, err := d.Register("shelf", &shelf{}, core.ObjectOptions{Names: map[string]string{"Size": "__len__", "At": "__getitem__"}, HideFields: true})
 	if err != nil {
 		t.Fatal(err)
