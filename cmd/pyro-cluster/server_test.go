@@ -230,13 +230,16 @@ func TestServerDamaged(t *testing.T) {
 // TestServerWrongCluster lets a node with data of one cluster look for nodes of another.
 func TestServerWrongCluster(t *testing.T) {
 	t.Parallel()
-	p := freePorts(t, 0, 1)
+	p := freePorts(t, 0, 1, 2)
 	first, second := t.TempDir(), t.TempDir()
-	for _, dir := range []string{first, second} {
-		c := start(t, oneNode(dir)...)
-		c.line("ready")
-		c.stop()
-	}
+	// The second node needs a peer: one that can elect itself has a cluster, and goes on with it.
+	peers := join("localhost", p+1) + "," + join("localhost", p+2)
+	one := start(t, oneNode(second, "--expect", "2", "--join", peers, "--raft-port", fmt.Sprint(p+1))...)
+	other := start(t, oneNode(t.TempDir(), "--expect", "2", "--join", peers, "--raft-port", fmt.Sprint(p+2))...)
+	one.line("ready")
+	other.line("ready")
+	one.stop()
+	other.stop()
 	a := start(t, oneNode(first, "--raft-port", fmt.Sprint(p))...)
 	a.line("ready")
 	b := start(t, oneNode(second, "--raft-port", fmt.Sprint(p+1), "--join", join("localhost", p))...)
