@@ -533,12 +533,18 @@ func TestContextEndsCall(t *testing.T) {
 			t.Errorf("%s: %d idle connections of %d kept, want none", name, len(p.idle), len(p.open))
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	check("deadline", p.Call(ctx, "block", nil, "x"), context.DeadlineExceeded)
+	for patience := 20 * time.Millisecond; ; patience *= 2 { // on a busy machine it may be over before the call is sent
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		err := p.Call(ctx, "block", nil, "x")
+		cancel()
+		if OutcomeOf(err) != CallNotExecuted || patience > time.Minute {
+			check("deadline", err, context.DeadlineExceeded)
+			break
+		}
+	}
 
 	ctx, cancelCause := context.WithCancelCause(t.Context())
-	<-a.entered
+	within(t, a.entered)
 	done := start(func() error { return p.Call(ctx, "block", nil, "x") })
 	within(t, a.entered)
 	cause := errors.New("user pressed a key")
@@ -548,7 +554,7 @@ func TestContextEndsCall(t *testing.T) {
 	check("cancelled", err, cause)
 
 	// A deadline of one call is no deadline of the next on that connection.
-	ctx, cancel = context.WithTimeout(t.Context(), time.Hour)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	if err := p.Ping(ctx); err != nil {
 		t.Fatal(err)

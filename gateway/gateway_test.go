@@ -78,11 +78,15 @@ func TestCalls(t *testing.T) {
 // TestNoAnswer: the client is told whether the method may have run.
 func TestNoAnswer(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{ReachTimeout: time.Millisecond})
+	w := newWorld(t, Options{})
 	status, body := w.get(t, "http.shop/wait", "X-Pyro-Timeout", "0.05")
+	if strings.Contains(body, `"not executed"`) { // on a busy machine the time was over before the call was sent
+		status, body = w.get(t, "http.shop/wait", "X-Pyro-Timeout", "3")
+	}
 	if want := `"attributes": {"outcome": "unknown"}}`; status != http.StatusGatewayTimeout || !strings.HasSuffix(body, want) {
 		t.Errorf("a method that takes too long: got %d %s, want 504 and %s", status, body, want)
 	}
+	w = newWorld(t, Options{ReachTimeout: 200 * time.Millisecond})
 	uri := w.daemon.URI("shop")
 	uri.Port = 1 // where nobody listens
 	w.set("http.dead", uri)
