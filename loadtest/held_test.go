@@ -1,0 +1,22 @@
+package loadtest
+
+import (
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+)
+
+// held is [report.Report].OK, apart from whether the machine was fast enough for the asked rate.
+func held(rep *report.Report) bool {
+	for _, problem := range rep.Problems {
+		if !strings.HasPrefix(problem, "the asked rate was not kept") {
+			return false
+		}
+	}
+	for _, slo := range rep.SLO {
+		if !slo.OK {
+			return false
+		}
+	}
+	return true
+}
