@@ -85,7 +85,7 @@ func TestScenario(t *testing.T) {
 			t.Fatal(err)
 		}
 	}))
-	if !held(rep) {
+	if !okAtAnyRate(rep) {
 		t.Errorf("SLO %+v, problems %q", rep.SLO, rep.Problems)
 	}
 	if l := rep.Ledger; l == nil || !l.Complete || l.Ran < rep.Total.Good || l.Calls < l.Ran {
@@ -248,7 +248,7 @@ func TestPython(t *testing.T) {
 		s.Duration, s.Fault, s.SLO = 4*time.Second, []string{"kill:python1@1s+1s"}, "twice=0,lost=0,phantom=0"
 		s.Settle, s.Baseline = 500*time.Millisecond, []string{"pyro5"}
 	}))
-	if !held(rep) || len(rep.Baselines) != 1 || !strings.Contains(rep.Environment.Python, "Pyro5") {
+	if !okAtAnyRate(rep) || len(rep.Baselines) != 1 || !strings.Contains(rep.Environment.Python, "Pyro5") {
 		t.Errorf("SLO %+v, problems %q, baselines %+v, Python %q", rep.SLO, rep.Problems, rep.Baselines, rep.Environment.Python)
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
-// held is [report.Report].OK, apart from whether the machine was fast enough for the asked rate.
-func held(rep *report.Report) bool {
+// okAtAnyRate is [report.Report].OK, apart from whether the machine was fast enough for the asked rate.
+func okAtAnyRate(rep *report.Report) bool {
 	for _, problem := range rep.Problems {
 		if !strings.HasPrefix(problem, "the asked rate was not kept") {
 			return false
