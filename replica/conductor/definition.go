@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,7 +25,25 @@ type Definition struct {
 	// Read are methods that change nothing, besides those of which the members say so themselves.
 	// One member runs them.
 	Read []string `json:"read" pyro:"read"`
+	// Mode is how the members are kept alike.  Empty is [ModeActive] for a new object, and leaves
+	// the mode of an existing one as it is.
+	Mode Mode `json:"mode,omitempty" pyro:"mode"`
+	// Group names the object group whose servers are the members, in place of Members.
+	Group string `json:"group,omitempty" pyro:"group"`
 }
+
+// Mode is a way to replicate an object.
+type Mode string
+
+const (
+	// ModeActive runs each call on every member.  The class must be deterministic.
+	ModeActive Mode = "active"
+	// ModePrimary runs each call on one member, and commits the state that results.
+	ModePrimary Mode = "primary"
+)
+
+// mode returns the mode of a stored definition.
+func (d *Definition) mode() Mode { return cmp.Or(d.Mode, ModeActive) }
 
 // definitionVersion is the format of a stored definition.
 const definitionVersion = 1

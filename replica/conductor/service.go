@@ -70,9 +70,9 @@ type Service struct {
 	patience context.Context // with nodes of which none leads; it ends when this node stops, and perhaps all
 	giveUp   context.CancelFunc
 
-	mu         sync.Mutex            // guards what follows
-	conductors map[string]*conductor // by object; empty unless this node leads
-	appenders  map[string]*appender  // by object
+	mu         sync.Mutex             // guards what follows
+	conductors map[string]*supervisor // by object; empty unless this node leads
+	appenders  map[string]*appender   // by object
 }
 
 // New returns a service that refuses calls until [Service.Run] is called.
@@ -84,7 +84,7 @@ func New(opts Options) *Service {
 	return &Service{
 		patience: patience, giveUp: giveUp,
 		opts: opts, log: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)), started: make(chan struct{}),
-		conductors: make(map[string]*conductor), appenders: make(map[string]*appender),
+		conductors: make(map[string]*supervisor), appenders: make(map[string]*appender),
 	}
 }
 
@@ -108,26 +108,45 @@ func (s *Service) Run(ctx context.Context, c Cluster) error {
 	return context.Cause(ctx)
 }
 
-// lead runs a conductor for each object until ctx ends.
+// lead runs an engine for each object until ctx ends.
 func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Time, error)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	running := make(map[string]*conductor)
+	running := make(map[string]*supervisor)
 	for view := s.cluster.LocalView(); ; {
 		defined := make(map[string]bool)
 		for t := range view.Topics(topicOf("")) {
 			object := objectOf(&t)
 			defined[object] = true
 			if c := running[object]; c != nil && c.created == t.Created && c.settings == t.Settings {
+				select {
+				case c.logChanged <- struct{}{}:
+				default:
+				}
 				continue
 			} else if c != nil {
 				c.stop()
 				<-c.ended // two of them would call the same members
 			}
-			c := newConductor(ctx, s, &t, until)
+			c := &supervisor{created: t.Created, settings: t.Settings, ended: make(chan struct{}), logChanged: make(chan struct{}, 1)}
+			c.ctx, c.stop = context.WithCancel(ctx)
+			a := &assignment{Service: s, ctx: c.ctx, object: object, created: t.Created, term: view.Revision(), until: until, logChanged: c.logChanged}
+			a.definition, _ = definitionIn(&t)
+			for _, text := range a.definition.Members {
+				uri, _ := python.ParseURI(text)
+				a.endpoints = append(a.endpoints, endpoint{uri: uri})
+			}
+			if a.definition.mode() == ModePrimary {
+				c.engine = newPrimary(a)
+			} else {
+				c.engine = newActive(a)
+			}
 			running[object] = c
 			s.register(object, c)
-			wg.Go(c.run)
+			wg.Go(func() {
+				defer close(c.ended)
+				c.run()
+			})
 		}
 		for object, c := range running {
 			if !defined[object] {
@@ -149,7 +168,18 @@ func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Ti
 	}
 }
 
-func (s *Service) register(object string, c *conductor) {
+// supervisor has the engine of one object.
+type supervisor struct {
+	engine
+	ctx        context.Context
+	stop       context.CancelFunc
+	created    uint64
+	settings   string
+	ended      chan struct{}
+	logChanged chan struct{}
+}
+
+func (s *Service) register(object string, c *supervisor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c == nil {

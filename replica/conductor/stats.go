@@ -24,7 +24,7 @@ func (s *Service) Stats() Stats {
 		Different: s.counted.different.Load(), Repaired: s.counted.repaired.Load(),
 	}
 	s.mu.Lock()
-	conductors := make([]*conductor, 0, len(s.conductors))
+	conductors := make([]*supervisor, 0, len(s.conductors))
 	for _, c := range s.conductors {
 		conductors = append(conductors, c)
 	}

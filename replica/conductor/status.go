@@ -25,6 +25,23 @@ type Status struct {
 	Repaired  int      `json:"repaired"`
 	Different []string `json:"different"`
 	Trouble   string   `json:"trouble"` // why the state cannot be saved, or the log not be read; or empty
+	// Blocked is the call that has kept the others waiting for longer than [BlockedAfter], or nil.
+	Blocked *BlockedCall `json:"blocked,omitempty"`
+
+	Mode  Mode   `json:"mode"`            // empty if the leader is of a version that has only active mode
+	Group string `json:"group,omitempty"` // see [Definition]
+	// Suspended says that the object comes from a backup.  The nodes leave its members alone, and
+	// refuse its calls, until it is resumed.
+	Suspended bool `json:"suspended,omitempty"`
+}
+
+// BlockedAfter is how long a call may run before [Status] reports it.
+const BlockedAfter = 10 * time.Second
+
+// BlockedCall is a call that does not return.
+type BlockedCall struct {
+	Method string    `json:"method"`
+	Since  time.Time `json:"since"`
 }
 
 // MemberStatus is how a member of a replicated object is.
@@ -34,6 +51,7 @@ type MemberStatus struct {
 	Behind  int       `json:"behind"` // calls that it has not run yet
 	Since   time.Time `json:"since"`  // it is in step, or not
 	Trouble string    `json:"trouble"`
+	Primary bool      `json:"primary,omitempty"` // it runs the calls, in primary mode
 }
 
 func (c *conductor) status() *Status {
