@@ -1,0 +1,130 @@
+import os
+import random
+import ssl
+import subprocess
+
+import pytest
+
+from pyro_cluster import _config
+
+
+@pytest.fixture(autouse=True)
+def clean_environment(monkeypatch, tmp_path):
+    for name in list(os.environ):
+        if name.startswith(("PCLUSTER_", "PYRO_")) and name != "PCLUSTER_PROGRAM":
+            monkeypatch.delenv(name)
+    for name in ("HOME", "XDG_CONFIG_HOME", "APPDATA"):
+        monkeypatch.setenv(name, str(tmp_path))
+    monkeypatch.chdir(tmp_path)
+
+
+def run(*args):
+    subprocess.run([_config.find_program(), *args], check=True, capture_output=True)
+
+
+@pytest.mark.parametrize(
+    ("address", "nodes"),
+    [
+        (None, [("localhost", 9090)]),
+        ("n1, n2:7000,n1:9090", [("n1", 9090), ("n2", 7000)]),
+        (["[::1]:7000", "::1"], [("::1", 7000), ("::1", 9090)]),
+        ("PYRO:Pyro.NameServer@n1:7000", [("n1", 7000)]),
+    ],
+)
+def test_addresses(address, nodes):
+    assert list(_config.load(address).nodes) == nodes
+
+
+@pytest.mark.parametrize("address", ["", [], "n1,", "n1 n2", "n1;n2", "http://n1:9090", "n1:0", "n1:65536", "[::1"])
+def test_bad_addresses(address):
+    with pytest.raises(ValueError, match="not the address of a node"):
+        _config.load(address)
+
+
+def test_any_text_is_an_address_or_a_value_error():
+    rng = random.Random(1)
+    accepted = 0
+    for _ in range(2000):
+        try:
+            host, port = _config.parse_address("".join(rng.choices("a1:[]. /", k=rng.randrange(8))))
+        except ValueError:
+            continue
+        accepted += 1
+        assert _config.parse_address(f"[{host}]:{port}") == (host, port)
+    assert accepted > 100
+
+
+def test_precedence(monkeypatch, tmp_path):
+    (tmp_path / "secret").write_text("of-prod\n")
+    run("context", "add", "prod", "--ns", "p1,p2", "--secret-file", "secret", "--use")
+    run("context", "add", "dev", "--ns", "d1")
+
+    def seen(*args, **kwargs):
+        config = _config.load(*args, **kwargs)
+        return config.nodes[0][0], config.secret()
+
+    assert seen() == ("p1", "of-prod")
+    assert seen("other") == ("other", None), "the secret of a context is for its own nodes"
+    assert seen(secret="given") == ("p1", "given")
+    monkeypatch.setenv("PYRO_NS_HOST", "stock")
+    assert seen() == ("stock", None)
+    monkeypatch.setenv("PCLUSTER_CONTEXT", "dev")
+    assert seen() == ("d1", None)
+    monkeypatch.setenv("PCLUSTER_NS", "v1")
+    monkeypatch.setenv("PCLUSTER_SECRET_FILE", "secret")
+    assert seen() == ("v1", "of-prod")
+    assert seen(context="dev") == ("d1", None), "variables for another cluster stay out of a named context"
+    with pytest.raises(ValueError, match="prud"):
+        seen(context="prud")
+    with pytest.raises(ValueError, match="exclude each other"):
+        seen("n1", context="dev")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_secret_file_is_decoded_and_followed(monkeypatch, tmp_path, encoding):
+    file = tmp_path / "secret"
+    file.write_bytes("# old\r\n\r\n  joe:sécret#1 \r\nsecond\r\n".encode(encoding))
+    monkeypatch.setenv("PCLUSTER_SECRET_FILE", "secret")
+    config = _config.load()
+    monkeypatch.chdir("/")
+    assert config.secret() == "joe:sécret#1"
+    assert "sécret" not in repr(config)
+    file.unlink()
+    assert config.secret() == "joe:sécret#1"
+    file.write_text("rotated")
+    assert config.secret() == "rotated"
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [(b"# only\n", "has no secret"), (b"s\xe9cret", "line 1 is not UTF-8"), ("ab".encode("utf-16-le"), "not UTF-8")],
+)
+def test_bad_secret_file(monkeypatch, tmp_path, content, message):
+    (tmp_path / "secret").write_bytes(content)
+    monkeypatch.setenv("PCLUSTER_SECRET_FILE", "secret")
+    with pytest.raises(ValueError, match=message):
+        _config.load()
+
+
+def test_tls_files(monkeypatch, tmp_path):
+    run("tls", "init", "pki")
+    run("tls", "issue", "pki", "joe", "ann")
+    for name, value, message in [
+        ("CERT", "pki/joe.pem", "belong together"),
+        ("KEY", "pki/ann.key", "needs PCLUSTER_TLS_CA"),
+        ("CA", "pki/joe.key", "does not hold CA certificates"),
+        ("CA", "pki/ca.pem", "not a certificate and its key"),
+    ]:
+        monkeypatch.setenv("PCLUSTER_TLS_" + name, value)
+        with pytest.raises(ValueError, match=message):
+            _config.load()
+    monkeypatch.setenv("PCLUSTER_TLS_KEY", "pki/joe.key")
+    config = _config.load()
+    first = config.client_tls()
+    assert first.check_hostname
+    assert config.server_tls().verify_mode == ssl.CERT_REQUIRED
+
+    os.replace("pki/ann.pem", "pki/joe.pem")
+    assert config.client_tls() is first, "the key is still the old one"
+    os.replace("pki/ann.key", "pki/joe.key")
+    assert config.client_tls() is not first
