@@ -72,7 +72,7 @@ type conductor struct {
 
 	members []*member
 	saver   saver
-	fence   fence
+	fence   *fence
 
 	mu      sync.Mutex // guards what follows
 	err     error      // why the log cannot be followed
@@ -99,7 +99,7 @@ func newConductor(ctx context.Context, s *Service, t *fsm.Topic, until func(cont
 	}
 	c.ctx, c.stop = context.WithCancel(ctx)
 	c.saver.conductor = c
-	c.fence.conductor = c
+	c.fence = newFence(s, c.object, until)
 	c.definition, c.err = definitionIn(t)
 	for _, text := range c.definition.Members {
 		uri, err := python.ParseURI(text)

@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -8,41 +9,76 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// maxFlying is how many requests a member may have that it has not answered.
-const maxFlying = 128
+const (
+	// maxFlying is how many unanswered requests a member may have.
+	maxFlying   = 128
+	dialTimeout = 2 * time.Second
+	// lastWords is how long answers may still arrive after a write has failed.
+	lastWords = 250 * time.Millisecond
+)
 
-// job is a request on its way to a member.
+// job is a request on its way to a member.  Exactly one of done and lost is called.  The callbacks
+// mostly run in the line's receiving goroutine, in the order of the jobs, and must not block.
 type job struct {
 	request *pipeline.Request
-	suspect *call // that is to blame if the member is lost; nil if that cannot be known
-	sent    time.Time
 	done    func(reply *pipeline.Reply, took time.Duration)
-	lost    func() // is called in place of done; may be nil
+	lost    func() // may be nil
+	// blame is called before lost if the connection broke while this was the oldest unanswered
+	// request, unless this node closed it or the previous answer announced the end.  It may be nil.
+	blame func()
+	sent  time.Time // set by the line
 }
 
-// line is a connection to a member.  One goroutine sends and closes.
+// line is a pipelined connection to a member.  One goroutine sends and closes; running and hangUp
+// are safe for any goroutine.
 type line struct {
-	member   *member
+	ctx      context.Context // its end closes the connection
+	uri      python.URI
+	fence    *fence
 	conn     *pipeline.Conn
-	flying   chan job
+	flying   chan job // of size maxFlying: the unanswered requests
 	closing  atomic.Bool
 	release  func() bool
 	receiver sync.WaitGroup
 	ended    chan struct{} // closed when the connection has failed
-	err      error         // why; set before ended is closed
+	err      error         // the cause; set before ended is closed
+
+	mu      sync.Mutex // guards what follows
+	pending []*pipeline.Request
+	since   time.Time // when the member could begin with pending[0]
 }
 
-func newLine(m *member, conn *pipeline.Conn) *line {
-	l := &line{member: m, conn: conn, flying: make(chan job, maxFlying), ended: make(chan struct{})}
+// memberOptions returns the options for a connection to a member.  A member with a token checks it,
+// and refuses connections of a lower term than it has seen.
+func (s *Service) memberOptions(token string, term uint64) core.ProxyOptions {
+	opts := s.opts.Proxy
+	if token != "" {
+		opts.Handshake = map[string]any{"token": token, "term": int64(term)}
+	}
+	return opts
+}
+
+// dial connects to a member, whose token may be empty.  The line lives until it is closed or ctx
+// ends; the caller closes it in either case.
+func (f *fence) dial(ctx context.Context, uri python.URI, token string, term uint64) (*line, error) {
+	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := pipeline.Dial(dialing, uri, f.service.memberOptions(token, term))
+	if err != nil {
+		return nil, err
+	}
+	l := &line{ctx: ctx, uri: uri, fence: f, conn: conn, flying: make(chan job, maxFlying), ended: make(chan struct{})}
 	l.receiver.Go(l.receive)
-	l.release = context.AfterFunc(m.ctx, l.hangUp) // what is sent to a member that hangs would wait for long
-	return l
+	l.release = context.AfterFunc(ctx, l.hangUp) // a write to a hung member would block for long
+	return l, nil
 }
 
+// hangUp breaks the connection without blaming a request.
 func (l *line) hangUp() {
 	l.closing.Store(true)
 	l.conn.Close()
@@ -59,7 +95,19 @@ func (l *line) close() {
 // room returns how many requests can be sent without a wait for answers.
 func (l *line) room() int { return cap(l.flying) - len(l.flying) }
 
-// send sends requests while no other node can lead.
+// running returns the oldest unanswered request and for how long the member has had to run it, or
+// nil if the member is idle.
+func (l *line) running() (*pipeline.Request, time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.pending) == 0 {
+		return nil, 0
+	}
+	return l.pending[0], time.Since(l.since)
+}
+
+// send sends requests under the leader's lease, in one write if there is room.  After an error the
+// line is of no more use.
 func (l *line) send(work []job) error {
 	for len(work) > 0 {
 		n := min(max(l.room(), 1), len(work))
@@ -77,12 +125,27 @@ func (l *line) send(work []job) error {
 				return l.err
 			}
 		}
-		if err := l.member.fence.guard(l.member, func() error { return l.conn.Send(requests...) }); err != nil {
+		if err := l.fence.guard(l.ctx, l.uri, func() error { return l.write(requests) }); err != nil {
+			// A server that answers and then closes makes the write fail.  Its answer still counts.
+			select {
+			case <-l.ended:
+			case <-time.After(lastWords):
+			}
 			loseAll(rest)
 			return err
 		}
 	}
 	return nil
+}
+
+func (l *line) write(requests []*pipeline.Request) error {
+	l.mu.Lock()
+	if len(l.pending) == 0 {
+		l.since = time.Now()
+	}
+	l.pending = append(l.pending, requests...)
+	l.mu.Unlock()
+	return l.conn.Send(requests...)
 }
 
 func loseAll(work []job) {
@@ -111,16 +174,28 @@ func (l *line) finish(work []job) error {
 	select {
 	case <-answered:
 		return nil
-	case <-l.ended:
-		return l.err
-	case <-l.member.ctx.Done():
-		return context.Cause(l.member.ctx)
+	case <-l.ended: // also when l.ctx ends
 	}
+	select {
+	case <-answered: // just before the end
+		return nil
+	default:
+		return cmp.Or(context.Cause(l.ctx), l.err)
+	}
+}
+
+// call sends one request and returns its answer, which may be an exception.
+func (l *line) call(r *pipeline.Request) (*pipeline.Reply, error) {
+	answer := make(chan *pipeline.Reply, 1)
+	if err := l.finish([]job{{request: r, done: func(reply *pipeline.Reply, _ time.Duration) { answer <- reply }}}); err != nil {
+		return nil, err
+	}
+	return <-answer, nil
 }
 
 // receive reads the answers, and notices the end of the connection.
 func (l *line) receive() {
-	var last time.Time // when the answer before came, and so the next request began at the earliest
+	var previous *pipeline.Reply
 	for {
 		err := l.conn.Wait()
 		var j job
@@ -135,75 +210,50 @@ func (l *line) receive() {
 		}
 		if err != nil {
 			l.err = err
-			close(l.ended)
-			if j.suspect != nil && !l.closing.Load() {
-				l.member.blame(j.suspect)
+			if j.blame != nil && !l.closing.Load() && (previous == nil || !endsConnection(previous)) {
+				j.blame()
 			}
 			loseAll([]job{j})
+			close(l.ended)
 			break
 		}
-		now := time.Now()
-		begun := j.sent
-		if last.After(begun) {
-			begun = last
+		if previous = nil; len(reply.Message) <= maxErrorBytes {
+			previous = reply
 		}
-		last = now
-		j.done(reply, now.Sub(begun))
+		j.done(reply, l.answered())
 	}
 	for j := range l.flying {
 		loseAll([]job{j})
 	}
 }
 
+// answered notes that the oldest request has its answer, and returns how long it took.
+func (l *line) answered() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	took := now.Sub(l.since)
+	if len(l.pending) > 0 { // else the member has answered what was not written yet
+		l.pending[0] = nil
+		l.pending = l.pending[1:]
+	}
+	l.since = now
+	return took
+}
+
 var errUnasked = errors.New("conductor: a member has sent something that nobody asked for")
 
-// fence keeps a node from calling members when another one may lead.
-type fence struct {
-	*conductor
-	known atomic.Pointer[time.Time] // before which no other node can lead; nil at first
-}
+// maxErrorBytes bounds the answers that [endsConnection] looks into.
+const maxErrorBytes = 64 << 10
 
-// holds reports whether no other node can lead now, as far as that is known.
-func (f *fence) holds() bool {
-	t := f.known.Load()
-	return t != nil && time.Now().Before(*t)
-}
-
-// pass returns nil when no other node leads, nor has led since the conductor began.
-func (f *fence) pass(ctx context.Context) error {
-	for !f.holds() {
-		if t, err := f.until(ctx); err == nil {
-			f.known.Store(&t)
-			if f.holds() {
-				return nil
-			}
-		}
-		if !patience.Pause(ctx, askPause) {
-			return context.Cause(ctx)
-		}
+// endsConnection reports whether a stock server closes the connection after this answer, without
+// running the requests behind it.  It does so after a SerializeError, as for an argument of a class
+// that it does not know, and after a SecurityError (Pyro5.server.Daemon.handleRequest).
+func endsConnection(r *pipeline.Reply) bool {
+	if len(r.Message) > maxErrorBytes || !bytes.Contains(r.Message, []byte("Pyro5.errors.Se")) {
+		return false
 	}
-	return nil
-}
-
-// guard sends something to a member as soon as no other node leads.  If the node stood still
-// meanwhile, and another one leads now, that learns of it.
-func (f *fence) guard(m *member, send func() error) error {
-	if err := f.pass(f.ctx); err != nil {
-		return err
-	}
-	err := send()
-	if !f.holds() && f.pass(f.ctx) != nil {
-		f.late.Go(func() { f.warn(m) })
-	}
-	return err
-}
-
-// warn has the node that leads now set the state of a member again.
-func (f *fence) warn(m *member) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(f.ctx), leaderPatience)
-	defer cancel()
-	f.logger(m).Warn("conductor: this node stood still while it sent calls: the member's state is set again")
-	if _, err := f.append(ctx, f.object, append([]byte{byte(recordReset)}, m.uri.String()...)); err != nil {
-		f.logger(m).Error("conductor: the member may have run a call too late", "error", err)
-	}
+	_, err := r.Value()
+	e, ok := err.(*python.Exception)
+	return ok && (errors.Is(e, python.SerializeError) || errors.Is(e, python.SecurityError))
 }

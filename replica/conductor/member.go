@@ -15,9 +15,8 @@ import (
 )
 
 const (
-	dialTimeout = 2 * time.Second
-	retryPause  = 50 * time.Millisecond // after a member was lost; doubles up to maxRetry
-	maxRetry    = 2 * time.Second
+	retryPause = 50 * time.Millisecond // after a member was lost; doubles up to maxRetry
+	maxRetry   = 2 * time.Second
 
 	// settleTime is how long a call that an earlier connection has left behind has to end, before
 	// the state of its member is set.  See [member.catchUp].
@@ -144,15 +143,13 @@ func (m *member) serve() error {
 }
 
 func (m *member) connect(ctx context.Context) (*line, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	conn, err := pipeline.Dial(ctx, m.uri, m.opts.Proxy)
+	l, err := m.fence.dial(ctx, m.uri, "", 0)
 	if err != nil {
 		return nil, err
 	}
-	meta := conn.Metadata()
+	meta := l.conn.Metadata()
 	m.offered.Store(&meta)
-	return newLine(m, conn), nil
+	return l, nil
 }
 
 // awaitState waits until the log has a checkpoint, and all that earlier leaders have put into it
@@ -239,14 +236,14 @@ func (m *member) repeat(l *line) (answers []repeated, slowest time.Duration, err
 	}
 	var work []job
 	answers = make([]repeated, len(calls))
-	suspect := func(c *call) *call {
+	suspect := func(c *call) func() {
 		if m.careful {
-			return c
+			return func() { m.blame(c) }
 		}
 		return nil
 	}
 	for i, c := range calls {
-		work = append(work, job{request: c.request, suspect: suspect(c), done: func(r *pipeline.Reply, took time.Duration) {
+		work = append(work, job{request: c.request, blame: suspect(c), done: func(r *pipeline.Reply, took time.Duration) {
 			answers[i], slowest = repeated{c, r}, max(slowest, took)
 		}})
 	}
