@@ -136,7 +136,7 @@ func (c *Conn) Send(requests ...*Request) error {
 	out := c.wire.Out[:0]
 	for _, r := range requests {
 		var err error
-		if out, err = r.relay.Append(out, cmp.Or(r.object, c.object)); err != nil {
+		if out, err = c.appendRequest(out, r); err != nil {
 			return fmt.Errorf("pipeline: send %s: %w", r.Method(), err)
 		}
 		// A server that waits for several sockets at once does not see that a record of TLS had
@@ -156,6 +156,28 @@ func (c *Conn) Send(requests ...*Request) error {
 		return fmt.Errorf("pipeline: send: %w", err)
 	}
 	return nil
+}
+
+// appendRequest appends a request to out, which is still to be written.  A large argument is not
+// copied: it is written at once, after all that comes before it.
+func (c *Conn) appendRequest(out []byte, r *Request) ([]byte, error) {
+	object := cmp.Or(r.object, c.object)
+	if r.argument == nil {
+		return r.relay.Append(out, object)
+	}
+	out, err := r.appendHead(out, object)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.argument) < wire.FlushBytes {
+		return append(append(out, r.argument...), afterArgument...), nil
+	}
+	for _, part := range [][]byte{out, r.argument} {
+		if _, err := c.wire.Write(part); err != nil {
+			return nil, err
+		}
+	}
+	return append(out[:0], afterArgument...), nil
 }
 
 // Wait waits until the server has sent something, or the connection has ended.

@@ -16,12 +16,19 @@ import (
 type Request struct {
 	relay  *relay.Request
 	object string // that is called in place of the connection's; mostly empty
+	// argument is the only argument as marshal has encoded it, for a request of [Reply.PassTo]; else
+	// nil.  The payload of relay then has None in its place.
+	argument []byte
 }
 
 // NewRequest returns a call of a method.  It is encoded by marshal, which tells the most of
 // Python's types apart and which every server has.
 func NewRequest(method string, args ...any) (*Request, error) {
-	s := python.Marshal{}
+	return NewRequestIn(python.Marshal{}, method, args...)
+}
+
+// NewRequestIn returns a call of a method that s encodes.  The server answers in the same format.
+func NewRequestIn(s python.Serializer, method string, args ...any) (*Request, error) {
 	payload, err := s.AppendRequest(nil, python.Request{Method: method, Args: args, Kwargs: map[string]any{}})
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: arguments of %s: %w", method, err)
@@ -83,7 +90,44 @@ func (r *Request) Methods() []string { return r.relay.Methods() }
 
 // Bytes returns the size of the request, about.
 func (r *Request) Bytes() int {
-	return wire.HeaderBytes + len(r.relay.Annotations) + len(r.relay.Payload)
+	return wire.HeaderBytes + len(r.relay.Annotations) + len(r.relay.Payload) + len(r.argument)
+}
+
+// Annotation returns the data of the request's annotation with that id.
+func (r *Request) Annotation(id string) (data []byte, ok bool) { return r.relay.Annotation(id) }
+
+// Annotate returns a copy of message that also has this annotation.  It overrides one with the same
+// id.
+func Annotate(message []byte, id string, data []byte) ([]byte, error) {
+	m, _, err := wire.ParseMessage(message, len(message))
+	if err == nil {
+		err = wire.CheckAnnotation(id, data)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("pipeline: annotate: %w", err)
+	}
+	out := make([]byte, wire.HeaderBytes, len(message)+wire.AnnotationHeaderBytes+len(data))
+	out = wire.AppendAnnotation(append(out, m.Annotations...), id, data)
+	m.AnnotationsLen = uint32(len(out) - wire.HeaderBytes)
+	out = append(out, m.Payload...)
+	return out, wire.FinishMessage(out, &m.Header)
+}
+
+// afterArgument ends a request in marshal: it is the empty dict of keyword arguments.
+const afterArgument = "{0"
+
+// appendHead appends all that comes before r.argument in the message for an object.  Nothing in it
+// can be the target of a marshal reference, so those inside of the argument keep their numbers.
+func (r *Request) appendHead(dst []byte, object string) ([]byte, error) {
+	start := len(dst)
+	dst, _ = wire.BeginMessage(dst, nil) // it fails only for annotations
+	dst, err := python.Marshal{}.AppendRequest(dst, python.Request{Object: object, Method: r.Method(), Args: []any{nil}, Kwargs: map[string]any{}})
+	if err != nil {
+		return nil, err
+	}
+	dst = dst[:len(dst)-len("N"+afterArgument)]
+	header := r.relay.Header
+	return dst, wire.FinishMessageParts(dst[start:], len(r.argument)+len(afterArgument), &header)
 }
 
 // Reply is the answer of a server.
@@ -157,6 +201,38 @@ func (r *Reply) Value() (any, error) {
 		return nil, e
 	}
 	return nil, fmt.Errorf("pipeline: reply: exception is %s", python.TypeName(v))
+}
+
+// Err returns the error of [Reply.Value] if the method has raised an exception, and else nil.  It
+// does not decode a result.
+func (r *Reply) Err() error {
+	if r.flags&wire.FlagException == 0 {
+		return nil
+	}
+	_, err := r.Value()
+	return err
+}
+
+// Payload returns the encoded result or exception, which is a part of Message, and the id of its
+// serializer.
+func (r *Reply) Payload() (data []byte, serializer uint8) { return r.payload, r.serializer }
+
+// PassTo returns a call of a method whose only argument is the result in r, the answer to a request
+// of [NewRequest].  The result is neither decoded nor copied, so the server reads exactly what a
+// server has written, and a large result takes no more memory.
+func (r *Reply) PassTo(method string) (*Request, error) {
+	if err := r.Err(); err != nil {
+		return nil, err
+	}
+	if r.serializer != (python.Marshal{}).ID() || len(r.payload) == 0 {
+		return nil, fmt.Errorf("pipeline: argument of %s: %d bytes of serializer %d, want marshal", method, len(r.payload), r.serializer)
+	}
+	request, err := NewRequest(method, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.argument = r.payload
+	return request, nil
 }
 
 // Same reports whether two replies have the same bytes, annotations aside.

@@ -18,6 +18,14 @@ const (
 	// one has left out, and that comes after it, counts.
 	recordBegin recordKind = 4
 	recordSkip  recordKind = 5 // id of its conductor, and number of a call that nobody is to run
+
+	// Nodes of log format 3 know none of the following.
+
+	// recordKeyedCall is a recordCall that runs only if its idempotency key is new.  A recordCall
+	// always runs, with a key or without, since that is what older leaders do with it.
+	recordKeyedCall recordKind = 6
+	// recordKeyedState is a recordState whose parts have the table of results before the state.
+	recordKeyedState recordKind = 7
 )
 
 // maxRecordBytes bounds an event, below what a command of the cluster may have.
@@ -48,6 +56,43 @@ func parseStatePart(b []byte) (p statePart, err error) {
 	}
 	p.data = b
 	return p, nil
+}
+
+// decoder reads the fields of a record.  After the first one that is cut off it returns zeros, and
+// err is set.
+type decoder struct {
+	rest []byte
+	err  error
+}
+
+func (d *decoder) fail() { d.rest, d.err = nil, fsm.ErrCorrupt }
+
+func (d *decoder) uvarint() uint64 {
+	n, used := binary.Uvarint(d.rest)
+	if used <= 0 {
+		d.fail()
+		return 0
+	}
+	d.rest = d.rest[used:]
+	return n
+}
+
+// take returns the next n bytes, which are a part of the record.
+func (d *decoder) take(n uint64) []byte {
+	if n > uint64(len(d.rest)) {
+		d.fail()
+		return nil
+	}
+	b := d.rest[:n:n]
+	d.rest = d.rest[n:]
+	return b
+}
+
+// sized reads what appendSized has written.
+func (d *decoder) sized() []byte { return d.take(d.uvarint()) }
+
+func appendSized(b, data []byte) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(data))), data...)
 }
 
 // numbersRecord is one that has only numbers.

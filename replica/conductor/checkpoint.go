@@ -1,0 +1,117 @@
+package conductor
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// savedState is a checkpoint: all that an object remembers after the calls through a number.  Both
+// modes store it in the same records.  It is immutable.
+type savedState struct {
+	through uint64   // number of the last event whose call is in it
+	data    []byte   // a message: the answer of the method that returns the state
+	results *results // idempotency keys of these calls; nil if there are none
+}
+
+// setRequest returns the call that gives the state to a member.  It shares the memory of s.
+func (s *savedState) setRequest(method string) (*pipeline.Request, error) {
+	reply, err := pipeline.ParseReply(s.data)
+	if err != nil {
+		return nil, err
+	}
+	return reply.PassTo(method)
+}
+
+// records returns the records of the checkpoint, one part at a time.  Without keys they are those
+// that nodes of log format 3 read.
+func (s *savedState) records() iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		kind, table, data := recordState, []byte(nil), s.data
+		if !s.results.isEmpty() {
+			kind, table = recordKeyedState, appendSized(nil, s.results.append(nil))
+		}
+		id, parts := rand.Uint64(), uint64((len(table)+len(data)+maxRecordBytes-1)/maxRecordBytes)
+		for part := range parts {
+			n := min(len(table), maxRecordBytes)
+			m := min(len(data), maxRecordBytes-n)
+			record := numbersRecord(kind, id, s.through, part, parts)
+			if !yield(append(append(record, table[:n]...), data[:m]...)) {
+				return
+			}
+			table, data = table[n:], data[m:]
+		}
+	}
+}
+
+// saveState appends a checkpoint to the log of an object, and returns the numbers of its first and
+// last record.  It drops nothing.  The state has to have passed [checkState].
+func (s *Service) saveState(ctx context.Context, object string, state *savedState) (first, last uint64, err error) {
+	for record := range state.records() {
+		if last, err = s.append(ctx, object, record); err != nil {
+			return 0, 0, err
+		}
+		if first == 0 {
+			first = last
+		}
+	}
+	return first, last, nil
+}
+
+// isStatePart reports whether a record is for [stateReader.add].
+func isStatePart(record []byte) bool {
+	return len(record) > 0 && (recordKind(record[0]) == recordState || recordKind(record[0]) == recordKeyedState)
+}
+
+// stateReader puts checkpoints together from their parts, between which the log may have other
+// records, and parts that a deposed leader wrote.  The zero value is ready.
+type stateReader struct {
+	partial map[uint64]*partialState // by id
+}
+
+type partialState struct {
+	next uint64 // number of the part that comes next
+	data []byte
+}
+
+// maxReserved bounds the memory that the first part of a checkpoint reserves for the others.
+const maxReserved = 1 << 30
+
+// add takes the next record for which [isStatePart] holds.  It returns the checkpoint if the record
+// completes one, and else nil.  It ignores checkpoints through a number below atLeast, and those
+// whose first parts were dropped from the log: a later one has replaced them.
+func (r *stateReader) add(record []byte, atLeast uint64) (*savedState, error) {
+	p, err := parseStatePart(record[1:])
+	if err != nil || p.through < atLeast {
+		return nil, err
+	}
+	partial := r.partial[p.id]
+	if partial == nil && p.part == 0 {
+		partial = &partialState{data: make([]byte, 0, min(p.parts*uint64(len(p.data)), maxReserved))}
+	}
+	if partial == nil || partial.next != p.part {
+		return nil, nil
+	}
+	partial.data = append(partial.data, p.data...)
+	if partial.next++; partial.next < p.parts {
+		if r.partial == nil {
+			r.partial = make(map[uint64]*partialState)
+		}
+		r.partial[p.id] = partial
+		return nil, nil
+	}
+	clear(r.partial)
+	state := &savedState{through: p.through, data: partial.data}
+	if recordKind(record[0]) == recordKeyedState {
+		d := decoder{rest: partial.data}
+		if state.results, err = parseResults(d.sized()); err != nil || d.err != nil {
+			return nil, fmt.Errorf("conductor: idempotency keys of a checkpoint: %w", fsm.ErrCorrupt)
+		}
+		state.data = d.rest
+	}
+	return state, nil
+}

@@ -1,0 +1,74 @@
+package conductor
+
+import (
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// keysFormat is the log format from which all nodes honor idempotency keys.
+const keysFormat = 4
+
+// errKeyExpired answers a call that [results.lookup] has seen, and has no reply to.  It is no
+// CommunicationError, since clients would send the call again.
+var errKeyExpired = python.PyroError.New("the idempotency key of the call has expired: it may have run before, and was not run again")
+
+// keyOf returns the idempotency key of a request, if it has one.  The error is an exception for the
+// client.
+func keyOf(r *pipeline.Request) (k once.Number, ok bool, err error) {
+	data, ok := r.Annotation(once.Annotation)
+	if !ok {
+		return k, false, nil
+	}
+	k, err = once.Parse(data)
+	return k, err == nil, err
+}
+
+// withKey returns a copy of a request's message that has this key.
+func withKey(message []byte, k once.Number) ([]byte, error) {
+	data := binary.BigEndian.AppendUint64(k.Session[:], k.Sequence)
+	return pipeline.Annotate(message, once.Annotation, binary.BigEndian.AppendUint64(data, k.Floor))
+}
+
+// callRecord returns the record of a call in active mode, for a cluster of that log format.  The
+// error is an exception for the client.
+func callRecord(message []byte, format uint8) ([]byte, error) {
+	kind := recordCall
+	if format >= keysFormat {
+		r, err := pipeline.ParseRequest(message)
+		if err != nil {
+			return nil, python.ProtocolError.New("%v", err)
+		}
+		if _, keyed, err := keyOf(r); err != nil {
+			return nil, err
+		} else if keyed {
+			kind = recordKeyedCall
+		}
+	}
+	return append([]byte{byte(kind)}, message...), nil
+}
+
+// announce returns what clients are told of an object whose members offer meta.  Methods that only
+// read are read-only.  The others are numbered once all nodes honor keys, so that proxies send them
+// again after a failure.  Deadlines stay.
+func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
+	contracts := make(map[string]expose.Contract, len(meta.Methods))
+	maps.Copy(contracts, meta.Contracts)
+	for _, method := range meta.Methods {
+		own := meta.Contracts[method]
+		switch {
+		case d.reads([]string{method}, meta.Contracts):
+			contracts[method] = expose.ReadOnly.Within(own.Deadline())
+		case format >= keysFormat && !slices.Contains(meta.Oneway, method):
+			contracts[method] = expose.Numbered.Within(own.Deadline())
+		}
+	}
+	meta.Contracts = contracts
+	return meta
+}

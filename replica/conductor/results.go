@@ -1,0 +1,244 @@
+package conductor
+
+import (
+	"bytes"
+	"cmp"
+	"container/list"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+)
+
+// Bounds of a table of results.  maxKeySessions and maxKeys decide which calls of a log run: whoever
+// changes one changes what a log means.
+const (
+	maxKeySessions = 100_000 // beyond it the least recently used session is forgotten
+	maxKeys        = 1 << 16 // beyond it the oldest key expires
+	maxReplyBytes  = 8 << 20 // beyond it the oldest reply is dropped, but never the latest
+)
+
+// results is the table of an object's idempotency keys, with the replies to their calls (Raft
+// thesis, 6.3).
+//
+// Whether a key is new depends only on the keys that were recorded before, and on their order.  It
+// depends on no clock and on no reply, so all leaders that read a log run the same calls, though
+// they learn the replies at different times.  Replies are a cache.
+//
+// A key expires when its client raises the floor above it, or when there are too many.  Its session
+// stays and has the floor, so the key is refused from then on.
+//
+// A nil table is empty, and can be read and cloned.  A table is not safe for concurrent use while it
+// changes.
+type results struct {
+	sessions map[[16]byte]*keySession
+	used     list.List // of *keySession, the least recently used one first
+	keys     list.List // of *keptKey, the oldest first
+	replies  list.List // of *keptKey that have a reply, the oldest first
+	bytes    int       // size of all replies
+}
+
+// keySession has the keys of one client.
+type keySession struct {
+	id    [16]byte
+	floor uint64     // keys with lower numbers have expired
+	keys  []*keptKey // ordered by sequence number
+	used  *list.Element
+}
+
+type keptKey struct {
+	session           *keySession
+	sequence          uint64
+	reply             []byte // a message; nil if it is not known, or was dropped
+	inKeys, inReplies *list.Element
+}
+
+func newResults() *results { return &results{sessions: make(map[[16]byte]*keySession)} }
+
+func (t *results) isEmpty() bool { return t == nil || len(t.sessions) == 0 }
+
+// lookup reports whether a call with this key must not run, because it has run or the key has
+// expired.  If so, its client gets the reply, or [errKeyExpired] if that is nil and no first call is
+// still running.
+func (t *results) lookup(k once.Number) (reply []byte, seen bool) {
+	if t == nil || t.sessions[k.Session] == nil {
+		return nil, false
+	}
+	s := t.sessions[k.Session]
+	if i, ok := s.find(k.Sequence); ok {
+		return s.keys[i].reply, true
+	}
+	return nil, k.Sequence < s.floor
+}
+
+// record notes that the call with this key runs.  reply is nil if it is not known yet, and belongs
+// to the table otherwise.  For a key that was seen before, record only adds a missing reply.
+func (t *results) record(k once.Number, reply []byte) {
+	s := t.sessions[k.Session]
+	if s == nil {
+		s = t.addSession(k.Session, 0)
+	}
+	if i, ok := s.find(k.Sequence); ok {
+		t.keepReply(s.keys[i], reply)
+		return
+	}
+	if k.Sequence < s.floor {
+		return
+	}
+	t.used.MoveToBack(s.used)
+	t.raise(s, min(k.Floor, k.Sequence))
+	t.addKey(s, k.Sequence, reply)
+	if t.keys.Len() > maxKeys {
+		oldest := t.keys.Front().Value.(*keptKey)
+		t.dropKeys(oldest.session, oldest.sequence)
+	}
+	if len(t.sessions) > maxKeySessions {
+		idle := t.used.Remove(t.used.Front()).(*keySession)
+		if n := len(idle.keys); n > 0 {
+			t.dropKeys(idle, idle.keys[n-1].sequence)
+		}
+		delete(t.sessions, idle.id)
+	}
+}
+
+func (s *keySession) find(sequence uint64) (int, bool) {
+	return slices.BinarySearchFunc(s.keys, sequence, func(k *keptKey, n uint64) int { return cmp.Compare(k.sequence, n) })
+}
+
+func (t *results) addSession(id [16]byte, floor uint64) *keySession {
+	s := &keySession{id: id, floor: floor}
+	s.used, t.sessions[id] = t.used.PushBack(s), s
+	return s
+}
+
+func (t *results) addKey(s *keySession, sequence uint64, reply []byte) {
+	k := &keptKey{session: s, sequence: sequence}
+	i, _ := s.find(sequence)
+	k.inKeys, s.keys = t.keys.PushBack(k), slices.Insert(s.keys, i, k)
+	t.keepReply(k, reply)
+}
+
+func (t *results) keepReply(k *keptKey, reply []byte) {
+	if k.reply != nil || len(reply) == 0 {
+		return
+	}
+	k.reply, k.inReplies = reply, t.replies.PushBack(k)
+	for t.bytes += len(reply); t.bytes > maxReplyBytes && t.replies.Len() > 1; {
+		t.dropReply(t.replies.Front().Value.(*keptKey))
+	}
+}
+
+func (t *results) dropReply(k *keptKey) {
+	if k.reply != nil {
+		t.replies.Remove(k.inReplies)
+		t.bytes -= len(k.reply)
+		k.reply, k.inReplies = nil, nil
+	}
+}
+
+// raise makes the keys below floor expire.
+func (t *results) raise(s *keySession, floor uint64) {
+	if floor > s.floor {
+		t.dropKeys(s, floor-1)
+	}
+}
+
+// dropKeys makes the keys of a session through a sequence number expire.
+func (t *results) dropKeys(s *keySession, through uint64) {
+	for len(s.keys) > 0 && s.keys[0].sequence <= through {
+		t.dropReply(s.keys[0])
+		t.keys.Remove(s.keys[0].inKeys)
+		s.keys[0], s.keys = nil, s.keys[1:]
+	}
+	s.floor = max(s.floor, through+1)
+}
+
+// clone returns a table that changes independently.  It shares the bytes of the replies.
+func (t *results) clone() *results {
+	c := newResults()
+	if t == nil {
+		return c
+	}
+	for e := t.used.Front(); e != nil; e = e.Next() {
+		s := e.Value.(*keySession)
+		c.addSession(s.id, s.floor)
+	}
+	for e := t.keys.Front(); e != nil; e = e.Next() {
+		k := e.Value.(*keptKey)
+		c.addKey(c.sessions[k.session.id], k.sequence, k.reply)
+	}
+	return c
+}
+
+// size returns about how many bytes append writes.
+func (t *results) size() int {
+	if t == nil {
+		return 0
+	}
+	return 20*(len(t.sessions)+t.keys.Len()) + t.bytes
+}
+
+// append encodes the table: the number of sessions, id and floor of each, and then session id,
+// sequence number and reply of each key.  Both are in the order in which they would be evicted.
+func (t *results) append(b []byte) []byte {
+	b = binary.AppendUvarint(slices.Grow(b, t.size()), uint64(len(t.sessions)))
+	for e := t.used.Front(); e != nil; e = e.Next() {
+		s := e.Value.(*keySession)
+		b = binary.AppendUvarint(append(b, s.id[:]...), s.floor)
+	}
+	for e := t.keys.Front(); e != nil; e = e.Next() {
+		k := e.Value.(*keptKey)
+		b = appendSized(binary.AppendUvarint(append(b, k.session.id[:]...), k.sequence), k.reply)
+	}
+	return b
+}
+
+// parseResults decodes a table.  It copies the replies, which would else keep all of b in memory.
+func parseResults(b []byte) (*results, error) {
+	t, d := newResults(), decoder{rest: b}
+	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
+		id, floor := d.sessionID(), d.uvarint()
+		if t.sessions[id] != nil {
+			d.fail()
+		}
+		t.addSession(id, floor)
+	}
+	for len(d.rest) > 0 {
+		s, sequence, reply := t.sessions[d.sessionID()], d.uvarint(), d.sized()
+		if s == nil {
+			d.fail()
+			break
+		}
+		t.addKey(s, sequence, bytes.Clone(reply))
+	}
+	if d.err != nil {
+		return nil, fmt.Errorf("conductor: table of results: %w", d.err)
+	}
+	return t, nil
+}
+
+func (d *decoder) sessionID() (id [16]byte) {
+	copy(id[:], d.take(uint64(len(id))))
+	return id
+}
+
+// appendResult appends one call's key and reply to a delta: the changes of a table since some point,
+// which are far smaller than the table.
+func appendResult(delta []byte, k once.Number, reply []byte) []byte {
+	delta = binary.AppendUvarint(append(delta, k.Session[:]...), k.Sequence)
+	return appendSized(binary.AppendUvarint(delta, k.Floor), reply)
+}
+
+// apply records the results in a delta, in their order.  It copies the replies.
+func (t *results) apply(delta []byte) error {
+	for d := (decoder{rest: delta}); len(d.rest) > 0; {
+		k := once.Number{Session: d.sessionID(), Sequence: d.uvarint(), Floor: d.uvarint()}
+		reply := d.sized()
+		if d.err != nil {
+			return fmt.Errorf("conductor: results of a commit: %w", d.err)
+		}
+		t.record(k, bytes.Clone(reply))
+	}
+	return nil
+}

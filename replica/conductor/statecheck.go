@@ -1,0 +1,93 @@
+package conductor
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// errUnsavable is in every error that [checkState] finds in a state.
+var errUnsavable = errors.New("the state cannot be saved")
+
+// unsavable returns an [errUnsavable] with its cause and the remedy.
+func unsavable(get, format string, args ...any) error {
+	return fmt.Errorf("%w: %s; let %s return plain data, or bytes that the class encodes itself", errUnsavable, fmt.Sprintf(format, args...), get)
+}
+
+// checkState returns an [errUnsavable] if state, the answer to pipeline.NewRequest(get), is an
+// exception or is known not to reach the member's set method unchanged.  It never decodes the state,
+// and changes nothing at the member.
+//
+// Marshal writes every object with a buffer as bytes: an array.array, a numpy array or number.  So
+// if there are bytes inside of the state, checkState calls ask once, for the same state in serpent.
+// ask has the member answer a request before it runs any other call; its errors are returned as they
+// are.  A nil ask leaves that check out.
+func checkState(state *pipeline.Reply, get string, ask func(*pipeline.Request) (*pipeline.Reply, error)) error {
+	if err := state.Err(); err != nil {
+		return unsavable(get, "%s raises %v", get, err)
+	}
+	scan, err := scanState(state)
+	switch {
+	case err != nil:
+		return unsavable(get, "%v", err)
+	case scan.flaw != "":
+		return unsavable(get, "%s", scan.flaw)
+	case scan.innerBytes == 0 || ask == nil:
+		return nil
+	}
+	request, err := pipeline.NewRequestIn(python.Serpent{}, get)
+	if err != nil {
+		return err
+	}
+	second, err := ask(request)
+	if err != nil {
+		return err
+	}
+	const changed = "it has a value that would come back as bytes, such as an array.array or a numpy array or number"
+	text, _ := second.Payload()
+	if err := second.Err(); err != nil {
+		if bytes.Contains(text, []byte("how to serialize class")) {
+			return unsavable(get, "%s (%v)", changed, err)
+		}
+		return nil // serpent also refuses some plain data, such as None as a key
+	}
+	if countSerpentBytes(text) < scan.innerBytes {
+		return unsavable(get, changed)
+	}
+	return nil
+}
+
+// countSerpentBytes returns how many values of type bytes a serpent text has: dicts with the
+// encoding base64 or, with SERPENT_BYTES_REPR, literals.  It does not parse the text, since serpent
+// writes some plain data that it cannot read, such as bytes as keys.
+func countSerpentBytes(text []byte) (n uint64) {
+	for i := 0; i < len(text); i++ {
+		quote := text[i]
+		if quote != '\'' && quote != '"' {
+			continue
+		}
+		if i > 0 && text[i-1] == 'b' || bytes.HasPrefix(text[i:], []byte("'encoding':'base64'")) {
+			n++
+		}
+		for i++; i < len(text) && text[i] != quote; i++ {
+			if text[i] == '\\' {
+				i++
+			}
+		}
+	}
+	return n
+}
+
+// sameState reports whether two answers to pipeline.NewRequest(get) are equal states.  The order of
+// dicts and sets does not count.  It compares 64-bit hashes, so that large states need no memory.
+func sameState(a, b *pipeline.Reply) bool {
+	if a.Same(b) {
+		return true
+	}
+	x, errX := scanState(a)
+	y, errY := scanState(b)
+	return errX == nil && errY == nil && a.Err() == nil && b.Err() == nil && x.hash == y.hash
+}
