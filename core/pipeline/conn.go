@@ -11,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -36,6 +38,9 @@ type Conn struct {
 	object string
 	meta   core.Metadata
 	secure bool // by TLS
+
+	socket     syscall.RawConn // nil unless the connection is TCP
+	unanswered atomic.Int64    // requests sent whose replies have not been read
 }
 
 // Dial connects to an object that speaks the protocol of Pyro5.  Of opts it uses Dial, TLS,
@@ -53,7 +58,9 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: connect: %w", err)
 	}
+	var socket syscall.RawConn
 	if tcp, ok := nc.(*net.TCPConn); ok {
+		socket, _ = tcp.SyscallConn() // without it pipelined replies are only late
 		if err := tcp.SetLinger(0); err != nil {
 			nc.Close()
 			return nil, fmt.Errorf("pipeline: connect to %s: %w", address, err)
@@ -73,7 +80,7 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 	if limit <= 0 {
 		limit = wire.MaxSendBytes
 	}
-	c := &Conn{wire: wire.New(nc, limit), object: uri.Object}
+	c := &Conn{wire: wire.New(nc, limit), object: uri.Object, socket: socket}
 	_, c.secure = nc.(*tls.Conn)
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
 	if err := c.handshake(opts.Handshake); err != nil {
@@ -133,6 +140,7 @@ func (c *Conn) Metadata() core.Metadata { return c.meta }
 // Send sends requests.  If it fails the server may have got some of them, and the connection is of
 // no more use.
 func (c *Conn) Send(requests ...*Request) error {
+	c.unanswered.Add(int64(len(requests)))
 	out := c.wire.Out[:0]
 	for _, r := range requests {
 		var err error
@@ -193,6 +201,11 @@ func (c *Conn) Receive() (*Reply, error) {
 	m, err := c.wire.ReadMessage()
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: receive: %w", err)
+	}
+	// Stock servers leave Nagle's algorithm on, so the next reply waits until this one is
+	// acknowledged.  A delayed ACK would take 40 ms.
+	if c.unanswered.Add(-1) > 0 && c.socket != nil && c.wire.In.Buffered() == 0 {
+		acknowledge(c.socket)
 	}
 	if m.Type != wire.MsgResult {
 		return nil, fmt.Errorf("pipeline: receive: %w", wire.ErrMessageType(m.Type, "5"))
