@@ -22,6 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -38,6 +39,9 @@ type Conn struct {
 	object string
 	meta   core.Metadata
 	secure bool // by TLS
+	// keepsResults says that the server answers a repeated idempotency key from memory.  It gets no
+	// keys, since a call that is sent again after a reset of the object's state has to run again.
+	keepsResults bool
 
 	socket     syscall.RawConn // nil unless the connection is TCP
 	unanswered atomic.Int64    // requests sent whose replies have not been read
@@ -103,7 +107,9 @@ func (c *Conn) handshake(data any) error {
 	if err != nil {
 		return err
 	}
-	out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, map[string][]byte{annotationForwarded: nil}, payload)
+	// Servers of this project tell their contracts only to a client that sends its abilities.
+	annotations := map[string][]byte{annotationForwarded: nil, wire.AnnotationAbilities: wire.NoAbilities}
+	out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnect, Serializer: s.ID()}, annotations, payload)
 	if err != nil {
 		return err
 	}
@@ -129,6 +135,9 @@ func (c *Conn) handshake(data any) error {
 	}
 	if contracts, ok := m.Annotation(wire.AnnotationContracts); ok {
 		c.meta.Contracts = expose.ParseContracts(contracts)
+	}
+	for _, contract := range c.meta.Contracts {
+		c.keepsResults = c.keepsResults || contract.Repeat() == expose.Once
 	}
 	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = connect.ParseMetadata(dict["meta"])
 	return err
@@ -171,7 +180,11 @@ func (c *Conn) Send(requests ...*Request) error {
 func (c *Conn) appendRequest(out []byte, r *Request) ([]byte, error) {
 	object := cmp.Or(r.object, c.object)
 	if r.argument == nil {
-		return r.relay.Append(out, object)
+		request := *r.relay
+		if c.keepsResults {
+			request.Annotations = without(request.Annotations, once.Annotation)
+		}
+		return request.Append(out, object)
 	}
 	out, err := r.appendHead(out, object)
 	if err != nil {
@@ -211,6 +224,7 @@ func (c *Conn) Receive() (*Reply, error) {
 		return nil, fmt.Errorf("pipeline: receive: %w", wire.ErrMessageType(m.Type, "5"))
 	}
 	message, err := new(relay.Request).AppendReply(nil, m, true)
+	c.wire.Body = buffers.KeepLarge(c.wire.Body) // each connection would keep its largest reply
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: receive: %w", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
@@ -56,7 +57,9 @@ func ParseRequest(message []byte) (*Request, error) {
 		return nil, fmt.Errorf("pipeline: request: %w", err)
 	}
 	m.Flags &^= wire.FlagOneway
-	m.Annotations = withoutOwn(m.Annotations)
+	// These are about one attempt at a call: until when its client waits, and the number that it has
+	// on the client's connection.
+	m.Annotations = without(m.Annotations, wire.AnnotationDeadline, wire.AnnotationCallID)
 	m.Seq = 0
 	r, err := relay.Read(m, s, time.Time{})
 	if err != nil {
@@ -65,15 +68,14 @@ func ParseRequest(message []byte) (*Request, error) {
 	return &Request{relay: r}, nil
 }
 
-// withoutOwn returns annotations without those that are about one attempt at a call: until when its
-// client waits, and the number that it has on the client's connection.
-func withoutOwn(annotations []byte) (others []byte) {
+// without returns a copy of annotations that has none with these ids.
+func without(annotations []byte, ids ...string) (others []byte) {
 	for len(annotations) > 0 {
 		id, _, rest, err := wire.NextAnnotation(annotations)
 		if err != nil {
 			break
 		}
-		if id := string(id); id != wire.AnnotationDeadline && id != wire.AnnotationCallID {
+		if !slices.Contains(ids, string(id)) {
 			others = append(others, annotations[:len(annotations)-len(rest)]...)
 		}
 		annotations = rest

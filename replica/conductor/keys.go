@@ -12,9 +12,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// keysFormat is the log format from which all nodes honor idempotency keys.
-const keysFormat = 4
-
 // errKeyExpired answers a call that [results.lookup] has seen, and has no reply to.  It is no
 // CommunicationError, since clients would send the call again.
 var errKeyExpired = python.PyroError.New("the idempotency key of the call has expired: it may have run before, and was not run again")
@@ -40,7 +37,7 @@ func withKey(message []byte, k once.Number) ([]byte, error) {
 // error is an exception for the client.
 func callRecord(message []byte, format uint8) ([]byte, error) {
 	kind := recordCall
-	if format >= keysFormat {
+	if format >= extendedFormat {
 		r, err := pipeline.ParseRequest(message)
 		if err != nil {
 			return nil, python.ProtocolError.New("%v", err)
@@ -65,8 +62,10 @@ func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
 		switch {
 		case d.reads([]string{method}, meta.Contracts):
 			contracts[method] = expose.ReadOnly.Within(own.Deadline())
-		case format >= keysFormat && !slices.Contains(meta.Oneway, method):
+		case format >= extendedFormat && !slices.Contains(meta.Oneway, method):
 			contracts[method] = expose.Numbered.Within(own.Deadline())
+		case own.Repeat() == expose.Once: // the nodes cannot ask a member what became of a call
+			contracts[method] = expose.Plain.Within(own.Deadline())
 		}
 	}
 	meta.Contracts = contracts

@@ -179,14 +179,15 @@ func (t *results) size() int {
 	return 20*(len(t.sessions)+t.keys.Len()) + t.bytes
 }
 
-// append encodes the table: the number of sessions, id and floor of each, and then session id,
-// sequence number and reply of each key.  Both are in the order in which they would be evicted.
+// append encodes the table: the number of sessions, id and floor of each, and then the number of
+// keys, and session id, sequence number and reply of each.  Both are in the order of eviction.
 func (t *results) append(b []byte) []byte {
 	b = binary.AppendUvarint(slices.Grow(b, t.size()), uint64(len(t.sessions)))
 	for e := t.used.Front(); e != nil; e = e.Next() {
 		s := e.Value.(*keySession)
 		b = binary.AppendUvarint(append(b, s.id[:]...), s.floor)
 	}
+	b = binary.AppendUvarint(b, uint64(t.keys.Len()))
 	for e := t.keys.Front(); e != nil; e = e.Next() {
 		k := e.Value.(*keptKey)
 		b = appendSized(binary.AppendUvarint(append(b, k.session.id[:]...), k.sequence), k.reply)
@@ -204,7 +205,7 @@ func parseResults(b []byte) (*results, error) {
 		}
 		t.addSession(id, floor)
 	}
-	for len(d.rest) > 0 {
+	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
 		s, sequence, reply := t.sessions[d.sessionID()], d.uvarint(), d.sized()
 		if s == nil {
 			d.fail()

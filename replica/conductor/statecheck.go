@@ -69,7 +69,7 @@ func countSerpentBytes(text []byte) (n uint64) {
 		if quote != '\'' && quote != '"' {
 			continue
 		}
-		if i > 0 && text[i-1] == 'b' || bytes.HasPrefix(text[i:], []byte("'encoding':'base64'")) {
+		if i > 0 && text[i-1] == 'b' || hasBase64Mark(text[i:]) {
 			n++
 		}
 		for i++; i < len(text) && text[i] != quote; i++ {
@@ -79,6 +79,13 @@ func countSerpentBytes(text []byte) (n uint64) {
 		}
 	}
 	return n
+}
+
+// hasBase64Mark reports whether text begins with the item that marks a dict as bytes.  Python writes
+// a space in it, and Go none.
+func hasBase64Mark(text []byte) bool {
+	rest, ok := bytes.CutPrefix(text, []byte("'encoding':"))
+	return ok && bytes.HasPrefix(bytes.TrimLeft(rest, " "), []byte("'base64'"))
 }
 
 // sameState reports whether two answers to pipeline.NewRequest(get) are equal states.  The order of

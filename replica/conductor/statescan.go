@@ -202,7 +202,7 @@ func (s *scanner) container(code byte, n uint64) scanned {
 		case '{':
 			s.path[depth].key = part.offset
 			if part.hash == classKeyHash {
-				s.report("has a key that makes Pyro take its dict for an object")
+				s.report("is a key that makes Pyro take its dict for an object")
 			}
 			item := s.value()
 			v.include(item)

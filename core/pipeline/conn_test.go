@@ -1,0 +1,115 @@
+package pipeline
+
+import (
+	"bytes"
+	"net"
+	"reflect"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+type counter struct{ n int }
+
+func (c *counter) Add() int     { c.n++; return c.n }
+func (*counter) Echo(v any) any { return v }
+
+func dialCounter(t *testing.T) *Conn {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := core.NewDaemon(l, core.DaemonOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	uri, err := d.Register("counter", new(counter), expose.Options{Contracts: map[string]expose.Contract{"add": expose.Once}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error)
+	go func() { served <- d.Serve(t.Context()) }()
+	t.Cleanup(func() { d.Close(); <-served })
+	c, err := Dial(t.Context(), uri, core.ProxyOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// wantResults sends requests at once, and compares their results.
+func wantResults(t *testing.T, c *Conn, requests []*Request, want ...any) {
+	t.Helper()
+	sent := make(chan error, 1)
+	go func() { sent <- c.Send(requests...) }()
+	for i := range want {
+		reply, err := c.Receive()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := reply.Value(); err != nil || !reflect.DeepEqual(got, want[i]) {
+			t.Errorf("result %d: got %.40v, %v, want %.40v", i, got, err, want[i])
+		}
+	}
+	if err := <-sent; err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A result becomes an argument as it is: its references keep their targets, and a large one stays in
+// its place among other requests.
+func TestPassTo(t *testing.T) {
+	t.Parallel()
+	large := bytes.Repeat([]byte("x"), 3*wire.FlushBytes)
+	encoded, err := python.Marshal{}.AppendValue(nil, large)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var requests []*Request
+	withReference := []byte("\xdb\x02\x00\x00\x00\xda\x03joer\x01\x00\x00\x00") // marshal.dumps(["joe", "joe"])
+	for _, payload := range [][]byte{withReference, encoded, withReference} {
+		reply, err := ParseReply(message(t, wire.Header{Type: wire.MsgResult, Serializer: python.Marshal{}.ID()}, nil, payload))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := reply.PassTo("echo")
+		if err != nil {
+			t.Fatal(err)
+		}
+		requests = append(requests, r)
+	}
+	c := dialCounter(t)
+	wantResults(t, c, requests, []any{"joe", "joe"}, large, []any{"joe", "joe"})
+	if kept := cap(c.wire.Body); kept >= len(large) {
+		t.Errorf("the connection keeps a buffer of %d bytes", kept)
+	}
+}
+
+// A request runs each time that it is sent, also at a server that would know its key.
+func TestKeyedRequestRunsAgain(t *testing.T) {
+	t.Parallel()
+	s := python.Marshal{}
+	payload, err := s.AppendRequest(nil, python.Request{Object: "counter", Method: "add", Kwargs: map[string]any{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := bytes.Repeat([]byte{1}, 32)
+	keyed, err := Annotate(message(t, wire.Header{Type: wire.MsgInvoke, Serializer: s.ID()}, nil, payload), once.Annotation, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := ParseRequest(keyed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantResults(t, dialCounter(t), []*Request{r, r}, int64(1), int64(2))
+	if got, _ := r.Annotation(once.Annotation); !bytes.Equal(got, key) {
+		t.Errorf("the request has the key %x, want %x", got, key)
+	}
+}
