@@ -76,6 +76,7 @@ func (m *member) Close() error {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
 	m.gone = true
+	m.learnLocked(m.cluster.LocalView()) // its last acknowledgements may have come through another node
 	m.handouts.release(m, time.Now())
 	m.wakeLocked()
 	return nil

@@ -128,3 +128,32 @@ func TestHandoutsOfDeadSubscribers(t *testing.T) {
 		h.release(m, now)
 	}
 }
+
+// An acknowledgement may come through any node, so the leader sees it only in its next view.  A view
+// in which the event is purged as well no longer shows that it was acknowledged.
+func TestAcknowledgedEventIsNotLostToPurge(t *testing.T) {
+	t.Parallel()
+	c := &testCluster{t: t, state: fsm.New()}
+	apply := func(cmd fsm.Command) {
+		t.Helper()
+		if r, err := c.apply(cmd); err != nil || r.Code != fsm.OK {
+			t.Fatalf("%+v: %+v, %v", cmd, r, err)
+		}
+	}
+	apply(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format})
+	apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
+	apply(fsm.Command{Kind: fsm.KindPutCursor, Name: "t", Cursor: &fsm.Cursor{Name: "c", Next: 1}})
+	apply(fsm.Command{Kind: fsm.KindAppend, Name: "t", Events: []fsm.NewEvent{{Data: []byte("x")}, {Data: []byte("y")}}})
+	leader := &cursor{cursors: &cursors{durable: &durable{host: &host{cluster: &testNode{c: c}}}}, id: cursorID{"t", "c"}, freed: make(chan struct{})}
+	leader.learnLocked(c.state.View())
+	subscriber := &member{cursor: leader}
+	leader.handouts.claim(1, subscriber, time.Now(), time.Now().Add(time.Hour))
+
+	apply(fsm.Command{Kind: fsm.KindAck, Name: "t", Cursor: &fsm.Cursor{Name: "c", Acked: []fsm.Range{{First: 1, Last: 1}}}})
+	subscriber.Close()
+	apply(fsm.Command{Kind: fsm.KindPurge, Name: "t", Number: 3})
+	leader.learnLocked(c.state.View())
+	if lost := leader.handouts.lost; lost != 1 {
+		t.Errorf("got %d lost events, want only the second one", lost)
+	}
+}
