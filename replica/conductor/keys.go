@@ -51,17 +51,18 @@ func callRecord(message []byte, format uint8) ([]byte, error) {
 	return append([]byte{byte(kind)}, message...), nil
 }
 
-// announce returns what clients are told of an object whose members offer meta.  Methods that only
-// read are read-only.  The others are numbered once all nodes honor keys, so that proxies send them
-// again after a failure.  Deadlines stay.
+// announce returns what clients are told of an object whose members offer meta.  Proxies may send
+// reads again after a failure.  The other methods are numbered once all nodes honor keys, so that
+// proxies send those again, too.  Deadlines stay.
 func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
 	contracts := make(map[string]expose.Contract, len(meta.Methods))
 	maps.Copy(contracts, meta.Contracts)
 	for _, method := range meta.Methods {
 		own := meta.Contracts[method]
 		switch {
-		case d.reads([]string{method}, meta.Contracts):
-			contracts[method] = expose.ReadOnly.Within(own.Deadline())
+		case own.Repeat() == expose.ReadOnly:
+		case d.reads([]string{method}, nil): // proxies would hedge a read-only one, and a slow read would run twice
+			contracts[method] = expose.Idempotent.Within(own.Deadline())
 		case format >= extendedFormat && !slices.Contains(meta.Oneway, method):
 			contracts[method] = expose.Numbered.Within(own.Deadline())
 		case own.Repeat() == expose.Once: // the nodes cannot ask a member what became of a call

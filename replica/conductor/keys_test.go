@@ -18,8 +18,8 @@ func TestAnnounce(t *testing.T) {
 		Contracts: map[string]expose.Contract{"limit": expose.Idempotent.Within(time.Second)},
 	}
 	for format, want := range map[uint8]map[string]expose.Contract{
-		4: {"get": expose.ReadOnly, "balance": expose.ReadOnly, "limit": expose.Numbered.Within(time.Second), "deposit": expose.Numbered},
-		3: {"get": expose.ReadOnly, "balance": expose.ReadOnly, "limit": expose.Idempotent.Within(time.Second)},
+		4: {"get": expose.Idempotent, "balance": expose.Idempotent, "limit": expose.Numbered.Within(time.Second), "deposit": expose.Numbered},
+		3: {"get": expose.Idempotent, "balance": expose.Idempotent, "limit": expose.Idempotent.Within(time.Second)},
 	} {
 		if got := d.announce(offered, format).Contracts; !maps.Equal(got, want) {
 			t.Errorf("format %d: got %v, want %v", format, got, want)
