@@ -1,0 +1,79 @@
+"""Where a server listens, and the address under which others reach it."""
+
+from __future__ import annotations
+
+import ipaddress
+import os
+import socket
+from collections.abc import Iterable
+from typing import NamedTuple
+from urllib.parse import urlsplit
+
+import Pyro5
+
+
+class Address(NamedTuple):
+    listen: str
+    host: str
+    port: int | None  # None: the port on which the server listens
+
+    def location(self, listening_port: int) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{host}:{self.port or listening_port}"
+
+
+def choose_address(host: str | None, advertise: str | None, nodes: Iterable[tuple[str, int]]) -> Address:
+    """Take the arguments, then Pyro's settings, then ``POD_IP``, then the interface that leads to the nodes."""
+    if host is None and (Pyro5.config.HOST != "localhost" or "PYRO_HOST" in os.environ):
+        host = Pyro5.config.HOST
+    host = _own_address(nodes) if host is None else host.strip("[]") or "0.0.0.0"
+    if advertise is not None:
+        return Address(host, *_split(advertise))
+    if Pyro5.config.NATHOST:
+        return Address(host, Pyro5.config.NATHOST, Pyro5.config.NATPORT or None)
+    return Address(host, _own_address(nodes) if _is_wildcard(host) else host, None)
+
+
+def _split(advertise: str) -> tuple[str, int | None]:
+    bare_ipv6 = advertise.count(":") > 1 and "[" not in advertise
+    try:
+        parts = urlsplit(f"//[{advertise}]" if bare_ipv6 else f"//{advertise}")
+        if parts.hostname and not _is_wildcard(parts.hostname) and not set(advertise) & set("/@?# "):
+            return parts.hostname, parts.port
+    except ValueError:
+        pass
+    raise ValueError(f"advertise is {advertise!r}: want the host or host:port at which others reach this server")
+
+
+def _is_wildcard(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_unspecified
+    except ValueError:
+        return False
+
+
+def _own_address(nodes: Iterable[tuple[str, int]]) -> str:
+    """Return an address of this machine. It is a loopback address only if no node is elsewhere."""
+    if pod := os.environ.get("POD_IP"):
+        return pod
+    loopback, failures = None, []
+    for host, port in nodes:
+        try:
+            address = _source_address(host, port)
+        except OSError as error:
+            failures.append(f"{host}: {error}")
+            continue
+        if not ipaddress.ip_address(address).is_loopback:
+            return address
+        loopback = loopback or address
+    if loopback is None:
+        raise OSError(f"no route to any node ({'; '.join(failures)})")
+    return loopback
+
+
+def _source_address(host: str, port: int) -> str:
+    found = socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM)
+    family, kind, _, _, target = min(found, key=lambda entry: entry[0] != socket.AF_INET)
+    with socket.socket(family, kind) as sock:
+        sock.connect(target)  # only looks up the route: UDP sends nothing
+        return str(sock.getsockname()[0])

@@ -1,0 +1,96 @@
+"""A member of a replicated object, called as the nodes call it."""
+
+import contextlib
+
+import Pyro5.api
+import Pyro5.errors
+import pytest
+from pyro_cluster._daemon import Activity, Daemon
+from pyro_cluster._expose import Interface, Runner
+from pyro_cluster._replica import Replica
+
+
+class Counter:
+    def __init__(self):
+        self.count = 0
+
+    def add(self):
+        self.count += 1
+        return self.count
+
+    def spoil(self):
+        self.callback = lambda: None
+
+    def items(self):
+        yield self.count
+
+
+@pytest.fixture(scope="module")
+def member():
+    replica = Replica("counter", Counter(), Runner())
+    servant = Interface.of(Counter).servant(replica.run, pc_get_state=replica.get_state, pc_set_state=replica.set_state)
+    with Daemon("127.0.0.1", 0, activity=Activity(), contracts=b"", validate=replica.admit) as daemon:
+        uri = daemon.register(servant)
+        daemon.start()
+        yield replica, uri
+
+
+@pytest.fixture
+def token(member):
+    return member[0].new_token()
+
+
+@pytest.fixture
+def dial(member):
+    def dial(serializer="marshal", **handshake):
+        proxy = stack.enter_context(Pyro5.api.Proxy(member[1]))
+        proxy._pyroHandshake, proxy._pyroSerializer = handshake or "hello", serializer
+        proxy._pyroBind()
+        return proxy
+
+    with contextlib.ExitStack() as stack:
+        yield dial
+
+
+@pytest.mark.parametrize("serializer", ["marshal", "serpent", "msgpack"])
+def test_unsavable_state_is_reported_and_rolled_back(dial, token, serializer):
+    node = dial(serializer, token=token, term=1)
+    count, state = node.add(), node.pc_get_state()
+    node.add()
+    node.spoil()
+    with pytest.raises(TypeError, match="cannot save Counter.callback"):
+        node.pc_get_state()
+    node.pc_set_state(state)
+    assert node.pc_get_state() == state
+    assert node.add() == count + 1
+
+
+def test_only_the_token_allows_calls(dial, token):
+    state = dial(token=token, term=1).pc_get_state()
+    for method, args in ("add", ()), ("pc_get_state", ()), ("pc_set_state", (state,)):
+        with pytest.raises(Pyro5.errors.SecurityError, match="call 'counter' by its name"):
+            getattr(dial(), method)(*args)
+    with pytest.raises(Pyro5.errors.CommunicationError, match="wrong token"):
+        dial(token="wröng", term=9)
+    assert dial(token=token, term=1).pc_get_state() == state
+
+
+def test_deposed_leader_is_refused(member, dial, token):
+    old = dial(token=token, term=1)
+    count = old.add()
+    new = dial(token=token, term=2)
+    with pytest.raises(Pyro5.errors.ConnectionClosedError):
+        old.add()
+    with pytest.raises(Pyro5.errors.CommunicationError, match="deposed"):
+        dial(token=token, term=1)
+    assert new.add() == count + 1
+
+    rejoined = dial(token=member[0].new_token(), term=1)
+    with pytest.raises(Pyro5.errors.ConnectionClosedError):
+        new.add()
+    assert rejoined.add() == count + 2
+
+
+def test_iterator_is_refused(dial, token):
+    with pytest.raises(TypeError, match="return a list"):
+        dial(token=token, term=1).items()
