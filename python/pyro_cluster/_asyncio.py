@@ -1,0 +1,252 @@
+"""The runtime for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import math
+import socket
+import ssl
+import time
+from collections.abc import Callable, Coroutine
+from typing import Any, cast
+
+from ._errors import Closed
+from ._runtime import Address, poller, report, reset_after_fork
+
+
+class AsyncioRuntime:
+    """Implements :class:`Runtime` on the event loop that uses it first."""
+
+    def __init__(self) -> None:
+        self.closed = False
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._streams: set[_Stream] = set()
+        self._tasks: set[asyncio.Task[object]] = set()
+        self._waiters: set[asyncio.Future[bool]] = set()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        # Parent and child share the loop's epoll instance, so the child must not close transports.
+        for stream in self._streams:
+            stream.transport = None
+        self._loop = None
+        self._streams, self._tasks, self._waiters = set(), set(), set()
+
+    def loop(self) -> asyncio.AbstractEventLoop:
+        loop = asyncio.get_running_loop()
+        if self._loop is None:
+            self._loop = loop
+        elif self._loop is not loop:
+            raise RuntimeError("this cluster connection belongs to another event loop: connect again in this one")
+        return loop
+
+    async def open(self, address: Address, tls: ssl.SSLContext | None, deadline: float) -> _Stream:
+        if self.closed:
+            raise Closed
+        loop, stream = self.loop(), _Stream(self)
+        if isinstance(address, str):
+            connecting = loop.create_task(loop.create_unix_connection(lambda: stream, address))
+        else:
+            connecting = loop.create_task(loop.create_connection(lambda: stream, *address, ssl=tls))
+        # Before Python 3.12, asyncio.wait_for can swallow a cancellation.
+        done = self.event()
+        connecting.add_done_callback(lambda _: done.set())
+        try:
+            if not await done.wait(deadline - time.monotonic()):
+                raise TimeoutError("timed out")
+            connecting.result()
+        except BaseException:
+            connecting.cancel()
+            stream.close()
+            raise
+        return stream
+
+    async def sleep(self, seconds: float) -> None:
+        await self.event().wait(seconds)
+
+    def event(self) -> _Event:
+        return _Event(self)
+
+    def semaphore(self, permits: int) -> _Semaphore:
+        return _Semaphore(self, permits)
+
+    def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
+        def finished(task: asyncio.Task[object]) -> None:
+            self._tasks.discard(task)
+            if not task.cancelled() and (error := task.exception()):
+                report(self, name, error)
+
+        task = self.loop().create_task(work, name=f"pyro_cluster: {name}")
+        task.add_done_callback(finished)
+        self._tasks.add(task)
+
+    async def close(self) -> None:
+        self.closed = True
+        for waiter in self._waiters:
+            _resolve(waiter, False)
+        for stream in self._streams.copy():
+            stream.close()
+        tasks = self._tasks - {asyncio.current_task()}
+        for task in tasks:
+            task.cancel()
+        if tasks:
+            await asyncio.wait(tasks)
+        await asyncio.sleep(0)  # transports close their sockets in the next iteration of the loop
+
+
+def _resolve(waiter: asyncio.Future[bool], result: bool) -> None:
+    if not waiter.done():
+        waiter.set_result(result)
+
+
+async def _wait(waiter: asyncio.Future[bool], timeout: float) -> bool:
+    """Return the result of the future, which becomes False after the timeout."""
+    if timeout == math.inf:
+        return await waiter
+    timer = waiter.get_loop().call_later(timeout, _resolve, waiter, False)
+    try:
+        return await waiter
+    finally:
+        timer.cancel()
+
+
+class _Stream(asyncio.BufferedProtocol):
+    def __init__(self, runtime: AsyncioRuntime) -> None:
+        self.transport: asyncio.Transport | None = None
+        self._runtime = runtime
+        self._buffer = memoryview(bytearray(65536))
+        self._received: list[bytes] = []
+        self._writable = True
+        self._waiter: asyncio.Future[bool] | None = None
+        self._error: Exception | None = None
+        self._poll: Callable[[float | None], object]
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.transport = cast(asyncio.Transport, transport)
+        self.transport.set_write_buffer_limits(high=1, low=0)  # a oneway call is sent when send() returns
+        sock = transport.get_extra_info("socket")
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        self._poll = poller(sock.fileno())
+        self._runtime._streams.add(self)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.transport, self._error = None, exc
+        self._runtime._streams.discard(self)
+        self._wake()
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self._received.append(bytes(self._buffer[:nbytes]))
+        self._wake()
+
+    def pause_writing(self) -> None:
+        self._writable = False
+
+    def resume_writing(self) -> None:
+        self._writable = True
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._waiter is not None:
+            _resolve(self._waiter, True)
+
+    def _open_transport(self) -> asyncio.Transport:
+        if self.transport is None:
+            raise self._error or ConnectionResetError("the connection was closed")
+        return self.transport
+
+    async def _progress(self, deadline: float) -> None:
+        self._open_transport()
+        self._waiter = self._runtime.loop().create_future()
+        if not await _wait(self._waiter, deadline - time.monotonic()):
+            raise TimeoutError("timed out")
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        self.send_nowait(data)
+        while not self._writable:
+            await self._progress(deadline)
+
+    def send_nowait(self, data: bytes) -> None:
+        self._open_transport().write(data)
+
+    async def receive(self, deadline: float) -> bytes:
+        while not self._received:
+            await self._progress(deadline)
+        data = b"".join(self._received)
+        self._received.clear()
+        return data
+
+    def is_quiet(self) -> bool:
+        # Ask the socket, too: the loop may not have run since the server closed it.
+        return not (self.transport is None or self.transport.is_closing() or self._received or self._poll(0))
+
+    def close(self) -> None:
+        if self.transport is not None:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                self.transport.abort()
+
+
+class _Event:
+    def __init__(self, runtime: AsyncioRuntime) -> None:
+        self._runtime = runtime
+        self._flag = False
+        self._waiters: set[asyncio.Future[bool]] = set()
+
+    def set(self) -> None:
+        self._flag = True
+        for waiter in self._waiters:
+            _resolve(waiter, True)
+
+    def clear(self) -> None:
+        self._flag = False
+
+    def is_set(self) -> bool:
+        return self._flag
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        waiter = self._runtime.loop().create_future()
+        self._waiters.add(waiter)
+        self._runtime._waiters.add(waiter)
+        try:
+            woken = self._flag or self._runtime.closed or await _wait(waiter, math.inf if timeout is None else timeout)
+        finally:
+            self._waiters.discard(waiter)
+            self._runtime._waiters.discard(waiter)
+        if self._runtime.closed:
+            raise Closed
+        return woken or self._flag
+
+
+class _Semaphore:
+    """First come, first served, with a deadline and without a task for each waiter."""
+
+    def __init__(self, runtime: AsyncioRuntime, permits: int) -> None:
+        self._runtime = runtime
+        self._permits = permits
+        self._waiters: collections.deque[asyncio.Future[bool]] = collections.deque()
+
+    async def acquire(self, deadline: float) -> bool:
+        loop = self._runtime.loop()
+        if self._permits:
+            self._permits -= 1
+            return True
+        waiter = loop.create_future()
+        self._waiters.append(waiter)
+        try:
+            return await _wait(waiter, deadline - time.monotonic())
+        except asyncio.CancelledError:
+            if not waiter.cancelled() and waiter.result():
+                self.release()  # the permit came together with the cancellation
+            raise
+
+    def release(self) -> None:
+        while self._waiters:
+            waiter = self._waiters.popleft()
+            if not waiter.done():
+                waiter.set_result(True)
+                return
+        self._permits += 1

@@ -1,0 +1,94 @@
+"""One call, and what is known of it after its attempts so far."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from Pyro5.callcontext import current_context
+
+from ._connection import Connection, Metadata
+from ._contract import Contract
+from ._errors import NotExecuted, OutcomeUnknown
+from ._keys import Key
+
+GET_ATTRIBUTE = "__getattr__"
+SET_ATTRIBUTE = "__setattr__"
+DESCRIBE = "<describe>"
+"""Sends no request, and returns the metadata of an object that has the member named by the argument."""
+
+
+def end_to_end(annotations: Mapping[str, bytes]) -> dict[str, bytes]:
+    """Drop the annotations that are about one hop, such as the idempotency key of the call that a server is running."""
+    return {key: value for key, value in annotations.items() if key[:2] != "PC" or key in ("PCTP", "PCTS")}
+
+
+class Call:
+    """A call. It captures the caller's context when it is made, because asyncio tasks share that of their thread."""
+
+    wait = 0.0
+    """Seconds for which the server holds a long poll."""
+    attempt_timeout: float | None = None
+    """Seconds that one member gets on top of that. None means as long as the member passes its probes."""
+    queued = True
+    """Whether the call counts against the limit of calls in flight."""
+
+    deadline = math.inf
+    key: Key | None = None
+    maybe_ran = False
+    rounds = 0
+    """How often all members have failed."""
+
+    def __init__(
+        self, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], timeout: float, contract: Contract
+    ) -> None:
+        self.method = method
+        self.args = args
+        self.kwargs = kwargs
+        self.timeout = timeout
+        self.declared = contract
+        self.name: str = args[0] if method in (GET_ATTRIBUTE, SET_ATTRIBUTE, DESCRIBE) else method
+        self.correlation_id = current_context.correlation_id
+        annotations = current_context.annotations
+        self.annotations = end_to_end(annotations) if annotations else {}
+        self.errors: dict[str, BaseException] = {}  # the last one of each member
+        self._payloads: dict[str, bytes] = {}
+
+    def contract(self, metadata: Metadata) -> Contract:
+        """Return the more permissive of what the caller and the server declare."""
+        if self.method == GET_ATTRIBUTE:
+            return Contract.READ_ONLY
+        announced = metadata.contracts.get(self.name, Contract.PLAIN)
+        if self.method == SET_ATTRIBUTE and announced is Contract.READ_ONLY:
+            return Contract.PLAIN  # that is about reading it
+        return max(announced, self.declared)
+
+    def is_offered(self, metadata: Metadata) -> bool:
+        if self.method in (GET_ATTRIBUTE, SET_ATTRIBUTE):
+            return self.name in metadata.attributes
+        return self.name in metadata.methods or (self.method == DESCRIBE and self.name in metadata.attributes)
+
+    def request(self, connection: Connection, object_id: str, oneway: bool) -> bytes:
+        """Return the message for one attempt."""
+        payload = self._payloads.get(object_id)
+        if payload is None:
+            payload = connection.serializer.dumpsCall(object_id, self.method, self.args, self.kwargs)
+            self._payloads[object_id] = payload
+        annotations = self.annotations
+        if connection.metadata.max_request and not oneway and self.deadline != math.inf:
+            milliseconds = math.ceil(1000 * (self.deadline - time.monotonic()))
+            annotations = {**annotations, "PCDL": min(max(milliseconds, 1), 0xFFFFFFFF).to_bytes(4, "big")}
+        return connection.request(payload, oneway, annotations, self.correlation_id)
+
+    def failure(self, target: str, reason: str) -> Exception:
+        """Return the exception for a call that ends without a result."""
+        details = "".join(f"; {location}: {str(error) or repr(error)}" for location, error in self.errors.items())
+        failure: Exception
+        if self.maybe_ran:
+            failure = OutcomeUnknown(f"{target}.{self.name} may have run: {reason}{details}")
+        else:
+            failure = NotExecuted(f"{target}.{self.name} did not run: {reason}{details}")
+        failure.__cause__ = next(reversed(self.errors.values()), None)
+        return failure

@@ -1,0 +1,150 @@
+"""Pyro's protocol on one connection, which carries one call at a time."""
+
+from __future__ import annotations
+
+import time
+import uuid
+import zlib
+from collections.abc import Mapping
+from typing import Any
+
+from Pyro5 import errors, protocol, serializers
+from Pyro5.callcontext import current_context
+
+from . import _contract, _exceptions
+from ._runtime import RemoteStopIteration, Stream
+
+Message = Any  # Pyro5.protocol.ReceivingMessage; Pyro5 has no type annotations
+Serializer = Any
+
+_HEADER_SIZE = 40
+# A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
+_TRUST_IDLE = 30.0
+_TRUST_ONEWAY = 1.0
+
+
+class Refused(errors.CommunicationError):  # type: ignore[misc]
+    """The server rejected the handshake."""
+
+
+class Metadata:
+    """What an object offers, according to the handshake."""
+
+    def __init__(self, meta: Mapping[str, Any], annotations: Mapping[str, bytes]) -> None:
+        self.methods = frozenset[str](meta["methods"])
+        self.oneway = frozenset[str](meta["oneway"])
+        self.attributes = frozenset[str](meta["attrs"])
+        self.contracts, self.time_limits = _contract.parse(bytes(annotations.get("PCCT", b"")))
+        self.max_request = int.from_bytes(annotations.get("PCMX", b""), "big")
+        """The size of the largest request that the server takes. Only servers in Go have one, and heed deadlines."""
+
+
+class Connection:
+    """A connection to one object. After an exception, other than a timeout of receive(), it must be closed."""
+
+    metadata: Metadata
+
+    def __init__(self, stream: Stream, serializer: Serializer) -> None:
+        self.stream = stream
+        self.serializer = serializer
+        self.trusted_until = 0.0
+        self._sequence = 0
+        self._buffer = bytearray()
+
+    async def handshake(self, object_id: str, value: object, deadline: float) -> None:
+        payload = self.serializer.dumps({"handshake": value, "object": object_id})
+        # PCAB asks for the annotations of core/DESIGN.md, on a plain connection.
+        await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, {"PCAB": b"\0"}, None), deadline)
+        reply = await self._read(deadline)
+        try:
+            answer = serializers.serializers_by_id[reply.serializer_id].loads(reply.data)
+            if reply.type == protocol.MSG_CONNECTOK:
+                self.metadata = Metadata(answer["meta"], reply.annotations)
+                return
+        except Exception as error:
+            raise errors.ProtocolError(f"invalid reply to the handshake: {error!r}") from error
+        raise Refused(str(answer))
+
+    async def ping(self, deadline: float) -> None:
+        await self.stream.send(self._encode(protocol.MSG_PING, 0, b"ping", None, None), deadline)
+        await self.receive(deadline, protocol.MSG_PING)
+
+    def request(
+        self,
+        payload: bytes,
+        oneway: bool = False,
+        annotations: Mapping[str, bytes] | None = None,
+        correlation_id: uuid.UUID | None = None,
+    ) -> bytes:
+        """Return the message for the next call. An exception leaves the connection usable."""
+        if limit := self.metadata.max_request:
+            size = len(payload) + sum(8 + len(value) for value in (annotations or {}).values())
+            if size > limit:
+                raise errors.MessageTooLargeError(f"the request has {size} bytes, and the server takes {limit}")
+        if oneway:
+            self.trusted_until = min(self.trusted_until, time.monotonic() + _TRUST_ONEWAY)
+        flags = protocol.FLAGS_ONEWAY if oneway else 0
+        return self._encode(protocol.MSG_INVOKE, flags, payload, annotations, correlation_id)
+
+    def _encode(
+        self,
+        kind: int,
+        flags: int,
+        payload: bytes,
+        annotations: Mapping[str, bytes] | None,
+        correlation_id: uuid.UUID | None,
+    ) -> bytes:
+        self._sequence = self._sequence % 0xFFFE + 1  # 0xFFFF is reserved for the server
+        # SendingMessage takes the id from the thread's context, which other tasks may have changed by now.
+        ambient, current_context.correlation_id = current_context.correlation_id, correlation_id
+        try:
+            data: bytes = protocol.SendingMessage(
+                kind, flags, self._sequence, self.serializer.serializer_id, payload, annotations
+            ).data
+        finally:
+            current_context.correlation_id = ambient
+        return data
+
+    async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
+        """Return the reply to the last request."""
+        reply = await self._read(deadline)
+        if reply.type != kind or reply.seq != self._sequence:
+            raise errors.ProtocolError(
+                f"the reply has type {reply.type} and sequence number {reply.seq}, want {kind} and {self._sequence}"
+            )
+        return reply
+
+    async def _read(self, deadline: float) -> Message:
+        buffer = self._buffer
+        while len(buffer) < _HEADER_SIZE:
+            buffer += await self.stream.receive(deadline)
+        message = protocol.ReceivingMessage(buffer[:_HEADER_SIZE])
+        size = _HEADER_SIZE + message.annotations_size + message.data_size
+        while len(buffer) < size:
+            buffer += await self.stream.receive(deadline)
+        try:
+            message.add_payload(bytes(buffer[_HEADER_SIZE:]))  # fails if more than the message came
+        except (zlib.error, UnicodeError) as error:
+            raise errors.ProtocolError(f"invalid message: {error}") from error
+        buffer.clear()
+        self.trusted_until = time.monotonic() + _TRUST_IDLE
+        return message
+
+    def decode(self, reply: Message) -> Any:
+        """Return the value or the exception in a reply."""
+        if reply.serializer_id != self.serializer.serializer_id:
+            raise errors.SerializeError(f"invalid serializer in response: {reply.serializer_id}")
+        if not reply.flags & protocol.FLAGS_EXCEPTION:
+            return self.serializer.loads(reply.data)
+        try:
+            exception = self.serializer.loads(reply.data)
+        except (errors.SerializeError, errors.SecurityError):
+            exception = _exceptions.rebuild(reply.serializer_id, bytes(reply.data))
+        if not isinstance(exception, BaseException):
+            raise errors.SerializeError(f"the remote exception cannot be read: {bytes(reply.data[:200])!r}")
+        if isinstance(exception, (errors.CommunicationError, errors.SecurityError)):
+            self.close()  # the server closes its end after these
+        return RemoteStopIteration(exception) if isinstance(exception, StopIteration) else exception
+
+    def close(self) -> None:
+        self.stream.close()

@@ -1,0 +1,72 @@
+"""Which calls may be sent again when their reply is lost."""
+
+from __future__ import annotations
+
+import enum
+import inspect
+import re
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+_MARK = "_pyro_cluster_contract"
+
+
+class Contract(enum.IntEnum):
+    """What a method promises, with its number in the annotation ``PCCT``. All but PLAIN may be repeated."""
+
+    PLAIN = 0
+    IDEMPOTENT = 1
+    READ_ONLY = 2
+    NUMBERED = 4  # the servers deduplicate calls by their idempotency key
+
+
+def read_only(method: F) -> F:
+    """Declare that a method changes nothing, so that a call whose reply is lost is sent again."""
+    return _mark(method, Contract.READ_ONLY)
+
+
+def idempotent(method: F) -> F:
+    """Declare that running a method twice does no harm, so that a call whose reply is lost is sent again.
+
+    The repetition may arrive after the calls of other clients.
+    """
+    return _mark(method, Contract.IDEMPOTENT)
+
+
+def _mark(method: F, contract: Contract) -> F:
+    function = getattr(method, "__func__", method)  # staticmethod, classmethod
+    if not callable(function) or inspect.isclass(function):
+        raise TypeError(f"@{contract.name.lower()} is for methods, not for {method!r}")
+    setattr(function, _MARK, contract)
+    return method
+
+
+def contract_of(method: object) -> Contract:
+    """Return what the decorators declare of a method."""
+    contract = getattr(getattr(method, "__func__", method), _MARK, None)
+    return contract if isinstance(contract, Contract) else Contract.PLAIN
+
+
+def declared(cls: type) -> dict[str, Contract]:
+    """Return the contracts of all methods of a class."""
+    members = ((name, inspect.getattr_static(cls, name, None)) for name in dir(cls))
+    return {
+        name: contract_of(member)
+        for name, member in members
+        if inspect.isfunction(getattr(member, "__func__", member)) or contract_of(member)
+    }
+
+
+def announce(cls: type) -> bytes:
+    """Return the annotation ``PCCT`` for a class."""
+    return "".join(f"{name}={contract.value}\n" for name, contract in declared(cls).items() if contract).encode()
+
+
+def parse(annotation: bytes) -> tuple[dict[str, Contract], dict[str, float]]:
+    """Return the contracts in an annotation ``PCCT``, and the time limits in seconds. Other lines are ignored."""
+    text = annotation.decode(errors="replace")
+    contracts = {name: Contract(int(n)) for name, n in re.findall(r"(?m)^(\S+)=([124])$", text)}
+    limits = {name: int(ms) / 1000 for name, ms in re.findall(r"(?m)^(\S+) within ([1-9][0-9]{0,11})$", text)}
+    return contracts, limits

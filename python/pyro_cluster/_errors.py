@@ -1,0 +1,33 @@
+"""How a call can fail. Exceptions of the remote method are raised as they are."""
+
+from Pyro5.errors import CommunicationError, ProtocolError, PyroError
+
+
+class NotExecuted(CommunicationError):  # type: ignore[misc]
+    """The call failed, and no server ran it. It is safe to make it again."""
+
+
+class OutcomeUnknown(CommunicationError):  # type: ignore[misc]
+    """The call was sent and no reply came. It may have run, or may still run."""
+
+
+class Closed(NotExecuted):
+    """The client was closed."""
+
+    def __init__(self, message: str = "the connection to the cluster is closed") -> None:
+        super().__init__(message)
+
+
+class RemoteError(PyroError):  # type: ignore[misc]
+    """The method raised an exception whose class this process has not imported.
+
+    ``args`` has the qualified name of that class, followed by the arguments of the exception.
+    """
+
+    def __str__(self) -> str:
+        return f"{self.args[0]}: {', '.join(map(str, self.args[1:]))}" if self.args else ""
+
+
+def is_unavailable(error: BaseException) -> bool:
+    """Report whether a remote exception says, by Pyro's convention, that the server cannot answer now."""
+    return isinstance(error, CommunicationError) and not isinstance(error, ProtocolError)

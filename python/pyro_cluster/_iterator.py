@@ -1,0 +1,101 @@
+"""Iterators that remote methods return (Pyro's item streams)."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from Pyro5 import protocol
+from Pyro5.core import DAEMON_NAME
+
+from ._connection import Connection
+from ._errors import NotExecuted, OutcomeUnknown
+from ._member import TRANSPORT_ERRORS, Member
+from ._runtime import RemoteStopIteration, run
+
+
+class AsyncRemoteIterator:
+    """Fetches one item at a time. It keeps its connection until it ends or is closed, and cannot fail over."""
+
+    def __init__(self, member: Member, connection: Connection, stream_id: str, timeout: float) -> None:
+        self.timeout = timeout
+        """Seconds to wait for each item."""
+        self._member = member
+        self._connection = connection
+        self._id = stream_id
+        self._free = [connection]  # popping it takes the connection atomically, also in __del__
+        self._ended = False
+
+    def __aiter__(self) -> AsyncRemoteIterator:
+        return self
+
+    async def __anext__(self) -> Any:
+        if self._ended:
+            raise StopAsyncIteration
+        try:
+            connection = self._free.pop()
+        except IndexError:
+            raise NotExecuted("the iterator has lost its connection, or is already fetching an item") from None
+        deadline = time.monotonic() + self.timeout
+        try:
+            await connection.stream.send(self._request("get_next_stream_item"), deadline)
+            reply = await connection.receive(deadline)
+        except BaseException as error:
+            connection.close()
+            if not isinstance(error, TRANSPORT_ERRORS):
+                raise
+            if self._ended:
+                raise StopAsyncIteration from None
+            raise OutcomeUnknown(f"the iterator of {self._member.uri} broke off: {error}") from error
+        if not reply.flags & protocol.FLAGS_EXCEPTION:
+            self._free.append(connection)
+            return connection.decode(reply)
+        self._ended = True
+        try:
+            exception = connection.decode(reply)
+        finally:
+            self._member.release(connection)
+        raise StopAsyncIteration if isinstance(exception, RemoteStopIteration) else exception
+
+    def _request(self, method: str, oneway: bool = False) -> bytes:
+        payload = self._connection.serializer.dumpsCall(DAEMON_NAME, method, (self._id,), {})
+        return self._connection.request(payload, oneway)
+
+    def close(self) -> None:
+        """End the iteration, also for a caller that is waiting for an item. It does not block."""
+        if self._ended:
+            return
+        self._ended = True
+        try:
+            connection = self._free.pop()
+            connection.stream.send_nowait(self._request("close_stream", oneway=True))
+        except (IndexError, OSError):
+            self._connection.close()
+        else:
+            self._member.release(connection)
+
+    async def aclose(self) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        self.close()
+
+
+class RemoteIterator:
+    """The blocking form of :class:`AsyncRemoteIterator`."""
+
+    def __init__(self, items: AsyncRemoteIterator) -> None:
+        self._items = items
+
+    def __iter__(self) -> RemoteIterator:
+        return self
+
+    def __next__(self) -> Any:
+        try:
+            return run(self._items.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    def close(self) -> None:
+        """End the iteration, also for a thread that is waiting for an item."""
+        self._items.close()

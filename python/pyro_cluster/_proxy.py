@@ -1,0 +1,173 @@
+"""Proxies, which turn attribute access into calls of a group.
+
+A proxy has no public names of its own, since they would hide those of the remote object.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import itertools
+from collections.abc import Callable, Coroutine, Generator, Iterator
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from Pyro5.core import URI
+
+from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call
+from ._client import Client, check_timeout
+from ._contract import Contract, declared
+from ._group import Group
+from ._iterator import AsyncRemoteIterator, RemoteIterator
+from ._runtime import run
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+_declared: Callable[[type], dict[str, Contract]] = functools.lru_cache(maxsize=128)(declared)
+
+
+class _Base:
+    _group: Group
+    _timeout: float
+    _methods: dict[str, Contract]  # of the class, if the caller gave one
+
+    def __init__(
+        self,
+        client: Client,
+        name: str | URI,
+        cls: object = None,
+        timeout: float | None = None,
+        serializer: str | None = None,
+        handshake: object = None,
+    ) -> None:
+        if cls is not None and not inspect.isclass(cls):
+            raise TypeError(f"want the class of the remote object, got {cls!r}")
+        vars(self).update(
+            _group=client.group(name, serializer, handshake),
+            _timeout=client.timeout if timeout is None else check_timeout(timeout),
+            _methods={} if cls is None else _declared(cls),
+        )
+
+    def __repr__(self) -> str:
+        return f"<pyro_cluster.{type(self).__name__} for {self._group.name!r}>"
+
+    def __dir__(self) -> list[str]:
+        metadata = self._group.metadata
+        remote = metadata.methods | metadata.attributes if metadata else ()
+        return sorted({*super().__dir__(), *remote, *(name for name in self._methods if name[0] != "_")})
+
+    def __copy__(self) -> Self:
+        return self
+
+    def __deepcopy__(self, memo: object) -> Self:
+        return self
+
+    def __getstate__(self) -> NoReturn:
+        raise TypeError(f"{self!r} cannot be pickled or sent: pass the name of the object instead")
+
+    def _call(self, method: str, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
+        return self._group.call(Call(method, args, kwargs, self._timeout, self._methods.get(method, Contract.PLAIN)))
+
+
+def _check_public(name: str) -> None:
+    """Keep the probes of debuggers, notebooks and the standard library off the network."""
+    if name.startswith("_"):
+        raise AttributeError(f"a proxy has no attribute {name!r}: names that begin with an underscore are not remote")
+
+
+class Proxy(_Base):
+    """Calls a remote object and fails over between its servers. Threads can share it."""
+
+    def __getattr__(self, name: str) -> Any:
+        _check_public(name)
+        if name not in self._methods:
+            metadata = self._group.metadata
+            if metadata is None or (name not in metadata.methods and name not in metadata.attributes):
+                metadata = self._invoke(DESCRIBE, name)
+            if name in metadata.attributes:
+                return self._invoke(GET_ATTRIBUTE, name)
+        return self._method(name)
+
+    def _method(self, name: str) -> Callable[..., Any]:
+        group, timeout, contract = self._group, self._timeout, self._methods.get(name, Contract.PLAIN)
+
+        def method(*args: Any, **kwargs: Any) -> Any:
+            result = run(group.call(Call(name, args, kwargs, timeout, contract)))
+            return RemoteIterator(result) if isinstance(result, AsyncRemoteIterator) else result
+
+        method.__name__ = method.__qualname__ = name
+        vars(self)[name] = method  # the next access does not reach __getattr__
+        return method
+
+    def _invoke(self, method: str, *args: Any) -> Any:
+        result = run(self._call(method, *args))
+        return RemoteIterator(result) if isinstance(result, AsyncRemoteIterator) else result
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        _check_public(name)
+        self._invoke(SET_ATTRIBUTE, name, value)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        """Do nothing: the connections belong to the cluster. Code written for Pyro5 uses proxies this way."""
+
+    def __bool__(self) -> bool:
+        return True
+
+    def __len__(self) -> int:
+        try:
+            self._invoke(DESCRIBE, "__len__")
+        except AttributeError as error:
+            raise TypeError(str(error)) from None  # list() asks for a length, and expects this if there is none
+        length: int = self._invoke("__len__")
+        return length
+
+    def __getitem__(self, key: Any) -> Any:
+        return self._invoke("__getitem__", key)
+
+    def __setitem__(self, key: Any, value: Any) -> None:
+        self._invoke("__setitem__", key, value)
+
+    def __delitem__(self, key: Any) -> None:
+        self._invoke("__delitem__", key)
+
+    def __iter__(self) -> Iterator[Any]:
+        try:
+            self._invoke(DESCRIBE, "__iter__")
+        except AttributeError:
+            for index in itertools.count():
+                try:
+                    yield self[index]
+                except IndexError:
+                    return
+        yield from self._invoke("__iter__")
+
+
+class AsyncProxy(_Base):
+    """Calls a remote object and fails over between its servers: ``await proxy.method()``, ``await proxy.attribute``."""
+
+    def __getattr__(self, name: str) -> _AsyncMember:
+        _check_public(name)
+        return _AsyncMember(self, name)
+
+    def __setattr__(self, name: str, value: Any) -> NoReturn:
+        raise AttributeError(f"an assignment cannot be awaited: use `await proxy.{name}.set(value)`")
+
+
+class _AsyncMember:
+    """A method or an attribute of a remote object. Only the server knows which."""
+
+    def __init__(self, proxy: AsyncProxy, name: str) -> None:
+        self._proxy, self._name = proxy, name
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
+        return self._proxy._call(self._name, *args, **kwargs)
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        return self._proxy._call(GET_ATTRIBUTE, self._name).__await__()
+
+    async def set(self, value: Any) -> None:
+        """Assign to the remote attribute."""
+        await self._proxy._call(SET_ATTRIBUTE, self._name, value)

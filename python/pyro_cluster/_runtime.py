@@ -1,0 +1,154 @@
+"""The boundary between the client's logic and its I/O.
+
+The logic is written once, as coroutines that await nothing but a :class:`Runtime`. The asyncio
+runtime suspends them. The blocking runtime blocks instead, so that a coroutine finishes in its
+first step, and :func:`run` needs no event loop.
+
+A deadline is a value of ``time.monotonic()``, or infinity.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import os
+import select
+import ssl
+import time
+import weakref
+from collections.abc import Callable, Coroutine
+from typing import Any, Protocol, TypeVar
+
+from Pyro5.errors import CommunicationError
+
+T = TypeVar("T")
+
+Address = tuple[str, int] | str
+"""Host and port, or the path of a Unix socket."""
+
+log = logging.getLogger("pyro_cluster")
+
+
+class Stream(Protocol):
+    """A connected socket. Its methods raise OSError, and TimeoutError at the deadline."""
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        """Hand all of the data to the operating system."""
+
+    def send_nowait(self, data: bytes) -> None:
+        """Send a few bytes without waiting."""
+
+    async def receive(self, deadline: float) -> bytes:
+        """Return at least one byte. The stream stays usable after a timeout."""
+
+    def is_quiet(self) -> bool:
+        """Report whether the stream is open and there is nothing to read."""
+
+    def close(self) -> None:
+        """Close the stream, and wake a caller that waits for it."""
+
+
+class Event(Protocol):
+    """A flag to wait for."""
+
+    def set(self) -> None: ...
+
+    def clear(self) -> None: ...
+
+    def is_set(self) -> bool: ...
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        """Wait until the flag is set, and report whether it is. Raises Closed when the runtime closes."""
+
+
+class Semaphore(Protocol):
+    """Bounds how many callers do something at once."""
+
+    async def acquire(self, deadline: float) -> bool:
+        """Take a permit, and report whether there was one before the deadline."""
+
+    def release(self) -> None: ...
+
+
+class Runtime(Protocol):
+    """Sockets, waiting and background work for one client."""
+
+    closed: bool
+
+    async def open(self, address: Address, tls: ssl.SSLContext | None, deadline: float) -> Stream:
+        """Connect. Raises OSError, or Closed."""
+
+    async def sleep(self, seconds: float) -> None:
+        """Wait. Raises Closed when the runtime closes."""
+
+    def event(self) -> Event: ...
+
+    def semaphore(self, permits: int) -> Semaphore: ...
+
+    def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
+        """Run work in the background. It keeps no program from exiting, and does not run in a forked child."""
+
+    async def close(self) -> None:
+        """Close all streams and end the background work."""
+
+
+class RemoteStopIteration(RuntimeError):
+    """Carries the StopIteration of a remote method, which cannot pass through a coroutine."""
+
+    def __init__(self, stop: StopIteration) -> None:
+        super().__init__("the remote method raised StopIteration")
+        self.stop = stop
+
+
+def run(operation: Coroutine[Any, Any, T]) -> T:
+    """Run an operation of the blocking runtime in this thread."""
+    try:
+        operation.send(None)
+    except StopIteration as finished:
+        result: T = finished.value
+        return result
+    except RemoteStopIteration as carrier:
+        raise carrier.stop from None
+    operation.close()
+    raise RuntimeError("a blocking operation awaited something other than its runtime")
+
+
+def report(runtime: Runtime, name: str, error: BaseException) -> None:
+    """Log the exception that ended background work, unless closing the runtime caused it."""
+    if not (runtime.closed and isinstance(error, CommunicationError)):
+        log.error("%s failed", name, exc_info=error)
+
+
+def time_left(deadline: float) -> float | None:
+    """Convert a deadline to a timeout."""
+    return None if deadline == math.inf else max(deadline - time.monotonic(), 0.0)
+
+
+def poller(fd: int) -> Callable[[float | None], object]:
+    """Return a function that waits some milliseconds for a socket, and returns a true value if it is readable."""
+    if not hasattr(select, "poll"):  # Windows, where select() takes descriptors of any size
+        return lambda ms: select.select([fd], [], [], ms and ms / 1000)[0]
+    poll = select.poll()
+    poll.register(fd, select.POLLIN)
+    return poll.poll
+
+
+class _ForkAware(Protocol):
+    def after_fork(self) -> None: ...
+
+
+_fork_aware: weakref.WeakSet[_ForkAware] = weakref.WeakSet()
+
+
+def reset_after_fork(owner: _ForkAware) -> None:
+    """Call ``owner.after_fork()`` in each forked child, for as long as the owner lives."""
+    _fork_aware.add(owner)
+
+
+def _after_fork() -> None:
+    for owner in list(_fork_aware):
+        owner.after_fork()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
