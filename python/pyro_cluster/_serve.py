@@ -1,0 +1,198 @@
+"""Serves a plain Python object as a member of a group, or of a replicated object."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import signal
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from ._address import choose_address
+from ._allowlist import Allowed
+from ._cluster import Cluster, connect
+from ._contract import announce, contract_of
+from ._daemon import Activity, Daemon
+from ._expose import Interface, Operation, Runner
+from ._membership import GroupMember, Membership, ReplicaMember, Role
+from ._probes import Probes
+from ._replica import Replica
+
+log = logging.getLogger("pyro_cluster.serve")
+
+
+def serve(
+    name: str,
+    obj: object,
+    *,
+    replicated: bool = False,
+    cluster: Cluster | str | None = None,
+    host: str | None = None,
+    port: int = 0,
+    advertise: str | None = None,
+    http_port: int | None = None,
+    ttl: float = 10.0,
+    drain_timeout: float = 20.0,
+    allow: Iterable[Allowed] = (),
+    new_contract: bool = False,
+) -> None:
+    """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
+
+    Servers with the same ``name`` form a group. With ``replicated``, they are one object whose state
+    survives them, and ``obj`` is only its initial state. :class:`Server` describes the other arguments.
+    """
+    server = Server(
+        name,
+        obj,
+        replicated=replicated,
+        cluster=cluster,
+        host=host,
+        port=port,
+        advertise=advertise,
+        http_port=http_port,
+        ttl=ttl,
+        drain_timeout=drain_timeout,
+        allow=allow,
+        new_contract=new_contract,
+    )
+    # The handler is restored before the drain, so that a second signal ends the process at once.
+    with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _sigterm_interrupts():
+        server.start()
+        while True:
+            time.sleep(1)
+
+
+class Server:
+    """What :func:`serve` runs, for programs that do other things too. It serves in threads, within a ``with`` block.
+
+    ``cluster`` is a connection or an address, by default that of :func:`connect`. The server listens on
+    ``host`` and ``port``; the host defaults to ``PYRO_HOST``, ``POD_IP``, or the interface that leads to the
+    nodes. ``advertise`` is the ``host`` or ``host:port`` to publish instead. ``http_port`` serves ``/livez``
+    and ``/readyz``. A server that dies is removed after ``ttl`` seconds. Calls get ``drain_timeout`` seconds
+    to end at shutdown. ``allow`` adds classes, functions and packages that a replicated state may contain.
+    ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks.
+    """
+
+    uri: str
+    """The address that the server has published. Set by :meth:`start`."""
+
+    def __init__(
+        self,
+        name: str,
+        obj: object,
+        *,
+        replicated: bool = False,
+        cluster: Cluster | str | None = None,
+        host: str | None = None,
+        port: int = 0,
+        advertise: str | None = None,
+        http_port: int | None = None,
+        ttl: float = 10.0,
+        drain_timeout: float = 20.0,
+        allow: Iterable[Allowed] = (),
+        new_contract: bool = False,
+    ) -> None:
+        if not isinstance(name, str):
+            raise TypeError(f"the name comes first, and is a string: got {name!r}")
+        if not name or "@" in name or any(map(str.isspace, name)):
+            raise ValueError(f"the name is {name!r}: want one without spaces and @, since it is part of a URI")
+        if isinstance(obj, type):
+            raise TypeError(f"want an instance, not a class: {obj.__qualname__}()")
+        if not (ttl >= 1 and drain_timeout >= 0):
+            raise ValueError(f"ttl is {ttl} and drain_timeout {drain_timeout}: want at least 1 and 0 seconds")
+        if allow and not replicated:
+            raise ValueError("allow is for the state of a replicated object: add replicated=True")
+        if new_contract and replicated:
+            raise ValueError("new_contract is for groups that are not replicated")
+        self.name = name
+        self.ready = threading.Event()
+        """Set while the server is a member that can take calls. ``/readyz`` reports the same."""
+        self._object = obj
+        self._interface = Interface.of(type(obj))
+        self._activity = Activity()
+        self._runner = Runner()
+        self._replica = Replica(name, obj, self._runner, allow) if replicated else None
+        self._cluster, self._host, self._port, self._advertise, self._http_port = cluster, host, port, advertise, http_port
+        self._ttl, self._drain_timeout, self._new_contract = ttl, drain_timeout, new_contract
+        self._running: contextlib.ExitStack | None = None
+
+    def start(self) -> None:
+        """Listen and join. Raises the reason if that fails; from then on the server rejoins by itself."""
+        if self._running is not None:
+            raise RuntimeError("a server can be started only once")
+        with contextlib.ExitStack() as stack:
+            stack.callback(self._runner.close)
+            cluster = self._cluster if isinstance(self._cluster, Cluster) else stack.enter_context(connect(self._cluster))
+            config = cluster._client.config
+            address = choose_address(self._host, self._advertise, config.nodes)
+            config.server_tls()  # report bad files now
+            daemon = Daemon(
+                address.listen,
+                self._port,
+                activity=self._activity,
+                contracts=announce(type(self._object)),
+                tls=config.server_tls,
+                validate=self._replica.admit if self._replica else lambda _: None,
+            )
+            stack.callback(daemon.close)
+            daemon.register(self._servant(), self.name)
+            self.uri = f"PYRO:{self.name}@{address.location(daemon.port)}"
+            membership = Membership(self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), self._ttl / 3, self.ready)
+            stack.callback(membership.release)
+            if self._http_port is not None:
+                probes = Probes(address.listen, self._http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem})
+                stack.callback(probes.close)
+            daemon.start()
+            membership.start()
+            stack.callback(self._drain, membership, daemon)
+            self._running = stack.pop_all()
+        log.info("%s: serving at %s", self.name, self.uri)
+
+    def close(self) -> None:
+        """Leave, let the calls in progress end, and stop."""
+        if self._running is not None:
+            self._running.close()
+
+    def __enter__(self) -> Server:  # noqa: PYI034 (typing.Self needs Python 3.11)
+        self.start()
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        self.close()
+
+    def _servant(self) -> object:
+        if self._replica is None:
+            return self._interface.servant(self._run)
+        return self._interface.servant(self._replica.run, pc_get_state=self._replica.get_state, pc_set_state=self._replica.set_state)
+
+    def _run(self, operation: Operation) -> Any:
+        with self._activity:  # a one-way call outlasts its request
+            return self._runner.run(operation, self._object)
+
+    def _role(self, cluster: Cluster) -> Role:
+        if self._replica is not None:
+            return ReplicaMember(cluster._client, self.name, self.uri, self._replica.new_token)
+        contract = {name: contract_of(method).name.lower().replace("_", "-") for name, method in self._interface.methods.items()}
+        return GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract)
+
+    def _drain(self, membership: Membership, daemon: Daemon) -> None:
+        log.info("%s: draining", self.name)
+        deadline = time.monotonic() + self._drain_timeout
+        membership.close(deadline)
+        if not daemon.drain(deadline):
+            log.warning("%s: calls or iterators may have been cut off after the drain timeout of %g s", self.name, self._drain_timeout)
+
+
+@contextlib.contextmanager
+def _sigterm_interrupts() -> Iterator[None]:
+    """Make SIGTERM raise KeyboardInterrupt, as SIGINT does. Only the main thread gets signals."""
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, previous)
