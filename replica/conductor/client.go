@@ -5,16 +5,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // connectTimeout is less than a daemon gives a handshake, so that the client hears why it failed.
 const connectTimeout = 5 * time.Second
+
+// switchPatience is how long a call is sent again while the object changes its mode.
+const switchPatience = 2 * time.Minute
 
 // forwardFunc is [core.DaemonOptions].Forward.
 type forwardFunc = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error)
@@ -22,10 +27,11 @@ type forwardFunc = func(ctx context.Context, v *core.Visitor) (core.Forwarder, e
 // Forward returns what takes the calls of clients to replicated objects, and leaves those to other
 // objects to others, which may be nil.
 func (s *Service) Forward(others forwardFunc) forwardFunc {
+	keys := new(keyPool)
 	return func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
 		if s.isRunning() {
 			if t, ok := s.cluster.LocalView().Topic(topicOf(v.Object)); ok {
-				return s.forward(ctx, v, &t)
+				return s.forward(ctx, v, &t, keys)
 			}
 		}
 		if others == nil {
@@ -35,7 +41,7 @@ func (s *Service) Forward(others forwardFunc) forwardFunc {
 	}
 }
 
-func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic) (core.Forwarder, error) {
+func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, keys *keyPool) (core.Forwarder, error) {
 	definition, err := definitionIn(t)
 	if err != nil {
 		return nil, err
@@ -46,11 +52,15 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic) (c
 	if err != nil {
 		return nil, fmt.Errorf("no member of %s can be reached: %w", v.Object, err)
 	}
-	c := &client{service: s, calls: s.appenderTo(v.Object), object: v.Object, definition: definition}
+	c := &client{service: s, calls: s.appenderTo(v.Object), keys: keys, object: v.Object, settings: t.Settings, definition: definition}
 	if err := json.Unmarshal(answer, &c.offered); err != nil {
 		return nil, fmt.Errorf("conductor: what %s offers: %w", v.Object, err)
 	}
-	v.Describe(c.offered)
+	if definition.mode() == ModePrimary {
+		v.Describe(definition.announce(c.offered, s.cluster.LocalView().Format()))
+	} else {
+		v.Describe(c.offered)
+	}
 	return c, nil
 }
 
@@ -58,7 +68,9 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic) (c
 type client struct {
 	service    *Service
 	calls      *appender
+	keys       *keyPool
 	object     string
+	settings   string // of the topic, from which definition was read
 	definition Definition
 	offered    core.Metadata
 }
@@ -71,40 +83,108 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	if r.IsBound() {
 		return python.TypeError.New("%s is replicated, and has no item streams", c.object)
 	}
+	if err := c.refresh(c.service.cluster.LocalView()); err != nil {
+		return notRun(python.ExceptionOf(err))
+	}
+	if err := r.Rewrite(); err != nil {
+		return err
+	}
+	methods := r.Methods()
+	if i := slices.IndexFunc(methods, c.isReserved); i >= 0 {
+		return notRun(python.PermissionError.New("%s is a state method of the replicated object %s: only the nodes may call it", methods[i], c.object))
+	}
 	message, err := r.Message()
 	if err != nil {
 		return err
 	}
-	q := &question{kind: askRead, object: c.object, request: message}
-	if c.definition.reads(r.Methods(), c.offered.Contracts) {
+	var answer []byte
+	if c.definition.reads(methods, c.offered.Contracts) {
 		c.service.counted.reads.Add(1)
+		answer, err = c.service.ask(ctx, &question{kind: askRead, object: c.object, request: message})
 	} else {
 		c.service.counted.changes.Add(1)
-		if q, err = c.order(ctx, message); err != nil || r.IsOneway() {
-			return err
-		}
+		answer, err = c.change(ctx, message, r.IsOneway())
 	}
-	answer, err := c.service.ask(ctx, q)
 	if err != nil || r.IsOneway() {
 		return closed(err)
 	}
-	if err := r.Answer(answer); err != nil {
+	if err := c.checkReturned(ctx, r.Method(), answer); err != nil {
 		return err
 	}
-	reply, err := pipeline.ParseReply(answer)
-	if err == nil && reply.IsStream() {
-		return python.TypeError.New("%s of %s returns an iterator: a replicated object has no item streams, return a list", r.Method(), c.object)
+	return r.Answer(answer)
+}
+
+// refresh reads the object's definition again if it has changed, as by a switch of modes.
+func (c *client) refresh(view *fsm.View) error {
+	t, ok := view.Topic(topicOf(c.object))
+	if !ok {
+		return unknownObject(c.object)
+	}
+	if t.Settings == c.settings {
+		return nil
+	}
+	definition, err := definitionIn(&t)
+	if err == nil {
+		c.settings, c.definition = t.Settings, definition
 	}
 	return err
 }
 
-// order gives a call its place among all calls.  From then on every member will run it.
-func (c *client) order(ctx context.Context, message []byte) (*question, error) {
+// isReserved reports whether only the nodes may call a method: the one that sets the state, and the
+// one by which servers of the Python package hand out their pickled object.
+func (c *client) isReserved(method string) bool {
+	return method == c.definition.Set || method == c.definition.Get && method == "pc_get_state"
+}
+
+// change runs a call that may change the object, once, in whichever mode the object has.
+func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
 	if len(message) > maxRecordBytes {
-		return nil, notRun(python.MessageTooLargeError.New("a call of %d bytes: a replicated object takes at most %d", len(message), maxRecordBytes))
+		return nil, errTooLarge(len(message))
+	}
+	if c.service.isExtended() {
+		request, err := pipeline.ParseRequest(message)
+		if err != nil {
+			return nil, notRun(python.ProtocolError.New("%v", err))
+		}
+		if _, keyed, err := keyOf(request); err != nil {
+			return nil, notRun(python.ExceptionOf(err))
+		} else if !keyed {
+			key := c.keys.take()
+			defer c.keys.giveBack(key)
+			if message, err = withKey(message, key); err != nil {
+				return nil, err
+			}
+		}
+	}
+	for began := time.Now(); ; {
+		answer, err := c.submit(ctx, message, oneway)
+		if !errors.Is(err, errOtherMode) || time.Since(began) > switchPatience || !patience.Pause(ctx, askPause) {
+			return answer, err
+		}
+		view, err := c.service.cluster.View(ctx)
+		if err == nil {
+			err = c.refresh(view)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// submit sends a call the way of the mode that this node knows.
+func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
+	if c.definition.mode() == ModePrimary { // also a one-way call is awaited, so that the client's next one follows it
+		return c.service.ask(ctx, &question{kind: askCall, object: c.object, request: message})
 	}
 	number, err := c.calls.append(ctx, append([]byte{byte(recordCall)}, message...))
-	return &question{kind: askAnswer, object: c.object, number: number}, closed(err)
+	if err != nil || oneway {
+		return nil, err
+	}
+	return c.service.ask(ctx, &question{kind: askAnswer, object: c.object, number: number})
+}
+
+func errTooLarge(size int) error {
+	return notRun(python.MessageTooLargeError.New("a call of %d bytes: a replicated object takes at most %d", size, maxRecordBytes))
 }
 
 func notRun(e *python.Exception) error {

@@ -1,6 +1,28 @@
 // Package conductor makes several stock Pyro servers of the same class one highly available object
-// (state machine replication; Schneider, Implementing fault-tolerant services using the state
-// machine approach).  Neither the servers nor their clients know of it.
+// in one of two modes.  Neither the servers nor their clients know of it.
+//
+// # Primary mode
+//
+// One member, the primary, runs each call (primary-backup replication).  The node of the client
+// forwards the call to the leader, with an idempotency key.  The leader sends the calls that wait,
+// and a request for the state, to the primary in one write.  It commits the replies and the state in
+// one record, and only then answers.  The next batch runs meanwhile.  Committed calls are never
+// replayed.
+//
+//   - Reads run on the primary, in order.  Their replies wait for the commit of all earlier calls,
+//     and for a check of the leader's lease.
+//   - When the primary dies or hangs, or its state cannot be saved, it steps down.  All members get
+//     the committed state, and one takes over.  An uncommitted call runs once more, alone.
+//   - The leader writes by compare-and-append, so a deposed one commits nothing after the first
+//     record of its successor.  That also decides appends whose outcome is unknown.
+//   - A stock server cannot refuse a deposed leader.  So the log names a member before it gets a
+//     request, and a new leader prefers the members that it does not name.  If it has to take a named
+//     one, it waits before the resync, and again if a batch shows that calls take longer than that.
+//
+// # Active mode
+//
+// Every member runs every call (state machine replication; Schneider, Implementing fault-tolerant
+// services using the state machine approach).
 //
 // The object has a durable topic, whose log is on the disks of a majority.  Each node takes calls
 // from clients and appends those that may change the object.  So the log has them in one order, and

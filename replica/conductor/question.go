@@ -8,14 +8,19 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
-	firstAttempt   = 500 * time.Millisecond // for the leading node to answer; doubles up to lastAttempt
+	// A question is asked again when another node leads, which is checked every leaderPoll.  The
+	// same leader gets it again only after lastAttempt, and then twice as long each time: the method
+	// may be slow, and a read would run once more.
+	leaderPoll     = 50 * time.Millisecond
 	lastAttempt    = 30 * time.Second
-	leaderPatience = 10 * time.Second // without a node that leads
+	firstAttempt   = 500 * time.Millisecond // an attempt that lasts longer has reached a leader
+	leaderPatience = 10 * time.Second       // without a node that leads
 )
 
 // question is what a node asks the one that leads.
@@ -23,7 +28,7 @@ type question struct {
 	kind    questionKind
 	object  string
 	number  uint64 // of a call
-	request []byte // for askRead
+	request []byte // for askRead and askCall
 }
 
 type questionKind byte
@@ -34,6 +39,7 @@ const (
 	askOffered questionKind = 3 // what the object offers: core.Metadata as JSON
 	askStatus  questionKind = 4 // Status as JSON
 	askRest    questionKind = 5 // more of a long answer, whose id is the number
+	askCall    questionKind = 6 // the reply to a request with an idempotency key, once it is committed in primary mode
 )
 
 // messagePrefix begins the messages of a [Service] between nodes, to tell them from those of
@@ -68,11 +74,17 @@ func parseQuestion(b []byte) (*question, error) {
 // An answer to another node begins with how it ended.  Then comes a text, or the id and the length
 // of the whole answer, and its beginning.
 const (
-	answered   = 0
-	notLeading = 1
-	failed     = 2 // followed by the text of a ConnectionClosedError
-	refused    = 3 // followed by that of a PyroError
+	answered    = 0
+	notLeading  = 1
+	failed      = 2 // followed by the text of a ConnectionClosedError
+	refused     = 3 // followed by that of a PyroError
+	otherMode   = 4 // errOtherMode; only in a cluster of extendedFormat, as is the next
+	notExecuted = 5 // followed by the text of a PyroError about a call that has not run
 )
+
+// errOtherMode answers askCall in active mode and askAnswer in primary mode.  The asking node sends
+// the call again, with the same key.
+var errOtherMode = errors.New("conductor: the object is changing its mode")
 
 // answer answers a question if this node leads.
 func (s *Service) answer(ctx context.Context, q *question) ([]byte, error) {
@@ -91,11 +103,15 @@ func (s *Service) answer(ctx context.Context, q *question) ([]byte, error) {
 
 // ask asks the node that leads, which may change meanwhile.  All questions can be asked again.
 func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
-	contact, attempt := time.Now(), firstAttempt
+	contact, attempt := time.Now(), lastAttempt
 	for {
+		began := time.Now()
 		answer, err := s.answer(ctx, q)
 		if errors.Is(err, errNotLeading) {
 			answer, err = s.askLeader(ctx, q, attempt)
+		}
+		if time.Since(began) > firstAttempt {
+			contact = time.Now()
 		}
 		switch {
 		case err == nil:
@@ -103,7 +119,7 @@ func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		case errors.Is(err, context.DeadlineExceeded): // a node that hangs is replaced sooner: the method is slow
-			contact, attempt = time.Now(), min(2*attempt, lastAttempt)
+			attempt *= 2
 		case !errors.Is(err, errNotLeading):
 			return nil, err
 		case time.Since(contact) > leaderPatience, s.patience.Err() != nil:
@@ -126,6 +142,13 @@ func (s *Service) askLeader(ctx context.Context, q *question, limit time.Duratio
 		if n.PyroAddress == address {
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
+			ctx, giveUp := context.WithCancelCause(ctx)
+			defer giveUp(nil)
+			defer time.AfterFunc(leaderPoll, func() {
+				for s.cluster.LeaderAddress() == address && patience.Pause(ctx, leaderPoll) {
+				}
+				giveUp(errNotLeading)
+			}).Stop()
 			return s.askNode(ctx, n.ID, q)
 		}
 	}
@@ -165,6 +188,10 @@ func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
 		return append(binary.AppendUvarint(b, uint64(len(answer))), first...), nil
 	case errors.Is(err, errNotLeading), ctx.Err() != nil: // the other node asks again, if it still wants to know
 		return []byte{notLeading}, nil
+	case errors.Is(err, errOtherMode):
+		return []byte{otherMode}, nil
+	case core.OutcomeOf(err) == core.CallNotExecuted && s.isExtended():
+		return append([]byte{notExecuted}, python.ExceptionOf(err).Text()...), nil
 	case errors.Is(err, python.ConnectionClosedError):
 		return append([]byte{failed}, python.ExceptionOf(err).Text()...), nil
 	}
@@ -209,6 +236,10 @@ func (s *Service) send(ctx context.Context, node string, q *question) ([]byte, e
 		return b[1:], nil
 	case notLeading:
 		return nil, errNotLeading
+	case otherMode:
+		return nil, errOtherMode
+	case notExecuted:
+		return nil, notRun(python.PyroError.New("%s", text))
 	case failed:
 		return nil, python.ConnectionClosedError.New("%s", text)
 	default:

@@ -1,0 +1,36 @@
+package conductor
+
+import (
+	"crypto/rand"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+)
+
+// keyPool makes idempotency keys for calls that have none, so that a node can send a call to a new
+// leader again.  A session has one call at a time and is then reused.  So an object remembers one
+// reply for each concurrent call of a node, however many clients come and go.
+type keyPool struct {
+	mu   sync.Mutex    // guards what follows
+	idle []once.Number // the last key of each session
+}
+
+// take returns a new key, which the caller gives back when it no longer sends the call.
+func (p *keyPool) take() (k once.Number) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := len(p.idle); n > 0 {
+		k, p.idle = p.idle[n-1], p.idle[:n-1]
+	} else {
+		rand.Read(k.Session[:])
+	}
+	k.Sequence++
+	k.Floor = k.Sequence
+	return k
+}
+
+func (p *keyPool) giveBack(k once.Number) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.idle = append(p.idle, k)
+}

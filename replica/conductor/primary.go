@@ -1,0 +1,296 @@
+package conductor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+)
+
+// primary is the engine of [ModePrimary] (primary-backup replication with the log as the backup).
+// The package comment has the protocol.  Its parts are in files of their own:
+//
+//	primary_queue.go    the calls that wait, and their idempotency keys
+//	primary_batch.go    running a batch on the primary, and what follows from its outcome
+//	primary_member.go   connections, resyncs, and the choice of the primary
+//	primary_log.go      reading and writing the log
+//	primary_history.go  the records, and the state that they add up to
+type primary struct {
+	*assignment
+	fence *fence
+	wg    sync.WaitGroup
+	begun chan struct{} // closed when the engine's first record is in the log
+	work  chan struct{} // size 1: wakes the goroutine that runs batches
+	stale chan struct{} // size 1: a standby may lack the latest state
+
+	// turn, of size 1, is held while the log is read or written.  It is taken before mu, and guards
+	// the next two fields.
+	turn     chan struct{}
+	next     uint64   // number of the next event
+	recorded []string // content of the last recordUsed
+
+	mu sync.Mutex // guards what follows, and the mutable fields of members and calls
+	// history changes only with both turn and mu held, so either is enough to read it.
+	history history
+	// version grows when the committed state changes, and when a primary steps down.  Only a member
+	// that was resynced at the current version may become the primary.
+	version  uint64
+	started  bool // as begun
+	stopped  bool // no goroutine may be added to wg
+	sealed   bool // no more batches begin
+	closed   bool // the final checkpoint was begun: nothing may be committed
+	outdated bool // see errOutdated
+	trouble  error
+	changed  chan struct{} // closed and replaced when a member or the primary changes
+
+	members []*standby
+	doubts  map[string]time.Time // by URI: since when a stock server may run a request that nobody awaits
+	current *standby             // the primary; nil if there is none
+	former  *standby             // the last primary
+	vacant  time.Time            // since when a primary is overdue
+
+	queue   []*queuedCall
+	pending map[once.Number]*queuedCall // the calls that are queued, running or being committed; keys without Floor
+	running *batch                      // at the primary; nil if it is idle
+}
+
+func newPrimaryEngine(a *assignment) *primary {
+	p := &primary{
+		assignment: a, fence: newFence(a.Service, a.object, a.until),
+		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+		version: 1, changed: make(chan struct{}), vacant: time.Now(),
+		doubts: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall),
+	}
+	for _, e := range a.endpoints {
+		p.members = append(p.members, newStandby(p, e))
+	}
+	return p
+}
+
+func (p *primary) run() error {
+	for wait := retryPause; ; wait = min(2*wait, maxRetry) {
+		err := p.inTurn(p.ctx, p.beginInTurn)
+		if err == nil {
+			break
+		}
+		if errors.Is(err, errNoCheckpoint) {
+			return err
+		}
+		p.report(err)
+		if !patience.Pause(p.ctx, wait) {
+			return nil
+		}
+	}
+	p.mu.Lock()
+	p.started, p.trouble, p.vacant = true, nil, time.Now()
+	for _, m := range p.members {
+		p.wg.Go(m.run)
+	}
+	p.mu.Unlock()
+	close(p.begun)
+	p.wg.Go(p.followLog)
+	p.wg.Go(p.refreshStandbys)
+	for m := p.elect(); m != nil; m = p.elect() {
+		p.runBatches(m)
+		p.stepDown(m)
+	}
+	p.mu.Lock()
+	p.stopped = true
+	p.mu.Unlock()
+	p.wg.Wait()
+	return nil
+}
+
+// beginInTurn reads the log, and appends the record after which no earlier leader can commit.
+func (p *primary) beginInTurn() error {
+	if err := p.catchUpInTurn(); err != nil {
+		return err
+	}
+	if p.history.state == nil {
+		return errNoCheckpoint
+	}
+	return p.recordUseInTurn(true)
+}
+
+// takeOverLocked acts on what other nodes have written into the log.
+func (p *primary) takeOverLocked() {
+	now := time.Now()
+	for i, uri := range p.history.used {
+		p.doubts[uri] = now.Add(time.Duration(i)) // keeps their order
+		for _, m := range p.members {
+			if m.uri.String() == uri && m.token == "" {
+				m.version, m.refresh = 0, true
+				p.outdated = p.outdated || m == p.current
+			}
+		}
+	}
+	for _, e := range p.history.strays {
+		if c, err := newQueuedCall(e.Data[1:], false); err == nil { // the node that appended it has parsed it
+			p.enqueueLocked(c)
+		}
+	}
+	if len(p.history.used) > 0 {
+		p.notifyLocked()
+	}
+	p.history.used, p.history.strays = nil, nil
+}
+
+// notifyLocked wakes all that wait for a change of the members or of the primary.
+func (p *primary) notifyLocked() {
+	close(p.changed)
+	p.changed = make(chan struct{})
+	nudge(p.work)
+}
+
+// await returns when done, which runs under p.mu, reports true.
+func (p *primary) await(ctx context.Context, done func() bool) error {
+	for {
+		p.mu.Lock()
+		ok, changed := done(), p.changed
+		p.mu.Unlock()
+		if ok {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-p.ctx.Done():
+			return context.Cause(p.ctx)
+		}
+	}
+}
+
+// nudge puts a token into a channel of size 1, unless it has one.
+func nudge(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// report makes err the trouble in the object's status, until the next state is committed.
+func (p *primary) report(err error) {
+	if p.ctx.Err() != nil {
+		return
+	}
+	p.mu.Lock()
+	repeated := textOf(p.trouble) == textOf(err)
+	p.trouble = err
+	p.mu.Unlock()
+	if !repeated {
+		p.log.Warn("conductor: commit the state", "object", p.object, "error", err)
+	}
+}
+
+func (p *primary) answer(ctx context.Context, q *question) ([]byte, error) {
+	switch q.kind {
+	case askCall, askRead:
+		c, err := newQueuedCall(q.request, q.kind == askRead)
+		if err != nil {
+			return nil, err
+		}
+		return p.call(ctx, c)
+	case askAnswer: // about a stray call; its key tells whether it has run
+		if err := p.await(ctx, func() bool { return !p.sealed }); err != nil {
+			return nil, err
+		}
+		return nil, errOtherMode
+	case askOffered:
+		return p.offered(ctx)
+	case askStatus:
+		return json.Marshal(p.status())
+	}
+	return nil, fmt.Errorf("conductor: question %d of a later version", q.kind)
+}
+
+// offered returns the metadata of the primary as JSON.
+func (p *primary) offered(ctx context.Context) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, memberPatience, python.ConnectionClosedError.New("no member of %s can be reached", p.object))
+	defer cancel()
+	var link *memberLink
+	err := p.await(ctx, func() bool {
+		if p.current != nil {
+			link = p.current.link
+		}
+		return link != nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(link.conn.Metadata())
+}
+
+func (p *primary) status() *Status {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h := &p.history
+	s := &Status{
+		Object: p.object, Mode: ModePrimary, Different: []string{}, Trouble: textOf(p.trouble),
+		Changes: h.through, Answered: h.through, Saved: h.through, StateBytes: len(h.state),
+	}
+	for _, m := range p.members {
+		s.Members = append(s.Members, m.statusLocked())
+	}
+	if p.running != nil {
+		if request, age := p.running.link.running(); age > BlockedAfter {
+			s.Blocked = &BlockedCall{Method: request.Method(), Since: time.Now().Add(-age)}
+		}
+	}
+	return s
+}
+
+func (p *primary) save(ctx context.Context) (*savedState, error) { return p.checkpoint(ctx, false) }
+
+// checkpoint is save.  With final it ends all commits.
+func (p *primary) checkpoint(ctx context.Context, final bool) (s *savedState, err error) {
+	select {
+	case <-p.begun:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case <-p.ctx.Done():
+		return nil, context.Cause(p.ctx)
+	}
+	err = p.inTurn(ctx, func() (err error) {
+		p.mu.Lock()
+		p.closed = p.closed || final
+		p.mu.Unlock()
+		// A deposed leader's state may be old, and would not have to be written.
+		if err := p.fence.pass(ctx); err != nil {
+			return err
+		}
+		s, err = p.saveInTurn(final)
+		return err
+	})
+	return s, err
+}
+
+func (p *primary) seal(ctx context.Context) (*savedState, error) {
+	p.mu.Lock()
+	p.sealed = true
+	p.notifyLocked()
+	p.mu.Unlock()
+	if err := p.await(ctx, func() bool { return p.current == nil }); err != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		var committed *savedState
+		if h := &p.history; p.started {
+			committed = &savedState{through: h.through, data: h.state, results: h.results.clone()}
+		}
+		return committed, fmt.Errorf("a call of %s is still running: %w", p.object, err)
+	}
+	// A resync that is under way could overwrite what the members get next.  One that hangs is no
+	// reason to fail.
+	grace, cancel := context.WithTimeout(ctx, failoverGrace)
+	defer cancel()
+	p.await(grace, func() bool { return !p.anyLocked(func(m *standby) bool { return m.syncing }) })
+	s, err := p.checkpoint(ctx, true)
+	return s, cmp.Or(err, context.Cause(p.ctx))
+}

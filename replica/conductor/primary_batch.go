@@ -1,0 +1,373 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+const (
+	// probeAfter is how long a request may be unanswered before the engine checks whether the
+	// primary is alive, and how long it waits between two checks.
+	probeAfter = 500 * time.Millisecond
+	// lastSilence is how long the primary may fail these checks during a call's last attempt.  A
+	// server with a single thread fails them during any slow call.
+	lastSilence = 30 * time.Second
+)
+
+var (
+	errHung    = errors.New("it answers neither its calls nor a new connection")
+	errSkipped = errors.New("a call was skipped while it ran there")
+	// errClosedByCall means that the server answered a call with an error and closed the connection.
+	// It runs nothing after that call.
+	errClosedByCall = errors.New("it closed the connection after an error")
+)
+
+// batch is calls that run one after the other, and share a state and a commit.
+type batch struct {
+	calls   []*queuedCall
+	link    *memberLink
+	skipped *pipeline.Request // dropped by the operator; guarded by primary.mu
+}
+
+// outcome is what the primary has made of a batch.
+type outcome struct {
+	replies []*pipeline.Reply // to the first calls; to all unless err is set
+	state   []byte            // after the calls; nil if all are reads, or err is set
+	err     error             // an errUnsavable, or why the member is lost
+	took    time.Duration
+}
+
+// pendingCommit is a batch on its way into the log.
+type pendingCommit struct {
+	done chan struct{}
+	ok   bool // set before done is closed
+}
+
+// wait reports whether the batch was committed.  A nil commit was.
+func (c *pendingCommit) wait() bool {
+	if c == nil {
+		return true
+	}
+	<-c.done
+	return c.ok
+}
+
+// runBatches has m run calls for as long as its state is the committed one plus what is on its way
+// into the log.  A batch runs while the one before it is committed.  No commit is under way when
+// runBatches returns.
+func (p *primary) runBatches(m *standby) {
+	var previous *pendingCommit
+	for {
+		b := p.nextBatch(m)
+		if b == nil {
+			previous.wait()
+			return
+		}
+		o := p.execute(m, b)
+		switch {
+		case !previous.wait(): // b has run on a state that is rolled back
+			p.requeue(b.calls)
+			return
+		case o.err != nil:
+			p.abort(m, b, &o)
+			return
+		case p.mayHaveOverlapped(m, o.took):
+			p.requeue(b.calls)
+			return
+		}
+		c := &pendingCommit{done: make(chan struct{})}
+		go func() {
+			defer close(c.done)
+			c.ok = p.conclude(b.calls, o.replies, o.state)
+		}()
+		previous = c
+	}
+}
+
+// nextBatch waits for calls.  It returns nil when m has to step down.
+func (p *primary) nextBatch(m *standby) *batch {
+	for {
+		p.mu.Lock()
+		if p.sealed || p.outdated || m.leaving || !m.inSync || m.link.hasEnded() {
+			p.mu.Unlock()
+			return nil
+		}
+		if calls := p.takeLocked(); len(calls) > 0 {
+			b := &batch{calls: calls, link: m.link}
+			p.running = b
+			p.mu.Unlock()
+			return b
+		}
+		p.mu.Unlock()
+		select {
+		case <-p.work:
+		case <-p.ctx.Done():
+			return nil
+		}
+	}
+}
+
+// execute has the primary run a batch.  It does not wait for a primary that hangs, whose goroutine
+// keeps waiting and so learns when the calls have ended.
+func (p *primary) execute(m *standby, b *batch) (o outcome) {
+	result := make(chan outcome, 1)
+	task := func() error {
+		o := p.runOn(b.link.line, b.calls)
+		result <- o
+		if errors.Is(o.err, errUnsavable) {
+			return nil
+		}
+		return o.err
+	}
+	select {
+	case b.link.tasks <- task:
+		o = p.watch(m, b, result)
+	case <-b.link.ended:
+		o.err = errOutdated // nothing was sent
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.running = nil; b.skipped != nil {
+		o.err = errSkipped
+	}
+	return o
+}
+
+// runOn sends the calls and the request for the state in one write, and reads the replies.
+func (p *primary) runOn(l *line, calls []*queuedCall) (o outcome) {
+	began := time.Now()
+	replies := make(chan *pipeline.Reply, len(calls)+1) // the line's goroutine must not block
+	keep := func(r *pipeline.Reply, _ time.Duration) { replies <- r }
+	jobs := make([]job, 0, len(calls)+1)
+	for _, c := range calls {
+		jobs = append(jobs, job{request: c.request, done: keep})
+	}
+	if slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read }) {
+		get, err := pipeline.NewRequest(p.definition.Get)
+		if err != nil {
+			return outcome{err: err}
+		}
+		jobs = append(jobs, job{request: get, done: keep})
+	}
+	o.err = l.finish(jobs)
+	o.took = time.Since(began)
+	for range len(replies) {
+		o.replies = append(o.replies, <-replies)
+	}
+	switch n := len(o.replies); {
+	case n > len(calls):
+		state := o.replies[n-1]
+		o.replies = o.replies[:n-1]
+		if o.err = checkState(state, p.definition.Get, l.call); o.err == nil {
+			o.state = state.Message
+		}
+	case n > 0 && endsConnection(o.replies[n-1]):
+		o.err = errClosedByCall
+	}
+	for _, r := range o.replies {
+		if r.IsStream() && o.err == nil { // the client does not get it
+			if request, err := r.CloseStream(); err == nil {
+				l.call(request) // if the line breaks, the next batch finds out
+			}
+		}
+	}
+	return o
+}
+
+// watch waits for the outcome of a batch, and tells a slow call from a primary that hangs: a server
+// that is alive accepts another connection.
+func (p *primary) watch(m *standby, b *batch, result <-chan outcome) outcome {
+	timer := time.NewTimer(probeAfter)
+	defer timer.Stop()
+	ctx, cancel := context.WithCancel(m.ctx)
+	defer cancel()
+	var silent chan bool // result of the probe that is under way
+	heard := time.Now()
+	for {
+		select {
+		case o := <-result:
+			return o
+		case <-timer.C:
+			verdict := make(chan bool, 1)
+			silent = verdict
+			p.wg.Go(func() { verdict <- p.isSilent(ctx, m) })
+		case isSilent := <-silent:
+			timer.Reset(probeAfter)
+			if _, age := b.link.running(); !isSilent || age < probeAfter {
+				heard = time.Now()
+			} else if (!b.calls[0].alone || time.Since(heard) > lastSilence) && p.giveUp(m) {
+				return outcome{err: errHung}
+			}
+		}
+	}
+}
+
+// isSilent reports whether a member leaves a new connection unanswered.  A refusal is an answer.
+func (p *primary) isSilent(ctx context.Context, m *standby) bool {
+	l, err := p.fence.dial(ctx, m.uri, m.token, p.term)
+	if err == nil {
+		l.close()
+	}
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+}
+
+// conclude commits a batch and answers its calls, or reports false.  Then the calls have failed or
+// are queued again, and the primary has to step down.
+func (p *primary) conclude(calls []*queuedCall, replies []*pipeline.Reply, state []byte) bool {
+	var results []byte
+	for i, c := range calls {
+		if !c.read {
+			results = appendResult(results, c.key, replies[i].Message)
+		}
+	}
+	answer := func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if state != nil {
+			p.trouble = nil
+		}
+		for i, c := range calls {
+			p.finishLocked(c, replies[i].Message, nil)
+		}
+	}
+	var err error
+	if results == nil {
+		// Only reads.  All that they saw is committed, and with the lease nothing later is.
+		if err = p.fence.pass(p.ctx); err == nil {
+			err = p.checkCurrent()
+		}
+		if err == nil {
+			answer()
+		}
+	} else {
+		err = p.inTurn(p.ctx, func() error {
+			compacted, err := p.commitInTurn(results, state)
+			if err != nil {
+				return err
+			}
+			if answer(); compacted {
+				p.purgeInTurn()
+			}
+			return nil
+		})
+	}
+	if err != nil {
+		p.failCommit(calls, err)
+	}
+	return err == nil
+}
+
+// checkCurrent returns errOutdated if the primary's replies must not count.
+func (p *primary) checkCurrent() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.outdated {
+		return errOutdated
+	}
+	return nil
+}
+
+// failCommit deals with calls whose commit has failed.  Those that change the object fail with the
+// reason, unless another attempt can help.
+func (p *primary) failCommit(calls []*queuedCall, err error) {
+	again := errors.Is(err, errOutdated) || p.ctx.Err() != nil
+	if !again {
+		p.report(err)
+	}
+	var rest []*queuedCall
+	p.mu.Lock()
+	for _, c := range calls {
+		if again || c.read {
+			rest = append(rest, c)
+		} else {
+			p.finishLocked(c, nil, err)
+		}
+	}
+	p.queue = slices.Concat(rest, p.queue)
+	p.outdated = true
+	p.mu.Unlock()
+	nudge(p.work)
+}
+
+// abort deals with a batch that has no state to commit.  Its changes are rolled back, since the next
+// primary starts from the committed state.  Each call either fails for good, or is queued again.
+//
+// A failure is committed like any reply.  So a client that sends the call again gets the same
+// answer, and a call that crashes servers does not crash more of them.
+func (p *primary) abort(m *standby, b *batch, o *outcome) {
+	if errors.Is(o.err, errUnsavable) {
+		p.report(o.err)
+	}
+	var failed, again []*queuedCall
+	var replies []*pipeline.Reply
+	for i, c := range b.calls {
+		if reply := p.verdict(m, b, o, i); reply != nil {
+			failed, replies = append(failed, c), append(replies, reply)
+		} else {
+			again = append(again, c)
+		}
+	}
+	p.requeue(again)
+	if len(failed) > 0 {
+		p.conclude(failed, replies, nil)
+	}
+}
+
+// verdict returns the reply with which call i of an aborted batch fails, or nil if it runs again.
+func (p *primary) verdict(m *standby, b *batch, o *outcome, i int) *pipeline.Reply {
+	c := b.calls[i]
+	var failure error
+	switch {
+	case o.err == errOutdated, m.ctx.Err() != nil: // no fault of the calls
+	case o.err == errSkipped:
+		inState := !slices.ContainsFunc(b.calls, func(c *queuedCall) bool { return c.request == b.skipped })
+		if c.request == b.skipped || inState && !c.read {
+			failure = python.PyroError.New("the operator has skipped the call, because %s did not return; %s is unchanged", b.skipped.Method(), p.object)
+		}
+	case errors.Is(o.err, errUnsavable):
+		if !c.read {
+			failure = python.PyroError.New("the call was rolled back: %v", o.err)
+		}
+	case o.err == errClosedByCall:
+		if i == len(o.replies)-1 {
+			return o.replies[i]
+		}
+	case !c.alone:
+		c.alone = true
+	case len(o.replies) > 0 && o.replies[0].Err() != nil: // as after a callback, the server closes after any exception
+		return o.replies[0]
+	default:
+		p.log.Warn("conductor: a call has failed on two members, and is dropped", "object", p.object, "method", c.request.Method(), "error", o.err)
+		failure = python.PyroError.New("the server failed in both attempts to run %s; %s is unchanged", c.request.Method(), p.object)
+	}
+	if failure == nil {
+		return nil
+	}
+	reply, err := c.request.RaisedReply(failure)
+	if err != nil {
+		p.log.Error("conductor: encode an exception", "object", p.object, "error", err)
+	}
+	return reply
+}
+
+func (p *primary) skip(context.Context) (method string, err error) {
+	p.mu.Lock()
+	b := p.running
+	if b != nil {
+		if request, age := b.link.running(); age >= probeAfter {
+			b.skipped, method = request, request.Method()
+		}
+	}
+	p.mu.Unlock()
+	if method == "" {
+		return "", errNothingToSkip
+	}
+	b.link.hangUp()
+	return method, nil
+}

@@ -1,0 +1,96 @@
+package conductor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+// The records of primary mode.  Both begin with the term of their engine, by which a writer
+// recognizes its own record after an append whose outcome is unknown.
+const (
+	// recordCommit has the results of a batch, and then the state after it, or nothing if the batch
+	// did not change the state.  A batch that does not fit is committed as a checkpoint.
+	recordCommit recordKind = 10
+	// recordUsed has the URIs of the stock servers that may still run or receive a request of this
+	// leader or an earlier one, the least recently used one first.  The primary is last.
+	recordUsed recordKind = 11
+)
+
+func commitRecord(term uint64, results, state []byte) []byte {
+	return append(appendSized(numbersRecord(recordCommit, term), results), state...)
+}
+
+func usedRecord(term uint64, members []string) []byte {
+	b := numbersRecord(recordUsed, term)
+	for _, uri := range members {
+		b = appendSized(b, []byte(uri))
+	}
+	return b
+}
+
+// history is what the log of an object says in primary mode: the committed state, and no more.
+type history struct {
+	state   []byte // as [savedState].data; nil before the first checkpoint
+	through uint64 // number of the last commit, or what the checkpoint after it covers
+	results *results
+	tail    int  // bytes of the records after the last checkpoint
+	changed bool // there is a commit after the last checkpoint
+	parts   stateReader
+
+	// The engine takes these two over, and clears them.
+	used []string // members that other leaders have used, as in a recordUsed
+	// strays are calls that nodes appended for active mode after that was sealed.  None has run,
+	// unless results has its key.
+	strays []fsm.Event
+}
+
+// add applies the next event of the log.
+func (h *history) add(e *fsm.Event) error {
+	if len(e.Data) == 0 {
+		return fsm.ErrCorrupt
+	}
+	h.tail += len(e.Data)
+	d := decoder{rest: e.Data[1:]}
+	switch kind := recordKind(e.Data[0]); {
+	case isStatePart(e.Data):
+		state, err := h.parts.add(e.Data, h.through)
+		if state != nil {
+			h.adopt(state)
+		}
+		return err
+	case kind == recordCommit && h.state != nil: // else a later checkpoint has it
+		d.uvarint()
+		if err := h.results.apply(d.sized()); err != nil {
+			return err
+		}
+		if len(d.rest) > 0 {
+			h.state = d.rest
+		}
+		h.through, h.changed = e.Number, true
+	case kind == recordUsed:
+		h.used = nil
+		for d.uvarint(); len(d.rest) > 0; {
+			h.used = append(h.used, string(d.sized()))
+		}
+	case kind == recordReset:
+		h.used = append(h.used, string(d.rest))
+	case kind == recordKeyedCall:
+		h.strays = append(h.strays, *e)
+	case kind == 0 || kind > lastRecordKind:
+		return fmt.Errorf("a record of kind %d: %w", kind, versions.ErrNewer)
+	}
+	return d.err
+}
+
+// lastRecordKind is the highest kind that this version has reserved.
+const lastRecordKind = 24
+
+// adopt replaces the state and the results with those of a checkpoint.
+func (h *history) adopt(s *savedState) {
+	h.state, h.through, h.results = s.data, s.through, s.results.clone()
+	h.tail, h.changed = 0, false
+	h.strays = slices.DeleteFunc(h.strays, func(e fsm.Event) bool { return e.Number <= s.through })
+}

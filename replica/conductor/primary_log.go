@@ -1,0 +1,278 @@
+package conductor
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+)
+
+// The engine of primary mode writes only by compare-and-append: a record goes directly behind the
+// last one that the engine has read, or not at all.  So the first record of a new leader fences the
+// old one, whose commands the cluster would otherwise forward and apply.  The methods in this file
+// that end in InTurn need [primary.turn].
+
+// A commit is written as a checkpoint, and the log before it dropped, when the log has grown by
+// compactBytes and by compactFactor times the size of a checkpoint.
+const (
+	compactBytes  = 4 << 20
+	compactFactor = 4
+)
+
+// errOutdated means that the primary's state is not the committed one, or may not be.  Its
+// uncommitted calls have to run again.
+var errOutdated = errors.New("conductor: the state of the primary is outdated")
+
+// inTurn runs f as the only user of the log.  ctx bounds only the wait for the turn: a write that was
+// given up could land later.
+func (p *primary) inTurn(ctx context.Context, f func() error) error {
+	select {
+	case p.turn <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-p.turn }()
+	return f()
+}
+
+// followLog reads what others append, until the engine stops.
+func (p *primary) followLog() {
+	for {
+		select {
+		case <-p.logChanged:
+			if err := p.inTurn(p.ctx, p.catchUpInTurn); err != nil {
+				p.report(err)
+			}
+		case <-p.ctx.Done():
+			return
+		}
+	}
+}
+
+// catchUpInTurn reads the log to its end.
+func (p *primary) catchUpInTurn() error {
+	for {
+		t, ok := p.topic()
+		if !ok {
+			return unknownObject(p.object)
+		}
+		if p.next = max(p.next, t.First); t.Last < p.next {
+			return nil
+		}
+		events, err := p.cluster.ReadEvents(p.ctx, t.Name, p.next, readBytes)
+		if err != nil {
+			return err
+		}
+		// With the lease, none of these events is of a later leader.
+		if err := p.fence.pass(p.ctx); err != nil {
+			return err
+		}
+		if err := p.absorb(events); err != nil {
+			return err
+		}
+	}
+}
+
+// absorb applies events that this engine has not written.
+func (p *primary) absorb(events []fsm.Event) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := p.history.through
+	for i := range events {
+		if err := p.history.add(&events[i]); err != nil {
+			return fmt.Errorf("event %d: %w", events[i].Number, err)
+		}
+		p.next = events[i].Number + 1
+	}
+	if p.history.through != before {
+		p.outdated = true
+		p.version++
+	}
+	if p.started {
+		p.takeOverLocked()
+	}
+	return nil
+}
+
+// appendInTurn appends a record directly behind the last one that the engine has read.  If others
+// have appended meanwhile, it reads their records, appends nothing and returns false.
+//
+// The outcome is always known, unless the engine stops.
+func (p *primary) appendInTurn(record []byte) (bool, error) {
+	command := fsm.Command{Kind: fsm.KindAppend, Name: topicOf(p.object), Expect: p.next, Events: []fsm.NewEvent{{Data: record}}}
+	for unsure := false; ; unsure = true {
+		if _, ok := p.topic(); !ok {
+			return false, unknownObject(p.object)
+		}
+		r, err := p.cluster.Apply(p.ctx, command)
+		switch {
+		case err != nil: // the record may have landed, or may land yet
+		case r.Code == fsm.OK:
+			p.next++
+			return true, nil
+		case r.Code == fsm.ConditionFailed:
+			var own bool
+			if own, err = p.isInLog(p.next, record); err != nil {
+				break
+			}
+			if own {
+				p.next++
+				return true, nil
+			}
+			return false, p.catchUpInTurn()
+		case r.Code == fsm.DiskFull:
+			if err = python.PyroError.New("the disk of node %s is full: %s takes no changes", r.Text, p.object); !unsure {
+				return false, err
+			}
+		default:
+			return false, fmt.Errorf("conductor: append to %s: code %d", p.object, r.Code)
+		}
+		p.report(err)
+		if !patience.Pause(p.ctx, retryPause) {
+			return false, context.Cause(p.ctx)
+		}
+	}
+}
+
+// isInLog reports whether the event with that number is this record.
+func (p *primary) isInLog(number uint64, record []byte) (bool, error) {
+	if _, err := p.cluster.View(p.ctx); err != nil {
+		return false, err
+	}
+	events, err := p.cluster.ReadEvents(p.ctx, topicOf(p.object), number, 1)
+	return len(events) > 0 && events[0].Number == number && bytes.Equal(events[0].Data, record), err
+}
+
+// insistInTurn appends a record behind whatever others append, for as long as valid, which runs
+// under p.mu, returns nil.
+func (p *primary) insistInTurn(record []byte, valid func() error) error {
+	for {
+		p.mu.Lock()
+		err := valid()
+		p.mu.Unlock()
+		if err != nil {
+			return err
+		}
+		if ok, err := p.appendInTurn(record); ok || err != nil {
+			return err
+		}
+	}
+}
+
+// recordUse makes sure that the log names the members that are in use.  The engine calls it before
+// it sends anything to a member that the log does not name.
+func (p *primary) recordUse() error {
+	return p.inTurn(p.ctx, func() error { return p.recordUseInTurn(false) })
+}
+
+func (p *primary) recordUseInTurn(evenIfSame bool) error {
+	for {
+		p.mu.Lock()
+		p.takeOverLocked()
+		used := p.usedLocked()
+		p.mu.Unlock()
+		if !evenIfSame && slices.Equal(used, p.recorded) {
+			return nil
+		}
+		ok, err := p.appendInTurn(usedRecord(p.term, used))
+		if ok {
+			p.recorded = used
+		}
+		if ok || err != nil {
+			return err
+		}
+	}
+}
+
+// commitInTurn commits the results of a batch, and the state after it unless that is nil.  It
+// reports whether it wrote a checkpoint, after which the caller calls purgeInTurn.
+func (p *primary) commitInTurn(results, state []byte) (compacted bool, err error) {
+	valid := func() error {
+		if p.outdated || p.closed {
+			return errOutdated
+		}
+		return nil
+	}
+	h := &p.history
+	if bytes.Equal(state, h.state) {
+		state = nil
+	}
+	compacted = len(results)+len(state) > maxRecordBytes || h.tail > max(compactBytes, compactFactor*(len(h.state)+h.results.size()))
+	if compacted {
+		next := &savedState{data: h.state, results: h.results.clone()}
+		if state != nil {
+			next.data = state
+		}
+		if err = next.results.apply(results); err == nil {
+			err = p.checkpointInTurn(next, valid)
+		}
+	} else {
+		record := commitRecord(p.term, results, state)
+		if err = p.insistInTurn(record, valid); err == nil {
+			p.mu.Lock()
+			err = h.add(&fsm.Event{Number: p.next - 1, Data: record})
+			p.mu.Unlock()
+		}
+	}
+	if err == nil && state != nil {
+		p.mu.Lock()
+		p.version++
+		p.mu.Unlock()
+		nudge(p.stale)
+	}
+	return compacted, err
+}
+
+// checkpointInTurn writes a checkpoint that covers all of the log.  It counts once its last part is
+// there.
+func (p *primary) checkpointInTurn(s *savedState, valid func() error) error {
+	s.through = p.next - 1
+	for record := range s.records() {
+		if err := p.insistInTurn(record, valid); err != nil {
+			return err
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.history.adopt(s)
+	return nil
+}
+
+// purgeInTurn drops the log before the checkpoint that was just written.  If that fails, the next
+// checkpoint makes up for it.
+func (p *primary) purgeInTurn() {
+	before := p.history.through + 1
+	err := p.recordUseInTurn(true) // the last such record goes with the others
+	if err == nil {
+		_, err = p.cluster.Apply(p.ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(p.object), Number: before})
+	}
+	if err != nil && p.ctx.Err() == nil {
+		p.log.Warn("conductor: drop the log before a checkpoint", "object", p.object, "error", err)
+	}
+}
+
+// saveInTurn returns the committed state, and makes sure that it is the log's last checkpoint.  With
+// final, that checkpoint covers every event.
+func (p *primary) saveInTurn(final bool) (*savedState, error) {
+	h := &p.history
+	s := &savedState{through: h.through, data: h.state, results: h.results.clone()}
+	if !h.changed && !final {
+		return s, nil
+	}
+	through := h.through
+	err := p.checkpointInTurn(s, func() error {
+		if h.through != through {
+			return errOutdated
+		}
+		return nil
+	})
+	if err == nil {
+		p.purgeInTurn()
+	}
+	return s, err
+}

@@ -1,0 +1,412 @@
+package conductor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+)
+
+const (
+	// failoverGrace is how long the engine waits for the member that it prefers as the primary,
+	// while another one is ready.
+	failoverGrace = time.Second
+	// Standbys get the latest state one at a time, with a pause of refreshPause, or refreshShare
+	// times as long as the last resync took.  A failover does not depend on it.  It shows early
+	// whether they are alive and accept the state.
+	refreshPause = time.Second
+	refreshShare = 20
+	// slowResync is how long a resync may take before the member is reported, unless the last one
+	// was slow too.
+	slowResync = 3 * time.Second
+)
+
+// standby is a member in primary mode, whether it is the primary or not.  Its goroutine owns the
+// connection.
+type standby struct {
+	endpoint
+	engine *primary
+	ctx    context.Context
+	cancel context.CancelFunc
+	gone   chan struct{} // closed when run has returned
+
+	// primary.mu guards the rest.
+	link     *memberLink   // nil unless connected
+	version  uint64        // [primary].version at its last resync on this connection; else 0
+	synced   time.Time     // when that resync began
+	syncTook time.Duration // duration of the last resync that succeeded
+	settle   time.Duration // time that an abandoned request gets to end, before a resync
+	inSync   bool          // it has accepted a committed state on this connection, and has not hung since
+	syncing  bool
+	refresh  bool // it is to get the latest state
+	inUse    bool // it has, or may soon get, requests that change its state
+	leaving  bool
+	failed   bool // its last connection or resync has failed, so no election waits for it
+	trouble  error
+	since    time.Time // when inSync changed
+}
+
+// memberLink is one connection to a member.  A state that was set counts only for that connection:
+// the server may have restarted, and in session mode each connection has its own instance.
+type memberLink struct {
+	*line
+	tasks chan func() error // for the member's goroutine; an error ends the connection
+}
+
+func (l *memberLink) hasEnded() bool {
+	select {
+	case <-l.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+func newStandby(p *primary, e endpoint) *standby {
+	m := &standby{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, trouble: errors.New("not connected yet"), since: time.Now()}
+	m.ctx, m.cancel = context.WithCancel(p.ctx)
+	return m
+}
+
+// run keeps the member connected until it leaves or the engine stops.
+func (m *standby) run() {
+	defer close(m.gone)
+	defer m.cancel()
+	p := m.engine
+	for wait := retryPause; ; wait = min(2*wait, maxRetry) {
+		l, err := p.fence.dial(m.ctx, m.uri, m.token, p.term)
+		abandoned := false
+		if err == nil {
+			err = m.serve(&memberLink{line: l, tasks: make(chan func() error)})
+			l.close()
+			request, _ := l.running()
+			abandoned = request != nil && err != errClosedByCall
+		}
+		if wasInSync := m.disconnected(err, abandoned); wasInSync && m.ctx.Err() == nil {
+			wait = retryPause
+			p.log.Warn("conductor: member lost", "object", p.object, "member", m.uri.String(), "error", err)
+		}
+		if !patience.Pause(m.ctx, wait) {
+			return
+		}
+	}
+}
+
+// disconnected notes why the member has no connection, and whether that has left a request behind.
+func (m *standby) disconnected(err error, abandoned bool) (wasInSync bool) {
+	p := m.engine
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case abandoned:
+		p.doubts[m.uri.String()] = time.Now()
+	case errors.Is(err, syscall.ECONNREFUSED): // the process has gone, and its calls with it
+		delete(p.doubts, m.uri.String())
+	}
+	wasInSync = m.inSync
+	m.link, m.version, m.syncing = nil, 0, false
+	m.failLocked(err)
+	return wasInSync
+}
+
+func (m *standby) failLocked(err error) {
+	if m.inSync {
+		m.since = time.Now()
+	}
+	m.inSync, m.failed, m.trouble = false, true, err
+	m.engine.notifyLocked()
+}
+
+// serve resyncs the member whenever it needs that, and runs the batches while it is the primary.
+func (m *standby) serve(link *memberLink) error {
+	p := m.engine
+	for {
+		p.mu.Lock()
+		m.link = link
+		changed := p.changed
+		needsState := m != p.current && !m.leaving && !p.sealed && m.version != p.version && (p.current == nil || !m.inSync || m.refresh)
+		var unsettled time.Duration
+		if since, ok := m.doubtLocked(); ok {
+			unsettled = m.settle - time.Since(since)
+		}
+		m.syncing = needsState && unsettled <= 0
+		resync := m.syncing
+		m.inUse = m.inUse || resync
+		p.mu.Unlock()
+
+		var settled <-chan time.Time
+		switch {
+		case resync:
+			if err := m.resync(link); err != nil {
+				return err
+			}
+			continue
+		case needsState:
+			settled = time.After(unsettled)
+		}
+		select {
+		case task := <-link.tasks:
+			if err := task(); err != nil {
+				return err
+			}
+		case <-changed:
+		case <-settled:
+		case <-link.ended:
+			return link.err
+		}
+	}
+}
+
+// resync gives the member the committed state.
+func (m *standby) resync(link *memberLink) error {
+	p := m.engine
+	if err := p.recordUse(); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	state, version, began := savedState{data: p.history.state}, p.version, time.Now()
+	doubted := p.doubts[m.uri.String()]
+	p.mu.Unlock()
+	request, err := state.setRequest(p.definition.Set)
+	if err != nil {
+		return err
+	}
+	reply, err := link.call(request)
+	if err != nil {
+		return err
+	}
+	if err := reply.Err(); err != nil {
+		return fmt.Errorf("%s: %w", p.definition.Set, err)
+	}
+	p.mu.Lock()
+	if !m.inSync {
+		m.since = time.Now()
+	}
+	m.inSync, m.failed, m.trouble = true, false, nil
+	m.syncing, m.inUse = false, false
+	m.synced, m.syncTook = began, time.Since(began)
+	if p.doubts[m.uri.String()].Equal(doubted) { // else a late request was reported meanwhile
+		m.version, m.refresh = version, false
+	}
+	if m.version != p.version {
+		nudge(p.stale)
+	}
+	p.notifyLocked()
+	p.mu.Unlock()
+	if err := p.recordUse(); err != nil { // the log then names a member too many, which is safe
+		p.report(err)
+	}
+	return nil
+}
+
+// doubtLocked reports whether the member may still run a request that nobody awaits: one of an
+// earlier leader, or of a connection that broke.  A stock server gives no sign of its end.
+func (m *standby) doubtLocked() (since time.Time, ok bool) {
+	since, ok = m.engine.doubts[m.uri.String()]
+	return since, ok && m.token == "" && time.Since(since) < maxSettle
+}
+
+// usedLocked returns the content of a [recordUsed].  Members with a token are not in it: they refuse
+// deposed leaders themselves.
+func (p *primary) usedLocked() []string {
+	maps.DeleteFunc(p.doubts, func(_ string, since time.Time) bool { return time.Since(since) >= maxSettle })
+	used := slices.SortedFunc(maps.Keys(p.doubts), func(a, b string) int { return cmp.Or(p.doubts[a].Compare(p.doubts[b]), cmp.Compare(a, b)) })
+	add := func(m *standby) {
+		if uri := m.uri.String(); m.token == "" {
+			used = append(slices.DeleteFunc(used, func(other string) bool { return other == uri }), uri)
+		}
+	}
+	for _, m := range p.members {
+		if m.inUse {
+			add(m)
+		}
+	}
+	if p.current != nil {
+		add(p.current)
+	}
+	return used
+}
+
+func (p *primary) anyLocked(is func(*standby) bool) bool { return slices.ContainsFunc(p.members, is) }
+
+// elect waits for a member that has the committed state, and makes it the primary.  It returns nil
+// when the engine stops.
+func (p *primary) elect() *standby {
+	grace := time.NewTimer(failoverGrace)
+	defer grace.Stop()
+	for patient := true; p.ctx.Err() == nil; {
+		p.mu.Lock()
+		m, changed := p.chooseLocked(patient), p.changed
+		if m != nil {
+			p.current, p.outdated, m.inUse = m, false, true
+			p.notifyLocked()
+		}
+		p.mu.Unlock()
+		if m == nil {
+			select {
+			case <-changed:
+			case <-grace.C:
+				patient = false
+			case <-p.ctx.Done():
+			}
+			continue
+		}
+		if err := p.recordUse(); err != nil {
+			p.report(err)
+			p.stepDown(m)
+			patience.Pause(p.ctx, maxRetry)
+			continue
+		}
+		if m != p.former {
+			p.log.Info("conductor: new primary", "object", p.object, "member", m.uri.String())
+		}
+		return m
+	}
+	return nil
+}
+
+// chooseLocked returns the best member that is ready to be the primary, or nil.  If patient, it also
+// returns nil while a better one is getting ready.
+//
+// Members that are in doubt come last, in the order in which they were used.  Among the others the
+// former primary comes first, so that a rollback does not move the calls.
+func (p *primary) chooseLocked(patient bool) *standby {
+	rank := func(m *standby) int64 {
+		if since, ok := m.doubtLocked(); ok {
+			return since.UnixNano()
+		}
+		if m == p.former {
+			return -1
+		}
+		return 0
+	}
+	var best *standby
+	for _, m := range p.members {
+		ready := m.inSync && !m.syncing && !m.leaving && m.version == p.version && !m.link.hasEnded()
+		if ready && (best == nil || rank(m) < rank(best)) {
+			best = m
+		}
+	}
+	if best == nil || p.sealed || patient && p.anyLocked(func(m *standby) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
+		return nil
+	}
+	return best
+}
+
+// stepDown ends the time of m as the primary.  All members are resynced, which rolls back whatever
+// m has not committed.
+func (p *primary) stepDown(m *standby) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.current, p.former, p.vacant = nil, m, time.Now()
+	if since, ok := m.doubtLocked(); ok && since.Add(m.settle).After(p.vacant) {
+		p.vacant = since.Add(m.settle)
+	}
+	p.version++
+	p.notifyLocked()
+}
+
+// giveUp takes a hung primary out of service, and reports true, if another member can take over.
+func (p *primary) giveUp(m *standby) bool {
+	p.mu.Lock()
+	ok := p.anyLocked(func(other *standby) bool { return other != m && other.statusLocked().InStep && !other.leaving })
+	if ok {
+		m.failLocked(errHung)
+	}
+	p.mu.Unlock()
+	if ok {
+		p.log.Warn("conductor: member lost", "object", p.object, "member", m.uri.String(), "error", errHung)
+	}
+	return ok
+}
+
+// mayHaveOverlapped reports whether a batch has to run again because its member is in doubt.  How
+// long the batch took hints at how long the abandoned request takes, which is mostly the same call.
+// If that is longer than the member was left alone, the request may have changed the state after the
+// resync.  The next resync then waits long enough.
+func (p *primary) mayHaveOverlapped(m *standby, took time.Duration) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	since, ok := m.doubtLocked()
+	if !ok || m.synced.Sub(since) >= 2*took {
+		return false
+	}
+	m.settle = min(3*took, maxSettle)
+	return true
+}
+
+// refreshStandbys has the standbys follow the committed state, until the engine stops.  It takes one
+// at a time, so that a new leader finds a member that this one was not using.
+func (p *primary) refreshStandbys() {
+	for pause := refreshPause; ; {
+		select {
+		case <-p.stale:
+		case <-p.ctx.Done():
+			return
+		}
+		if !patience.Pause(p.ctx, pause) {
+			return
+		}
+		p.mu.Lock()
+		var oldest *standby
+		for _, m := range p.members {
+			if m != p.current && m.inSync && !m.syncing && m.version != p.version && (oldest == nil || m.version < oldest.version) {
+				oldest = m
+			}
+		}
+		if oldest != nil && !p.sealed {
+			oldest.refresh = true
+			pause = max(refreshPause, refreshShare*oldest.syncTook)
+			p.notifyLocked()
+			nudge(p.stale)
+		}
+		p.mu.Unlock()
+	}
+}
+
+func (p *primary) setMembers(ctx context.Context, endpoints []endpoint) {
+	p.mu.Lock()
+	var members, leaving []*standby
+	for _, e := range endpoints {
+		if i := slices.IndexFunc(p.members, func(m *standby) bool { return m.endpoint == e }); i >= 0 {
+			members = append(members, p.members[i])
+			continue
+		}
+		m := newStandby(p, e)
+		members = append(members, m)
+		if p.started && !p.stopped {
+			p.wg.Go(m.run)
+		}
+	}
+	for _, m := range p.members {
+		if !slices.Contains(members, m) {
+			m.leaving, leaving = true, append(leaving, m)
+		}
+	}
+	p.members = members
+	running := p.started && !p.stopped
+	p.notifyLocked()
+	p.mu.Unlock()
+	for _, m := range leaving {
+		p.await(ctx, func() bool { return p.current != m }) // if ctx ends first, its batch runs again elsewhere
+		if m.cancel(); running {
+			<-m.gone
+		}
+	}
+}
+
+func (m *standby) statusLocked() MemberStatus {
+	s := MemberStatus{URI: m.uri.String(), InStep: m.inSync, Since: m.since, Trouble: textOf(m.trouble), Primary: m == m.engine.current}
+	if m.syncing {
+		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {
+			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"
+		}
+	}
+	return s
+}
