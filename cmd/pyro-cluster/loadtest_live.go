@@ -11,6 +11,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/term"
 
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
@@ -25,7 +27,8 @@ const (
 // live shows a run under way: in a terminal a block that is drawn again and again, elsewhere lines.
 type live struct {
 	out      io.Writer
-	terminal bool
+	terminal *os.File // behind out, which then escapes nothing; nil if there is none
+	flush    func()
 	length   time.Duration
 
 	mu     sync.Mutex // protects what follows
@@ -62,9 +65,20 @@ func (f *figures) add(i report.Interval) {
 
 var _ loadtest.Progress = (*live)(nil)
 
-func newLive(out io.Writer, cfg *loadtest.Config) *live {
-	f, ok := out.(*os.File)
-	return &live{out: out, terminal: ok && term.IsTerminal(int(f.Fd())), length: cfg.Length()}
+// newLive returns a view on the program's standard error.  The caller calls end.
+func newLive(stderr io.Writer, cfg *loadtest.Config) *live {
+	stream := stderr
+	if o, ok := stderr.(*outlet.Outlet); ok {
+		stream = o.Stream()
+	}
+	f, ok := escape.Raw(stream).(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return &live{out: stderr, flush: func() {}, length: cfg.Length()}
+	}
+	// stderr would escape the cursor movements.  An outlet of its own keeps a terminal that stands
+	// still (Ctrl-S) from holding up the run.
+	out := outlet.Start(f)
+	return &live{out: out, terminal: f, flush: out.Close, length: cfg.Length()}
 }
 
 // Stage implements [loadtest.Progress].
@@ -86,11 +100,11 @@ func (l *live) Fault(e fault.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	text := faultText(e)
-	if !l.terminal {
+	if l.terminal == nil {
 		l.say("%s", text)
 		return
 	}
-	l.faults = append(l.faults, text)
+	l.faults = append(l.faults, strings.ReplaceAll(text, "\n", "; "))
 	l.faults = l.faults[max(0, len(l.faults)-liveFaults):]
 	l.draw()
 }
@@ -115,7 +129,7 @@ func (l *live) Interval(i report.Interval, phase string) {
 	l.failed += i.Failed()
 	l.rates = append(l.rates, i.Rate)
 	l.rates = l.rates[max(0, len(l.rates)-liveRates):]
-	if l.terminal {
+	if l.terminal != nil {
 		l.last, l.sum = l.line(), figures{}
 		l.draw()
 	} else if l.at-l.shown >= liveEvery {
@@ -140,7 +154,7 @@ func micros(us float64) time.Duration {
 // line is the state in one line; in a terminal, where it could be too long, in two.
 func (l *live) line() string {
 	separator := "  "
-	if l.terminal {
+	if l.terminal != nil {
 		separator = "\n"
 	}
 	phase := l.phase
@@ -159,17 +173,15 @@ func (l *live) draw() {
 	lines := append(strings.Split(l.last, "\n"), sparkline(l.rates))
 	lines = append(lines, l.faults...)
 	width := 80
-	if f, ok := l.out.(*os.File); ok {
-		if w, _, err := term.GetSize(int(f.Fd())); err == nil && w > 0 {
-			width = w
-		}
+	if w, _, err := term.GetSize(int(l.terminal.Fd())); err == nil && w > 0 {
+		width = w
 	}
 	var b strings.Builder
 	if l.drawn > 0 {
 		fmt.Fprintf(&b, "\x1b[%dA", l.drawn) // up
 	}
 	for _, line := range lines {
-		fmt.Fprintf(&b, "\r%s\x1b[K\n", cut(line, width-1)) // and what the line before had beyond goes
+		fmt.Fprintf(&b, "\r%s\x1b[K\n", cut(escape.String(line), width-1)) // and what the line before had beyond goes
 	}
 	l.drawn = len(lines)
 	io.WriteString(l.out, b.String())
@@ -184,14 +196,11 @@ func cut(line string, width int) string {
 // say prints a line for good, below a block that stays as it is.
 func (l *live) say(format string, args ...any) {
 	l.drawn = 0
-	fmt.Fprintf(l.out, format+"\n", args...)
+	fmt.Fprintln(l.out, escape.String(fmt.Sprintf(format, args...)))
 }
 
-func (l *live) end() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.drawn = 0
-}
+// end writes what is still queued, so that the report comes after it.
+func (l *live) end() { l.flush() }
 
 // sparkline plots values in one line.
 func sparkline(values []float64) string {
