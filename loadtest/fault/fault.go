@@ -25,6 +25,7 @@ const (
 	Reset     Kind = "reset"     // the open connections of the target are reset
 	Cut       Kind = "cut"       // a message to or from the target is cut off in its midst, and the connection reset
 	Partition Kind = "partition" // nothing reaches or leaves the target, for Duration
+	Random    Kind = "random"    // Kill or Pause, for up to Duration, and one at a time; see [Run]
 )
 
 // traits are what there is to know of a kind.
@@ -54,6 +55,7 @@ var kinds = []traits{
 	{Reset, true, never},
 	{Cut, true, never},
 	{Partition, true, always},
+	{Random, false, always},
 }
 
 func (k Kind) traits() (traits, bool) {

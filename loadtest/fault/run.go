@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
@@ -30,6 +31,9 @@ var errUndoTimeout = fmt.Errorf("not done %v after the end of the run", undoTime
 // instant are applied one after the other, in the order of specs; otherwise none waits for
 // another.  on gets every event, one at a time: that a fault has been applied before that it has
 // been undone.  The same seed chooses the same targets, if there are the same to choose from.
+//
+// Each round of a [Random] fault becomes a fault that comes once, and the injector and the events
+// have that one.  A round is left out if the one before it has not been undone yet.
 func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, in Injector, on func(Event)) error {
 	rounds, err := plan(specs, length)
 	if err != nil {
@@ -39,7 +43,7 @@ func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, i
 	defer end(nil)
 	undoing, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer giveUp(nil)
-	r := &runner{in: in, on: on, seed: seed, end: end}
+	r := &runner{in: in, on: on, seed: seed, end: end, busy: make([]atomic.Bool, len(specs))}
 	done := make(chan struct{})
 	r.active.Go(func() { r.follow(running, undoing, rounds) })
 	go func() {
@@ -62,6 +66,7 @@ type runner struct {
 	seed   uint64
 	end    context.CancelCauseFunc // of the run
 	active sync.WaitGroup          // faults, and what begins them
+	busy   []atomic.Bool           // by the index of a Random spec: one of its rounds is under way
 
 	mu  sync.Mutex // held while on is called, so that it gets one event at a time
 	on  func(Event)
@@ -91,7 +96,9 @@ func (r *runner) apply(running, undoing context.Context, due []round) {
 		if running.Err() != nil {
 			return
 		}
-		if l := r.inject(running, f); len(l.undos) > 0 {
+		if f.spec.Kind == Random {
+			r.applyRandom(running, undoing, f)
+		} else if l := r.inject(running, f, r.rng(f)); len(l.undos) > 0 {
 			r.active.Go(func() { r.outlast(running, undoing, l) })
 		}
 	}
@@ -105,10 +112,10 @@ type life struct {
 }
 
 // inject applies a fault to all its targets.
-func (r *runner) inject(ctx context.Context, f round) life {
+func (r *runner) inject(ctx context.Context, f round, rng *rand.Rand) life {
 	start := time.Now()
 	l := life{round: f}
-	targets, err := r.in.Resolve(ctx, f.spec, r.rng(f))
+	targets, err := r.in.Resolve(ctx, f.spec, rng)
 	if err == nil && len(targets) == 0 {
 		err = errors.New("there is no " + f.spec.Target)
 	}
