@@ -98,8 +98,8 @@ func (r *run) stockPyro5(ctx context.Context) ([]traffic.Work, func() error, err
 	if err != nil {
 		return nil, func() error { return nil }, err
 	}
-	script := filepath.Join(dir.Path, "servant.py")
-	if err := writeScript(script); err != nil {
+	script := filepath.Join(dir.Path, scriptServant)
+	if err := writeScripts(dir.Path); err != nil {
 		return nil, dir.Remove, err
 	}
 	p, err := spawn.Start(baselinePyro5, exec.Command(r.cfg.Python, script, "--member", baselinePyro5, "--host", "127.0.0.1"))

@@ -74,6 +74,7 @@ func (c *Config) linkFaults() bool {
 // The words for targets of faults, and the beginnings of names.
 const (
 	targetReplica  = "replica"
+	targetPrimary  = "primary"
 	targetLeader   = "leader"
 	targetFollower = "follower"
 	targetReplicas = "replicas"

@@ -30,6 +30,8 @@ func (c *Config) canApplyElsewhere() error {
 	for _, f := range c.faults {
 		ofNodes := slices.Contains([]string{targetLeader, targetFollower, targetNodes, targetAll}, f.Target)
 		switch {
+		case f.Kind == fault.Random:
+			errs = append(errs, fmt.Errorf("--fault %s: random faults need --spawn: give kill and pause with every=INTERVAL", f))
 		case f.Kind.OnLink() && ofNodes:
 			errs = append(errs, fmt.Errorf("--fault %s: of a target that runs elsewhere only the connections between this generator and object servers can be broken: aim at replica, replicas, or one by its name", f))
 		case f.Kind.OnLink():

@@ -45,7 +45,11 @@ func (c *Config) checkPython(ctx context.Context) error {
 	if !c.needsPython() {
 		return nil
 	}
-	out, err := exec.CommandContext(ctx, c.Python, "-c", "import Pyro5, serpent").CombinedOutput()
+	imports, wanted := "import Pyro5, serpent", "Pyro5 (pip install Pyro5)"
+	if c.pythonClients() || c.spawn != nil && c.spawn.Package {
+		imports, wanted = "from pyro_cluster import connect", "the package pyro_cluster (see docs/python.md)"
+	}
+	out, err := exec.CommandContext(ctx, c.Python, "-B", "-c", imports).CombinedOutput()
 	if err == nil {
 		return nil
 	}
@@ -53,7 +57,7 @@ func (c *Config) checkPython(ctx context.Context) error {
 	if last := lines[len(lines)-1]; last != "" {
 		err = errors.New(last)
 	}
-	return fmt.Errorf("--python %s: %w: name a Python that has Pyro5 (pip install Pyro5)", c.Python, err)
+	return fmt.Errorf("--python %s: %w: name a Python that has %s", c.Python, err, wanted)
 }
 
 func pythonVersion(ctx context.Context, python string) string {

@@ -36,6 +36,8 @@ func (w worldInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand
 		nodes = append(nodes, nodeName(i))
 	}
 	switch s.Target {
+	case targetPrimary:
+		return w.primary(ctx)
 	case targetReplica:
 		return oneOf(w.running(servers), rng, "no object server runs")
 	case targetReplicas:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
@@ -49,6 +50,11 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 
 // doubts notes what was wrong with the load itself.
 func (r *run) doubts(m *measurement) {
+	for _, p := range r.pythons {
+		if err := p.Err(); err != nil {
+			r.problem(true, "%v", err)
+		}
+	}
 	if m.short != nil {
 		r.problem(true, "cut short after %v: %v", (m.record.Total.To - m.record.Total.From).Round(10*time.Millisecond), m.short)
 		return
@@ -56,6 +62,9 @@ func (r *run) doubts(m *measurement) {
 	total := m.record.Total
 	if n := total.Errors[errorNoLedger]; n > 0 {
 		r.problem(true, "the servants did not run %d calls because they could not write their ledgers: make room on their disks", n)
+	}
+	if n := total.Errors[counter.ErrStale.Error()]; n > 0 {
+		r.problem(true, "%d answers of the counter lacked a call that had been answered before they were asked for", n)
 	}
 	if last := m.record.Phases[len(m.record.Phases)-1]; last.Good == 0 {
 		r.problem(true, "no call was good in the last %v", (last.To - last.From).Round(10*time.Millisecond))
@@ -74,6 +83,9 @@ func (r *run) load() report.Load {
 	l := report.Load{
 		Mode: "closed", Callers: c.Callers, Connections: c.Connections, DurationS: c.Length().Seconds(), WarmupS: c.Warmup.Seconds(),
 		Seed: c.Seed, Contract: c.Contract, Serializer: c.Serializer, Generators: 1,
+	}
+	if c.pythonClients() {
+		l.Clients = c.Client
 	}
 	for _, s := range c.steps {
 		l.Mode = "open"

@@ -10,6 +10,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
@@ -33,13 +35,17 @@ type run struct {
 
 	world   *world // nil: the target runs elsewhere
 	target  *target
+	client  caller // makes the calls to target
+	pythons []*pyclient.Process
 	started time.Time
-	journal *ledger.Journal // nil: no ledger is kept
+	journal *ledger.Journal // nil: the servers keep no ledger files
+	counter *counter.Client // nil unless the target is a replicated counter, which has its own journal
 	phases  *phases
 	control *control // nil: nobody steers the run
 
 	mu       sync.Mutex // protects what follows, and orders calls of progress
 	faults   []report.Fault
+	failures map[string]bool // the kinds of errors so far
 	problems []string
 	fatal    bool // a problem that fails the run whatever its SLO
 }
@@ -48,7 +54,7 @@ type run struct {
 // fault cannot be applied or undone, the report is that of a run cut short, and says why: such a
 // run proves nothing.
 func Run(ctx context.Context, cfg *Config, progress Progress) (_ *report.Report, err error) {
-	r := &run{cfg: cfg, progress: progress, started: time.Now(), id: rand.Uint64()}
+	r := &run{cfg: cfg, progress: progress, started: time.Now(), id: rand.Uint64(), failures: map[string]bool{}}
 	defer func() {
 		if err != nil && ctx.Err() != nil { // what was cut off has nothing more to say
 			err = fmt.Errorf("stopped before calls could be recorded: %w", context.Cause(ctx))
@@ -92,6 +98,19 @@ func (r *run) stage(format string, args ...any) {
 	r.progress.Stage(fmt.Sprintf(format, args...))
 }
 
+// maxFailures bounds how many kinds of errors get an example.
+const maxFailures = 32
+
+// onFailure shows the first error of each kind in full, since the report only counts them.
+func (r *run) onFailure(kind string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.failures[kind] && len(r.failures) < maxFailures {
+		r.failures[kind] = true
+		r.progress.Stage(fmt.Sprintf("first %q: %v", kind, err))
+	}
+}
+
 // problem notes a reason not to trust the run.
 func (r *run) problem(fatal bool, format string, args ...any) {
 	r.mu.Lock()
@@ -103,19 +122,23 @@ func (r *run) problem(fatal bool, format string, args ...any) {
 // start starts the target, or connects to it.
 func (r *run) start(ctx context.Context) error {
 	c := r.cfg
-	if c.spawn == nil {
-		var err error
-		r.target, err = c.open(c.ref, c.NS)
-		return err
-	}
-	r.stage("starting nodes: %d, object servers: %d", c.spawn.Nodes, c.spawn.Replicas+c.spawn.Python)
+	nodes := c.NS
 	var err error
-	if r.world, err = startWorld(ctx, c); err != nil {
+	if c.spawn != nil {
+		r.stage("starting nodes: %d, object servers: %d", c.spawn.Nodes, c.spawn.Replicas+c.spawn.Python)
+		if r.world, err = startWorld(ctx, c); err != nil {
+			return err
+		}
+		c.ref, nodes = r.world.reference(), r.world.nodes.Addresses()
+	}
+	if r.target, err = c.open(c.ref, nodes); err != nil {
 		return err
 	}
-	c.ref = r.world.reference()
-	if r.target, err = c.open(c.ref, r.world.nodes.Addresses()); err == nil {
+	if c.spawn != nil {
 		r.target.kind, r.target.name = kindSpawned, c.Spawn
+	}
+	if r.client, err = r.startClients(ctx, nodes); err == nil && c.replicated() {
+		r.counter = counter.NewClient(r.client, c.Callers)
 	}
 	return err
 }
@@ -123,7 +146,9 @@ func (r *run) start(ctx context.Context) error {
 // check makes every kind of call once, so that what cannot work is an error before the load starts.
 func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 	t := r.target
-	on := endpoints{object: t.object, names: t.names, run: r.id, method: r.cfg.method, args: r.cfg.args}
+	on := endpoints{
+		object: r.client, counter: r.counter, python: len(r.pythons) > 0, failed: r.onFailure, names: t.names, run: r.id, method: r.cfg.method, args: r.cfg.args,
+	}
 	members, err := t.members(ctx)
 	if err != nil {
 		return on, nil, err
@@ -147,6 +172,9 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 
 // checkLedger finds out whether the target keeps a ledger.
 func (r *run) checkLedger(ctx context.Context, members []failover.Member) error {
+	if r.counter != nil {
+		return nil
+	}
 	why := r.cfg.unledgered()
 	if why == "" && r.world == nil {
 		if err := r.target.hasLedger(ctx, members); err != nil {
@@ -311,7 +339,7 @@ func (r *run) onFault(e fault.Event, at time.Duration) {
 // judge compares what callers were told with what ran, and the run with its SLO.
 func (r *run) judge(ctx context.Context, rep *report.Report) {
 	r.removeNames(ctx)
-	if r.journal != nil {
+	if r.journal != nil || r.counter != nil {
 		r.stage("reading the ledgers")
 		rep.Ledger = r.judgeLedger(ctx)
 	}
@@ -330,18 +358,26 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 
 func (r *run) judgeLedger(ctx context.Context) *report.Ledger {
 	ledgers := r.target.ledgers
+	if r.counter != nil {
+		defer r.stopServers()
+		return r.ledger(r.counter.Judge(context.WithoutCancel(ctx)))
+	}
 	if r.world != nil {
 		// What the servers still run, oneway calls for instance, is in the ledgers when they have
 		// ended.
-		if err := r.world.stopServers(); err != nil {
-			r.problem(true, "an object server did not end well: %v", err)
-		}
+		r.stopServers()
 		verdict, err := r.journal.Judge(r.world.ledgers()...)
 		return r.ledger(verdict, err)
 	}
 	_, _ = r.target.members(ctx) // those that joined meanwhile have a ledger, too; without an answer those that are known have to do
 	verdict, err := r.journal.Judge(ledgers(context.WithoutCancel(ctx))...)
 	return r.ledger(verdict, err)
+}
+
+func (r *run) stopServers() {
+	if err := r.world.stopServers(); err != nil {
+		r.problem(true, "an object server did not end well: %v", err)
+	}
 }
 
 func (r *run) ledger(v ledger.Verdict, err error) *report.Ledger {
@@ -370,6 +406,9 @@ func (r *run) close() error {
 	if r.control != nil {
 		r.control.daemon.Close()
 	}
+	for _, p := range r.pythons {
+		p.Close()
+	}
 	if r.target != nil {
 		r.target.close()
 	}
@@ -388,5 +427,5 @@ func (c *Config) needsPython() bool {
 			return true
 		}
 	}
-	return c.spawn != nil && c.spawn.Python > 0
+	return c.pythonClients() || c.spawn != nil && c.spawn.Python > 0
 }

@@ -28,6 +28,7 @@ type Settings struct {
 	Spawn        string        `yaml:"spawn"`
 	NS           []string      `yaml:"ns"`
 	Work         string        `yaml:"work"`
+	Client       []string      `yaml:"client"`
 	Callers      int           `yaml:"callers"`
 	Connections  int           `yaml:"connections"`
 	Rate         string        `yaml:"rate"`
@@ -51,6 +52,7 @@ type Settings struct {
 	Baseline     []string      `yaml:"baseline"`
 	Python       string        `yaml:"python"`
 	Control      string        `yaml:"control"`
+	Logs         string        `yaml:"logs"`
 
 	// Nodes and Objects say how nodes and objects that run elsewhere are connected to: by TLS, with
 	// a handshake.
@@ -96,48 +98,8 @@ func Contracts() []string {
 	return []string{contractPlain, contractIdempotent, contractReadOnly, contractOnce}
 }
 
-// Spawn is a target that the run starts itself.
-type Spawn struct {
-	Nodes    int
-	Replicas int // Go object servers
-	Python   int // stock Pyro5 object servers
-}
-
-// Size limits: what still makes sense on one machine.
-const (
-	maxNodes    = 9
-	maxReplicas = 64
-	maxCallers  = 65_536
-)
-
-// ParseSpawn parses "nodes=3,replicas=3,python=1".  Without nodes there are three, without object
-// servers three in Go.
-func ParseSpawn(text string) (Spawn, error) {
-	s := Spawn{Nodes: 3, Replicas: -1}
-	fields := map[string]*int{"nodes": &s.Nodes, "replicas": &s.Replicas, "python": &s.Python}
-	for part := range strings.SplitSeq(text, ",") {
-		name, value, ok := strings.Cut(strings.TrimSpace(part), "=")
-		field := fields[name]
-		n, err := strconv.Atoi(value)
-		if !ok || field == nil || err != nil || n < 0 {
-			return Spawn{}, fmt.Errorf("--spawn has %q: write nodes=3,replicas=3,python=1", part)
-		}
-		*field = n
-	}
-	if s.Replicas < 0 {
-		s.Replicas = 3
-		if s.Python > 0 {
-			s.Replicas = 0
-		}
-	}
-	switch {
-	case s.Nodes < 1 || s.Nodes > maxNodes:
-		return Spawn{}, fmt.Errorf("--spawn nodes=%d: give 1 to %d", s.Nodes, maxNodes)
-	case s.Replicas+s.Python < 1 || s.Replicas+s.Python > maxReplicas:
-		return Spawn{}, fmt.Errorf("--spawn has %d object servers: give 1 to %d", s.Replicas+s.Python, maxReplicas)
-	}
-	return s, nil
-}
+// maxCallers is what still makes sense on one machine.
+const maxCallers = 65_536
 
 // ParseRate parses "5000" or steps, "1000:10s,5000:10s".  A rate alone lasts for the duration.
 func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
@@ -166,7 +128,8 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 // into what is sent.  The error joins ([errors.Join]) everything that is wrong, a line each.
 func (s Settings) Config(value func(string) any) (*Config, error) {
 	c := &Config{Settings: s}
-	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSecurity(), c.parseLoad(), c.parseFaults(), c.parseJudgement())
+	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSecurity(), c.parseLoad(), c.parseFaults(), c.parseJudgement(),
+		c.checkReplicated(), c.checkClients())
 	if err != nil {
 		return nil, err
 	}
@@ -197,6 +160,9 @@ func (s Settings) checkNumbers() error {
 	}
 	if s.Connections < 0 {
 		errs = append(errs, fmt.Errorf("--connections is %d: give how many at most to each server, or 0 for as many as are needed", s.Connections))
+	}
+	if s.Logs != "" && s.Spawn == "" {
+		errs = append(errs, errors.New("--logs keeps the output of the processes that --spawn starts: give both, or neither"))
 	}
 	if s.Control != "" {
 		errs = append(errs, checkControl(s.Control))
@@ -314,7 +280,8 @@ func (c *Config) canApplySpawned() error {
 		errs = append(errs, errors.New("--fault-exec is for processes that run elsewhere, and --spawn starts its own: leave out one of them"))
 	}
 	for _, f := range c.faults {
-		if !fault.IsWord(f.Target) {
+		isAny := f.Kind == fault.Random && f.Target == fault.Any
+		if !fault.IsWord(f.Target) && f.Target != targetPrimary && !isAny {
 			errs = append(errs, fmt.Errorf("--fault %s: there is no target %q: use one of %s", f, f.Target, fault.Words()))
 			continue
 		}
@@ -324,8 +291,10 @@ func (c *Config) canApplySpawned() error {
 		switch {
 		case c.spawn == nil: // which is an error of its own
 		case isNode && n > c.spawn.Nodes, isReplica && r > c.spawn.Replicas, isPython && p > c.spawn.Python,
-			f.Target == targetFollower && c.spawn.Nodes == 1:
+			f.Target == targetFollower && c.spawn.Nodes == 1, f.Target == targetPrimary && c.spawn.Mode != modePrimary:
 			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no %s", f, c.Spawn, f.Target))
+		case isAny && c.spawn.Nodes == 1:
+			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no follower: aim at replica or leader", f, c.Spawn))
 		}
 	}
 	return errors.Join(errs...)
@@ -349,7 +318,7 @@ func (c *Config) parseJudgement() error {
 			continue
 		}
 		for _, w := range c.works {
-			if b == baselinePyro5 && !w.kind().ledger || w.kind().names {
+			if w.Kind == workRead || b == baselinePyro5 && !w.kind().ledger || w.kind().names {
 				errs = append(errs, fmt.Errorf("--baseline %s cannot do the work %s: leave one of them out", b, w.Kind))
 			}
 		}
@@ -360,7 +329,7 @@ func (c *Config) parseJudgement() error {
 // unledgered tells why there is no ledger for the works, if that is known before anything starts.
 func (c *Config) unledgered() string {
 	for _, w := range c.works {
-		if !w.kind().ledger {
+		if !w.kind().ledger && w.Kind != workRead {
 			return fmt.Sprintf("%s leaves no trace in a ledger; the works of the servants do (%s)", w.Kind, strings.Join(ledgerWorks(), ", "))
 		}
 	}

@@ -86,18 +86,27 @@ func routers(ref python.Reference, nodes []string) (failover.Resolver, error) {
 	if ref.Protocol != "PYRONAME" {
 		return nil, fmt.Errorf("--via-router needs the name of an object or a group, not %s", ref)
 	}
+	return onNodes(ref.Object, nodes)
+}
+
+// onNodes returns the group of an object that every node has.
+func onNodes(object string, nodes []string) (failover.Resolver, error) {
 	uris := make([]python.URI, len(nodes))
 	for i, node := range nodes {
 		var err error
-		if uris[i], err = python.ParseURI("PYRO:" + ref.Object + "@" + node); err != nil {
+		if uris[i], err = python.ParseURI("PYRO:" + object + "@" + node); err != nil {
 			return nil, err
 		}
 	}
 	return failover.Static(uris...), nil
 }
 
-// contracts declares every method that is called as --contract says.
+// contracts declares every method that is called as --contract says.  A replicated counter
+// declares its own.
 func (c *Config) contracts() map[string]expose.Contract {
+	if c.replicated() {
+		return nil
+	}
 	contract := contracts[c.Contract]
 	return map[string]expose.Contract{workAdd: contract, workEcho: contract, workOneway: contract, c.method: contract}
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
@@ -27,7 +29,7 @@ import (
 
 // Work is one kind of call in a mix.
 type Work struct {
-	Kind   string // add, echo, oneway, lookup, register, call
+	Kind   string // add, read, echo, oneway, lookup, register, call
 	Size   int    // of what is echoed, bytes
 	Weight int
 }
@@ -54,6 +56,7 @@ func sizeUnits() func(yield func(int, string) bool) {
 // The kinds of work.
 const (
 	workAdd      = "add"
+	workRead     = "read"
 	workEcho     = "echo"
 	workOneway   = "oneway"
 	workLookup   = "lookup"
@@ -72,6 +75,7 @@ type workKind struct {
 
 var workKinds = []workKind{
 	{name: workAdd, ledger: true, make: makeAdd},
+	{name: workRead, make: makeRead},
 	{name: workEcho, ledger: true, make: makeEcho},
 	{name: workOneway, ledger: true, oneway: true, make: makeOneway},
 	{name: workLookup, names: true, make: makeLookup},
@@ -126,7 +130,7 @@ func parseWork(text string) (Work, error) {
 		return w, errors.New(why)
 	}
 	if kind == workCall || !slices.ContainsFunc(workKinds, func(k workKind) bool { return k.name == kind }) {
-		return w, errors.New("works are add, echo:SIZE, oneway, lookup, register; --call calls a method of any object")
+		return w, errors.New("works are add, echo:SIZE, oneway, read, lookup, register; --call calls a method of any object")
 	}
 	var err error
 	if hasWeight {
@@ -163,18 +167,24 @@ func (c *Config) parseWorks() ([]Work, error) {
 
 // endpoints are what works are done with.
 type endpoints struct {
-	object core.Caller
-	names  *naming.Client // nil if no work needs it
-	uri    python.URI     // of an object, to register
-	run    uint64
-	method string // of --call
-	args   []any
+	object  caller
+	counter *counter.Client              // calls object; nil unless that is a replicated counter
+	python  bool                         // some calls are made in Python
+	failed  func(kind string, err error) // hears of each failed call; may be nil
+	names   *naming.Client               // nil if no work needs it
+	uri     python.URI                   // of an object, to register
+	run     uint64
+	method  string // of --call
+	args    []any
 }
 
 // errWrongAnswer is the answer of a servant that does not do what it should.
 var errWrongAnswer = errors.New("wrong answer")
 
 func makeAdd(_ Work, on endpoints) func(context.Context, ledger.ID) error {
+	if on.counter != nil {
+		return func(ctx context.Context, id ledger.ID) error { return on.counter.Increment(ctx, id.Caller()) }
+	}
 	var n atomic.Int64
 	return func(ctx context.Context, _ ledger.ID) error {
 		a := n.Add(1) & math.MaxInt32
@@ -185,6 +195,10 @@ func makeAdd(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 		}
 		return err
 	}
+}
+
+func makeRead(_ Work, on endpoints) func(context.Context, ledger.ID) error {
+	return func(ctx context.Context, _ ledger.ID) error { return on.counter.Read(ctx) }
 }
 
 func makeEcho(w Work, on endpoints) func(context.Context, ledger.ID) error {
@@ -230,13 +244,18 @@ func (w Work) traffic(on endpoints) traffic.Work {
 	kind := w.kind()
 	call := kind.make(w, on)
 	return traffic.Work{Name: w.String(), Weight: w.Weight, Call: func(ctx context.Context, id ledger.ID) traffic.Result {
-		if kind.ledger {
-			ctx = core.WithCorrelationID(ctx, id)
+		if kind.ledger && on.counter == nil {
+			if ctx = core.WithCorrelationID(ctx, id); on.python {
+				ctx = pyclient.WithCorrelationID(ctx, id)
+			}
 		}
 		err := call(ctx, id)
 		r := traffic.Result{Fate: fate(err), Error: errorKind(err)}
 		if err == nil && kind.oneway {
 			r.Fate = ledger.Sent
+		}
+		if err != nil && on.failed != nil && ctx.Err() == nil {
+			on.failed(r.Error, err)
 		}
 		return r
 	}}
@@ -279,7 +298,7 @@ func errorKind(err error) string {
 	if err == nil {
 		return ""
 	}
-	if errors.Is(err, errWrongAnswer) {
+	if errors.Is(err, errWrongAnswer) || errors.Is(err, counter.ErrStale) {
 		return err.Error()
 	}
 	if servant.NotRun(err) {
@@ -312,6 +331,9 @@ var causes = []struct {
 }
 
 func cause(err error, raised *python.Exception) string {
+	if e, ok := errors.AsType[*pyclient.Error](err); ok {
+		return e.Client + ": " + e.Kind
+	}
 	for _, c := range causes {
 		if errors.Is(err, c.err) {
 			return c.text

@@ -3,11 +3,11 @@ package loadtest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -19,7 +19,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 )
 
 // spawnedGroup is the object group of a spawned target.
@@ -47,6 +46,15 @@ type server struct {
 	claim   io.Closer // of the port
 	process *spawn.Process
 	link    *link.Proxy // in front of it; nil without faults of connections
+	log     *os.File    // for its output; nil without --logs
+}
+
+// address is the host:port under which others reach it.
+func (s *server) address() string {
+	if s.link != nil {
+		return s.link.Addr()
+	}
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port))
 }
 
 // nodeLinks are the proxies in front of a node's two ports.
@@ -59,7 +67,12 @@ func startWorld(ctx context.Context, cfg *Config) (*world, error) {
 	if w.dir, err = spawn.TempDir("pyro-cluster-loadtest-"); err != nil {
 		return w, err
 	}
-	w.nodes = &spawn.Cluster{Program: cfg.Program, Dir: w.dir.Path}
+	w.nodes = &spawn.Cluster{Program: cfg.Program, Dir: w.dir.Path, Logs: cfg.Logs}
+	if cfg.Logs != "" {
+		if err := os.MkdirAll(cfg.Logs, 0o777); err != nil {
+			return w, fmt.Errorf("--logs: %w", err)
+		}
+	}
 	if cfg.linkFaults() {
 		w.nodes.Front = w.frontNode
 	}
@@ -68,7 +81,7 @@ func startWorld(ctx context.Context, cfg *Config) (*world, error) {
 	if err := w.nodes.Start(starting, cfg.spawn.Nodes); err != nil {
 		return w, err
 	}
-	if err := writeScript(w.script()); err != nil {
+	if err := writeScripts(w.dir.Path); err != nil {
 		return w, err
 	}
 	for i := range cfg.spawn.Replicas {
@@ -77,7 +90,10 @@ func startWorld(ctx context.Context, cfg *Config) (*world, error) {
 	for i := range cfg.spawn.Python {
 		w.servers = append(w.servers, &server{name: prefixPython + strconv.Itoa(i+1), python: true})
 	}
-	return w, w.startServers(ctx)
+	if err := w.startServers(ctx); err != nil || !cfg.replicated() || cfg.spawn.Python == 0 {
+		return w, err
+	}
+	return w, w.replicate(ctx)
 }
 
 func (w *world) startServers(ctx context.Context) error {
@@ -92,10 +108,6 @@ func (w *world) startServers(ctx context.Context) error {
 
 // startTimeout bounds how long a process may take until it serves.
 const startTimeout = 30 * time.Second
-
-func writeScript(path string) error { return os.WriteFile(path, servant.Python, 0o600) }
-
-func (w *world) script() string { return filepath.Join(w.dir.Path, "servant.py") }
 
 func (w *world) ledgerPath(name string) string { return filepath.Join(w.dir.Path, name+".ledger") }
 
@@ -147,18 +159,23 @@ func (w *world) startServer(ctx context.Context, s *server) error {
 			return err
 		}
 	}
-	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(s.port))
 	if s.link == nil && w.cfg.linkFaults() {
 		var err error
-		if s.link, err = link.Listen(link.Options{Listen: "127.0.0.1:0", Backend: address, Frames: true}); err != nil {
+		if s.link, err = link.Listen(link.Options{Listen: "127.0.0.1:0", Backend: s.address(), Frames: true}); err != nil {
 			return err
 		}
 	}
-	var advertise string
-	if s.link != nil {
-		advertise = s.link.Addr()
+	if s.log == nil && w.cfg.Logs != "" {
+		var err error
+		if s.log, err = os.OpenFile(filepath.Join(w.cfg.Logs, s.name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600); err != nil {
+			return err
+		}
 	}
-	p, err := spawn.Start(s.name, w.command(s, advertise))
+	cmd := w.command(s)
+	if s.log != nil {
+		cmd.Stderr = s.log
+	}
+	p, err := spawn.Start(s.name, cmd)
 	if err != nil {
 		return err
 	}
@@ -167,36 +184,6 @@ func (w *world) startServer(ctx context.Context, s *server) error {
 	defer cancel()
 	_, err = p.Line(ctx, "serving")
 	return err
-}
-
-func (w *world) command(s *server, advertise string) *exec.Cmd {
-	if s.python {
-		return w.pythonCommand(s, advertise)
-	}
-	args := []string{"loadtest", "serve", "--group", spawnedGroup, "--member", s.name, "--ns", strings.Join(w.nodes.Addresses(), ","),
-		"--host", "127.0.0.1", "--port", strconv.Itoa(s.port), "--ledger", w.ledgerPath(s.name)}
-	if w.cfg.Contract == contractOnce {
-		args = append(args, "--answers", w.dir.Path, "--ledgers", strings.Join(w.ledgerPaths(), ","))
-	}
-	if advertise != "" {
-		args = append(args, "--advertise", advertise)
-	}
-	return exec.Command(w.cfg.Program, args...)
-}
-
-func (w *world) pythonCommand(s *server, advertise string) *exec.Cmd {
-	args := []string{w.script(), "--group", spawnedGroup, "--member", s.name, "--host", "127.0.0.1", "--port", strconv.Itoa(s.port),
-		"--ledger", w.ledgerPath(s.name)}
-	for _, address := range w.nodes.Addresses() {
-		host, port, _ := net.SplitHostPort(address)
-		args = append(args, "--ns-host", host, "--ns-port", port)
-	}
-	if advertise != "" {
-		args = append(args, "--nat", advertise)
-	}
-	cmd := exec.Command(w.cfg.Python, args...)
-	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1")
-	return cmd
 }
 
 // reference is the address of the group.
@@ -243,6 +230,9 @@ func (w *world) close() error {
 	for _, s := range w.servers {
 		if s.link != nil {
 			errs = append(errs, s.link.Close())
+		}
+		if s.log != nil {
+			errs = append(errs, s.log.Close())
 		}
 		if s.claim != nil {
 			errs = append(errs, s.claim.Close())

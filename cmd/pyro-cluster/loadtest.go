@@ -30,7 +30,7 @@ longest gap, failed calls, and whether any call ran twice or was lost.
 
 "loadtest run" with --spawn starts a cluster and object servers of its own, so that one command gives a result on a bare machine.
 See docs/loadtest.md.`,
-		newLoadtestRun(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestPeer())
+		newLoadtestRun(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestCounter(g), newLoadtestPeer())
 }
 
 // runFlags are the flags of a run.
@@ -57,6 +57,11 @@ due at fixed times, and their latency counts from then, so that a stall is seen 
 
 Works: add (two numbers), echo:SIZE (a text), oneway, lookup and register (of the name server); a mix with weights: add=3,echo:1KiB=1.
 
+Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers under "replicate", and replicated=3 one in Go.  Further keys:
+mode=primary or active, state=SIZE, and library=pyro_cluster for servers with pc.serve.  The counter's works are add and read.
+
+Clients: the calls are made in Go, or with --client python-threads,python-asyncio through the Python package.
+
 Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
   kill, stop       a process, with SIGKILL or SIGTERM; with +DURATION it is started again
   restart          SIGTERM, and started again at once
@@ -65,7 +70,8 @@ Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
   half-open        what is sent on the open connections vanishes for DURATION
   partition        nothing comes through for DURATION
   reset, cut       connections are reset; a message is cut off in its midst
-Targets: replica (any object server), leader, follower, replicas, nodes, all, or one by name: replica2, python1, node3; of a target that runs elsewhere
+  random           kill or pause, for up to DURATION, one at a time; its target may be "any".  Only with --spawn
+Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, or one by name: replica2, python1, node3; of a target that runs elsewhere
 the id of a member or node.
 
 Of a target that runs elsewhere the connections to this generator can be broken as they are, TLS or not.  Its processes are broken by your commands:
@@ -104,8 +110,9 @@ func (f *runFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&f.Name, "name", "", "of the run, for the report")
 	flags.StringVar(&f.Call, "call", "", "call this, `'OBJECT METHOD [ARG...]'`, instead of a servant's works")
 	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as text")
-	flags.StringVar(&f.Spawn, "spawn", "", "start the target: `nodes=3,replicas=3,python=1` (object servers in Go, and stock Pyro5 ones)")
-	flags.StringVar(&f.Work, "work", f.Work, "`what` is called: add, echo:SIZE, oneway, lookup, register, or a mix")
+	flags.StringVar(&f.Spawn, "spawn", "", "start the target: `nodes=3,replicas=3,python=1` (object servers in Go, and stock Pyro5 ones), or a counter: replicated=3, replicated-python=3")
+	flags.StringVar(&f.Work, "work", f.Work, "`what` is called: add, echo:SIZE, oneway, read, lookup, register, or a mix")
+	flags.StringSliceVar(&f.Client, "client", nil, "`libraries` that make the calls, in turn: go, python-threads, python-asyncio (default: go)")
 	flags.IntVar(&f.Callers, "callers", f.Callers, "how many calls can be under way at once")
 	flags.IntVar(&f.Connections, "connections", 0, "how many connections to each server at most; 0: as many as are needed")
 	flags.StringVar(&f.Rate, "rate", "", "open loop: `calls per second`, or steps such as 1000:10s,5000:10s")
@@ -127,7 +134,8 @@ func (f *runFlags) add(flags *pflag.FlagSet) {
 	flags.DurationVar(&f.Settle, "settle", f.Settle, "how long a fault that is over still counts as under way in the report")
 	flags.StringVar(&f.SLO, "slo", "", "`conditions` that decide the exit code: p99<5ms,errors<0.01%,twice=0,lost=0")
 	flags.StringSliceVar(&f.Baseline, "baseline", nil, "measure these under the same load before: `rawtcp,pyro5`")
-	flags.StringVar(&f.Python, "python", f.Python, "`program` for Python servers; it needs Pyro5")
+	flags.StringVar(&f.Python, "python", f.Python, "`program` for Python servers and clients; it needs Pyro5, and for some pyro_cluster")
+	flags.StringVar(&f.Logs, "logs", "", "keep the output of the processes that --spawn starts in this `directory`")
 	flags.StringVar(&f.Control, "control", "", "let phases be begun and the run be ended from outside, by calls to `host:port`")
 	flags.StringVar(&f.json, "json", "", "write the report to this `file`")
 	flags.StringVar(&f.csv, "csv", "", "write the intervals to this `file`")

@@ -66,6 +66,7 @@ func mergeable(a, b *Report) error {
 		{"target", a.Target.Kind + " " + a.Target.Name, b.Target.Kind + " " + b.Target.Name},
 		{"mode", a.Load.Mode, b.Load.Mode},
 		{"works", strings.Join(a.Load.Works, ","), strings.Join(b.Load.Works, ",")},
+		{"clients", strings.Join(a.Load.Clients, ","), strings.Join(b.Load.Clients, ",")},
 		{"contract", a.Load.Contract, b.Load.Contract},
 		{"serializer", a.Load.Serializer, b.Load.Serializer},
 		{"duration", seconds(a.Load.DurationS), seconds(b.Load.DurationS)},

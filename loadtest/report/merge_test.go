@@ -123,6 +123,7 @@ func TestMergeRefuses(t *testing.T) {
 		{"the same run", func(r *Report) { r.Run = "000000000000000a" }, "given twice"},
 		{"another target", func(r *Report) { r.Target.Name = "other" }, "target is"},
 		{"other works", func(r *Report) { r.Load.Works = []string{"other"} }, "works is"},
+		{"other clients", func(r *Report) { r.Load.Clients = []string{"python-asyncio"} }, "clients is"},
 		{"another contract", func(r *Report) { r.Load.Contract = "read-only" }, "contract is"},
 		{"other phases", func(r *Report) { r.Phases[1].Name = "during something else" }, "phases is"},
 		{"another time", func(r *Report) { r.Started = r.Started.Add(time.Hour) }, "same time"},

@@ -73,6 +73,8 @@ type Load struct {
 	Contract    string   `json:"contract"`
 	Serializer  string   `json:"serializer"`
 	Generators  int      `json:"generators"` // 1; more after a merge
+	// Clients are the libraries that made the calls, such as "python-asyncio"; none means Go's.
+	Clients []string `json:"clients,omitempty"`
 }
 
 // Step is a rate for a while.

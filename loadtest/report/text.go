@@ -91,6 +91,9 @@ func (l Load) describe() string {
 		parts[0] += " after " + seconds(l.WarmupS) + " of warm-up"
 	}
 	parts = append(parts, count(l.Callers, "caller"))
+	if len(l.Clients) > 0 {
+		parts = append(parts, "clients "+strings.Join(l.Clients, ","))
+	}
 	if l.Connections > 0 {
 		parts = append(parts, count(l.Connections, "connection")+" to each member")
 	}

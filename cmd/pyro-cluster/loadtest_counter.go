@@ -1,0 +1,28 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/loadtest"
+)
+
+func newLoadtestCounter(g *globals) *cobra.Command {
+	var opts loadtest.CounterOptions
+	cmd := &cobra.Command{
+		Use: "counter", Short: "Serve a replica of the counter; loadtest run starts it", Hidden: true, Args: exactly(),
+		Example: "  pyro-cluster loadtest counter --port 7000",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			opts.Nodes = g.nodes
+			return loadtest.ServeCounter(cmd.Context(), opts, func(uri python.URI) { fmt.Fprintln(cmd.OutOrStdout(), "serving", uri) })
+		},
+	}
+	flags := cmd.Flags()
+	flags.IntVar(&opts.Port, "port", 0, "TCP port on 127.0.0.1; 0 picks one")
+	flags.StringVar(&opts.Advertise, "advertise", "", "`host:port` under which clients reach it, if not that")
+	flags.BoolVar(&opts.Primary, "primary", false, "one replica runs the calls, and the others get its state")
+	flags.IntVar(&opts.PaddingBytes, "padding", 0, "`bytes` that are added to the state")
+	return without(cmd, append(securityFlags, "output", "timeout")...)
+}

@@ -1,0 +1,98 @@
+"""Makes the calls of a load test through pyro_cluster.
+
+Requests come on standard input and replies go to standard output, a line of JSON each; see pyclient.go.
+"""
+
+import asyncio
+import json
+import sys
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+from Pyro5.api import current_context
+
+import pyro_cluster as pc
+
+Message = dict[str, Any]
+writing = threading.Lock()
+
+
+def send(reply: Message) -> None:
+    line = json.dumps(reply, default=repr) + "\n"
+    with writing:
+        sys.stdout.write(line)
+        sys.stdout.flush()
+
+
+def begin(proxy: Any, request: Message) -> Any:
+    """Returns the result of the call, or with asyncio what has to be awaited for it."""
+    correlation = request.get("correlation")
+    current_context.correlation_id = uuid.UUID(correlation) if correlation else None
+    return getattr(proxy, request["method"])(*request["args"] or ())
+
+
+def succeeded(request: Message, result: object) -> Message:
+    return {"id": request["id"], "outcome": "ok", "result": result if request["want_result"] else None}
+
+
+def failed(request: Message, error: Exception) -> Message:
+    outcome, name = "unknown", type(error).__name__  # also for what pyro_cluster should never raise
+    if isinstance(error, pc.NotExecuted):
+        outcome = "not executed"
+    elif hasattr(error, "_pyroTraceback") and not isinstance(error, pc.OutcomeUnknown):
+        outcome, name = "raised", f"{type(error).__module__}.{name}"
+    return {"id": request["id"], "outcome": outcome, "class": name, "text": str(error)}
+
+
+def interface(marks: dict[str, str]) -> type | None:
+    """Returns a class that declares the contracts of --contract."""
+    if not marks:
+        return None
+    return type("Target", (), {method: getattr(pc, mark)(lambda self, *args: None) for method, mark in marks.items()})
+
+
+def with_threads(settings: Message) -> None:
+    def call(request: Message) -> None:
+        try:
+            send(succeeded(request, begin(proxy, request)))
+        except Exception as error:
+            send(failed(request, error))
+
+    with pc.connect(settings["nodes"]) as cluster, ThreadPoolExecutor(settings["callers"]) as threads:
+        proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
+        send({"id": 0})
+        for line in sys.stdin:
+            threads.submit(call, json.loads(line))
+
+
+async def with_asyncio(settings: Message) -> None:
+    async def call(request: Message) -> None:
+        try:
+            send(succeeded(request, await begin(proxy, request)))
+        except Exception as error:
+            send(failed(request, error))
+
+    tasks = set()  # the event loop keeps only weak references
+    requests = asyncio.StreamReader(limit=1 << 30)
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
+    async with await pc.aio.connect(settings["nodes"]) as cluster:
+        proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
+        send({"id": 0})
+        async for line in requests:
+            task = asyncio.create_task(call(json.loads(line)))
+            tasks.add(task)
+            task.add_done_callback(tasks.discard)
+
+
+def main() -> None:
+    settings = json.loads(sys.argv[1])
+    if settings["asyncio"]:
+        asyncio.run(with_asyncio(settings))
+    else:
+        with_threads(settings)
+
+
+if __name__ == "__main__":
+    main()

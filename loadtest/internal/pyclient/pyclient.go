@@ -1,0 +1,241 @@
+// Package pyclient makes the calls of a load test in a Python process, through the package
+// pyro_cluster.
+//
+// The generator stays in Go, so that schedule, latencies and ledger are the same for all clients.
+// It writes each call to the standard input of the process as a line of JSON, and reads the result
+// from its standard output.  This package never retries: what a caller sees is pyro_cluster's doing.
+package pyclient
+
+import (
+	"bytes"
+	"context"
+	_ "embed"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+)
+
+//go:embed client.py
+var source string
+
+const (
+	startTimeout = 30 * time.Second
+	// grace is how long a call may outlast its deadline before the generator gives up on it.
+	grace = 5 * time.Second
+)
+
+// Options set up a [Process].
+type Options struct {
+	Python    string   // the interpreter, which has pyro_cluster
+	Nodes     []string // host:port of each
+	Name      string   // of the object or group
+	Asyncio   bool     // calls are tasks of one event loop; otherwise threads share a proxy
+	Callers   int      // calls under way at most
+	Timeout   time.Duration
+	Contracts map[string]expose.Contract // by method; read-only and idempotent are passed on
+}
+
+// Error is a call without an answer from the object.
+type Error struct {
+	Client  string // the name of the process
+	Outcome core.CallOutcome
+	Kind    string // a word or two, such as the class of the exception
+	Text    string
+}
+
+// Error implements error.
+func (e *Error) Error() string { return fmt.Sprintf("%s: %s: %s", e.Client, e.Kind, e.Text) }
+
+// CallOutcome is for [core.OutcomeOf].
+func (e *Error) CallOutcome() core.CallOutcome { return e.Outcome }
+
+type request struct {
+	ID          uint64          `json:"id"`
+	Method      string          `json:"method"`
+	Args        json.RawMessage `json:"args"`
+	Correlation string          `json:"correlation,omitempty"`
+	WantResult  bool            `json:"want_result"`
+}
+
+type reply struct {
+	ID      uint64          `json:"id"`
+	Outcome string          `json:"outcome"` // ok, raised, not executed, unknown
+	Result  json.RawMessage `json:"result"`
+	Class   string          `json:"class"`
+	Text    string          `json:"text"`
+}
+
+// Process is a Python client.  It is safe for concurrent use.
+type Process struct {
+	name    string
+	timeout time.Duration
+	cmd     *exec.Cmd
+	stderr  bytes.Buffer  // may be read once ended is closed
+	ended   chan struct{} // closed when the process has ended
+
+	writing sync.Mutex // keeps requests whole
+	stdin   io.Writer
+
+	mu      sync.Mutex // protects what follows
+	last    uint64     // the id of the last request; the reply with id 0 says that the process is ready
+	pending map[uint64]chan reply
+}
+
+// Start starts a client, and waits until it can make calls.  The caller calls Close.
+func Start(ctx context.Context, name string, opts Options) (*Process, error) {
+	marks := map[string]string{}
+	for method, contract := range opts.Contracts {
+		switch contract {
+		case expose.ReadOnly:
+			marks[method] = "read_only"
+		case expose.Idempotent:
+			marks[method] = "idempotent"
+		}
+	}
+	settings, err := json.Marshal(map[string]any{
+		"nodes": strings.Join(opts.Nodes, ","), "name": opts.Name, "asyncio": opts.Asyncio, "callers": opts.Callers,
+		"timeout": opts.Timeout.Seconds(), "marks": marks,
+	})
+	if err != nil {
+		return nil, err
+	}
+	ready := make(chan reply, 1)
+	p := &Process{name: name, timeout: opts.Timeout, ended: make(chan struct{}), pending: map[uint64]chan reply{0: ready}}
+	p.cmd = exec.Command(opts.Python, "-B", "-c", source, string(settings))
+	p.cmd.Stderr, p.cmd.SysProcAttr = &p.stderr, spawn.NoOrphan()
+	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	stdout, err := p.cmd.StdoutPipe()
+	if err == nil {
+		err = p.cmd.Start()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("start %s: %w", name, err)
+	}
+	go p.read(stdout)
+	if _, err := p.await(ctx, ready, startTimeout); err != nil {
+		p.Close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// read hands out replies until the process ends, or writes something else.
+func (p *Process) read(stdout io.Reader) {
+	defer close(p.ended)
+	for in := json.NewDecoder(stdout); ; {
+		var r reply
+		if in.Decode(&r) != nil {
+			break
+		}
+		p.mu.Lock()
+		waiting := p.pending[r.ID]
+		delete(p.pending, r.ID)
+		p.mu.Unlock()
+		if waiting != nil {
+			waiting <- r
+		}
+	}
+	late := time.AfterFunc(grace, func() { _ = p.cmd.Process.Kill() }) // its traceback comes first
+	defer late.Stop()
+	_ = p.cmd.Wait() // how it ended is in ProcessState
+}
+
+type correlationKey struct{}
+
+// WithCorrelationID returns a context whose calls carry id, as [core.WithCorrelationID] does for
+// calls from Go.
+func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
+	return context.WithValue(ctx, correlationKey{}, hex.EncodeToString(id[:]))
+}
+
+// Call calls a method, and stores its result in out unless that is nil.  Both arguments and result
+// must be values that JSON has.  The error is a [python.Exception] if the object raised one, and
+// otherwise an [Error].
+func (p *Process) Call(ctx context.Context, method string, out any, args ...any) error {
+	q := request{Method: method, WantResult: out != nil}
+	q.Correlation, _ = ctx.Value(correlationKey{}).(string)
+	var err error
+	if q.Args, err = (python.JSON{}).AppendValue(nil, args); err != nil {
+		return &Error{p.name, core.CallNotExecuted, "bad arguments", err.Error()}
+	}
+	r, err := p.exchange(ctx, q)
+	switch {
+	case err != nil:
+		return err
+	case r.Outcome == "raised":
+		return python.ExceptionClass(r.Class).New("%s", r.Text)
+	case r.Outcome == "not executed":
+		return &Error{p.name, core.CallNotExecuted, r.Class, r.Text}
+	case r.Outcome != "ok":
+		return &Error{p.name, core.CallUnknown, r.Class, r.Text}
+	case out == nil:
+		return nil
+	}
+	return json.Unmarshal(r.Result, out)
+}
+
+func (p *Process) exchange(ctx context.Context, q request) (reply, error) {
+	answered := make(chan reply, 1)
+	p.mu.Lock()
+	p.last++
+	q.ID, p.pending[p.last] = p.last, answered
+	p.mu.Unlock()
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.pending, q.ID)
+	}()
+	line, err := json.Marshal(q)
+	if err != nil {
+		return reply{}, &Error{p.name, core.CallNotExecuted, "bad arguments", err.Error()}
+	}
+	p.writing.Lock()
+	_, _ = p.stdin.Write(append(line, '\n')) // fails only if the process has ended, which await reports
+	p.writing.Unlock()
+	return p.await(ctx, answered, p.timeout+grace)
+}
+
+func (p *Process) await(ctx context.Context, answered <-chan reply, timeout time.Duration) (reply, error) {
+	late := time.NewTimer(timeout)
+	defer late.Stop()
+	select {
+	case r := <-answered:
+		return r, nil
+	case <-late.C:
+		return reply{}, &Error{p.name, core.CallUnknown, "hung", fmt.Sprintf("no result after %v", timeout)}
+	case <-p.ended:
+		return reply{}, p.Err()
+	case <-ctx.Done():
+		return reply{}, errors.Join(&Error{p.name, core.CallUnknown, "cancelled", "the run has ended"}, context.Cause(ctx))
+	}
+}
+
+// Err returns nil while the process runs, and afterwards how it ended.
+func (p *Process) Err() error {
+	select {
+	case <-p.ended:
+		output := strings.TrimSpace(p.stderr.String())
+		return &Error{p.name, core.CallUnknown, "ended", fmt.Sprintf("%v: %s", p.cmd.ProcessState, output[strings.LastIndexByte(output, '\n')+1:])}
+	default:
+		return nil
+	}
+}
+
+// Close kills the process.  Calls under way fail.
+func (p *Process) Close() {
+	_ = p.cmd.Process.Kill() // it may have ended
+	<-p.ended
+}

@@ -1,0 +1,177 @@
+package loadtest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+// CounterOptions set up [ServeCounter].
+type CounterOptions struct {
+	Nodes        []string // host:port of each
+	Port         int      // on 127.0.0.1
+	Advertise    string   // host:port under which clients reach it, if not that
+	Primary      bool     // see [replica.Options]
+	PaddingBytes int      // added to the state
+}
+
+// ServeCounter serves a Go replica of the counter that "--spawn replicated=3" calls, until ctx ends.
+// ready gets the URI when calls can come.
+func ServeCounter(ctx context.Context, opts CounterOptions, ready func(python.URI)) error {
+	c := &counter.Counter{Padding: strings.Repeat("x", max(opts.PaddingBytes, 0))}
+	return c.Serve(ctx, spawnedGroup, replica.Options{Primary: opts.Primary, ServeOptions: naming.ServeOptions{
+		Nodes:   opts.Nodes,
+		Address: net.JoinHostPort("127.0.0.1", strconv.Itoa(opts.Port)),
+		Daemon:  core.DaemonOptions{Advertise: opts.Advertise},
+		Ready:   func(uris map[string]python.URI) { ready(uris[spawnedGroup]) },
+	}})
+}
+
+// checkReplicated refuses what the counter cannot do, and works that only the counter can do.
+func (c *Config) checkReplicated() error {
+	if c.Spawn != "" && c.spawn == nil {
+		return nil // an error of its own
+	}
+	var errs []error
+	for _, w := range c.works {
+		switch {
+		case !c.replicated() && w.Kind == workRead:
+			errs = append(errs, errors.New("--work read needs a replicated counter: give --spawn replicated=3 or replicated-python=3"))
+		case c.replicated() && (w.Kind == workEcho || w.Kind == workOneway):
+			errs = append(errs, fmt.Errorf("--work %s: a replicated counter has add and read", w))
+		}
+	}
+	if c.replicated() && c.Contract != contractPlain {
+		errs = append(errs, fmt.Errorf("--contract %s: a replicated counter declares its own contracts: leave it out", c.Contract))
+	}
+	return errors.Join(errs...)
+}
+
+// statusPoll is the time between two questions about the counter's members.
+const statusPoll = 20 * time.Millisecond
+
+// replicate makes one object of the Python servers, and waits until all of them are in sync.
+// Servers with pyro_cluster have made it themselves.
+func (w *world) replicate(ctx context.Context) error {
+	if !w.cfg.spawn.Package {
+		d := conductor.Definition{Get: counter.GetState, Set: counter.SetState, Read: counter.ReadOnly(), Mode: conductor.Mode(w.cfg.spawn.Mode)}
+		for _, s := range w.servers {
+			d.Members = append(d.Members, "PYRO:"+spawnedGroup+"@"+s.address())
+		}
+		definition, err := json.Marshal(d)
+		if err != nil {
+			return err
+		}
+		if _, err := w.askReplicator(ctx, "replicate", spawnedGroup, string(definition)); err != nil {
+			return fmt.Errorf("replicate the counter: %w", err)
+		}
+	}
+	return poll(ctx, func(ctx context.Context) error {
+		status, err := w.askReplicator(ctx, "status", spawnedGroup)
+		if err != nil {
+			return err
+		}
+		if string(status.Mode) != w.cfg.spawn.Mode || len(status.Members) != len(w.servers) {
+			return fmt.Errorf("the counter has mode %q and %d members, want %q and %d", status.Mode, len(status.Members), w.cfg.spawn.Mode, len(w.servers))
+		}
+		for _, m := range status.Members {
+			if !m.InStep {
+				return fmt.Errorf("member %s is not in sync: %s", m.URI, m.Trouble)
+			}
+		}
+		return nil
+	})
+}
+
+// askReplicator calls a method of any node that returns the status of an object.
+func (w *world) askReplicator(ctx context.Context, method string, args ...any) (*conductor.Status, error) {
+	nodes, err := onNodes(conductor.ObjectID, w.nodes.Addresses())
+	if err != nil {
+		return nil, err
+	}
+	replicator := failover.New(conductor.ObjectID, nodes, failover.Options{
+		Contracts: map[string]expose.Contract{"replicate": expose.Idempotent, "status": expose.ReadOnly}, CallTimeout: startTimeout, AttemptTimeout: startTimeout,
+	})
+	defer replicator.Close()
+	var text string
+	if err := replicator.Call(ctx, method, &text, args...); err != nil {
+		return nil, err
+	}
+	status := new(conductor.Status)
+	return status, json.Unmarshal([]byte(text), status)
+}
+
+// poll calls try until it succeeds, for up to startTimeout.  It returns the last error that is not
+// due to the end of that time.
+func poll(ctx context.Context, try func(context.Context) error) (last error) {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for {
+		err := try(ctx)
+		if err == nil || last == nil || ctx.Err() == nil {
+			last = err
+		}
+		if err == nil || !patience.Pause(ctx, statusPoll) {
+			return last
+		}
+	}
+}
+
+// primary returns the name of the server that runs the counter's calls.  It waits while another
+// member takes over from one that a fault has hit.
+func (w worldInjector) primary(ctx context.Context) (names []string, err error) {
+	err = poll(ctx, func(ctx context.Context) error {
+		uris, err := w.primaryURIs(ctx)
+		if err != nil {
+			return fmt.Errorf("ask for the primary: %w", err)
+		}
+		names = nil
+		for _, s := range w.servers {
+			for _, uri := range uris {
+				if strings.HasSuffix(uri, "@"+s.address()) {
+					names = append(names, s.name)
+				}
+			}
+		}
+		names, err = someOf(w.running(names), "no primary runs")
+		return err
+	})
+	return names, err
+}
+
+func (w worldInjector) primaryURIs(ctx context.Context) (uris []string, err error) {
+	if w.cfg.spawn.Python == 0 {
+		g, err := w.names.Group(ctx, spawnedGroup)
+		for _, m := range g.Members {
+			if !m.Standby {
+				uris = append(uris, m.URI.String())
+			}
+		}
+		return uris, err
+	}
+	status, err := w.askReplicator(ctx, "status", spawnedGroup)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range status.Members {
+		if m.Primary {
+			uris = append(uris, m.URI)
+		}
+	}
+	return uris, nil
+}
