@@ -1,6 +1,7 @@
 package loadtest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -86,7 +87,7 @@ func (w *world) replicate(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if string(status.Mode) != w.cfg.spawn.Mode || len(status.Members) != len(w.servers) {
+		if string(cmp.Or(status.Mode, conductor.ModeActive)) != w.cfg.spawn.Mode || len(status.Members) != len(w.servers) {
 			return fmt.Errorf("the counter has mode %q and %d members, want %q and %d", status.Mode, len(status.Members), w.cfg.spawn.Mode, len(w.servers))
 		}
 		for _, m := range status.Members {

@@ -4,6 +4,9 @@ It needs counter.py and servant.py beside it, and prints "serving" when calls ca
 """
 
 import argparse
+import signal
+import sys
+import time
 
 import counter
 import servant
@@ -57,16 +60,20 @@ def main() -> None:
     parser.add_argument("--contract", default="plain", help="of the stateless servant's methods")
     options = parser.parse_args()
     served = stateless(servant.Ledger(options.ledger), options.contract) if options.ledger else Counter(options.padding)
-    pc.serve(
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))  # leaves the with block, which drains
+    with pc.Server(  # as pc.serve, which does not tell when it is ready
         "loadtest",
         served,
         replicated=not options.ledger,
-        nodes=options.ns,
+        cluster=options.ns,
         host="127.0.0.1",
         port=options.port,
         advertise=options.advertise,
-        on_ready=lambda uri: print("serving", uri, flush=True),
-    )
+    ) as server:
+        server.ready.wait()
+        print("serving", server.uri, flush=True)
+        while True:
+            time.sleep(1)
 
 
 if __name__ == "__main__":
