@@ -9,10 +9,9 @@ import sys
 import time
 
 import counter
+import pyro_cluster as pc
 import servant
 from Pyro5.api import current_context, oneway
-
-import pyro_cluster as pc
 
 
 class Counter(counter.Counter):

@@ -11,9 +11,8 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from Pyro5.api import current_context
-
 import pyro_cluster as pc
+from Pyro5.api import current_context
 
 Message = dict[str, Any]
 writing = threading.Lock()
