@@ -64,7 +64,11 @@ class BlockingRuntime:
                 self._threads.discard(thread)
 
         thread = threading.Thread(target=main, name=f"pyro_cluster: {name}", daemon=True)
-        thread.start()
+        try:
+            thread.start()
+        except RuntimeError:
+            work.close()
+            raise
 
     async def close(self) -> None:
         self.closed = True

@@ -58,7 +58,7 @@ class Client:
         self._max_connections = max_connections
         self._locations = [_location(*node) for node in config.nodes]
         self._advertised: frozenset[str] = frozenset()  # the locations of all nodes, as they name themselves
-        self._seen: frozenset[str] = frozenset(self._locations)  # those that are known to be nodes, or not to be
+        self._checked: dict[str, set[str]] = {}  # by group: the locations of its members when that was last read
         self._services: dict[tuple[str, str], Group] = {}
         self._groups: dict[tuple[str, str, str], Group] = {}
 
@@ -173,10 +173,10 @@ class Client:
             request = self.read("members_after", name, version, _POLL_WAIT, wait=_POLL_WAIT)
         group: dict[str, Any] = await request
         locations = {member["uri"].rpartition("@")[2] for member in group["members"]}
-        if not locations <= self._seen and self.config.secret():
+        if locations != self._checked.get(name) and self.config.secret():
             nodes = await self.read("nodes", obj="Pyro.Cluster", timeout=timeout)
             self._advertised = frozenset(node["pyro"] for node in nodes)
-            self._seen = self._advertised | locations
+            self._checked[name] = locations
         return group
 
     async def close(self) -> None:

@@ -128,7 +128,8 @@ class Member:
         if now >= self._next_probe:
             deadline = now + CONNECT_TIMEOUT * 2 ** min(self._failed_probes, 3)
             self._next_probe = deadline + _PROBE_INTERVAL
-            self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")
+            with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
+                self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")
 
     async def _probe(self, deadline: float) -> None:
         try:

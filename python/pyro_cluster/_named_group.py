@@ -54,7 +54,10 @@ class NamedGroup(Group):
         with self._lock:
             was_stale, self._stale = self._stale, False
         if was_stale:
-            self._runtime.spawn(self._follow(), f"members of {self.name}")
+            try:
+                self._runtime.spawn(self._follow(), f"members of {self.name}")
+            except RuntimeError:  # no thread can start, as in an atexit handler
+                self._stale = True
 
     async def _follow(self) -> None:
         try:

@@ -1,0 +1,332 @@
+import asyncio
+import contextlib
+import os
+import signal
+import socket
+import struct
+import threading
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import Pyro5.api
+import Pyro5.errors
+import pyro_cluster as pc
+import pytest
+from pyro_cluster._keys import Keys
+from pyro_cluster.testing import LocalCluster
+
+BOUND = 60
+
+
+class Overdrawn(Exception):
+    def __init__(self, account, *, by):
+        super().__init__(account)
+        self.by = by
+
+
+@Pyro5.api.expose
+class Thing:
+    def __init__(self):
+        self.runs = []
+        self.drops = []
+        self.entered, self.proceed = threading.Event(), threading.Event()
+        self._size = 1
+
+    def echo(self, value):
+        return value
+
+    def peer(self):
+        return Pyro5.api.current_context.client_sock_addr[1]
+
+    def fail(self, kind):
+        class Local(Exception):
+            pass
+
+        raise {"key": KeyError("k"), "own": Overdrawn("joe", by=3), "local": Local(1), "stop": StopIteration(2)}[kind]
+
+    def count(self, n):
+        yield from range(n)
+
+    def hold(self):
+        self.entered.set()
+        self.proceed.wait(BOUND)
+        return "held"
+
+    @Pyro5.api.oneway
+    def notify(self):
+        self.hold()
+
+    def change(self):
+        """Run, and lose the reply if the test says so."""
+        context = Pyro5.api.current_context
+        self.runs.append(bytes(context.annotations.get("PCSQ", b"")))
+        if self.drops and self.drops.pop():
+            context.client.sock.shutdown(socket.SHUT_RDWR)
+        return len(self.runs)
+
+    @property
+    def size(self):
+        return self._size
+
+    @size.setter
+    def size(self, value):
+        self._size = value
+
+
+class Repeatable:
+    @pc.idempotent
+    def change(self): ...
+
+
+@contextlib.contextmanager
+def daemon_of(thing, contracts=b""):
+    with Pyro5.api.Daemon("127.0.0.1") as daemon:
+        daemon.annotations = lambda: {"PCCT": contracts}
+        uri = daemon.register(thing, uuid.uuid4().hex, force=True)
+        threading.Thread(target=daemon.requestLoop, daemon=True).start()
+        try:
+            yield str(uri)
+        finally:
+            thing.proceed.set()
+            daemon.shutdown()
+
+
+def names(nodes):
+    return Pyro5.api.Proxy(f"PYRO:Pyro.NameServer@{nodes.addresses[0]}")
+
+
+def group_of(nodes, *uris):
+    name = uuid.uuid4().hex
+    with names(nodes) as server:
+        for uri in uris:
+            server.join(name, uri)
+    return name
+
+
+@pytest.fixture
+def cluster(shared_cluster):
+    with pc.connect(shared_cluster.address, timeout=BOUND) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def thing():
+    return Thing()
+
+
+@pytest.fixture
+def uri(thing):
+    with daemon_of(thing) as uri:
+        yield uri
+
+
+@pytest.fixture
+def silent():
+    """The URI of a server that never answers its handshake."""
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        yield f"PYRO:silent@127.0.0.1:{listener.getsockname()[1]}"
+
+
+@pytest.mark.parametrize("serializer", ["serpent", "msgpack", "json"])
+def test_works_like_a_stock_proxy(cluster, thing, uri, serializer):
+    proxy = cluster.proxy(uri, serializer=serializer)
+    assert proxy.echo(value="x" * 300_000) == "x" * 300_000
+    proxy.size = 7
+    assert proxy.size == 7
+    assert not hasattr(proxy, "typo")
+    assert list(proxy.count(3)) == [0, 1, 2]
+    with pytest.raises(KeyError) as raised:
+        proxy.fail("key")
+    assert "in fail" in "".join(raised.value._pyroTraceback)
+    with pytest.raises(StopIteration):
+        proxy.fail("stop")
+    with pytest.raises(Overdrawn) as raised:
+        proxy.fail("own")
+    assert (raised.value.args, raised.value.by) == (("joe",), 3)
+    with pytest.raises(pc.RemoteError, match="Local: 1"):
+        proxy.fail("local")
+    assert proxy.notify() is None
+    assert thing.entered.wait(BOUND)
+
+
+def test_calls_go_servers_and_reports_unknown_names(cluster):
+    assert cluster.proxy("Pyro.NameServer").count() >= 1
+    with pytest.raises(Pyro5.errors.NamingError, match="unknown name"):
+        cluster.proxy("nobody has this name").echo(1)
+
+
+def test_iterator_keeps_its_connection_until_it_is_dropped(cluster, uri):
+    proxy = cluster.proxy(uri)
+    first, items = proxy.peer(), proxy.count(5)
+    assert proxy.peer() != first
+    assert next(items) == 0
+    del items
+    assert proxy.peer() == first
+
+
+def test_lost_reply_is_repeated_only_by_contract(cluster, thing, uri):
+    thing.drops = [True]
+    with pytest.raises(pc.OutcomeUnknown):
+        cluster.proxy(uri).change()
+    assert len(thing.runs) == 1
+    thing.drops = [True]
+    assert cluster.proxy(uri, Repeatable).change() == 3
+
+
+def test_numbered_call_keeps_its_key(cluster, thing):
+    with daemon_of(thing, b"change=4\n") as uri:
+        thing.drops = [True]
+        cluster.proxy(uri).change()
+        cluster.proxy(uri).change()
+    assert thing.runs[0] == thing.runs[1]
+    assert [struct.unpack("!16xQQ", key) for key in thing.runs] == [(1, 1), (1, 1), (2, 2)]
+
+
+def test_slow_call_does_not_hold_up_keys():
+    keys = Keys()
+    slow = keys.next()
+    for _ in range(1000):
+        key = keys.next()
+        number, floor = struct.unpack("!16xQQ", key.annotation)
+        assert number - floor < 512
+        key.finish()
+    assert key.annotation[:16] != slow.annotation[:16]
+
+
+def test_deadline_tells_the_outcome(cluster, thing, uri, silent):
+    with pytest.raises(pc.NotExecuted):
+        cluster.proxy(silent, Thing, timeout=0.05).change()
+    cluster.proxy(uri).echo(1)
+    with pytest.raises(pc.OutcomeUnknown):
+        cluster.proxy(uri, timeout=0.5).hold()
+
+
+def test_threads_share_a_proxy(cluster, uri):
+    with ThreadPoolExecutor(32) as pool:
+        assert list(pool.map(cluster.proxy(uri).echo, range(200))) == list(range(200))
+
+
+def test_close_ends_calls(cluster, thing, uri):
+    proxy = cluster.proxy(uri)
+    with ThreadPoolExecutor(1) as pool:
+        held = pool.submit(proxy.hold)
+        assert thing.entered.wait(BOUND)
+        cluster.close()
+        assert isinstance(held.exception(BOUND / 2), pc.OutcomeUnknown)
+    with pytest.raises(pc.NotExecuted, match="closed"):
+        proxy.echo(1)
+
+
+def test_interrupted_call_leaves_no_reply_behind(cluster, thing, uri):
+    proxy, main = cluster.proxy(uri), threading.get_ident()
+    previous = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    threading.Thread(target=lambda: thing.entered.wait(BOUND) and signal.pthread_kill(main, signal.SIGUSR1)).start()
+    with pytest.raises(KeyboardInterrupt):
+        proxy.hold()
+    signal.signal(signal.SIGUSR1, previous)
+    assert proxy.echo(1) == 1
+
+
+def test_forked_child_has_its_own_connections_and_keys(shared_cluster, cluster, thing):
+    with daemon_of(thing, b"change=4\n") as uri:
+        proxy = cluster.proxy(group_of(shared_cluster, uri))
+        proxy.change()
+        port = proxy.peer()
+        if (child := os.fork()) == 0:
+            status = 1
+            try:
+                proxy.change()
+                shared = proxy.peer() == port
+                cluster.close()
+                status = int(shared)
+            finally:
+                os._exit(status)
+        assert os.waitpid(child, 0)[1] == 0
+        assert proxy.peer() == port
+    assert thing.runs[0][:16] != thing.runs[1][:16]
+
+
+def test_asyncio(shared_cluster, thing, uri):
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=BOUND, max_connections=4) as cluster:
+            proxy = cluster.proxy(uri)
+            assert len(set(await asyncio.gather(*(proxy.peer() for _ in range(1000))))) <= 4
+            await proxy.size.set(3)
+            assert await proxy.size == 3
+            assert [item async for item in await proxy.count(2)] == [0, 1]
+
+            held = [asyncio.create_task(proxy.hold()) for _ in range(8)]  # half of them wait for a connection
+            assert await asyncio.to_thread(thing.entered.wait, BOUND)
+            for task in held:
+                task.cancel()
+            await asyncio.wait(held)
+            assert all(task.cancelled() for task in held)
+            assert await proxy.echo(1) == 1
+        assert asyncio.all_tasks() == {asyncio.current_task()}
+
+    asyncio.run(main())
+
+
+@pytest.mark.faults
+def test_avoids_a_member_that_hangs(shared_cluster, cluster, uri, silent):
+    proxy = cluster.proxy(group_of(shared_cluster, uri, silent))
+    assert [proxy.change() for _ in range(20)] == list(range(1, 21))
+
+
+@pytest.mark.faults
+def test_follows_the_group_and_outlives_the_nodes(local_cluster, thing, uri):
+    with daemon_of(Thing()) as old, pc.connect(local_cluster.address, timeout=BOUND) as cluster:
+        name = group_of(local_cluster, old)
+        proxy = cluster.proxy(name)
+        proxy.change()
+        with names(local_cluster) as server:
+            server.join(name, uri)
+            server.leave(name, old)
+        for _ in range(100 * BOUND):
+            proxy.change()
+            if thing.runs:
+                break
+            thing.entered.wait(0.01)
+        for node in range(3):
+            local_cluster.kill(node)
+        assert proxy.change() == 2
+
+
+@pytest.mark.faults
+def test_repeats_a_call_whose_server_hangs_but_not_a_slow_one(shared_cluster, cluster, thing, uri):
+    class Holder:
+        @pc.read_only
+        def hold(self): ...
+
+    other = Thing()
+    with daemon_of(other) as other_uri, ThreadPoolExecutor(1) as pool:
+        held = pool.submit(cluster.proxy(group_of(shared_cluster, uri, other_uri), Holder).hold)
+        while not (thing.entered.wait(0.01) or other.entered.is_set() or held.done()):
+            pass
+        first, second = (thing, other) if thing.entered.is_set() else (other, thing)
+        probes = threading.Semaphore(0)
+        first._pyroDaemon.validateHandshake = lambda *_: probes.release()
+        assert probes.acquire(timeout=BOUND)
+        assert not second.entered.is_set()
+
+        first._pyroDaemon.validateHandshake = lambda *_: first.proceed.wait(BOUND)
+        second.proceed.set()
+        assert held.result(BOUND / 2) == "held"
+        assert second.entered.is_set()
+
+
+@pytest.mark.faults
+def test_secret_goes_to_nodes_only(tmp_path, thing, uri):
+    secret = uuid.uuid4().hex
+    file = tmp_path / "secret"
+    file.write_text(secret)
+    handshakes = []
+    thing._pyroDaemon.validateHandshake = lambda _, value: handshakes.append(value)
+    with LocalCluster(1, env={"PCLUSTER_SECRET_FILE": str(file)}) as nodes:
+        with pytest.raises(pc.NotExecuted, match="no server admits"):
+            pc.connect(nodes.address, secret="wrong", timeout=BOUND)
+        alias = nodes.address.replace("127.0.0.1", "localhost")  # the nodes advertise another name
+        with pc.connect(alias, secret=secret, timeout=BOUND) as cluster:
+            cluster.proxy("Pyro.NameServer").register("thing", uri)
+            assert cluster.proxy("thing").echo(1) == 1
+    assert set(handshakes) == {"hello"}
