@@ -4,6 +4,27 @@ from . import aio
 from ._cluster import Cluster, connect
 from ._contract import idempotent, read_only
 from ._errors import NotExecuted, OutcomeUnknown, RemoteError
+from ._lease import Lease
+from ._lock import Holder, Lock
+from ._names import Change
 from ._proxy import Proxy
+from ._stream import Stream
+from ._subscribe import Event
 
-__all__ = ["Cluster", "NotExecuted", "OutcomeUnknown", "Proxy", "RemoteError", "aio", "connect", "idempotent", "read_only"]
+__all__ = [
+    "Change",
+    "Cluster",
+    "Event",
+    "Holder",
+    "Lease",
+    "Lock",
+    "NotExecuted",
+    "OutcomeUnknown",
+    "Proxy",
+    "RemoteError",
+    "Stream",
+    "aio",
+    "connect",
+    "idempotent",
+    "read_only",
+]

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from . import _config
+from . import _config, _lock, _names, _publish
 from ._asyncio import AsyncioRuntime
 from ._client import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._lease import DEFAULT_TTL, AsyncLease, Renewer
+from ._lock import AsyncLock, Holder
+from ._names import Change, Watch
 from ._proxy import AsyncProxy
+from ._stream import AsyncStream
+from ._subscribe import AsyncEvent, Start, subscription
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -41,6 +46,8 @@ class Cluster:
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self._renewer = Renewer(client)
+        self._publisher = _publish.Publisher(client)
 
     def proxy(
         self,
@@ -54,9 +61,76 @@ class Cluster:
         """Return a proxy whose calls are awaited. The arguments are those of :meth:`pyro_cluster.Cluster.proxy`."""
         return AsyncProxy(self._client, name, cls, timeout, serializer, handshake)
 
+    async def lookup(self, name: str) -> str:
+        """See :meth:`pyro_cluster.Cluster.lookup`."""
+        return str(await self._client.read("lookup", name))
+
+    async def list(self, prefix: str = "", *, regex: str = "", tag: str = "") -> dict[str, str]:
+        """See :meth:`pyro_cluster.Cluster.list`."""
+        return await _names.list_names(self._client, prefix, regex, tag)
+
+    async def register(
+        self, name: str, uri: object, *, tags: Iterable[str] = (), safe: bool = False, lease: AsyncLease | None = None
+    ) -> None:
+        """See :meth:`pyro_cluster.Cluster.register`."""
+        await _names.register(self._client, name, uri, tags, safe, lease.id if lease else None)
+
+    async def remove(self, name: str) -> bool:
+        """See :meth:`pyro_cluster.Cluster.remove`."""
+        return bool(await self._client.write("remove", name))
+
+    async def revision(self) -> int:
+        """See :meth:`pyro_cluster.Cluster.revision`."""
+        return int(await self._client.read("revision"))
+
+    def watch(self, name: str = "", *, prefix: str = "", tag: str = "", after: int | None = None) -> AsyncStream[Change]:
+        """See :meth:`pyro_cluster.Cluster.watch`."""
+        return AsyncStream(Watch(self._client, name, prefix, tag, after))
+
+    async def create_topic(
+        self, topic: str, *, retention: float | None = None, max_bytes: int | None = None, max_events: int | None = None
+    ) -> None:
+        """See :meth:`pyro_cluster.Cluster.create_topic`."""
+        await _publish.create_topic(self._client, topic, retention, max_bytes, max_events)
+
+    async def publish(self, topic: str, data: object, *, id: str = "", key: str = "") -> None:
+        """See :meth:`pyro_cluster.Cluster.publish`."""
+        await self._publisher.publish(topic, data, id, key)
+
+    def subscribe(
+        self,
+        topics: str | Sequence[str],
+        *,
+        durable: str | None = None,
+        start: Start | None = None,
+        ack_wait: float | None = None,
+        max_attempts: int | None = None,
+    ) -> AsyncStream[AsyncEvent]:
+        """See :meth:`pyro_cluster.Cluster.subscribe`."""
+        return AsyncStream(subscription(self._client, AsyncEvent, topics, durable, start, ack_wait, max_attempts))
+
+    async def lease(self, ttl: float = DEFAULT_TTL) -> AsyncLease:
+        """See :meth:`pyro_cluster.Cluster.lease`."""
+        lease = AsyncLease(self._renewer, ttl, asyncio.Event)
+        await lease._open()
+        return lease
+
+    def lock(self, name: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> AsyncLock:
+        """Return a lock to use in ``async with``. See :meth:`pyro_cluster.Cluster.lock`."""
+        return AsyncLock(self._renewer, asyncio.Event, name, "", ttl, timeout)
+
+    def elect(self, name: str, value: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> AsyncLock:
+        """Like :meth:`lock`, with a value, such as an address, that :meth:`holder` shows to others."""
+        return AsyncLock(self._renewer, asyncio.Event, name, value, ttl, timeout)
+
+    async def holder(self, name: str) -> Holder | None:
+        """Return who holds a lock or is elected, or None."""
+        return await _lock.holder(self._client, name)
+
     async def close(self) -> None:
-        """Close all connections. Calls in flight fail."""
+        """Close all connections. Calls in flight fail. Open leases and locks are lost, and expire after their TTL."""
         await self._client.close()
+        self._renewer.close()
 
     async def __aenter__(self) -> Self:
         return self

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Callable, Sequence
+import threading
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
-from . import _config
+from . import _config, _lock, _names, _publish
 from ._blocking import BlockingRuntime
 from ._client import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._lease import DEFAULT_TTL, Lease, Renewer
+from ._lock import Holder, Lock
+from ._names import Change, Watch
 from ._proxy import Proxy
 from ._runtime import run
+from ._stream import Stream
+from ._subscribe import Event, Start, subscription
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -48,6 +54,8 @@ class Cluster:
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self._renewer = Renewer(client)
+        self._publisher = _publish.Publisher(client)
 
     @overload
     def proxy(
@@ -88,9 +96,90 @@ class Cluster:
         """
         return Proxy(self._client, name, cls, timeout, serializer, handshake)
 
+    def lookup(self, name: str) -> str:
+        """Return the URI of a name, or raise Pyro5's NamingError."""
+        return str(run(self._client.read("lookup", name)))
+
+    def list(self, prefix: str = "", *, regex: str = "", tag: str = "") -> dict[str, str]:
+        """Return the URIs by name: of all names, or of those that one filter selects."""
+        return run(_names.list_names(self._client, prefix, regex, tag))
+
+    def register(
+        self, name: str, uri: object, *, tags: Iterable[str] = (), safe: bool = False, lease: Lease | None = None
+    ) -> None:
+        """Give a URI a name. ``safe`` refuses a name that exists. With a lease, the name ends when that does."""
+        run(_names.register(self._client, name, uri, tags, safe, lease.id if lease else None))
+
+    def remove(self, name: str) -> bool:
+        """Remove a name, and report whether it existed."""
+        return bool(run(self._client.write("remove", name)))
+
+    def revision(self) -> int:
+        """Return the revision of the latest change, for :meth:`watch`."""
+        return int(run(self._client.read("revision")))
+
+    def watch(self, name: str = "", *, prefix: str = "", tag: str = "", after: int | None = None) -> Stream[Change]:
+        """Return the changes from now on, or after a revision: in order, each once, whichever node fails.
+
+        It raises NamingError if the nodes no longer remember the changes that come next.
+        """
+        return Stream(Watch(self._client, name, prefix, tag, after))
+
+    def create_topic(
+        self, topic: str, *, retention: float | None = None, max_bytes: int | None = None, max_events: int | None = None
+    ) -> None:
+        """Make a topic durable, or replace all of its limits. ``retention`` is in seconds."""
+        run(_publish.create_topic(self._client, topic, retention, max_bytes, max_events))
+
+    def publish(self, topic: str, data: object, *, id: str = "", key: str = "") -> None:
+        """Publish an event, never twice. For a durable topic, this returns when a quorum has it on disk.
+
+        ``id`` and ``key`` need a durable topic, which ignores an event whose ``id`` it has seen.
+        """
+        run(self._publisher.publish(topic, data, id, key))
+
+    def subscribe(
+        self,
+        topics: str | Sequence[str],
+        *,
+        durable: str | None = None,
+        start: Start | None = None,
+        ack_wait: float | None = None,
+        max_attempts: int | None = None,
+    ) -> Stream[Event]:
+        """Return the events that are published from now on, at most once. Topics may have wildcards.
+
+        ``durable`` names a consumer group of one durable topic instead: its workers share the events, and an
+        event comes again unless it is acknowledged within ``ack_wait`` seconds (30). After ``max_attempts``
+        it goes to the dead-letter topic. A new group starts at ``"first"`` (default), ``"new"`` or an offset.
+        """
+        return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts))
+
+    def lease(self, ttl: float = DEFAULT_TTL) -> Lease:
+        """Return a lease that renews itself, and ends ``ttl`` seconds (at least 1) after this process does."""
+        lease = Lease(self._renewer, ttl, threading.Event)
+        run(lease._open())
+        return lease
+
+    def lock(self, name: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> Lock:
+        """Return a lock to use in a ``with`` statement, which raises TimeoutError after ``timeout`` seconds.
+
+        Waiters get the lock in the order in which they asked. It is free ``ttl`` seconds after its holder dies.
+        """
+        return Lock(self._renewer, threading.Event, name, "", ttl, timeout)
+
+    def elect(self, name: str, value: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> Lock:
+        """Like :meth:`lock`, with a value, such as an address, that :meth:`holder` shows to others."""
+        return Lock(self._renewer, threading.Event, name, value, ttl, timeout)
+
+    def holder(self, name: str) -> Holder | None:
+        """Return who holds a lock or is elected, or None."""
+        return run(_lock.holder(self._client, name))
+
     def close(self) -> None:
-        """Close all connections. Calls in flight fail."""
+        """Close all connections. Calls in flight fail. Open leases and locks are lost, and expire after their TTL."""
         run(self._client.close())
+        self._renewer.close()
 
     def __enter__(self) -> Self:
         return self

@@ -1,0 +1,70 @@
+"""The binary arguments and results of Pyro.EventService, as docs/node-api.md specifies them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from Pyro5.errors import ProtocolError
+
+EVENT_SERVICE = "Pyro.EventService"
+SERIALIZER = "msgpack"  # of the calls, not of the messages in them: it carries bytes as they are
+
+
+def uvarint(number: int) -> bytes:
+    out = bytearray()
+    while number >= 0x80:
+        out.append(number & 0x7F | 0x80)
+        number >>= 7
+    out.append(number)
+    return bytes(out)
+
+
+def sized(data: bytes) -> bytes:
+    return uvarint(len(data)) + data
+
+
+def ranges(offsets: Iterable[int]) -> bytes:
+    """Encode offsets as ranges of one each."""
+    return b"".join(uvarint(offset) * 2 for offset in sorted(offsets))
+
+
+class Reader:
+    """Takes bytes apart. It is true while some are left."""
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+        self._at = 0
+
+    def __bool__(self) -> bool:
+        return self._at < len(self._data)
+
+    def take(self, size: int) -> bytes:
+        if self._at + size > len(self._data):
+            raise ProtocolError("a node sent truncated events")
+        self._at += size
+        return self._data[self._at - size : self._at]
+
+    def rest(self) -> bytes:
+        return self.take(len(self._data) - self._at)
+
+    def fixed(self, size: int) -> int:
+        return int.from_bytes(self.take(size), "big")
+
+    def uvarint(self) -> int:
+        number = 0
+        for shift in range(0, 70, 7):
+            byte = self.fixed(1)
+            number |= (byte & 0x7F) << shift
+            if byte < 0x80:
+                return number
+        raise ProtocolError("a node sent a number of more than 64 bits")
+
+    def varint(self) -> int:
+        number = self.uvarint()
+        return number >> 1 ^ -(number & 1)
+
+    def sized(self) -> bytes:
+        return self.take(self.uvarint())
+
+    def text(self) -> str:
+        return self.sized().decode(errors="replace")

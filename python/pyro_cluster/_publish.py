@@ -1,0 +1,105 @@
+"""Publishing events."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Iterator
+
+import Pyro5
+from Pyro5 import serializers
+
+from ._client import Client
+from ._errors import NotExecuted, OutcomeUnknown
+from ._event_wire import EVENT_SERVICE, SERIALIZER, sized
+from ._runtime import reset_after_fork
+
+_MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
+_MAX_IN_FLIGHT = 16
+_ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
+_UNKNOWN_TOPIC = 11
+
+
+@contextlib.contextmanager
+def needs_durable(topic: str, feature: str) -> Iterator[None]:
+    """Explain a node's refusal of a topic that was not created."""
+    try:
+        yield
+    except ValueError as error:
+        if getattr(error, "code", None) != _UNKNOWN_TOPIC:
+            raise
+        raise ValueError(f"{feature} needs a durable topic: call create_topic({topic!r}) first") from error
+
+
+async def create_topic(
+    client: Client, topic: str, retention: float | None, max_bytes: int | None, max_events: int | None
+) -> None:
+    limits = (retention, max_bytes, max_events)
+    if any(limit is not None and not limit > 0 for limit in limits):
+        raise ValueError("retention, max_bytes and max_events must be positive, or None for no limit")
+    await client.write("create_topic", topic, *(limit or 0 for limit in limits), obj=EVENT_SERVICE, attempt=3)
+
+
+class Publisher:
+    """Numbers events, so that subscribers get them in order and a durable topic takes each once.
+
+    The nodes expect a publisher id to have one call in flight, so concurrent calls borrow different ids.
+    """
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self._slots = self._client.runtime.semaphore(_MAX_IN_FLIGHT)
+        self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
+
+    async def publish(self, topic: str, data: object, id: str, key: str) -> None:
+        for what, text in (("topic", topic), ("id", id), ("key", key)):
+            if not isinstance(text, str):
+                raise TypeError(f"{what} must be a string, got {text!r}")
+            if len(text.encode()) > 255:
+                raise ValueError(f"{what} has {len(text.encode())} bytes, want at most 255")
+        serializer = serializers.serializers[Pyro5.config.SERIALIZER]
+        codec, message = bytes([serializer.serializer_id]), serializer.dumps(data)
+        if id or key or len(message) > _MAX_LIVE_BYTES:
+            event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
+            with needs_durable(topic, "an id or a key" if id or key else "a message of more than 128 KiB"):
+                await self._client.write("append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
+            return
+        if not await self._slots.acquire(time.monotonic() + self._client.timeout):
+            raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
+        try:
+            publisher, number = self._idle.pop()
+        except IndexError:
+            publisher, number = os.urandom(16), 0
+        try:
+            # The node fills in the publisher, the number and the time.
+            await self._submit(publisher, number + 1, bytes(18) + sized(topic.encode()) + codec + sized(message))
+        finally:
+            self._idle.append((publisher, number + 1))
+            self._slots.release()
+
+    async def _submit(self, *args: object) -> None:
+        """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""
+        client = self._client
+        try:
+            results = await client.write(
+                "publish_events", *args, obj=EVENT_SERVICE, attempt=_ATTEMPT_TIMEOUT, serializer=SERIALIZER, repeat=False
+            )
+            if any(result["unsure"] for result in results or ()):
+                raise OutcomeUnknown("the event may have been published: the cluster has no quorum")
+        except OutcomeUnknown:
+            results = None
+            with contextlib.suppress(NotExecuted, OutcomeUnknown):
+                results = await client.read("confirm_events", *args, obj=EVENT_SERVICE, serializer=SERIALIZER)
+            if not results:  # no node answers, or the topic is not durable
+                raise
+        for result in results or ():
+            if result["denied"]:
+                raise PermissionError(result["denied"])
+            if result["code"]:
+                reason = f"the disk of node {result['text']} is full" if result["text"] else f"code {result['code']}"
+                raise ValueError(f"topic {result['topic']!r} refused the event: {reason}")

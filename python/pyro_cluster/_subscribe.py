@@ -1,0 +1,300 @@
+"""Subscriptions that pull their events over a connection of their own."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import random
+import time
+from abc import abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any, Literal, TypeVar
+
+from Pyro5 import serializers
+from Pyro5.errors import CommunicationError
+
+from ._client import Client
+from ._config import parse_address
+from ._errors import Closed, NotExecuted
+from ._event_wire import EVENT_SERVICE, SERIALIZER, Reader, ranges
+from ._link import Link
+from ._publish import needs_durable
+from ._runtime import log, run
+from ._stream import Source
+
+Start = Literal["first", "new"] | int
+
+_REPLY_TIMEOUT = 2.0
+_MAX_PUBLISHERS = 16384
+
+
+@dataclass(frozen=True, eq=False)
+class BaseEvent:
+    """What the blocking and the asyncio event share."""
+
+    topic: str
+    time: float
+    """Seconds since the epoch, by the clock of a node."""
+    lost: int
+    """How many events were lost before this one; -1 if some may be."""
+    _codec: int = field(repr=False)
+    _message: bytes = field(repr=False)
+    offset: int | None = None
+    """The position in the topic. Like ``id`` and ``key``, it is known in durable subscriptions only."""
+    id: str = ""
+    key: str = ""
+    _subscription: Durable[Any] | None = field(default=None, repr=False)
+
+    @functools.cached_property
+    def data(self) -> Any:
+        """The message. It is decoded on first use, so an event that cannot be decoded can still be acknowledged."""
+        return serializers.serializers_by_id[self._codec].loads(self._message)
+
+    async def _ack(self) -> None:
+        if self._subscription is None or self.offset is None:
+            raise RuntimeError("only the events of a subscription with durable= can be acknowledged")
+        await self._subscription.ack(self.offset)
+
+
+class Event(BaseEvent):
+    """An event of a subscription."""
+
+    def ack(self) -> None:
+        """Acknowledge the event. When this returns, no worker of the consumer group gets it again."""
+        run(self._ack())
+
+
+class AsyncEvent(BaseEvent):
+    """An event of an asyncio subscription."""
+
+    async def ack(self) -> None:
+        """Acknowledge the event. When this returns, no worker of the consumer group gets it again."""
+        await self._ack()
+
+
+V = TypeVar("V", bound=BaseEvent)
+
+
+def subscription(
+    client: Client,
+    kind: type[V],
+    topics: str | Sequence[str],
+    durable: str | None,
+    start: Start | None,
+    ack_wait: float | None,
+    max_attempts: int | None,
+) -> Source[V]:
+    if durable is None:
+        if (start, ack_wait, max_attempts) != (None, None, None):
+            raise ValueError("start, ack_wait and max_attempts need durable=")
+        return Live(client, kind, [topics] if isinstance(topics, str) else list(topics))
+    if not isinstance(topics, str):
+        raise TypeError("a durable subscription has one topic")
+    offset = {None: 1, "first": 1, "new": 0}.get(start) if start is None or isinstance(start, str) else start or None
+    if offset is None or offset < 0:
+        raise ValueError(f"start must be 'first', 'new' or an offset from 1, got {start!r}")
+    if ack_wait is not None and not 1 <= ack_wait <= 86400:
+        raise ValueError(f"ack_wait must be from 1 to 86400 seconds, got {ack_wait!r}")
+    if max_attempts is not None and max_attempts < 1:
+        raise ValueError(f"max_attempts must be at least 1, got {max_attempts!r}")
+    return Durable(client, kind, topics, durable, {"from": offset, "ack_wait": ack_wait or 30, "tries": max_attempts or 0})
+
+
+class _Subscription(Source[V]):
+    """A subscriber that one node knows, and that moves to another when it loses its connection."""
+
+    _connection: Link | None = None
+
+    def __init__(self, client: Client, kind: type[V], name: str) -> None:
+        super().__init__(client, f"the subscription to {name}")
+        self._kind = kind
+        self._node = ("", 0)
+        self._key = ""  # by which that node knows the subscriber
+
+    def after_fork(self) -> None:
+        super().after_fork()
+        self._connection, self._key = None, ""
+
+    def __del__(self) -> None:
+        self._disconnect()  # a plain for loop never closes its iterator
+
+    @abstractmethod
+    async def _join(self) -> str | None:
+        """Subscribe on the new connection. Return None, or the location to try next ("" for any)."""
+
+    @abstractmethod
+    async def _leave(self) -> None:
+        """Tell the node that the subscriber ends."""
+
+    async def _open(self) -> None:
+        await self._connect(self.client.timeout)
+
+    async def _connect(self, timeout: float) -> None:
+        client, deadline = self.client, time.monotonic() + timeout
+        failure: object = "no node leads"
+        redirect: str | None = None
+        while (left := deadline - time.monotonic()) > 0:
+            others = [node for node in client.config.nodes if node != self._node] or client.config.nodes
+            redirected = bool(redirect)
+            self._node = parse_address(redirect) if redirect else random.SystemRandom().choice(others)
+            try:
+                self._connection = await client.dial(self._node, EVENT_SERVICE, min(left, _REPLY_TIMEOUT), SERIALIZER)
+                redirect = await self._join()
+            except BaseException as error:
+                self._disconnect()
+                if isinstance(error, Closed) or not isinstance(error, CommunicationError):
+                    raise
+                failure, redirect = error, ""
+            if redirect is None and not self.closed:
+                return
+            self._disconnect()
+            if self.closed:
+                raise Closed(f"{self.name} is closed")
+            if redirected or not redirect:
+                await client.runtime.sleep(0.1)
+        raise NotExecuted(f"{self.name} found no node within {timeout:g} s: {failure}")
+
+    def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.close()
+
+    async def _call(self, method: str, *args: object, wait: float = 0.0) -> Any:
+        """Call the node. Any failure, Ctrl-C included, ends the connection."""
+        connection = self._connection
+        if connection is None:
+            raise NotExecuted("the connection was closed")
+        try:
+            return await connection.call(method, *args, timeout=wait + _REPLY_TIMEOUT)
+        except BaseException:
+            self._disconnect()
+            raise
+
+    async def close(self) -> None:
+        self.closed = True
+        idle = await self._turn.acquire(0)
+        try:
+            if idle:  # otherwise the end of the connection wakes the poll
+                with contextlib.suppress(CommunicationError):
+                    await self._leave()
+        finally:
+            self._disconnect()
+            if idle:
+                self._turn.release()
+
+
+class Live(_Subscription[V]):
+    """Gets what is published from now on, at most once."""
+
+    def __init__(self, client: Client, kind: type[V], topics: list[str]) -> None:
+        super().__init__(client, kind, ", ".join(topics))
+        self._topics = topics
+        self._lost = 0  # for the next event
+        self._newest: dict[bytes, int] = {}  # by publisher; another node may deliver an event again
+
+    async def _join(self) -> str | None:
+        self._key = await self._call("open_stream", {"topics": self._topics})
+        return None
+
+    async def _leave(self) -> None:
+        await self._call("close_stream", self._key)
+
+    async def _poll(self, wait: float, timeout: float) -> None:
+        if self._connection is None:
+            self._lost = -1
+            await self._connect(timeout)
+        batch = Reader(await self._call("read_stream", self._key, wait, wait=wait))
+        _version, ended, lost, gap = batch.fixed(1), batch.fixed(1), batch.uvarint(), batch.text()
+        self._lost = -1 if self._lost < 0 or (gap and not ended and not lost) else self._lost + lost
+        while batch:
+            publisher, first, nanoseconds = batch.take(16), batch.uvarint(), batch.varint()
+            topic, codec, count = batch.text(), batch.fixed(1), batch.uvarint()
+            newest = self._newest.pop(publisher, 0)
+            for number in range(first, first + count):
+                message = batch.sized()
+                if number > newest:
+                    self.items.append(self._kind(topic, nanoseconds / 1e9, self._lost, codec, message))
+                    self._lost = 0
+            self._newest[publisher] = max(newest, first + count - 1)
+            if len(self._newest) > _MAX_PUBLISHERS:
+                del self._newest[next(iter(self._newest))]
+        if ended:
+            self._disconnect()
+
+
+class Durable(_Subscription[V]):
+    """A worker of a consumer group. It fetches one event at a time, so a slow worker holds up no other."""
+
+    def __init__(self, client: Client, kind: type[V], topic: str, group: str, options: dict[str, float]) -> None:
+        super().__init__(client, kind, f"{topic} as {group}")
+        self._topic, self._group, self._options = topic, group, options
+        self._held: dict[int, float] = {}  # offsets that the program has, and when others may have them
+        self._received: set[int] = set()  # those of which the node does not know that yet
+        self._takes_receipts = False  # nodes of earlier releases do not
+
+    def after_fork(self) -> None:
+        super().after_fork()
+        self._held, self._received = {}, set()
+
+    def take(self) -> V | None:
+        event = super().take()
+        if event is not None and event.offset is not None:
+            self._held[event.offset] = time.monotonic() + self._options["ack_wait"]
+            self._received.add(event.offset)
+        return event
+
+    async def ack(self, offset: int) -> None:
+        args = (self._topic, self._group, ranges([offset]))
+        await self.client.write("ack_events", *args, obj=EVENT_SERVICE, serializer=SERIALIZER)
+        self._held.pop(offset, None)
+
+    def _prune_held(self) -> set[int]:
+        for offset, until in self._held.copy().items():
+            if until < time.monotonic():
+                self._held.pop(offset, None)
+        return set(self._held)
+
+    async def _join(self) -> str | None:
+        held = self._prune_held()
+        options = {**self._options, "again": self.opened, "left": self._key, "receipts": True}
+        with needs_durable(self._topic, "durable="):
+            answer = await self._call("open_subscription", self._topic, self._group, options, ranges(held))
+        if not answer.get("key"):
+            return str(answer.get("leader") or "")
+        self._key, self._takes_receipts, self._received = answer["key"], answer.get("receipts", False), held
+        return None
+
+    async def _confirm(self, offsets: set[int]) -> None:
+        if offsets and self._takes_receipts:
+            await self._call("confirm_receipt", self._key, ranges(offsets))
+
+    async def _leave(self) -> None:
+        await self._confirm(self._received.copy())
+        await self._call("leave_subscription", self._key)
+
+    async def _poll(self, wait: float, timeout: float) -> None:
+        if self._connection is None:
+            await self._connect(timeout)
+        self._prune_held()
+        received, self._received = self._received, set()
+        receipts = [ranges(received)] if self._takes_receipts else []
+        answer = Reader(await self._call("next_events", self._key, 1, b"", float(wait), *receipts, wait=wait))
+        if answer.fixed(1):
+            self._disconnect()  # another node leads
+            return
+        lost = suspect = 0
+        if self._takes_receipts:
+            answer.take(1)
+            for _ in range(answer.uvarint()):
+                _offset, lost, suspect = answer.uvarint(), answer.uvarint(), answer.fixed(1)
+        if not answer:
+            return
+        size, _checksum = answer.fixed(4), answer.take(4)
+        record = Reader(answer.take(size))
+        offset, nanoseconds, id, key = record.fixed(8), record.fixed(8), record.text(), record.text()
+        if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
+            await self._confirm({offset})
+        if lost:
+            log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
+        self.items.append(self._kind(self._topic, nanoseconds / 1e9, lost, record.fixed(1), record.rest(), offset, id, key, self))

@@ -1,0 +1,141 @@
+import asyncio
+import os
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pyro_cluster as pc
+import pytest
+from Pyro5.errors import NamingError
+
+URI = "PYRO:thing@127.0.0.1:1"
+LONG = 60
+
+
+@pytest.fixture
+def cluster(shared_cluster):
+    with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
+        yield cluster
+
+
+def test_names_and_watch(cluster):
+    with cluster.watch(prefix="shop.") as watch, cluster.lease(LONG) as lease:
+        cluster.register("shop.a", URI, tags=["shop-tag"], lease=lease)
+        assert cluster.lookup("shop.a") == URI
+        assert cluster.list("shop.") == cluster.list(tag="shop-tag") == {"shop.a": URI}
+        lease.close()
+        assert [watch.get(LONG).action for _ in range(2)] == ["registered", "removed"]
+        with pytest.raises(TimeoutError):
+            watch.get(0)
+    assert list(watch) == []
+    assert not lease.lost.is_set()
+    with pytest.raises(NamingError):
+        cluster.lookup("shop.a")
+
+
+def test_threads_exclude_each_other(cluster):
+    shared, inside, fences = cluster.lock("counter"), threading.Lock(), []
+
+    def work(i):
+        with shared if i % 2 else cluster.lock("counter") as lock:
+            assert inside.acquire(blocking=False)
+            fences.append(lock.fence)
+            cluster.revision()
+            inside.release()
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(work, range(8)))
+    assert fences == sorted(set(fences))
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+def test_a_forked_child_leaves_the_lock_alone(cluster):
+    with cluster.elect("office", "parent") as lock:
+        if (pid := os.fork()) == 0:
+            try:
+                lock.release()
+                os._exit(0 if lock.lost.is_set() and not lock.held else 1)
+            finally:
+                os._exit(2)
+        assert os.waitpid(pid, 0)[1] == 0
+        assert cluster.holder("office").value == "parent"
+        with pytest.raises(TimeoutError), cluster.lock("office", timeout=0):
+            pass
+    assert cluster.holder("office") is None
+
+
+def test_live_events(cluster):
+    with cluster.subscribe("news.*") as news:
+        cluster.publish("news.a", {1: (2, 3)})
+        cluster.publish("news.b", None)
+        events = [news.get(LONG) for _ in range(2)]
+    assert [(e.topic, e.data, e.lost) for e in events] == [("news.a", {1: (2, 3)}, 0), ("news.b", None, 0)]
+    with pytest.raises(ValueError, match="create_topic"):
+        cluster.publish("news.a", 1, id="x")
+    with pytest.raises(ValueError, match="create_topic"):
+        cluster.subscribe("news.a", durable="x")
+
+
+def test_consumer_group_and_dead_letters(cluster):
+    cluster.create_topic("orders")
+    for data in ("first", "duplicate"):
+        cluster.publish("orders", data, id="order-1")
+    cluster.publish("orders", "poison")
+    with cluster.subscribe("orders", durable="billing", max_attempts=1) as orders:
+        event = orders.get(LONG)
+        assert (event.data, event.offset, event.id) == ("first", 1, "order-1")
+        event.ack()
+        assert orders.get(LONG).data == "poison"
+    with cluster.subscribe("orders", durable="billing") as orders:
+        cluster.publish("orders", "third")
+        assert orders.get(LONG).data == "third"
+    assert cluster.subscribe("dead.orders.billing", durable="audit").get(LONG).data == "poison"
+
+
+def test_cancellation_loses_nothing(shared_cluster):
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=LONG) as cluster:
+            async with cluster.lock("cancel"):
+                waiter = asyncio.create_task(cluster.lock("cancel").acquire())
+                while not (await cluster.holder("cancel")).waiting:
+                    await asyncio.sleep(0.01)
+                waiter.cancel()
+                await asyncio.wait([waiter])
+                assert (await cluster.holder("cancel")).waiting == 0
+            async with cluster.subscribe("ticks") as ticks:
+                with pytest.raises(asyncio.TimeoutError):
+                    await asyncio.wait_for(anext(ticks), 0.01)
+                await cluster.publish("ticks", 1)
+                event = await ticks.get(LONG)
+                assert (event.data, event.lost) == (1, 0)
+
+    asyncio.run(main())
+
+
+@pytest.mark.faults
+def test_everything_survives_the_leader(local_cluster):
+    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=LONG) as lock:
+        cluster.create_topic("jobs")
+        watch, jobs = cluster.watch("name"), cluster.subscribe("jobs", durable="workers")
+        for i in range(3):
+            cluster.publish("jobs", i)
+            node = local_cluster.kill_leader()
+            cluster.publish("jobs", i + 10)
+            cluster.register("name", f"PYRO:o{i}@127.0.0.1:1")
+            for want in (i, i + 10):
+                event = jobs.get(LONG)
+                event.ack()
+                assert event.data == want
+            assert watch.get(LONG).uri == f"PYRO:o{i}@127.0.0.1:1"
+            local_cluster.start(node)
+        assert cluster.holder("job").fence == lock.fence
+
+
+@pytest.mark.faults
+def test_a_lock_is_renewed_and_lost_without_a_quorum(local_cluster):
+    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=4) as lock:
+        time.sleep(5)
+        assert lock.held and cluster.holder("job").fence == lock.fence
+        local_cluster.kill(0)
+        local_cluster.kill(1)
+        assert lock.lost.wait(LONG) and not lock.held
