@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
-// TestLocks runs the examples of locks, in Go and with stock Pyro5, at the same time: no addition
+// TestLocks runs the examples of locks, in Go and in Python, at the same time: no addition
 // of one is lost to another.
 func TestLocks(t *testing.T) {
 	t.Parallel()
@@ -22,7 +22,8 @@ func TestLocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "number.txt")
-	env := []string{"PYRO_NS_HOST=" + n.host, "PYRO_NS_PORT=" + n.port}
+	source := filepath.Join(filepath.Dir(script), "..", "..", "python")
+	env := []string{"PYRO_NS_HOST=" + n.host, "PYRO_NS_PORT=" + n.port, "PYTHONPATH=" + source}
 	var programs sync.WaitGroup
 	for range 2 {
 		golang := exec.Command(program, file, "50")
