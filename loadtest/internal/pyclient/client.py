@@ -56,7 +56,7 @@ def with_threads(settings: Message) -> None:
     def call(request: Message) -> None:
         try:
             send(succeeded(request, begin(proxy, request)))
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 (the generator counts every failure)
             send(failed(request, error))
 
     with pc.connect(settings["nodes"]) as cluster, ThreadPoolExecutor(settings["callers"]) as threads:
@@ -70,7 +70,7 @@ async def with_asyncio(settings: Message) -> None:
     async def call(request: Message) -> None:
         try:
             send(succeeded(request, await begin(proxy, request)))
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 (the generator counts every failure)
             send(failed(request, error))
 
     tasks = set()  # the event loop keeps only weak references
