@@ -8,6 +8,7 @@ from ._lease import Lease
 from ._lock import Holder, Lock
 from ._names import Change
 from ._proxy import Proxy
+from ._serve import Server, serve
 from ._stream import Stream
 from ._subscribe import Event
 
@@ -22,9 +23,11 @@ __all__ = [
     "OutcomeUnknown",
     "Proxy",
     "RemoteError",
+    "Server",
     "Stream",
     "aio",
     "connect",
     "idempotent",
     "read_only",
+    "serve",
 ]

@@ -1,0 +1,231 @@
+"""pc.serve and pc.Server on a real cluster."""
+
+import asyncio
+import dataclasses
+import http.client
+import os
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import Pyro5.api
+import Pyro5.errors
+import pyro_cluster as pc
+import pytest
+from pyro_cluster._address import choose_address
+from pyro_cluster._expose import Interface
+
+EXAMPLE = Path(__file__).parents[2] / "examples" / "python"
+
+
+@dataclasses.dataclass(slots=True)
+class Shop:
+    _price: int = 1
+    entered: threading.Event = dataclasses.field(default_factory=threading.Event)
+    release: threading.Event = dataclasses.field(default_factory=threading.Event)
+
+    @property
+    def price(self):
+        return self._price
+
+    @price.setter
+    def price(self, price):
+        self._price = price
+
+    @pc.read_only
+    def echo(self, value=None):
+        return value
+
+    async def double(self, value):
+        await asyncio.sleep(0)
+        return 2 * value
+
+    def count(self, n):
+        yield from range(n)
+
+    async def count_async(self, n):
+        for i in range(n):
+            yield i
+
+    def call_another(self):
+        raise pc.NotExecuted("no warehouse")
+
+    def block(self):
+        self.entered.set()
+        return self.release.wait(60)
+
+    def _private(self):
+        pass
+
+
+def eventually(condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+def probe(port, path):
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+    try:
+        connection.request("GET", path)
+        return connection.getresponse().status
+    finally:
+        connection.close()
+
+
+def test_plain_class_serves_stock_clients(shared_cluster):
+    with (
+        pc.Server("serve.plain", Shop(), cluster=shared_cluster.address, drain_timeout=0),
+        Pyro5.api.Proxy(f"PYRONAME:serve.plain@{shared_cluster.addresses[0]}") as shop,
+    ):
+        shop.price = 5
+        assert (shop.price, shop.echo(value=1), shop.double(2)) == (5, 1, 4)
+        assert list(shop.count(3)) == list(shop.count_async(3)) == [0, 1, 2]
+        with pytest.raises(Pyro5.errors.PyroError, match="NotExecuted in the remote method: no warehouse"):
+            shop.call_another()
+        with pytest.raises(AttributeError):
+            shop._pyroInvoke("_private", (), {})
+    assert not hasattr(Shop.echo, "_pyroExposed")
+
+
+def test_class_with_expose_keeps_its_other_methods_local():
+    class Guarded:
+        @Pyro5.api.expose
+        def public(self):
+            pass
+
+        def local(self):
+            pass
+
+    assert list(Interface.of(Guarded).methods) == ["public"]
+
+
+@pytest.mark.parametrize(
+    ("args", "options", "error"),
+    [
+        ((Shop(), "shop"), {}, "the name comes first"),
+        (("my shop", Shop()), {}, "without spaces"),
+        (("shop", Shop), {}, "want an instance"),
+        (("shop", object()), {}, "no public methods"),
+        (("shop", Shop()), {"ttl": 0}, "ttl is 0"),
+        (("shop", Shop()), {"allow": [Shop]}, "add replicated=True"),
+        (("shop", Shop()), {"replicated": True}, "cannot save Shop.entered, Shop.release"),
+    ],
+)
+def test_mistakes_are_named(args, options, error):
+    with pytest.raises((TypeError, ValueError), match=error):
+        pc.Server(*args, **options)
+
+
+@pytest.mark.parametrize(
+    ("host", "advertise", "pod", "listen", "location"),
+    [
+        (None, None, "", "127.0.0.1", "127.0.0.1:7"),
+        (None, None, "127.0.0.9", "127.0.0.9", "127.0.0.9:7"),
+        ("0.0.0.0", None, "127.0.0.9", "0.0.0.0", "127.0.0.9:7"),
+        ("[::1]", None, "127.0.0.9", "::1", "[::1]:7"),
+        ("0.0.0.0", "shop.example:8", "", "0.0.0.0", "shop.example:8"),
+        ("::", "::1", "", "::", "[::1]:7"),
+    ],
+)
+def test_address(monkeypatch, host, advertise, pod, listen, location):
+    monkeypatch.setenv("POD_IP", pod)
+    address = choose_address(host, advertise, [("127.0.0.1", 9090)])
+    assert (address.listen, address.location(7)) == (listen, location)
+
+
+@pytest.mark.parametrize("advertise", ["", "0.0.0.0", "shop:x", "shop:70000", "a@shop", "http://shop"])
+def test_bad_advertise(advertise):
+    with pytest.raises(ValueError, match="advertise is"):
+        choose_address("127.0.0.1", advertise, [])
+
+
+@pytest.mark.faults
+def test_drain_ends_calls_and_iterators_and_fails_none(shared_cluster):
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    shop = Shop()
+    with (
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+        pc.Server("serve.drain", shop, cluster=cluster, http_port=port, drain_timeout=60) as server,
+        Pyro5.api.Proxy(server.uri) as stock,
+        ThreadPoolExecutor() as pool,
+    ):
+        assert server.ready.wait(60)
+        assert probe(port, "/readyz") == 200
+        proxy = cluster.proxy("serve.drain")
+        blocked, items = pool.submit(proxy.block), proxy.count(3)
+        assert shop.entered.wait(60)
+        assert stock.echo(1) == 1
+        with pc.Server("serve.drain", Shop(), cluster=cluster, drain_timeout=0):
+            closed = pool.submit(server.close)
+            eventually(lambda: probe(port, "/readyz") == 503)
+            assert probe(port, "/livez") == 200
+            with pytest.raises(Pyro5.errors.ConnectionClosedError, match="did not run"):
+                eventually(lambda: proxy.double(1) != 2 or stock.echo())
+            assert list(items) == [0, 1, 2]
+            assert not closed.done()
+            shop.release.set()
+            assert blocked.result()
+            closed.result()
+
+
+@pytest.mark.faults
+def test_rejoins_when_its_lease_is_revoked(shared_cluster, monkeypatch):
+    leases = []
+    with (
+        pc.connect(shared_cluster.address) as cluster,
+        Pyro5.api.Proxy(f"PYRO:Pyro.NameServer@{shared_cluster.addresses[0]}") as names,
+    ):
+        grant = cluster.lease
+        monkeypatch.setattr(cluster, "lease", lambda ttl: leases.append(grant(ttl=ttl)) or leases[-1])
+        with pc.Server("serve.lease", Shop(), cluster=cluster, ttl=2, drain_timeout=0) as server:
+            names.revoke(leases[0].id)
+            eventually(lambda: len(leases) > 1 and server.uri in names.list("serve.lease").values())
+        assert not names.list("serve.lease")
+
+
+@pytest.mark.faults
+def test_rejoins_when_removed(shared_cluster):
+    with (
+        pc.Server("serve.rejoin", Shop(), cluster=shared_cluster.address, ttl=2, drain_timeout=0) as server,
+        Pyro5.api.Proxy(f"PYRO:Pyro.NameServer@{shared_cluster.addresses[0]}") as names,
+    ):
+        names.remove("serve.rejoin")
+        eventually(lambda: server.uri in names.list("serve.rejoin").values())
+        assert server.ready.wait(60)
+
+
+@pytest.mark.faults
+def test_example_survives_its_servers(shared_cluster):
+    env = os.environ | {"PCLUSTER_NS": shared_cluster.address}
+    servers = []
+
+    def start():
+        servers.append(subprocess.Popen([sys.executable, EXAMPLE / "bank.py"], env=env, stderr=subprocess.PIPE, text=True))
+        assert any("bank: ready" in line for line in servers[-1].stderr)
+
+    def deposit():
+        return subprocess.check_output([sys.executable, EXAMPLE / "client.py", "1"], env=env, text=True).strip()
+
+    try:
+        start()
+        assert deposit() == "balance: 10"
+        start()
+        servers[0].kill()
+        assert deposit() == "balance: 20"
+        servers[1].send_signal(signal.SIGTERM)
+        assert servers[1].wait(60) == 0
+        start()
+        with Pyro5.api.Proxy(f"PYRONAME:bank@{shared_cluster.addresses[0]}") as stock:
+            assert stock.deposit("joe", 1) == 21
+    finally:
+        for server in servers:
+            server.kill()
+            server.communicate()
