@@ -3,9 +3,10 @@ import random
 import ssl
 import subprocess
 
+import pyro_cluster as pc
 import pytest
-
 from pyro_cluster import _config
+from pyro_cluster.testing import LocalCluster
 
 
 @pytest.fixture(autouse=True)
@@ -128,3 +129,21 @@ def test_tls_files(monkeypatch, tmp_path):
     assert config.client_tls() is first, "the key is still the old one"
     os.replace("pki/ann.key", "pki/joe.key")
     assert config.client_tls() is not first
+
+
+@pytest.mark.faults
+def test_a_cluster_with_tls_and_a_secret(monkeypatch, tmp_path):
+    run("tls", "init", "pki")
+    run("tls", "issue", "pki", "--for", "node", "n1", "--host", "127.0.0.1")
+    run("tls", "issue", "pki", "joe")
+    (tmp_path / "secret").write_text("a-made-up-secret-for-tests\n")
+    args = "--tls-cert pki/n1.pem --tls-key pki/n1.key --tls-client-ca pki/ca.pem --secret-file secret".split()  # noqa: SIM905
+    for name, value in {"TLS_CA": "pki/ca.pem", "TLS_CERT": "pki/joe.pem", "TLS_KEY": "pki/joe.key"}.items():
+        monkeypatch.setenv("PCLUSTER_" + name, value)
+    with LocalCluster(1, args) as local:
+        with pytest.raises(pc.NotExecuted, match="access denied"):
+            pc.connect(local.address, timeout=60)
+        monkeypatch.setenv("PCLUSTER_SECRET_FILE", "secret")
+        with pc.connect(local.address, timeout=60) as cluster, cluster.subscribe("news") as news:
+            cluster.publish("news", "hello")
+            assert news.get(60).data == "hello"
