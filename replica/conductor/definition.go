@@ -30,6 +30,41 @@ type Definition struct {
 	Mode Mode `json:"mode,omitempty" pyro:"mode"`
 	// Group names the object group whose servers are the members, in place of Members.
 	Group string `json:"group,omitempty" pyro:"group"`
+	// From is the member whose state a new object starts with.  Without it, listed members must
+	// have the same state, and that of a group's first member counts.
+	From string `json:"from,omitempty" pyro:"from"`
+}
+
+// settings are what the topic of an object stores.
+type settings struct {
+	Definition
+	// NextMode is the mode that the object is switching to, and Switch the random id of that switch.
+	NextMode Mode   `json:"next_mode,omitempty"`
+	Switch   uint64 `json:"switch,omitempty"`
+	// Suspended keeps the nodes from using the members.  Package backups sets it in a restore.
+	Suspended bool `json:"suspended,omitempty"`
+}
+
+// sameEngine reports whether one engine can run the object under both settings.
+func (s *settings) sameEngine(o *settings) bool {
+	return s.Get == o.Get && s.Set == o.Set && slices.Equal(s.Read, o.Read) && s.mode() == o.mode() && s.Suspended == o.Suspended
+}
+
+// switched returns the settings after the switch of modes.
+func (s settings) switched() settings {
+	s.Mode, s.NextMode, s.Switch = s.NextMode, "", 0
+	return s
+}
+
+// isOnlyMode reports whether the definition changes the mode of an object, and nothing else.
+func (d *Definition) isOnlyMode() bool {
+	return d.Mode != "" && len(d.Members)+len(d.Read) == 0 && d.Get+d.Set+d.Group+d.From == ""
+}
+
+// isURI reports whether text is a spelling of uri.
+func isURI(text string, uri python.URI) bool {
+	parsed, err := python.ParseURI(text)
+	return err == nil && parsed == uri
 }
 
 // Mode is a way to replicate an object.
@@ -54,9 +89,15 @@ const maxMembers = 16
 // check says what is wrong with the definition, if anything is.
 func (d *Definition) check() error {
 	switch {
+	case d.mode() != ModeActive && d.mode() != ModePrimary:
+		return fmt.Errorf("mode is %q, want primary or active", d.Mode)
+	case d.isOnlyMode():
+		return nil
+	case d.Group != "" && (len(d.Members) > 0 || d.From != ""):
+		return errors.New("a group takes the place of listed members, and the state of its first member counts")
 	case d.Get == "" || d.Set == "":
 		return errors.New("want the names of two methods, that return the state and set it")
-	case len(d.Members) == 0 || len(d.Members) > maxMembers:
+	case len(d.Members) == 0 && d.Group == "" || len(d.Members) > maxMembers:
 		return fmt.Errorf("%d members: want 1 to %d", len(d.Members), maxMembers)
 	case slices.Contains(d.Read, d.Set):
 		return fmt.Errorf("%s sets the state: it does not only read", d.Set)
@@ -75,6 +116,9 @@ func (d *Definition) check() error {
 		}
 		seen[uri.String()] = true
 	}
+	if from, err := python.ParseURI(d.From); d.From != "" && (err != nil || !seen[from.String()]) {
+		return fmt.Errorf("the state is to come from %s, which is no member", d.From)
+	}
 	return nil
 }
 
@@ -90,9 +134,13 @@ func (d *Definition) checkFree(name string, view *fsm.View) error {
 		if err != nil {
 			return err
 		}
-		for _, member := range d.Members {
-			if slices.Contains(other.Members, member) {
-				return fmt.Errorf("member %s belongs to %s: end that first", member, objectOf(&t))
+		if d.Group != "" && d.Group == other.Group {
+			return fmt.Errorf("group %s belongs to %s: end that first", d.Group, objectOf(&t))
+		}
+		taken := other.endpointsIn(view, objectOf(&t))
+		for _, m := range d.endpointsIn(view, name) {
+			if slices.ContainsFunc(taken, func(o endpoint) bool { return o.uri == m.uri }) {
+				return fmt.Errorf("member %s belongs to %s: end that first", m.uri, objectOf(&t))
 			}
 		}
 	}
@@ -111,7 +159,12 @@ func topicOf(object string) string { return naming.ReplicatedPrefix + object }
 
 // definitionIn returns the definition that the settings of a topic have.
 func definitionIn(t *fsm.Topic) (Definition, error) {
-	var d Definition
+	s, err := settingsIn(t)
+	return s.Definition, err
+}
+
+func settingsIn(t *fsm.Topic) (settings, error) {
+	var d settings
 	err := versions.CheckJSON([]byte(t.Settings), definitionVersion)
 	if err == nil {
 		err = json.Unmarshal([]byte(t.Settings), &d)

@@ -2,36 +2,52 @@ package conductor
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"slices"
+	"errors"
 	"strings"
 	"time"
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // ObjectID is the id of the object that each node has for those who make replicated objects.
 const ObjectID = "Pyro.Replicator"
 
-// BeginTimeout is how long a new object may take until its first member is in step.
+// BeginTimeout is how long the members of a new object may take to get in sync, unless the caller has
+// a deadline.
 const BeginTimeout = 8 * time.Second
 
-// Servant returns the object to register under [ObjectID]: replicate(name, definition) makes an
-// object, or changes its definition, and returns its status; status(name) returns that, list() the
-// names, and end(name) whether there was such an object.  A definition and a status are JSON texts.
+// Servant returns the object to register under [ObjectID].  A definition and a status are JSON texts.
+//
+//   - replicate(name, definition) makes an object or changes it, and returns its status when the
+//     members are in sync.  define is the same, but unknown to nodes that would ignore a mode or a group.
+//   - status(name) returns the status, and list() the names.
+//   - end(name, force=False) returns whether there was such an object.  Without force it refuses to
+//     lose the state.
+//   - suspend(name) takes the members from an object, and resume(name) gives them its state again.
+//   - save(name) writes a checkpoint, and skip(name) drops the call that blocks and returns its method.
+//   - state(name) returns None or a dict: "state" in Python's marshal format and, if that is not up
+//     to date, why ("trouble") and the later "calls" as Pyro messages.
+//   - join(name, uri, lease, token), member(name, uri) and leave(name, uri) are for servers that join
+//     by themselves.
 func (s *Service) Servant() *expose.Servant {
-	name := expose.Param{Name: "name"}
+	name, uri := expose.Param{Name: "name"}, expose.Param{Name: "uri"}
 	return &expose.Servant{Class: "Replicator", Methods: []expose.Method{
 		{Name: "replicate", Params: []expose.Param{name, {Name: "definition"}}, Contract: expose.Idempotent, Func: s.callReplicate},
+		{Name: "define", Params: []expose.Param{name, {Name: "definition"}}, Contract: expose.Idempotent, Func: s.callReplicate},
 		{Name: "status", Params: []expose.Param{name}, Contract: expose.ReadOnly, Func: s.callStatus},
 		{Name: "list", Contract: expose.ReadOnly, Func: s.callList},
-		{Name: "end", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callEnd},
+		{Name: "end", Params: []expose.Param{name, {Name: "force", Optional: true, Default: false}}, Contract: expose.Idempotent, Func: s.callEnd},
+		{Name: "suspend", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callSuspend},
+		{Name: "resume", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callResume},
+		{Name: "state", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callState},
+		{Name: "save", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callSave},
+		{Name: "skip", Params: []expose.Param{name}, Func: s.callSkip},
+		{Name: "join", Params: []expose.Param{name, uri, {Name: "lease"}, {Name: "token"}}, Contract: expose.Idempotent, Func: s.callJoin},
+		{Name: "member", Params: []expose.Param{name, uri}, Contract: expose.ReadOnly, Func: s.callMember},
+		{Name: "leave", Params: []expose.Param{name, uri}, Contract: expose.Idempotent, Func: s.callLeave},
 	}}
 }
 
@@ -62,145 +78,36 @@ func (s *Service) nameFor(ctx context.Context, action string, arg any) (string, 
 	return name, s.opts.Guard.Check(ctx, action, name)
 }
 
-func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
-	name, err := s.nameFor(ctx, registerAction, args[0])
-	if err != nil {
-		return nil, err
+// newName returns the name for an object that the caller may create.
+func (s *Service) newName(ctx context.Context, arg any) (string, error) {
+	name, err := s.nameFor(ctx, registerAction, arg)
+	if err == nil && (strings.HasPrefix(name, "Pyro.") || strings.ContainsFunc(name, func(r rune) bool { return r == '@' || unicode.IsSpace(r) })) {
+		err = python.ValueError.New("name is %q, want one without @ and spaces that does not begin with Pyro.", name)
 	}
-	if strings.HasPrefix(name, "Pyro.") || strings.ContainsFunc(name, func(r rune) bool { return r == '@' || unicode.IsSpace(r) }) {
-		return nil, python.ValueError.New("name is %q, want one without @ and spaces that does not begin with Pyro.", name)
-	}
-	text, _ := args[1].(string)
-	var d Definition
-	if err := json.Unmarshal([]byte(text), &d); err != nil {
-		return nil, python.ValueError.New("definition: %v", err)
-	}
-	if err := d.check(); err != nil {
-		return nil, python.ValueError.New("%v", err)
-	}
-	if err := s.try(ctx, &d); err != nil {
-		return nil, python.ValueError.New("%v", err)
-	}
-	settings, err := json.Marshal(d)
-	if err != nil {
-		return nil, err
-	}
-	view, err := s.cluster.View(ctx)
-	if err != nil {
-		return nil, closed(err)
-	}
-	if err := d.checkFree(name, view); err != nil {
-		return nil, python.ValueError.New("%v", err)
-	}
-	_, existed := view.Topic(topicOf(name))
-	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPutTopic, Name: topicOf(name), Settings: string(settings)})
-	if err != nil {
-		return nil, closed(err)
-	}
-	if r.Code != fsm.OK {
-		return nil, python.PyroError.New("the cluster refuses the log of %s (code %d): update all nodes", name, r.Code)
-	}
-	status, err := s.awaitStep(ctx, name, &d)
-	if err != nil && !existed {
-		s.forget(ctx, name, string(settings))
-	}
-	return status, err
+	return name, err
 }
 
-// forget removes an object that has never worked, unless somebody has defined it anew meanwhile.
-func (s *Service) forget(ctx context.Context, name, settings string) {
-	view, err := s.cluster.View(ctx)
-	if err != nil {
-		return // status says what is wrong with the object
+// objectFor does a linearizable read of an object, if the caller may do that to it.  The error is a
+// NamingError if there is none.  The definition is empty if this version cannot read it.
+func (s *Service) objectFor(ctx context.Context, action string, arg any) (name string, view *fsm.View, d Definition, err error) {
+	if name, err = s.nameFor(ctx, action, arg); err != nil {
+		return "", nil, d, err
 	}
-	if t, ok := view.Topic(topicOf(name)); ok && t.Settings == settings {
-		s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{t.Name}})
+	if view, err = s.cluster.View(ctx); err != nil {
+		return "", nil, d, closed(err)
 	}
-}
-
-// try connects to the members, and sees whether they have the methods.  One of them has to be
-// there.
-func (s *Service) try(ctx context.Context, d *Definition) error {
-	reached, last := 0, error(nil)
-	for _, text := range d.Members {
-		uri, err := python.ParseURI(text)
-		if err != nil {
-			return err
-		}
-		dialing, cancel := context.WithTimeout(ctx, dialTimeout)
-		conn, err := pipeline.Dial(dialing, uri, s.opts.Proxy)
-		cancel()
-		if err != nil {
-			last = fmt.Errorf("member %s: %w", text, err)
-			continue
-		}
-		methods := conn.Metadata().Methods
-		conn.Close()
-		reached++
-		for _, method := range append([]string{d.Get, d.Set}, d.Read...) {
-			if !slices.Contains(methods, method) {
-				return fmt.Errorf("member %s has no method %q", text, method)
-			}
-		}
+	t, ok := view.Topic(topicOf(name))
+	if !ok {
+		return "", nil, d, unknownObject(name)
 	}
-	if reached == 0 {
-		return last
-	}
-	return nil
-}
-
-// awaitStep returns the status of an object when it has the members of a definition, and one of
-// them is in step.
-func (s *Service) awaitStep(ctx context.Context, name string, d *Definition) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, BeginTimeout)
-	defer cancel()
-	var last Status
-	for {
-		var status Status
-		answer, err := s.ask(ctx, &question{kind: askStatus, object: name})
-		if err == nil {
-			err = json.Unmarshal(answer, &status)
-		}
-		switch {
-		case err == nil && d.isThatOf(&status) && slices.ContainsFunc(status.Members, func(m MemberStatus) bool { return m.InStep }):
-			return string(answer), nil
-		case err == nil:
-			last = status
-		case ctx.Err() == nil || last.Object == "":
-			return "", closed(err)
-		}
-		if !patience.Pause(ctx, 4*askPause) {
-			return "", notBegun(name, d, &last)
-		}
-	}
-}
-
-// notBegun returns the error for an object that had this status when time was up.
-func notBegun(name string, d *Definition, s *Status) error {
-	if !d.isThatOf(s) {
-		return python.PyroError.New("somebody else has changed the members of %s meanwhile", name)
-	}
-	var troubles []string
-	if s.Trouble != "" {
-		troubles = append(troubles, s.Trouble)
-	}
-	for _, m := range s.Members {
-		troubles = append(troubles, m.URI+": "+m.Trouble)
-	}
-	return python.PyroError.New("no member of %s takes the state: %s", name, strings.Join(troubles, "; "))
+	d, _ = definitionIn(&t) // the status has the error
+	return name, view, d, nil
 }
 
 func (s *Service) callStatus(ctx context.Context, args []any) (any, error) {
-	name, err := s.nameFor(ctx, lookupAction, args[0])
+	name, _, _, err := s.objectFor(ctx, lookupAction, args[0])
 	if err != nil {
 		return nil, err
-	}
-	view, err := s.cluster.View(ctx)
-	if err != nil {
-		return nil, closed(err)
-	}
-	if _, ok := view.Topic(topicOf(name)); !ok {
-		return nil, unknownObject(name)
 	}
 	answer, err := s.ask(ctx, &question{kind: askStatus, object: name})
 	return string(answer), closed(err)
@@ -228,10 +135,23 @@ func (s *Service) callList(ctx context.Context, _ []any) (any, error) {
 }
 
 func (s *Service) callEnd(ctx context.Context, args []any) (any, error) {
-	name, err := s.nameFor(ctx, removeAction, args[0])
-	if err != nil {
+	name, _, d, err := s.objectFor(ctx, removeAction, args[0])
+	switch {
+	case errors.Is(err, python.NamingError):
+		return false, nil
+	case err != nil:
 		return nil, err
+	case python.Truth(args[1]):
+	case s.isExtended():
+		if _, err = s.command(ctx, askEnd, name, nil); errors.Is(err, errEnded) {
+			err = nil
+		}
+		return true, closed(err)
+	default:
+		if err := s.checkMembersKeep(ctx, name, &d); err != nil {
+			return nil, notEnded(name, err)
+		}
 	}
-	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{topicOf(name)}})
-	return r.Count > 0, closed(err)
+	ended, err := s.remove(ctx, name)
+	return ended, closed(err)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -108,75 +109,65 @@ func (s *Service) Run(ctx context.Context, c Cluster) error {
 	return context.Cause(ctx)
 }
 
-// lead runs an engine for each object until ctx ends.
+// lead runs a supervisor for each object until ctx ends.  After a change it looks only at the objects
+// that the change concerns, so idle ones cost nothing.
 func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Time, error)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	running := make(map[string]*supervisor)
-	for view := s.cluster.LocalView(); ; {
-		defined := make(map[string]bool)
-		for t := range view.Topics(topicOf("")) {
-			object := objectOf(&t)
-			defined[object] = true
-			if c := running[object]; c != nil && c.created == t.Created && c.settings == t.Settings {
-				select {
-				case c.logChanged <- struct{}{}:
-				default:
-				}
+	type supervised struct {
+		*supervisor
+		text, group string // the topic's settings, and the group that they name
+	}
+	running := make(map[string]*supervised)
+	view := s.cluster.LocalView()
+	for earlier := new(fsm.View); ; {
+		for topic := range view.ChangedTopics(earlier) {
+			object, ok := strings.CutPrefix(topic, topicOf(""))
+			if !ok {
 				continue
-			} else if c != nil {
-				c.stop()
-				<-c.ended // two of them would call the same members
 			}
-			c := &supervisor{created: t.Created, settings: t.Settings, ended: make(chan struct{}), logChanged: make(chan struct{}, 1)}
-			c.ctx, c.stop = context.WithCancel(ctx)
-			a := &assignment{Service: s, ctx: c.ctx, object: object, created: t.Created, term: view.Revision(), until: until, logChanged: c.logChanged}
-			a.definition, _ = definitionIn(&t)
-			for _, text := range a.definition.Members {
-				uri, _ := python.ParseURI(text)
-				a.endpoints = append(a.endpoints, endpoint{uri: uri})
-			}
-			if a.definition.mode() == ModePrimary {
-				c.engine = newPrimary(a)
-			} else {
-				c.engine = newActive(a)
-			}
-			running[object] = c
-			s.register(object, c)
-			wg.Go(func() {
-				defer close(c.ended)
-				c.run()
-			})
-		}
-		for object, c := range running {
-			if !defined[object] {
-				c.stop()
-				<-c.ended
+			t, defined := view.Topic(topic)
+			v := running[object]
+			if v != nil && (!defined || v.created != t.Created) {
+				v.stop()
+				<-v.ended // a successor would call the same members
+				v = nil
 				delete(running, object)
 				s.register(object, nil)
+			}
+			if !defined {
+				continue
+			}
+			if v == nil {
+				v = &supervised{supervisor: newSupervisor(ctx, s, &t, until)}
+				running[object] = v
+				s.register(object, v.supervisor)
+				wg.Go(v.run)
+			}
+			if v.text != t.Settings {
+				d, _ := definitionIn(&t) // the supervisor reports the error
+				v.text, v.group = t.Settings, d.Group
+				nudge(v.changed)
+			}
+			nudge(v.logChanged)
+		}
+		for group := range view.ChangedGroups(earlier) {
+			for _, v := range running {
+				if v.group == group {
+					nudge(v.changed)
+				}
 			}
 		}
 		next, err := s.cluster.Next(ctx, view.Revision())
 		if err != nil {
 			break
 		}
-		view = next
+		earlier, view = view, next
 	}
-	for object, c := range running {
-		c.stop()
+	for object, v := range running {
+		v.stop()
 		s.register(object, nil)
 	}
-}
-
-// supervisor has the engine of one object.
-type supervisor struct {
-	engine
-	ctx        context.Context
-	stop       context.CancelFunc
-	created    uint64
-	settings   string
-	ended      chan struct{}
-	logChanged chan struct{}
 }
 
 func (s *Service) register(object string, c *supervisor) {

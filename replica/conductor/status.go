@@ -33,6 +33,8 @@ type Status struct {
 	// Suspended says that the object comes from a backup.  The nodes leave its members alone, and
 	// refuse its calls, until it is resumed.
 	Suspended bool `json:"suspended,omitempty"`
+	// Starting says that the object does not run yet.  Trouble has the reason, if there is one.
+	Starting bool `json:"starting,omitempty"`
 }
 
 // BlockedAfter is how long a call may run before [Status] reports it.
@@ -82,7 +84,7 @@ func (c *conductor) status() *Status {
 
 // isThatOf reports whether a status is that of an object with these members.
 func (d *Definition) isThatOf(s *Status) bool {
-	return slices.EqualFunc(d.Members, s.Members, func(text string, m MemberStatus) bool {
+	return d.Group == s.Group && d.Group != "" || slices.EqualFunc(d.Members, s.Members, func(text string, m MemberStatus) bool {
 		uri, err := python.ParseURI(text)
 		return err == nil && uri.String() == m.URI
 	})

@@ -1,0 +1,168 @@
+package conductor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+)
+
+func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
+	name, err := s.newName(ctx, args[0])
+	if err != nil {
+		return nil, err
+	}
+	text, _ := args[1].(string)
+	var d Definition
+	if err := json.Unmarshal([]byte(text), &d); err != nil {
+		return nil, python.ValueError.New("definition: %v", err)
+	}
+	if err := d.check(); err != nil {
+		return nil, python.ValueError.New("%v", err)
+	}
+	if d.Group != "" { // its servers get their states set
+		if err := s.opts.Guard.Check(ctx, registerAction, d.Group); err != nil {
+			return nil, err
+		}
+	}
+	if d.mode() != ModeActive || d.Group+d.From != "" || d.isOnlyMode() {
+		if err := s.awaitExtended(ctx, "primary mode, --group or --from"); err != nil {
+			return nil, err
+		}
+	}
+	absent, err := s.try(ctx, name, &d)
+	if err != nil {
+		return nil, python.ValueError.New("%v", err)
+	}
+	view, err := s.cluster.View(ctx)
+	if err != nil {
+		return nil, closed(err)
+	}
+	if err := d.checkFree(name, view); err != nil {
+		return nil, python.ValueError.New("%v", err)
+	}
+	_, existed := view.Topic(topicOf(name))
+	switch {
+	case existed && view.Format() >= extendedFormat:
+		_, err = s.command(ctx, askDefine, name, &d)
+	case d.isOnlyMode():
+		err = unknownObject(name)
+	default:
+		err = s.putSettings(ctx, name, settings{Definition: d})
+	}
+	if err != nil {
+		return nil, closed(err)
+	}
+	status, works, err := s.awaitSync(ctx, name, &d, absent)
+	if !works && !existed {
+		s.forget(ctx, name, &d)
+	}
+	return status, err
+}
+
+// forget removes an object that has never worked, unless somebody has defined it anew meanwhile.
+func (s *Service) forget(ctx context.Context, name string, d *Definition) {
+	view, err := s.cluster.View(ctx)
+	if err != nil {
+		return // status says what is wrong with the object
+	}
+	text, _ := json.Marshal(settings{Definition: *d}) // as in putSettings, where it has worked
+	if t, ok := view.Topic(topicOf(name)); ok && t.Settings == string(text) {
+		s.remove(ctx, name)
+	}
+}
+
+// try connects to the members, and checks that they have the methods and are different servers.  It
+// returns those that cannot be reached, which must not be all of a list.
+func (s *Service) try(ctx context.Context, name string, d *Definition) (absent []string, err error) {
+	members, last := d.endpointsIn(s.cluster.LocalView(), name), error(nil)
+	seen := make(map[string]python.URI) // by object and IP address
+	for _, m := range members {
+		dialing, cancel := context.WithTimeout(ctx, dialTimeout)
+		conn, err := pipeline.Dial(dialing, m.uri, s.opts.Proxy)
+		cancel()
+		if err != nil {
+			absent, last = append(absent, m.uri.String()), fmt.Errorf("member %s: %w", m.uri, err)
+			continue
+		}
+		methods, address := conn.Metadata().Methods, conn.RemoteAddr()
+		conn.Close()
+		if _, isTCP := address.(*net.TCPAddr); isTCP {
+			key := m.uri.Object + "@" + address.String()
+			if other, ok := seen[key]; ok {
+				return nil, fmt.Errorf("members %s and %s are the same server, %s: list each server once", other, m.uri, address)
+			}
+			seen[key] = m.uri
+		}
+		for _, method := range append([]string{d.Get, d.Set}, d.Read...) {
+			if m.token == "" && !slices.Contains(methods, method) {
+				return nil, fmt.Errorf("member %s has no method %q", m.uri, method)
+			}
+		}
+	}
+	if d.Group == "" && len(absent) == len(members) {
+		return nil, last
+	}
+	return absent, nil
+}
+
+func (s *Service) statusOf(ctx context.Context, name string) (status Status, err error) {
+	answer, err := s.ask(ctx, &question{kind: askStatus, object: name})
+	if err == nil {
+		err = json.Unmarshal(answer, &status)
+	}
+	return status, err
+}
+
+// awaitSync returns the status of an object when all its members are in sync, except the absent
+// ones.  With a definition they have to be its members; if it names none, one in sync is enough.
+// works is true unless the object is known to have no member in sync.
+func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, absent []string) (text string, works bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
+	defer cancel()
+	anyMember := d == nil || d.isOnlyMode()
+	var last Status
+	for {
+		status, err := s.statusOf(ctx, name)
+		if err == nil {
+			last = status
+		} else if ctx.Err() == nil || last.Object == "" {
+			return "", true, closed(err)
+		}
+		var troubles []string
+		if last.Trouble != "" {
+			troubles = append(troubles, last.Trouble)
+		}
+		works, all := false, true
+		for _, m := range last.Members {
+			if works = works || m.InStep; !m.InStep {
+				all = all && (anyMember || slices.Contains(absent, m.URI))
+				troubles = append(troubles, m.URI+": "+cmp.Or(m.Trouble, "not in sync"))
+			}
+		}
+		ours := anyMember || d.isThatOf(&last)
+		switch {
+		case ours && (works && all || last.Group != "" && len(last.Members) == 0):
+			b, err := json.Marshal(last)
+			return string(b), true, err
+		case ours && last.Starting && last.Trouble != "":
+			return "", false, python.ValueError.New("%s cannot start: %s", name, last.Trouble)
+		case patience.Pause(ctx, 4*askPause):
+		case !ours:
+			return "", true, python.PyroError.New("somebody else has changed the members of %s meanwhile", name)
+		case works:
+			return "", true, python.PyroError.New("%s works, but not all members are in sync: %s", name, strings.Join(troubles, "; "))
+		case last.Starting:
+			return "", false, python.PyroError.New("a member of %s has not told its state in time: it is busy, or needs a longer --timeout", name)
+		default:
+			return "", false, python.PyroError.New("no member of %s takes the state: %s", name, strings.Join(troubles, "; "))
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// end leaves the latest state with the members and removes the object.  It refuses unless at least
+// one member keeps that state.
+func (v *supervisor) end(ctx context.Context) error {
+	if t, _ := v.cluster.LocalView().Topic(topicOf(v.object)); t.First <= t.Last {
+		if err := v.handOver(ctx); err != nil {
+			return notEnded(v.object, err)
+		}
+	}
+	v.halt()
+	if err := v.fence.pass(v.ctx); err != nil {
+		return err
+	}
+	_, err := v.remove(v.ctx, v.object)
+	return err
+}
+
+func notEnded(object string, why error) error {
+	return python.PyroError.New("%s was not ended, since its state would be lost: %s; --force ends it and saves the state to a file", object, plainText(why))
+}
+
+func (v *supervisor) handOver(ctx context.Context) error {
+	switch {
+	case v.settings.Suspended:
+		return errors.New("it is suspended, so its members do not get the state")
+	case !slices.ContainsFunc(v.status().Members, func(m MemberStatus) bool { return m.InStep }):
+		return errors.New("no member is in sync")
+	}
+	data, _, err := v.seal(ctx)
+	if err != nil {
+		return err
+	}
+	state, err := pipeline.ParseReply(data)
+	if err != nil {
+		return err
+	}
+	term, err := v.newTerm(ctx)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, budget(ctx)) // a member may hang
+	defer cancel()
+	errs := visitAll(v.endpoints, func(m endpoint) error { return v.leaveState(ctx, m, term, state) })
+	if err := errors.Join(errs...); !slices.Contains(errs, nil) {
+		return err
+	} else if err != nil {
+		v.log.Warn("conductor: the object ends, and some members lack its state", "object", v.object, "error", err)
+	}
+	return nil
+}
+
+// leaveState gives a member the state, and checks that a later connection finds it.
+func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, state *pipeline.Reply) error {
+	d := &v.settings
+	x := v.fence.visit(ctx, m, term, d.Get)
+	defer x.close()
+	if x.err != nil || sameState(x.state, state) {
+		return x.err
+	}
+	if err := x.give(d.Set, state); err != nil || m.token != "" {
+		return err
+	}
+	taken, err := x.invoke(d.Get) // the class may encode it anew
+	if err != nil {
+		return err
+	}
+	later := v.fence.visit(ctx, m, term, d.Get)
+	defer later.close()
+	if later.err == nil && (sameState(taken, x.state) || !sameState(taken, later.state)) {
+		return errSessionState
+	}
+	return later.err
+}
+
+var errSessionState = errors.New(`it does not keep the state for a new connection, as in the instance mode "session"`)
+
+// checkMembersKeep is the check of [supervisor.end] for a cluster whose leader may not know askEnd:
+// a new connection to some member has to find the state that the leader reads.
+func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Definition) error {
+	get, err := pipeline.NewRequest(d.Get)
+	if err != nil {
+		return err
+	}
+	message, err := get.Message(object)
+	if err != nil {
+		return err
+	}
+	answer, err := s.ask(ctx, &question{kind: askRead, object: object, request: message})
+	if err != nil {
+		return err
+	}
+	state, err := pipeline.ParseReply(answer)
+	if err != nil {
+		return err
+	}
+	errs := visitAll(d.endpointsIn(s.cluster.LocalView(), object), func(m endpoint) error {
+		ctx, cancel := context.WithTimeout(ctx, budget(ctx))
+		defer cancel()
+		conn, err := pipeline.Dial(ctx, m.uri, s.opts.Proxy)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		if err := conn.Send(get); err != nil {
+			return err
+		}
+		own, err := conn.Receive()
+		if err == nil && !sameState(own, state) {
+			err = errSessionState
+		}
+		return err
+	})
+	if slices.Contains(errs, nil) {
+		return nil
+	}
+	return fmt.Errorf("%w (--force needs all nodes upgraded)", errors.Join(errs...))
+}
+
+// remove deletes an object and its state, and reports whether there was one.  Servers that joined
+// with a token leave first, since the name would lead clients to them.
+func (s *Service) remove(ctx context.Context, object string) (bool, error) {
+	ctx = context.WithoutCancel(ctx) // the leader's ends with the object; Apply has a timeout
+	view := s.cluster.LocalView()
+	g, _ := view.Group(object)
+	for _, m := range g.Members {
+		if _, ok := view.Document(tokenDocument(object, m.Lease, m.URI)); ok {
+			if _, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindLeave, Name: object, Member: fsm.Member{ID: m.ID}}); err != nil {
+				return false, err
+			}
+		}
+	}
+	s.dropTokensOf(ctx, object, true)
+	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{topicOf(object)}})
+	return r.Count > 0, err
+}

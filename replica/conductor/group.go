@@ -1,0 +1,223 @@
+package conductor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// The state methods of servers that join by themselves.
+const (
+	joinedGet = "pc_get_state"
+	joinedSet = "pc_set_state"
+)
+
+// tokenDocuments begins the names of the documents with an object's tokens.  Clients cannot read
+// documents.
+func tokenDocuments(object string) string { return "replicated-token/" + object + " " }
+
+func tokenDocument(object, lease, uri string) string {
+	return tokenDocuments(object) + uri + " " + lease
+}
+
+// endpointsIn returns the members.  Those of a group are in the order in which they joined; if they
+// are too many, suspected ones are left out first.
+func (d *Definition) endpointsIn(view *fsm.View, object string) (members []endpoint) {
+	add := func(text, token string) {
+		uri, err := python.ParseURI(text)
+		if err == nil && len(members) < maxMembers && !slices.ContainsFunc(members, func(m endpoint) bool { return m.uri == uri }) {
+			members = append(members, endpoint{uri, token})
+		}
+	}
+	for _, text := range d.Members {
+		add(text, "")
+	}
+	if d.Group == "" {
+		return members
+	}
+	g, _ := view.Group(d.Group)
+	for _, m := range slices.SortedStableFunc(slices.Values(g.Members), func(a, b fsm.Member) int {
+		if len(g.Members) > maxMembers && a.Health != b.Health {
+			return cmp.Compare(a.Health, b.Health)
+		}
+		return cmp.Compare(a.Joined, b.Joined)
+	}) {
+		token := ""
+		if doc, ok := view.Document(tokenDocument(object, m.Lease, m.URI)); ok {
+			token = doc.Text
+		}
+		add(m.URI, token)
+	}
+	return members
+}
+
+// dropTokensOf deletes the tokens of an object whose leases have ended, or all.
+func (s *Service) dropTokensOf(ctx context.Context, object string, all bool) {
+	view := s.cluster.LocalView()
+	for doc := range view.Documents(tokenDocuments(object)) {
+		_, lease, _ := strings.Cut(strings.TrimPrefix(doc.Name, tokenDocuments(object)), " ")
+		if _, alive := view.Lease(lease); all || !alive {
+			if _, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: doc.Name}); err != nil {
+				return // the next change of the members tries again
+			}
+		}
+	}
+}
+
+func memberArg(arg any) (python.URI, error) {
+	uri, ok := arg.(python.URI)
+	if text, isText := arg.(string); isText {
+		var err error
+		uri, err = python.ParseURI(text)
+		ok = err == nil
+	}
+	if !ok || uri.Protocol != python.ProtocolObject {
+		return uri, python.ValueError.New("uri is %v, want PYRO:object@host:port", arg)
+	}
+	return uri, nil
+}
+
+// maxTokenBytes bounds a token.
+const maxTokenBytes = 256
+
+func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
+	name, err := s.newName(ctx, args[0])
+	if err != nil {
+		return nil, err
+	}
+	uri, err := memberArg(args[1])
+	if err != nil {
+		return nil, err
+	}
+	lease, _ := args[2].(string)
+	token, _ := args[3].(string)
+	if lease == "" || token == "" || len(token) > maxTokenBytes {
+		return nil, python.ValueError.New("want the id of a lease, and a token of at most %d bytes", maxTokenBytes)
+	}
+	if err := s.awaitExtended(ctx, "joining a replicated object"); err != nil {
+		return nil, err
+	}
+	view, err := s.cluster.View(ctx)
+	if err != nil {
+		return nil, closed(err)
+	}
+	leaseEnded := python.NamingError.New("lease has ended: %s", lease)
+	if _, ok := view.Lease(lease); !ok {
+		return nil, leaseEnded
+	}
+	if err := s.openFor(ctx, view, name, uri); err != nil {
+		return nil, closed(err)
+	}
+	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: tokenDocument(name, lease, uri.String()), Settings: token})
+	if err == nil && r.Code == fsm.OK {
+		join := fsm.Command{Kind: fsm.KindJoin, Name: name, Member: fsm.Member{ID: uri.String(), URI: uri.String()}}
+		r, err = s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindTransact, Lease: fsm.Lease{ID: lease}, Steps: []fsm.Command{join}})
+	}
+	switch {
+	case err != nil:
+		return nil, closed(err)
+	case r.Code == fsm.LeaseEnded:
+		return nil, leaseEnded
+	case r.Code != fsm.OK:
+		return nil, python.PyroError.New("the cluster refuses %s as a member of %s (code %d)", uri, name, r.Code)
+	}
+	return nil, nil
+}
+
+// openFor makes sure that name is an object which a server can join with a token.
+func (s *Service) openFor(ctx context.Context, view *fsm.View, name string, uri python.URI) error {
+	g, isGroup := view.Group(name)
+	if _, isEntry := view.Entry(name); isEntry {
+		return python.ValueError.New("%s is the registered name of a single object: remove it, or choose another name", name)
+	}
+	t, exists := view.Topic(topicOf(name))
+	if !exists {
+		if isGroup {
+			return python.ValueError.New("%s is an object group that is not replicated: stop its servers, or choose another name", name)
+		}
+		d := Definition{Get: joinedGet, Set: joinedSet, Mode: ModePrimary, Group: name}
+		if err := d.checkFree(name, view); err != nil {
+			return python.ValueError.New("%v", err)
+		}
+		return s.putSettings(ctx, name, settings{Definition: d})
+	}
+	switch d, err := definitionIn(&t); {
+	case err != nil:
+		return python.PyroError.New("%v", err)
+	case d.Group != name || d.Get != joinedGet || d.Set != joinedSet:
+		return python.ValueError.New(`%s was defined with "pyro-cluster replicate": end it, or choose another name`, name)
+	case len(g.Members) >= maxMembers && !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return isURI(m.URI, uri) }):
+		return python.ValueError.New("%s has %d members already, which is the limit", name, maxMembers)
+	}
+	return nil
+}
+
+// memberReport is the answer of the method member.
+type memberReport struct {
+	Member  bool   `json:"member"`
+	InSync  bool   `json:"in_sync"`
+	Primary bool   `json:"primary"`
+	Trouble string `json:"trouble"`
+}
+
+func (s *Service) callMember(ctx context.Context, args []any) (any, error) {
+	uri, err := memberArg(args[1])
+	name, view, d, failed := s.objectFor(ctx, lookupAction, args[0])
+	var r memberReport
+	switch {
+	case failed != nil && !errors.Is(failed, python.NamingError):
+		return nil, failed
+	case err != nil:
+		return nil, err
+	case failed != nil:
+		r.Trouble = plainText(failed)
+	case !slices.ContainsFunc(d.endpointsIn(view, name), func(m endpoint) bool { return m.uri == uri }):
+		r.Trouble = "it is no member of " + name
+	default:
+		status, err := s.statusOf(ctx, name)
+		if err != nil {
+			return nil, closed(err)
+		}
+		r.Member, r.Trouble = true, cmp.Or(status.Trouble, "not connected yet")
+		if i := slices.IndexFunc(status.Members, func(m MemberStatus) bool { return m.URI == uri.String() }); i >= 0 && !status.Starting && !status.Suspended {
+			m := status.Members[i]
+			r.InSync, r.Primary, r.Trouble = m.InStep, m.Primary, m.Trouble
+		}
+	}
+	text, err := json.Marshal(r)
+	return string(text), err
+}
+
+func (s *Service) callLeave(ctx context.Context, args []any) (any, error) {
+	uri, err := memberArg(args[1])
+	name, view, d, failed := s.objectFor(ctx, registerAction, args[0])
+	switch {
+	case errors.Is(failed, python.NamingError):
+		return nil, nil
+	case failed != nil || err != nil:
+		return nil, cmp.Or(failed, err)
+	case d.Group == "":
+		return nil, python.ValueError.New(`the members of %s are listed: change them with "pyro-cluster replicate"`, name)
+	}
+	if err := s.opts.Guard.Check(ctx, registerAction, d.Group); err != nil {
+		return nil, err
+	}
+	g, _ := view.Group(d.Group)
+	for _, m := range g.Members {
+		if isURI(m.URI, uri) {
+			if _, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindLeave, Name: d.Group, Member: fsm.Member{ID: m.ID}}); err != nil {
+				return nil, closed(err)
+			}
+		}
+	}
+	if _, err := s.command(ctx, askSettle, name, nil); !errors.Is(err, errEnded) {
+		return nil, closed(err)
+	}
+	return nil, nil
+}

@@ -1,0 +1,123 @@
+package conductor
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// operateAt calls a method of the node that does not lead at first.
+func (w *world) operateAt(method string, out any, args ...any) error {
+	return w.proxy("b", ObjectID).Call(w.Context(), method, out, args...)
+}
+
+func (w *world) mustOperate(method string, out any, args ...any) {
+	w.Helper()
+	if err := w.operateAt(method, out, args...); err != nil {
+		w.Fatalf("%s: %v", method, err)
+	}
+}
+
+func TestFirstStatesDiffer(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.start("empty")
+		rich := w.start("rich")
+		rich.bank.SetState(map[string]int{"irmen": 1000})
+		const shop = `{"members": ["PYRO:bank@empty:1", "PYRO:bank@rich:1"], "get": "get_state", "set": "set_state"`
+		if err := w.operateAt("define", nil, "shop", shop+"}"); err == nil || !strings.Contains(err.Error(), "--from") {
+			t.Errorf("got %v, want an error that names --from", err)
+		}
+		w.mustOperate("define", nil, "shop", shop+`, "from": "PYRO:bank@rich:1"}`)
+		w.deposit(w.proxy("a", "shop"), "deposit", 1, 1001)
+	})
+}
+
+func TestSwitchModesAndEnd(t *testing.T) {
+	inWorld(t, func(w *world) {
+		p := w.proxy("b", "bank")
+		for i, mode := range []Mode{ModePrimary, ModeActive, ModePrimary} {
+			w.deposit(p, "deposit", 1, i+1)
+			w.mustOperate("define", nil, "bank", `{"mode": "`+string(mode)+`"}`)
+			if s := w.status(); s.Mode != mode {
+				t.Errorf("mode is %s, want %s", s.Mode, mode)
+			}
+		}
+		w.elect("b")
+		w.deposit(p, "deposit", 1, 4)
+		w.mustOperate("end", nil, "bank")
+		for host, m := range w.members {
+			if got := m.bank.GetState()["irmen"]; got != 4 {
+				t.Errorf("member %s has %d after the end, want 4", host, got)
+			}
+		}
+	})
+}
+
+func TestEndWithoutMembers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.deposit(w.proxy("b", "bank"), "deposit", 7, 7)
+		w.mustOperate("save", nil, "bank")
+		for _, m := range w.members {
+			m.kill()
+		}
+		time.Sleep(time.Second)
+		if err := w.operateAt("end", nil, "bank"); err == nil || !strings.Contains(err.Error(), "--force") {
+			t.Errorf("got %v, want an error that names --force", err)
+		}
+		w.mustOperate("suspend", nil, "bank")
+		var saved struct {
+			State []byte `pyro:"state"`
+		}
+		w.mustOperate("state", &saved, "bank")
+		if state, err := (python.Marshal{}).ParseValue(saved.State); err != nil || state.(map[string]any)["irmen"] != int64(7) {
+			t.Errorf("state is %v, %v, want 7 for irmen", state, err)
+		}
+		x := w.start("x")
+		time.Sleep(time.Minute)
+		if got := x.bank.GetState(); len(got) > 0 {
+			t.Errorf("a member of a suspended object got %v", got)
+		}
+		w.mustOperate("resume", nil, "bank")
+		w.deposit(w.proxy("b", "bank"), "deposit", 1, 8)
+	})
+}
+
+func TestMembersOfGroup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.mustOperate("define", nil, "shop", `{"group": "shops", "mode": "primary", "get": "get_state", "set": "set_state"}`)
+		report := func(host string) (r memberReport) {
+			var text string
+			w.mustOperate("member", &text, "shop", "PYRO:bank@"+host+":1")
+			if err := json.Unmarshal([]byte(text), &r); err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		for i, host := range []string{"second", "first"} {
+			w.start(host).bank.SetState(map[string]int{"irmen": 10 * (i + 1)})
+			if _, err := w.nodes["a"].Apply(w.Context(), fsm.Command{Kind: fsm.KindJoin, Name: "shops", Member: fsm.Member{URI: "PYRO:bank@" + host + ":1"}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(5 * time.Second)
+		if r := report("first"); !r.Member || !r.InSync {
+			t.Errorf("got %+v, want a member in sync", r)
+		}
+		p := w.proxy("b", "shop")
+		w.deposit(p, "deposit", 1, 11)
+		w.mustOperate("leave", nil, "shop", "PYRO:bank@second:1")
+		if r := report("second"); r.Member {
+			t.Errorf("got %+v after leave, want no member", r)
+		}
+		w.members["second"].kill()
+		w.deposit(p, "deposit", 1, 12)
+		if err := w.operateAt("join", nil, "shop", "PYRO:bank@x:1", "none", "token"); !errors.Is(err, python.NamingError) {
+			t.Errorf("join without a lease: got %v, want a NamingError", err)
+		}
+	})
+}

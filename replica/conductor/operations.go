@@ -1,0 +1,282 @@
+package conductor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// The questions about an object itself, which need [extendedFormat].  Their number is a random id,
+// so that the leader runs each once however often it is asked, and their request is an [order].
+const (
+	askDefine  questionKind = 15 // replace the definition
+	askSettle  questionKind = 16 // answer when the engine has the present members
+	askSuspend questionKind = 17
+	askResume  questionKind = 18
+	askEnd     questionKind = 19
+	askState   questionKind = 20 // the latest checkpoint: through, why it is not up to date, and its data
+	askSave    questionKind = 21
+	askSkip    questionKind = 22 // the answer is the method of the call
+)
+
+// order has the arguments of an operation.
+type order struct {
+	Timeout    time.Duration `json:"timeout"`
+	Definition *Definition   `json:"definition,omitempty"`
+}
+
+// operation outlives the question that began it.
+type operation struct {
+	run    func() ([]byte, error)
+	done   chan struct{} // closed when answer and err are set
+	answer []byte
+	err    error
+}
+
+// operationMemory is how long the result of an operation is kept for a repeated question.
+const operationMemory = 30 * time.Second
+
+// errEnded is the result of [Service.command] for an object that has ended meanwhile.
+var errEnded = errors.New("conductor: the object has ended")
+
+// budget returns how long an operation may take, so that its caller still hears the result.
+func budget(ctx context.Context) time.Duration {
+	if end, ok := ctx.Deadline(); ok {
+		return time.Until(end) * 4 / 5
+	}
+	return BeginTimeout
+}
+
+// awaitExtended returns an error unless all nodes know what, which a new cluster finds out a moment
+// after it has begun to serve.
+func (s *Service) awaitExtended(ctx context.Context, what string) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	for view, err := s.cluster.LocalView(), error(nil); view.Format() < extendedFormat; {
+		if view, err = s.cluster.Next(ctx, view.Revision()); err != nil {
+			return python.PyroError.New("%s needs log format %d: upgrade all nodes first", what, extendedFormat)
+		}
+	}
+	return nil
+}
+
+// command has the leader run an operation on an object that the local view has.
+func (s *Service) command(ctx context.Context, kind questionKind, object string, d *Definition) ([]byte, error) {
+	request, err := json.Marshal(order{budget(ctx), d})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	watched := make(chan struct{})
+	go func() { // nobody answers for an object that has ended
+		defer close(watched)
+		for view, err := s.cluster.LocalView(), error(nil); err == nil; view, err = s.cluster.Next(ctx, view.Revision()) {
+			if _, ok := view.Topic(topicOf(object)); !ok {
+				cancel(errEnded)
+				return
+			}
+		}
+	}()
+	answer, err := s.ask(ctx, &question{kind: kind, object: object, number: rand.Uint64(), request: request})
+	cancel(nil)
+	<-watched
+	return answer, err
+}
+
+// operate runs the operation of a question, unless it has begun before, and returns its result.
+func (v *supervisor) operate(ctx context.Context, q *question) ([]byte, error) {
+	var o order
+	if err := json.Unmarshal(q.request, &o); err != nil {
+		return nil, fmt.Errorf("conductor: question %d: %w", q.kind, err)
+	}
+	v.mu.Lock()
+	op := v.operations[q.number]
+	if op == nil {
+		op = &operation{done: make(chan struct{})}
+		v.operations[q.number] = op
+		v.late.Go(func() { v.perform(op, q.number, q.kind, o) })
+	}
+	v.mu.Unlock()
+	select {
+	case <-op.done:
+		return op.answer, op.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (v *supervisor) perform(op *operation, id uint64, kind questionKind, o order) {
+	ctx, cancel := context.WithTimeout(v.ctx, o.Timeout)
+	defer cancel()
+	op.run = func() ([]byte, error) {
+		answer, err := v.do(ctx, kind, o)
+		if err != nil && v.ctx.Err() == nil { // as text, since the asker would repeat after some errors
+			return nil, python.PyroError.New("%s", plainText(err))
+		}
+		return answer, err
+	}
+	if kind >= askState { // these change no settings, and must work while another operation waits
+		op.answer, op.err = op.run()
+		close(op.done)
+	} else {
+		select {
+		case v.queue <- op:
+			<-op.done
+		case <-ctx.Done():
+			op.err = python.PyroError.New("%s is busy with another operation", v.object)
+			close(op.done)
+		}
+	}
+	time.AfterFunc(operationMemory, func() {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		delete(v.operations, id)
+	})
+}
+
+// plainText returns the message of an error, without the class of an exception.
+func plainText(err error) string {
+	if e, ok := err.(*python.Exception); ok {
+		return e.Text()
+	}
+	return textOf(err)
+}
+
+func (v *supervisor) do(ctx context.Context, kind questionKind, o order) (answer []byte, err error) {
+	switch kind {
+	case askDefine:
+		if o.Definition == nil {
+			return nil, errors.New("no definition")
+		}
+		return nil, v.define(ctx, *o.Definition)
+	case askSuspend, askResume:
+		return nil, v.suspend(ctx, kind == askSuspend)
+	case askEnd:
+		return nil, v.end(ctx)
+	case askState:
+		return v.latestState(ctx)
+	case askSave:
+		err = v.withEngine(ctx, func(e engine) error {
+			_, err := e.save(ctx)
+			return err
+		})
+	case askSkip:
+		err = v.withEngine(ctx, func(e engine) error {
+			method, err := e.skip(ctx)
+			answer = []byte(method)
+			return err
+		})
+	}
+	return answer, err
+}
+
+// latestState answers askState.  The answer is empty if the object has never had a state.
+func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error) {
+	if t, _ := v.cluster.LocalView().Topic(topicOf(v.object)); t.First > t.Last {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2) // the transfer takes time, too
+	defer cancel()
+	err = v.withEngine(ctx, func(e engine) error {
+		state, err := e.save(ctx)
+		if state == nil {
+			return err
+		}
+		answer = append(appendSized(numbersRecord(0, state.through)[1:], []byte(textOf(err))), state.data...)
+		return nil
+	})
+	return answer, err
+}
+
+// store replaces the object's settings.  It outlasts the timeout of an operation, which must not be
+// left half done.
+func (v *supervisor) store(s settings) error {
+	if err := v.fence.pass(v.ctx); err != nil {
+		return err
+	}
+	if t, ok := v.cluster.LocalView().Topic(topicOf(v.object)); !ok || t.Created != v.created {
+		return errEnded
+	}
+	return v.putSettings(v.ctx, v.object, s)
+}
+
+func (s *Service) putSettings(ctx context.Context, object string, next settings) error {
+	text, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPutTopic, Name: topicOf(object), Settings: string(text)})
+	if err == nil && r.Code != fsm.OK {
+		err = python.PyroError.New("the cluster refuses the log of %s (code %d): update all nodes", object, r.Code)
+	}
+	return err
+}
+
+// define replaces the definition, which resumes a suspended object, and then switches the mode.
+func (v *supervisor) define(ctx context.Context, d Definition) error {
+	old, want := v.settings, d.Mode
+	t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
+	hasState := t.First <= t.Last
+	next := settings{Definition: d}
+	if d.isOnlyMode() {
+		next = old
+	}
+	if next.Mode = old.Mode; want != "" && !hasState {
+		next.Mode = want
+	}
+	switch {
+	case old.NextMode != "":
+		return fmt.Errorf("%s is switching to %s mode: try again", v.object, old.NextMode)
+	case hasState && d.From != "" && d.From != old.From:
+		return fmt.Errorf("%s has a state already, which its members get: to start from that of %s, end the object first", v.object, d.From)
+	case want != "" && want != next.mode() && next.Suspended:
+		return fmt.Errorf("%s is %s", v.object, suspendedText(v.object))
+	case want != "" && want != next.mode():
+		next.NextMode, next.Switch = want, rand.Uint64()
+	}
+	if err := v.store(next); err != nil {
+		return err
+	}
+	if !hasState {
+		v.halt() // so that a start that was refused is tried again
+	}
+	if v.reconcile(); next.NextMode == "" {
+		return nil
+	}
+	return v.switchMode(ctx)
+}
+
+// suspend takes the members from the object, or gives them back.
+func (v *supervisor) suspend(ctx context.Context, suspended bool) error {
+	next := v.settings
+	if next.Suspended == suspended {
+		return nil
+	}
+	if next.Suspended = suspended; suspended {
+		ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2)
+		defer cancel()
+		if _, _, err := v.seal(ctx); err != nil { // the log keeps what the checkpoint lacks
+			v.log.Warn("conductor: suspended without a fresh checkpoint", "object", v.object, "error", err)
+		}
+	}
+	return v.store(next)
+}
+
+// seal saves the state, and stops the engine also if that fails.
+func (v *supervisor) seal(ctx context.Context) (data []byte, through uint64, err error) {
+	defer v.halt()
+	err = v.withEngine(ctx, func(e engine) error {
+		state, err := e.seal(ctx)
+		if err == nil {
+			data, through = state.data, state.through
+		}
+		return err
+	})
+	return data, through, err
+}

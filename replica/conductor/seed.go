@@ -1,0 +1,143 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// seedTimeout is how long members may take to tell their first states.
+const seedTimeout = time.Minute
+
+// refusal is a reason not to start an object that lasts until its members change.
+type refusal struct{ error }
+
+// visit is a connection to a member outside of an engine, and the state that it had.
+type visit struct {
+	endpoint
+	line  *line // nil if the member could not be reached
+	state *pipeline.Reply
+	err   error
+}
+
+// visit connects to a member and reads its state.  The caller closes the result.
+func (f *fence) visit(ctx context.Context, m endpoint, term uint64, get string) *visit {
+	x := &visit{endpoint: m}
+	if x.line, x.err = f.dial(ctx, m.uri, m.token, term); x.err == nil {
+		x.state, x.err = x.invoke(get)
+	}
+	return x
+}
+
+// invoke calls a method of the member.  An exception is an error.
+func (x *visit) invoke(method string, args ...any) (*pipeline.Reply, error) {
+	request, err := pipeline.NewRequest(method, args...)
+	if err != nil {
+		return nil, err
+	}
+	return x.send(request)
+}
+
+func (x *visit) send(request *pipeline.Request) (*pipeline.Reply, error) {
+	reply, err := x.line.call(request)
+	if err == nil {
+		err = reply.Err()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", request.Method(), err)
+	}
+	return reply, nil
+}
+
+// give sets the member's state.
+func (x *visit) give(set string, state *pipeline.Reply) error {
+	request, err := state.PassTo(set)
+	if err == nil {
+		_, err = x.send(request)
+	}
+	return err
+}
+
+func (x *visit) close() {
+	if x.line != nil {
+		x.line.close()
+	}
+}
+
+// seed writes the first checkpoint.  It changes no member before that is in the log.
+func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint, term uint64) error {
+	if len(members) == 0 {
+		return refusal{errors.New("it has no member yet, whose state it starts with")}
+	}
+	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
+	defer cancel()
+	var visits []*visit
+	defer func() {
+		for _, x := range visits {
+			x.close()
+		}
+	}()
+	var source *visit
+	var absent []error
+	for _, m := range members {
+		if d.From != "" && !isURI(d.From, m.uri) {
+			continue
+		}
+		x := v.fence.visit(ctx, m, term, d.Get)
+		visits = append(visits, x)
+		switch {
+		case errors.Is(x.err, syscall.ECONNREFUSED): // a server that does not run has no state
+			absent = append(absent, fmt.Errorf("member %s: %w", m.uri, x.err))
+		case x.err != nil:
+			return fmt.Errorf("the state of member %s is not known, and may be the one that counts: %w", m.uri, x.err)
+		case source == nil:
+			source = x
+		case !sameState(source.state, x.state):
+			return refusal{fmt.Errorf("members %s and %s have different states: say whose counts with --from URI", source.uri, m.uri)}
+		}
+		if source != nil && d.Group != "" {
+			break
+		}
+	}
+	if source == nil {
+		return errors.Join(append(absent, errors.New("no member to take the first state from is running"))...)
+	}
+	if err := checkState(source.state, d.Get, source.line.call); err != nil {
+		return fmt.Errorf("member %s: %w", source.uri, err)
+	}
+	if err := v.fence.pass(ctx); err != nil {
+		return err
+	}
+	_, last, err := v.saveState(ctx, v.object, &savedState{data: source.state.Message})
+	if err != nil {
+		return err
+	}
+	if err := probe(d, visits, source.state); err != nil { // the members have their state back
+		if _, failed := v.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(v.object), Number: last + 1}); failed != nil {
+			err = errors.Join(err, failed)
+		}
+		return refusal{err}
+	}
+	return nil
+}
+
+// visitAll calls f for all members at once, and returns its errors.
+func visitAll(members []endpoint, f func(endpoint) error) []error {
+	errs := make([]error, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() {
+			if err := f(m); err != nil {
+				errs[i] = fmt.Errorf("%s: %w", m.uri, err)
+			}
+		})
+	}
+	wg.Wait()
+	return errs
+}

@@ -1,0 +1,319 @@
+package conductor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+const (
+	// enginePatience is how long a question waits for an object to start.  It is below
+	// connectTimeout, so that the client hears the reason.
+	enginePatience = 4 * time.Second
+	// leaveGrace is how long a member that leaves may take to finish its calls.
+	leaveGrace = 5 * time.Second
+)
+
+// supervisor keeps an engine running for one object while this node leads, follows the object's
+// definition and group, and runs the operations of operators one at a time.
+type supervisor struct {
+	*Service
+	ctx        context.Context
+	stop       context.CancelFunc
+	object     string
+	created    uint64 // [fsm.Topic].Created
+	fence      *fence
+	changed    chan struct{} // size 1; gets a token when the definition or the group may have changed
+	logChanged chan struct{} // see [assignment]
+	queue      chan *operation
+	ended      chan struct{} // closed when no member is in use any more
+
+	mu         sync.Mutex // guards what follows, which only the goroutine of run replaces
+	settings   settings
+	endpoints  []endpoint
+	current    *stint
+	operations map[uint64]*operation // the recent ones, by id
+}
+
+// stint is the time of one engine, including the attempts to start it.
+type stint struct {
+	ctx   context.Context
+	stop  context.CancelFunc
+	retry chan struct{} // size 1; gets a token when the members have changed
+	ready chan struct{} // closed when there has been an engine
+	ended chan struct{}
+	since time.Time
+
+	// The supervisor's lock guards the rest.
+	engine  engine // nil while the object starts
+	trouble error  // why it has not started
+}
+
+func newSupervisor(ctx context.Context, s *Service, t *fsm.Topic, until func(context.Context) (time.Time, error)) *supervisor {
+	v := &supervisor{
+		Service: s, object: objectOf(t), created: t.Created, fence: newFence(s, objectOf(t), until),
+		changed: make(chan struct{}, 1), logChanged: make(chan struct{}, 1), queue: make(chan *operation),
+		ended: make(chan struct{}), operations: make(map[uint64]*operation),
+	}
+	v.ctx, v.stop = context.WithCancel(ctx)
+	v.reconcile()
+	return v
+}
+
+func (v *supervisor) run() {
+	defer close(v.ended)
+	defer v.halt()
+	for {
+		var started <-chan struct{}
+		if v.settings.NextMode != "" { // an earlier leader has begun the switch
+			started = v.current.ready
+		}
+		select {
+		case <-v.changed:
+			v.reconcile()
+			v.dropTokensOf(v.ctx, v.object, false)
+		case op := <-v.queue:
+			v.reconcile()
+			op.answer, op.err = op.run()
+			v.reconcile()
+			close(op.done)
+		case <-started:
+			ctx, cancel := context.WithTimeout(v.ctx, BeginTimeout)
+			if err := v.switchMode(ctx); err != nil && v.ctx.Err() == nil {
+				v.log.Warn("conductor: switch the mode", "object", v.object, "error", err)
+			}
+			cancel()
+			v.reconcile()
+		case <-v.ctx.Done():
+			return
+		}
+	}
+}
+
+// reconcile brings the engine in line with the local view.
+func (v *supervisor) reconcile() {
+	view := v.cluster.LocalView()
+	t, ok := view.Topic(topicOf(v.object))
+	if !ok || t.Created != v.created {
+		v.stop()
+	}
+	next, err := settingsIn(&t)
+	var members []endpoint
+	if err == nil && !next.Suspended {
+		members = next.endpointsIn(view, v.object)
+	}
+	r := v.current
+	restart := r == nil || r.ctx.Err() != nil || err != nil || !next.sameEngine(&v.settings)
+	if restart {
+		v.halt()
+		r = &stint{retry: make(chan struct{}, 1), ready: make(chan struct{}), ended: make(chan struct{}), since: time.Now(), trouble: err}
+		r.ctx, r.stop = context.WithCancel(v.ctx)
+	}
+	v.mu.Lock()
+	e, moved := r.engine, !slices.Equal(members, v.endpoints)
+	v.settings, v.endpoints, v.current = next, members, r
+	if moved && err == nil {
+		r.trouble = nil
+	}
+	v.mu.Unlock()
+	switch {
+	case err != nil:
+		close(r.ended)
+	case restart:
+		go v.keepRunning(r) // halt waits for it
+	case moved && e != nil:
+		ctx, cancel := context.WithTimeout(r.ctx, leaveGrace)
+		defer cancel()
+		e.setMembers(ctx, members)
+	case moved:
+		nudge(r.retry)
+	}
+}
+
+// halt stops the engine, and waits for it.  The next reconcile starts another.
+func (v *supervisor) halt() {
+	if r := v.current; r != nil {
+		r.stop()
+		<-r.ended
+	}
+}
+
+// keepRunning starts the engine of a stint, and retries until that works.
+func (v *supervisor) keepRunning(r *stint) {
+	defer close(r.ended)
+	var err error
+	for wait := retryPause; ; wait = min(2*wait, maxRetry) {
+		err = v.runEngine(r, errors.Is(err, errNoCheckpoint))
+		if r.ctx.Err() != nil {
+			return
+		}
+		v.mu.Lock()
+		r.engine = nil
+		if !errors.Is(err, errNoCheckpoint) {
+			r.trouble = cmp.Or(err, errors.New("its engine has stopped"))
+		}
+		v.mu.Unlock()
+		var again <-chan time.Time
+		if _, final := errors.AsType[refusal](err); !final {
+			again = time.After(wait)
+		}
+		select {
+		case <-again:
+		case <-r.retry:
+		case <-r.ctx.Done():
+			return
+		}
+	}
+}
+
+func (v *supervisor) runEngine(r *stint, unsaved bool) error {
+	ctx, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	term, err := v.newTerm(ctx)
+	if err != nil {
+		return err
+	}
+	t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
+	latest, err := settingsIn(&t)
+	if err != nil {
+		return err
+	}
+	v.mu.Lock()
+	s, members := v.settings, v.endpoints
+	v.mu.Unlock()
+	if !latest.sameEngine(&s) { // the view was behind
+		nudge(v.changed)
+		<-ctx.Done()
+		return context.Cause(ctx)
+	}
+	if latest.NextMode != "" {
+		if done, err := v.recoverSwitch(ctx, latest); err != nil {
+			return err
+		} else if done { // the new settings end this stint
+			<-ctx.Done()
+			return context.Cause(ctx)
+		}
+	}
+	if unsaved || t.First > t.Last {
+		if err := v.seed(ctx, &s.Definition, members, term); err != nil {
+			return err
+		}
+	}
+	v.mu.Lock()
+	a := &assignment{
+		Service: v.Service, ctx: ctx, object: v.object, created: v.created, definition: s.Definition,
+		endpoints: v.endpoints, term: term, until: v.fence.until, logChanged: v.logChanged,
+	}
+	var e engine
+	if s.mode() == ModePrimary {
+		e = newPrimary(a)
+	} else {
+		e = newActive(a)
+	}
+	r.engine, r.trouble = e, nil
+	v.mu.Unlock()
+	select {
+	case <-r.ready:
+	default:
+		close(r.ready)
+	}
+	return e.run()
+}
+
+// newTerm returns a number above all that earlier engines had: the revision of a command.  A deposed
+// leader could get one through its successor, so the lease is checked afterwards.
+func (v *supervisor) newTerm(ctx context.Context) (uint64, error) {
+	r, err := v.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindNoop})
+	if err != nil {
+		return 0, err
+	}
+	return r.Revision, v.fence.pass(ctx)
+}
+
+// withEngine calls use with the engine, for which it waits a while.  The error is errNotLeading if
+// the engine has stopped meanwhile.
+func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) error {
+	v.mu.Lock()
+	r := v.current
+	e := r.engine
+	v.mu.Unlock()
+	if e == nil {
+		select {
+		case <-r.ready:
+		case <-time.After(enginePatience):
+		case <-r.ctx.Done():
+			return errNotLeading
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		v.mu.Lock()
+		e = r.engine
+		why := cmp.Or(textOf(r.trouble), "it is starting")
+		v.mu.Unlock()
+		if e == nil {
+			return python.ConnectionClosedError.New("%s has not started: %s", v.object, why)
+		}
+	}
+	err := use(e)
+	if err != nil && r.ctx.Err() != nil {
+		return errNotLeading
+	}
+	return err
+}
+
+func (v *supervisor) answer(ctx context.Context, q *question) (answer []byte, err error) {
+	switch {
+	case q.kind == askStatus:
+		return json.Marshal(v.status())
+	case q.kind >= askDefine && q.kind <= askSkip:
+		return v.operate(ctx, q)
+	}
+	v.mu.Lock()
+	suspended := v.settings.Suspended
+	v.mu.Unlock()
+	if suspended {
+		return nil, python.ConnectionClosedError.New("%s is %s", v.object, suspendedText(v.object))
+	}
+	err = v.withEngine(ctx, func(e engine) (err error) {
+		answer, err = e.answer(ctx, q)
+		return err
+	})
+	return answer, err
+}
+
+func suspendedText(object string) string {
+	return fmt.Sprintf(`suspended, as after a restore: "pyro-cluster replicate resume %s" sets its members to the saved state`, object)
+}
+
+func (v *supervisor) status() *Status {
+	v.mu.Lock()
+	r, d, members := v.current, v.settings, v.endpoints
+	e, trouble := r.engine, r.trouble
+	v.mu.Unlock()
+	s := &Status{Object: v.object, Different: []string{}, Starting: true, Trouble: textOf(trouble)}
+	if e != nil {
+		s = e.status()
+	}
+	s.Mode, s.Group, s.Suspended = d.mode(), d.Group, d.Suspended
+	why := "not connected yet"
+	if d.Suspended {
+		s.Trouble, why, members = suspendedText(v.object), "suspended", d.endpointsIn(v.cluster.LocalView(), v.object)
+	}
+	known := s.Members
+	s.Members = make([]MemberStatus, len(members))
+	for i, m := range members {
+		s.Members[i] = MemberStatus{URI: m.uri.String(), Since: r.since, Trouble: why}
+		if j := slices.IndexFunc(known, func(k MemberStatus) bool { return k.URI == s.Members[i].URI }); j >= 0 && !d.Suspended {
+			s.Members[i] = known[j]
+		}
+	}
+	return s
+}

@@ -1,0 +1,91 @@
+package conductor
+
+import (
+	"context"
+	"fmt"
+	"iter"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// A switch of modes has four steps: the settings get NextMode, the old engine seals the log, a
+// recordSwitched commits the switch, and the settings get the new Mode.  The record is needed because
+// settings cannot be changed conditionally: a deposed leader could change them after its successor
+// has answered more calls in the old mode.
+const (
+	// recordTakeover makes the conditional append of an earlier leader's recordSwitched fail.
+	recordTakeover recordKind = 20
+	recordSwitched recordKind = 21 // [settings].Switch
+)
+
+// switchMode carries out the switch that the settings ask for, or gives it up.
+func (v *supervisor) switchMode(ctx context.Context) error {
+	s := v.settings
+	if _, _, err := v.seal(ctx); err != nil {
+		if done, failed := v.recoverSwitch(v.ctx, s); done || failed != nil {
+			return failed
+		}
+		s.NextMode, s.Switch = "", 0
+		if failed := v.store(s); failed != nil {
+			return failed
+		}
+		return fmt.Errorf("%s stays in %s mode, since its state could not be saved: %s", v.object, s.mode(), plainText(err))
+	}
+	for {
+		t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
+		if err := v.fence.pass(v.ctx); err != nil {
+			return err
+		}
+		r, err := v.cluster.Apply(v.ctx, fsm.Command{
+			Kind: fsm.KindAppend, Name: topicOf(v.object), Expect: t.Last + 1,
+			Events: []fsm.NewEvent{{Data: numbersRecord(recordSwitched, s.Switch)}},
+		})
+		switch {
+		case err != nil:
+			return err
+		case r.Code == fsm.OK:
+			return v.store(s.switched())
+		case r.Code != fsm.ConditionFailed: // which is a call that a node has appended meanwhile
+			return fmt.Errorf("conductor: switch the mode of %s: code %d", v.object, r.Code)
+		}
+	}
+}
+
+// recoverSwitch finishes a switch that has been committed, and reports whether it was.  If not, no
+// earlier attempt can commit it any more.
+func (v *supervisor) recoverSwitch(ctx context.Context, s settings) (bool, error) {
+	if _, err := v.append(ctx, v.object, []byte{byte(recordTakeover)}); err != nil {
+		return false, err
+	}
+	want := string(numbersRecord(recordSwitched, s.Switch))
+	for e, err := range v.eventsOf(ctx, v.object, 0) {
+		if err != nil {
+			return false, err
+		}
+		if string(e.Data) == want {
+			return true, v.store(s.switched())
+		}
+	}
+	return false, nil
+}
+
+// eventsOf goes through what this node has of an object's log, from a number on.
+func (s *Service) eventsOf(ctx context.Context, object string, from uint64) iter.Seq2[fsm.Event, error] {
+	return func(yield func(fsm.Event, error) bool) {
+		t, _ := s.cluster.LocalView().Topic(topicOf(object))
+		for from = max(from, t.First, 1); from <= t.Last; {
+			events, err := s.cluster.ReadEvents(ctx, t.Name, from, readBytes)
+			if err != nil {
+				yield(fsm.Event{}, err)
+			}
+			if err != nil || len(events) == 0 {
+				return
+			}
+			for _, e := range events {
+				if from = e.Number + 1; !yield(e, nil) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// tool has the leader run an operation for a caller who may change the object.
+func (s *Service) tool(ctx context.Context, action string, kind questionKind, arg any) (name string, answer []byte, err error) {
+	if name, _, _, err = s.objectFor(ctx, action, arg); err != nil {
+		return "", nil, err
+	}
+	if err := s.awaitExtended(ctx, "this command"); err != nil {
+		return "", nil, err
+	}
+	if answer, err = s.command(ctx, kind, name, nil); errors.Is(err, errEnded) {
+		err = unknownObject(name)
+	}
+	return name, answer, closed(err)
+}
+
+func (s *Service) callSave(ctx context.Context, args []any) (any, error) {
+	name, _, err := s.tool(ctx, registerAction, askSave, args[0])
+	if err != nil {
+		return nil, err
+	}
+	answer, err := s.ask(ctx, &question{kind: askStatus, object: name})
+	return string(answer), closed(err)
+}
+
+func (s *Service) callSkip(ctx context.Context, args []any) (any, error) {
+	_, method, err := s.tool(ctx, registerAction, askSkip, args[0])
+	return string(method), err
+}
+
+func (s *Service) callSuspend(ctx context.Context, args []any) (any, error) {
+	_, _, err := s.tool(ctx, removeAction, askSuspend, args[0])
+	return nil, err
+}
+
+func (s *Service) callResume(ctx context.Context, args []any) (any, error) {
+	name, _, err := s.tool(ctx, registerAction, askResume, args[0])
+	if err != nil {
+		return nil, err
+	}
+	text, _, err := s.awaitSync(ctx, name, nil, nil)
+	return text, err
+}
+
+// callState needs the permission to register: whoever has it can add a member, which gets the state.
+func (s *Service) callState(ctx context.Context, args []any) (any, error) {
+	name, answer, err := s.tool(ctx, registerAction, askState, args[0])
+	if err != nil || len(answer) == 0 {
+		return nil, err
+	}
+	d := decoder{rest: answer}
+	through, trouble := d.uvarint(), string(d.sized())
+	reply, err := pipeline.ParseReply(d.rest)
+	if err = errors.Join(d.err, err); err != nil {
+		return nil, python.PyroError.New("the state of %s: %v", name, err)
+	}
+	state, _ := reply.Payload()
+	calls := []any{}
+	if trouble != "" {
+		for e, err := range s.eventsOf(ctx, name, through+1) {
+			if err != nil {
+				return nil, closed(err)
+			}
+			if len(e.Data) > 0 && (recordKind(e.Data[0]) == recordCall || recordKind(e.Data[0]) == recordKeyedCall) {
+				calls = append(calls, e.Data[1:])
+			}
+		}
+	}
+	return map[string]any{"state": state, "calls": calls, "trouble": trouble}, nil
+}
