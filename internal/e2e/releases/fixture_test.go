@@ -34,6 +34,8 @@ type fixture struct {
 	dir     string
 	env     []string
 	answers map[string][]answer // by section, see make.py
+
+	restored bool // the node runs on a backup, so replicated objects are suspended
 }
 
 // forEachRelease runs a test on a fresh copy of each fixture that has a section.

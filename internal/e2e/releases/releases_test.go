@@ -43,6 +43,7 @@ func TestBackup(t *testing.T) {
 		f.run("restore", "pyro.backup", "--data-dir", "restored")
 		f.startNode("restored")
 		f.compare("names", "state")
+		f.restored = true
 		f.comparePrograms()
 	})
 }
@@ -59,6 +60,13 @@ func (f *fixture) comparePrograms() {
 	f.await(member, "serving")
 	f.await(replicas, "serving")
 	f.await(replicas, "serving")
+	if f.restored {
+		var names []string
+		must(f.T, json.Unmarshal(f.run("replicate", "list", "-o", "json"), &names))
+		for _, name := range names {
+			f.run("replicate", "resume", name)
+		}
+	}
 	f.compare("objects")
 	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
 		var agents []struct{ At string }
