@@ -48,7 +48,8 @@ type Object struct {
 type Replica struct {
 	Address string
 	InStep  bool
-	Behind  int // calls that it has not run yet
+	Primary bool // it runs the calls, in primary mode
+	Behind  int  // calls that it has not run yet
 	Trouble string
 }
 

@@ -74,6 +74,7 @@ func newReplicate(g *globals) *cobra.Command {
 			return namingError(ask(ctx, g.nodes, proxy), g.nodes)
 		},
 		Print: g.print, Exactly: exactly, Usage: usageError,
+		PrintValue: func(cmd *cobra.Command, v any) error { return g.printResult(cmd.Context(), cmd.OutOrStdout(), v) },
 	})
 }
 

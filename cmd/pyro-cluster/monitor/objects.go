@@ -104,19 +104,28 @@ func (c *checker) checkReplicated() {
 		}
 		inSync := slices.DeleteFunc(slices.Clone(o.Members), func(m conductor.MemberStatus) bool { return !m.InStep })
 		if len(inSync) == 0 {
-			why := o.Trouble
+			why := cmp.Or(o.Trouble, "its group is empty")
 			if len(o.Members) > 0 {
-				why = cmp.Or(why, o.Members[0].Trouble)
+				why = cmp.Or(o.Trouble, o.Members[0].Trouble)
 			}
-			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown,
-				"Start one of them, which gets the saved state", "has no member in sync, so its calls fail: %.300s", why))
+			do := "Start one of them, which gets the saved state"
+			if o.Suspended {
+				do = "Resume it when no other cluster uses its members"
+			}
+			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", why))
 			continue
 		}
 		if o.Trouble != "" {
-			c.reportAfter(errorGrace, 0, condition(diagnosis.ReplicatedError,
-				"Fix the cause: until then its log grows, and calls stop when that is full", "cannot save its state or read its log: %.300s", o.Trouble))
+			do := "Fix the cause: until then its log grows, and calls stop when that is full"
+			if o.Mode == conductor.ModePrimary {
+				do = "Fix the cause: until then calls whose state cannot be committed fail"
+			}
+			c.reportAfter(errorGrace, 0, condition(diagnosis.ReplicatedError, do, "cannot save its state or read its log: %.300s", o.Trouble))
 		}
-		if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {
+		if o.Blocked != nil {
+			c.reportAfter(callGrace-conductor.BlockedAfter, o.Answered, condition(diagnosis.ReplicatedStalled,
+				fmt.Sprintf(`"pyro-cluster replicate skip %s" drops that call`, o.Object), "has been blocked by a call of %.100s for over a minute", o.Blocked.Method))
+		} else if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {
 			c.reportAfter(callGrace, o.Answered, condition(diagnosis.ReplicatedStalled,
 				"Look for a method that hangs, or servers that are paused", "has answered none of its waiting calls for over a minute"))
 		}

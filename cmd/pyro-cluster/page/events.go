@@ -59,7 +59,7 @@ func (e *events) replicas(ctx context.Context, name string) ([]console.Replica, 
 	}
 	list := make([]console.Replica, len(status.Members))
 	for i, m := range status.Members {
-		list[i] = console.Replica{Address: m.URI, InStep: m.InStep, Behind: m.Behind, Trouble: m.Trouble}
+		list[i] = console.Replica{Address: m.URI, InStep: m.InStep, Primary: m.Primary, Behind: m.Behind, Trouble: m.Trouble}
 	}
 	return list, nil
 }

@@ -27,6 +27,8 @@ type Program struct {
 	// Print writes value as JSON, or calls table for the form that people read, with tabs between
 	// cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
+	// PrintValue writes a Python value as the result of a call.
+	PrintValue func(cmd *cobra.Command, value any) error
 	// Exactly checks the number of arguments.
 	Exactly func(names ...string) cobra.PositionalArgs
 	// Usage makes an error one of wrong usage.
@@ -38,39 +40,60 @@ var ErrUnknownObject = errors.New("is no replicated object")
 
 // New returns the command "replicate".
 func New(p Program) *cobra.Command {
-	var state, read []string
+	var state []string
+	var d conductor.Definition
 	cmd := &cobra.Command{
-		Use:   "replicate NAME URI...",
+		Use:   "replicate NAME [URI...]",
 		Short: "Make several Pyro servers of the same class one highly available object",
-		Long: `replicate makes objects of the same class, each on a server of its own, one object.  Clients call PYRONAME:NAME.  The nodes order the calls and send
-each to all members.  While one member lives the object works, and a member that returns gets the state of the others.
+		Long: `replicate makes objects of the same class, each on a server of its own, one object.  Clients call PYRONAME:NAME.  While one member lives the object
+works, and a member that returns gets the latest state.  The servers and the clients are ordinary Pyro5 programs.  The class needs two methods,
+named by --state: one that returns its state as plain data, and one that takes it.  See docs/replicate.md.
 
-The servers and the clients are ordinary Pyro5 programs.  The class needs two methods, named by --state: one that returns its state as plain data,
-and one that takes it.  Its other methods must do the same on all members: no time, random numbers or files of their own.  See docs/replicate.md.
+With --mode primary, which is recommended, one member runs each call and the nodes commit the resulting state.  With --mode active every member
+runs every call, so the class must be deterministic: no clock, random numbers or files.
 
-The state of the first member that answers is that of the object.  A second replicate with the same NAME changes the members.`,
-		Example: `  pyro-cluster replicate bank --state get_state,set_state PYRO:bank@h1:7000 PYRO:bank@h2:7000 PYRO:bank@h3:7000
+Listed members must have the same state, unless --from says whose counts.  In a --group that of the first member counts.  The command returns when
+the members are in sync.  A second replicate with the same NAME changes the members, and with --mode the mode.`,
+		Example: `  pyro-cluster replicate bank --mode primary --state get_state,set_state PYRO:bank@h1:7000 PYRO:bank@h2:7000 PYRO:bank@h3:7000
+  pyro-cluster replicate bank --mode primary --state get_state,set_state --group banks
+  pyro-cluster replicate bank --mode active
   pyro-cluster replicate status bank
   pyro-cluster replicate end bank`,
-		Args: func(_ *cobra.Command, args []string) error {
+		Args: func(cmd *cobra.Command, args []string) error {
+			const help = `see "pyro-cluster replicate --help"`
 			switch {
-			case len(args) < 2:
-				return p.Usage(errors.New("want a NAME, and the URI of each member"), "see \"pyro-cluster replicate --help\"")
+			case cmd.Flags().Changed("mode") && d.Mode != conductor.ModePrimary && d.Mode != conductor.ModeActive:
+				return p.Usage(fmt.Errorf("--mode is %q", d.Mode), "choose primary or active")
+			case len(args) == 1 && d.Mode != "" && len(state)+len(d.Read) == 0 && d.Group+d.From == "": // a switch of modes
+			case len(args) == 0 || len(args) == 1 && d.Group == "":
+				return p.Usage(errors.New("want a NAME, and the URI of each member or --group"), help)
+			case d.Group != "" && (len(args) > 1 || d.From != ""):
+				return p.Usage(errors.New("--group takes the place of URIs and --from"), help)
 			case len(state) != 2:
 				return p.Usage(fmt.Errorf("--state is %q", strings.Join(state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			definition, err := json.Marshal(conductor.Definition{Members: args[1:], Get: state[0], Set: state[1], Read: read})
+			if d.Members = args[1:]; len(state) == 2 {
+				d.Get, d.Set = state[0], state[1]
+			}
+			definition, err := json.Marshal(d)
 			if err != nil {
 				return err
 			}
-			return p.status(cmd, "replicate", args[0], string(definition))
+			method := "replicate"
+			if d.Mode != "" || d.Group+d.From != "" { // which a node of an earlier release would ignore
+				method = "define"
+			}
+			return p.status(cmd, method, args[0], string(definition))
 		},
 	}
 	cmd.Flags().StringSliceVar(&state, "state", nil, "`GET,SET`: the methods that return the state and set it")
-	cmd.Flags().StringSliceVar(&read, "read", nil, "`methods` that change nothing: one member runs them")
+	cmd.Flags().StringSliceVar(&d.Read, "read", nil, "`methods` that change nothing: one member runs them")
+	cmd.Flags().StringVar((*string)(&d.Mode), "mode", "", "`primary` or active (default: active for a new object, else the present mode)")
+	cmd.Flags().StringVar(&d.Group, "group", "", "object `group` whose servers are the members")
+	cmd.Flags().StringVar(&d.From, "from", "", "`URI` of the member whose state a new object starts with")
 	cmd.AddCommand(&cobra.Command{
 		Use:     "status NAME",
 		Short:   "Show how a replicated object and its members are",
@@ -93,28 +116,15 @@ The state of the first member that answers is that of the object.  A second repl
 				}
 			})
 		},
-	}, &cobra.Command{
-		Use:     "end NAME",
-		Short:   "Make the members of a replicated object separate objects again",
-		Long:    `end forgets a replicated object and its saved state.  The members keep theirs.  The name then stands for what is registered under it, if anything is.`,
-		Example: "  pyro-cluster replicate end bank",
-		Args:    p.Exactly("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var ended bool
-			if err := p.call(cmd, "end", &ended, args[0]); err != nil {
-				return err
-			}
-			if !ended {
-				return fmt.Errorf("%s %w", args[0], ErrUnknownObject)
-			}
-			return p.Print(cmd.OutOrStdout(), map[string]string{"ended": args[0]}, func(w io.Writer) { fmt.Fprintln(w, "ended", args[0]) })
-		},
-	})
+	}, p.newEnd(), p.newState(), p.newSave(), p.newSkip(), p.newResume())
 	return cmd
 }
 
-// contracts say that all methods may be called again at another node.
-var contracts = map[string]expose.Contract{"replicate": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent}
+// contracts name the methods that may be called again at another node: all but skip.
+var contracts = map[string]expose.Contract{
+	"replicate": expose.Idempotent, "define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
+	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent,
+}
 
 // call calls a method of any node.
 func (p Program) call(cmd *cobra.Command, method string, out any, args ...any) error {
@@ -129,14 +139,20 @@ func (p Program) call(cmd *cobra.Command, method string, out any, args ...any) e
 			uris[i] = uri
 		}
 		options := failover.Options{Contracts: contracts, CallTimeout: -1, NoHedging: true, Proxy: proxy}
-		if method == "replicate" { // which waits for members
+		if method != "status" && method != "list" { // the others wait for members
 			options.AttemptTimeout = conductor.BeginTimeout + time.Second
+			if end, ok := ctx.Deadline(); ok {
+				options.AttemptTimeout = time.Until(end)
+			}
 		}
 		replicator := failover.New(conductor.ObjectID, failover.Static(uris...), options)
 		defer replicator.Close()
 		err := replicator.Call(ctx, method, out, args...)
 		if errors.Is(err, python.NamingError) {
 			return fmt.Errorf("%s %w", args[0], ErrUnknownObject)
+		}
+		if errors.Is(err, python.AttributeError) {
+			return fmt.Errorf("a node runs an earlier release: upgrade all nodes first (%v)", err)
 		}
 		return err
 	})
@@ -159,12 +175,19 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			if m.InStep {
 				state = "in step"
 			}
+			if m.Primary {
+				state += ", primary"
+			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, m.Trouble)
+		}
+		if b := s.Blocked; b != nil {
+			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), s.Object)
 		}
 		for _, note := range []struct {
 			say  bool
 			text string
 		}{
+			{s.Group != "", "the members are those of the group " + s.Group},
 			{s.Trouble != "", s.Trouble},
 			{s.Repaired > 0, fmt.Sprintf("members had another state than the others, and got theirs: %d times", s.Repaired)},
 			{len(s.Different) > 0, "methods that members answered differently: " + strings.Join(s.Different, ", ")},

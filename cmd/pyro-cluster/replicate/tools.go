@@ -1,0 +1,192 @@
+package replicate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// savedState is the answer of the method state.
+type savedState struct {
+	State   []byte   `pyro:"state"`   // in Python's marshal format
+	Calls   [][]byte `pyro:"calls"`   // Pyro messages that the state lacks
+	Trouble string   `pyro:"trouble"` // why the state may not be the latest
+}
+
+// write creates a file with two marshal values, the state and the list of calls, and syncs it.
+func (s *savedState) write(path string) error {
+	calls := make([]any, len(s.Calls))
+	for i, c := range s.Calls {
+		calls[i] = c
+	}
+	data, err := python.Marshal{}.AppendValue(s.State, calls)
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// state returns the latest state of an object, or nil if it has never had one.
+func (p Program) state(cmd *cobra.Command, name string) (s *savedState, err error) {
+	if err := p.call(cmd, "state", &s, name); err != nil {
+		return nil, err
+	}
+	if s != nil && s.Trouble != "" {
+		fmt.Fprintf(cmd.ErrOrStderr(), "this is the last saved state, and the log has %d later calls: %s\n", len(s.Calls), s.Trouble)
+	}
+	return s, nil
+}
+
+const fileHelp = `In Python, marshal.load(file) returns the state, and a second marshal.load the calls that it lacks, as a list of Pyro messages.`
+
+func (p Program) newState() *cobra.Command {
+	var file string
+	cmd := &cobra.Command{
+		Use:     "state NAME",
+		Short:   "Print the state of a replicated object",
+		Long:    "state prints the latest state as JSON.  --file writes it with its exact types.\n" + fileHelp,
+		Example: "  pyro-cluster replicate state bank\n  pyro-cluster replicate state bank --file bank.state",
+		Args:    p.Exactly("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := p.state(cmd, args[0])
+			switch {
+			case err != nil:
+				return err
+			case s == nil:
+				return fmt.Errorf("%s has no state yet", args[0])
+			case file != "":
+				return s.write(file)
+			}
+			value, err := python.Marshal{}.ParseValue(s.State)
+			if err != nil {
+				return fmt.Errorf("print the state: %w; --file writes it as it is", err)
+			}
+			return p.PrintValue(cmd, value)
+		},
+	}
+	cmd.Flags().StringVar(&file, "file", "", "new `file` for the state")
+	return cmd
+}
+
+func (p Program) newEnd() *cobra.Command {
+	var force bool
+	var file string
+	cmd := &cobra.Command{
+		Use:   "end NAME",
+		Short: "Make the members of a replicated object separate objects again",
+		Long: `end leaves the latest state with the members, and forgets the object.  It refuses if no member keeps the state, as when none runs or the class
+has the instance mode "session".  The name then stands for what is registered under it, if anything is.
+
+--force suspends the object, saves its state to a file, and then ends it.
+` + fileHelp,
+		Example: "  pyro-cluster replicate end bank\n  pyro-cluster replicate end bank --force --file bank.state",
+		Args:    p.Exactly("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			name, params := args[0], []any{args[0]}
+			if file != "" && !force {
+				return p.Usage(errors.New("--file without --force"), `add --force, or use "pyro-cluster replicate state"`)
+			}
+			result := map[string]string{"ended": name}
+			if force {
+				plain := strings.NewReplacer("/", "_", `\`, "_", ":", "_").Replace(name)
+				if file, err = p.rescue(cmd, name, cmp.Or(file, plain+time.Now().UTC().Format("-20060102T150405Z")+".state")); err != nil {
+					return err
+				}
+				params, result["file"] = append(params, true), file
+			}
+			var ended bool
+			if err := p.call(cmd, "end", &ended, params...); err != nil {
+				return err
+			}
+			if !ended {
+				return fmt.Errorf("%s %w", name, ErrUnknownObject)
+			}
+			return p.Print(cmd.OutOrStdout(), result, func(w io.Writer) {
+				fmt.Fprintln(w, "ended", name)
+				if file != "" {
+					fmt.Fprintln(w, "saved its state to", file)
+				}
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "end it even if no member keeps the state, and save that to a file")
+	cmd.Flags().StringVar(&file, "file", "", "new `file` for --force (default NAME-TIME.state)")
+	return cmd
+}
+
+// rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.
+func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
+	// A file that cannot be written must not cost the object its availability.
+	if err := new(savedState).write(path); err != nil {
+		return "", err
+	}
+	if err := os.Remove(path); err != nil {
+		return "", err
+	}
+	if err := p.call(cmd, "suspend", nil, name); err != nil {
+		return "", err
+	}
+	s, err := p.state(cmd, name)
+	if err == nil && s == nil {
+		return "", nil
+	}
+	if err == nil {
+		err = s.write(path)
+	}
+	if err != nil {
+		return "", fmt.Errorf(`%s is suspended and not ended; "pyro-cluster replicate resume %[1]s" starts it again: %w`, name, err)
+	}
+	return path, nil
+}
+
+func (p Program) newSave() *cobra.Command {
+	return &cobra.Command{
+		Use:     "save NAME",
+		Short:   "Save the state of a replicated object now",
+		Long:    "save writes a checkpoint, so that no earlier call is replayed.  Do that before you deploy a new version of a class in active mode.",
+		Example: "  pyro-cluster replicate save bank",
+		Args:    p.Exactly("NAME"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return p.status(cmd, "save", args[0]) },
+	}
+}
+
+func (p Program) newSkip() *cobra.Command {
+	return &cobra.Command{
+		Use:     "skip NAME",
+		Short:   "Drop the call that blocks a replicated object",
+		Long:    "skip drops the call that keeps the others waiting.  Its client gets an error, and the members are resynced without it.",
+		Example: "  pyro-cluster replicate skip bank",
+		Args:    p.Exactly("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var method string
+			if err := p.call(cmd, "skip", &method, args[0]); err != nil {
+				return err
+			}
+			return p.Print(cmd.OutOrStdout(), map[string]string{"skipped": method}, func(w io.Writer) { fmt.Fprintln(w, "skipped a call of", method) })
+		},
+	}
+}
+
+func (p Program) newResume() *cobra.Command {
+	return &cobra.Command{
+		Use:     "resume NAME",
+		Short:   "Start a replicated object after a restore",
+		Long:    "resume starts a suspended object, and sets its members to the saved state.  Make sure first that no other cluster uses them.",
+		Example: "  pyro-cluster replicate resume bank",
+		Args:    p.Exactly("NAME"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return p.status(cmd, "resume", args[0]) },
+	}
+}
