@@ -200,7 +200,7 @@ func (v *supervisor) store(s settings) error {
 	if err := v.fence.pass(v.ctx); err != nil {
 		return err
 	}
-	if t, ok := v.cluster.LocalView().Topic(topicOf(v.object)); !ok || t.Created != v.created {
+	if v.isOutdated() {
 		return errEnded
 	}
 	return v.putSettings(v.ctx, v.object, s)

@@ -271,6 +271,8 @@ func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) err
 
 func (v *supervisor) answer(ctx context.Context, q *question) (answer []byte, err error) {
 	switch {
+	case q.kind == askStatus && v.isOutdated():
+		return nil, errNotLeading
 	case q.kind == askStatus:
 		return json.Marshal(v.status())
 	case q.kind >= askDefine && q.kind <= askSkip:
@@ -287,6 +289,12 @@ func (v *supervisor) answer(ctx context.Context, q *question) (answer []byte, er
 		return err
 	})
 	return answer, err
+}
+
+// isOutdated reports whether the object has ended.  Another one may have its name already.
+func (v *supervisor) isOutdated() bool {
+	t, ok := v.cluster.LocalView().Topic(topicOf(v.object))
+	return !ok || t.Created != v.created
 }
 
 func suspendedText(object string) string {
