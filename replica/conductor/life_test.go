@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -128,6 +129,109 @@ func TestRestoreSuspends(t *testing.T) {
 		topic, _ := w.state.View().WithObjectsSuspended().Topic(topicOf("bank"))
 		if s, err := settingsIn(&topic); err != nil || !s.Suspended || len(s.Members) != 3 {
 			t.Errorf("got %+v, %v, want a suspended object with three members", s, err)
+		}
+	})
+}
+
+// TestSwitchUnderLoad switches modes while a client deposits and the leader changes.
+func TestSwitchUnderLoad(t *testing.T) {
+	inWorld(t, func(w *world) {
+		p, stop, total := w.proxy("b", "bank"), make(chan struct{}), make(chan int)
+		go func() {
+			for n := 0; ; n++ {
+				select {
+				case <-stop:
+					total <- n
+					return
+				case <-time.After(20 * time.Millisecond):
+				}
+				var got int
+				if err := p.Call(w.Context(), "deposit", &got, "irmen", 1); err != nil || got != n+1 {
+					t.Errorf("deposit %d: got %d, %v", n+1, got, err)
+					<-stop
+					total <- n
+					return
+				}
+			}
+		}()
+		for i, mode := range []string{"primary", "active", "primary", "active"} {
+			time.Sleep(110 * time.Millisecond)
+			w.elect([]string{"b", "a"}[i%2])
+			if err := w.operateAt("define", nil, "bank", `{"mode": "`+mode+`"}`); err != nil {
+				t.Errorf("switch to %s: %v", mode, err)
+			}
+		}
+		close(stop)
+		w.agree(<-total)
+	})
+}
+
+// TestSwitchOfEarlierLeader has a leader find a switch that was begun, and one that was committed.
+func TestSwitchOfEarlierLeader(t *testing.T) {
+	inWorld(t, func(w *world) {
+		p, s := w.proxy("b", "bank"), w.nodes["a"].service
+		for i, mode := range []Mode{ModePrimary, ModeActive} {
+			w.deposit(p, "deposit", 1, i+1)
+			w.mustOperate("save", nil, "bank")
+			w.elect("nobody")
+			time.Sleep(time.Second)
+			topic, _ := w.state.View().Topic(topicOf("bank"))
+			begun, err := settingsIn(&topic)
+			begun.NextMode, begun.Switch = mode, uint64(i+1)
+			if err = errors.Join(err, s.putSettings(w.Context(), "bank", begun)); err == nil && mode == ModePrimary {
+				_, err = s.append(w.Context(), "bank", numbersRecord(recordSwitched, begun.Switch))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.elect("a")
+			time.Sleep(10 * time.Second)
+			if got := w.status().Mode; got != mode {
+				t.Errorf("mode is %s, want %s", got, mode)
+			}
+		}
+		w.deposit(p, "deposit", 1, 3)
+	})
+}
+
+// TestEarlierFormat has a cluster in which a node still runs the release before primary mode.
+func TestEarlierFormat(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.mustOperate("end", nil, "bank")
+		w.elect("nobody")
+		time.Sleep(time.Second)
+		commands := []fsm.Command{{Kind: fsm.KindSetFormat, Format: extendedFormat - 1}}
+		for id := range w.nodes {
+			commands = append(commands, fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: id + ":1"}})
+		}
+		for range w.state.View().Revision() {
+			commands = append(commands, fsm.Command{Kind: fsm.KindNoop})
+		}
+		earlier := fsm.New()
+		entry, err := fsm.EncodeEntry(commands)
+		if err == nil {
+			_, err = earlier.Apply(1, entry)
+		}
+		var snapshot bytes.Buffer
+		if err := errors.Join(err, earlier.View().Persist(&snapshot), w.state.Restore(&snapshot)); err != nil {
+			t.Fatal(err)
+		}
+		w.elect("a")
+		w.replicate("x", "y")
+		w.replicate("x", "y", "z")
+		w.deposit(w.proxy("b", "bank"), "deposit", 1, 1)
+		w.agree(1)
+		for _, call := range [][]any{
+			{"define", "bank", `{"mode": "primary"}`}, {"define", "shop", `{"group": "shops", "get": "get_state", "set": "set_state"}`},
+			{"join", "shop", "PYRO:bank@new:1", "lease", "token"}, {"save", "bank"}, {"skip", "bank"}, {"state", "bank"},
+		} {
+			if err := w.operateAt(call[0].(string), nil, call[1:]...); err == nil || !strings.Contains(err.Error(), "upgrade all nodes") {
+				t.Errorf("%q: got %v, want the advice to upgrade", call, err)
+			}
+		}
+		var ended bool
+		if w.mustOperate("end", &ended, "bank"); !ended {
+			t.Error("the object has not ended")
 		}
 	})
 }

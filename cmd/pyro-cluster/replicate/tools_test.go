@@ -1,0 +1,44 @@
+package replicate
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestFlagsThatDoNotFit(t *testing.T) {
+	t.Parallel()
+	for _, args := range []string{
+		"bank --mode primry", "bank --mode=", "bank --group banks", "bank --mode primary --read balance",
+		"bank --state g,s --group banks PYRO:bank@h1:7000", "bank --state g,s --group banks --from PYRO:bank@h1:7000",
+		"end bank --file bank.state",
+	} {
+		if _, asked, err := run(t, "", strings.Fields(args)...); !errors.Is(err, errUsage) || len(asked) > 0 {
+			t.Errorf("%s: asked %q, got %v, want an error of usage", args, asked, err)
+		}
+	}
+}
+
+// The node of run has only the methods of the release that would ignore a mode.
+func TestModeAtEarlierNode(t *testing.T) {
+	t.Parallel()
+	_, asked, err := run(t, "{}", "bank", "--mode", "primary", "--state", "g,s", "PYRO:bank@h1:7000")
+	if err == nil || !strings.Contains(err.Error(), "upgrade all nodes") || len(asked) > 0 {
+		t.Errorf("asked %q, got %v, want the advice to upgrade", asked, err)
+	}
+}
+
+func TestForceKeepsExistingFile(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "bank.state")
+	if err := os.WriteFile(path, []byte("earlier"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, asked, err := run(t, "", "end", "bank", "--force", "--file", path)
+	if data, _ := os.ReadFile(path); !errors.Is(err, fs.ErrExist) || len(asked) > 0 || string(data) != "earlier" {
+		t.Errorf("asked %q, got %v and a file with %q, want a refusal that changes nothing", asked, err, data)
+	}
+}
