@@ -285,10 +285,20 @@ func (v *supervisor) answer(ctx context.Context, q *question) (answer []byte, er
 		return nil, python.ConnectionClosedError.New("%s is %s", v.object, suspendedText(v.object))
 	}
 	err = v.withEngine(ctx, func(e engine) (err error) {
+		if q.kind == askCall && v.modeNow() == ModeActive {
+			return errOtherMode
+		}
 		answer, err = e.answer(ctx, q)
 		return err
 	})
 	return answer, err
+}
+
+// modeNow returns the mode of the present engine.
+func (v *supervisor) modeNow() Mode {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.settings.mode()
 }
 
 // isOutdated reports whether the object has ended.  Another one may have its name already.
