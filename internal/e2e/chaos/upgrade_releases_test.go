@@ -222,7 +222,9 @@ func (u *upgrade) needSnapshot(ctx context.Context, t *testing.T, c *events.Clie
 	u.stop(t, i)
 	before := fetches()
 	err := c.CreateTopic(ctx, "filler", events.TopicOptions{MaxBytes: 1 << 20})
-	for n := 0; n < 100 && err == nil; n++ {
+	// A node takes a snapshot after each 64 MiB, and keeps up to 32 MiB of the log before it.  Wherever
+	// the last one was, 200 MB leave time to finish one that drops what the stopped node lacks.
+	for n := 0; n < 200 && err == nil; n++ {
 		_, err = c.Append(ctx, "filler", events.NewEvent{Message: make([]byte, 1_000_000)})
 	}
 	if err != nil {
