@@ -47,6 +47,15 @@ packages: ## packages for Debian and Red Hat, as bin/*.deb and bin/*.rpm (PACKAG
 	@rm -f bin/*.deb bin/*.rpm
 	@SOURCE_DATE_EPOCH=$(COMMITTED) bin/mkpackages -version '$(VERSION)' -arch '$(PACKAGES_ARCH)'
 
+WHEELS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+
+.PHONY: wheels
+wheels: venv ## the Python package with the program inside, as bin/*.whl (WHEELS=linux/amd64)
+	@rm -f bin/*.whl
+	@set -e; for platform in $(WHEELS); do \
+	  GOOS=$${platform%/*} GOARCH=$${platform#*/} .venv/bin/python -m build --quiet --wheel --outdir bin; \
+	done
+
 # What these test needs Linux, or a Python installation as Unix has it.
 UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
 
@@ -66,6 +75,7 @@ RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 RACEFLAGS = -race -vet=off -count=1 -timeout 20m
 # These settings share the compiled packages of "make build".
 PLAIN = CGO_ENABLED=0 go test -trimpath -vet=off -count=1
+PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
 # Packages without goroutines, which the race detector only makes ten times slower.
 SEQUENTIAL = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
@@ -74,10 +84,11 @@ FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
 TOOLS = ./deploy/k8s/... ./internal/powercut/... ./internal/release/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
 
 .PHONY: test
-test: venv ## unit tests, clusters in one process and stock Python programs, with the race detector, five minutes
+test: build venv ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five minutes
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(SEQUENTIAL))")
 	$(PLAIN) $(SEQUENTIAL)
 	$(PLAIN) -run Alloc ./core ./failover ./metrics
+	scripts/in-memory.sh $(PYTEST) -m 'not faults and not install'
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
 
 .PHONY: test-long
@@ -85,12 +96,17 @@ test-long: venv ## the tests that "make test" shortens or leaves out, at their f
 	$(RACE) scripts/test-long.sh $(RACEFLAGS)
 
 .PHONY: test-faults
-test-faults: venv ## nodes, servers and hosts of agents as real processes that are killed and paused
+test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused
 	$(RACE) go test $(RACEFLAGS) $(FAULTS)
+	$(PYTEST) -m faults
 
 .PHONY: test-tools
 test-tools: venv ## the release tools, the Kubernetes manifests and the benchmark programs
 	$(RACE) go test $(RACEFLAGS) $(TOOLS)
+
+.PHONY: test-install
+test-install: venv ## the README's Python quick start in new venvs, installed from a wheel and from git
+	$(PYTEST) -m install
 
 .PHONY: api
 api: ## programs of each release keep working: the Go API, the releases' examples, commands, flags, routes, JSON, metrics
@@ -181,11 +197,12 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 	go test -tags packages -count=1 -timeout 10m ./internal/e2e/packages
 
 .PHONY: lint
-lint: venv ## formatting, vet, staticcheck; ruff
+lint: venv ## formatting, vet, staticcheck; ruff, mypy
 	@files=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$files" ] || { echo "not formatted: $$files"; exit 1; }
 	go vet work
 	go tool staticcheck work
 	scripts/ruff.sh check --no-cache
+	.venv/bin/mypy
 
 .PHONY: test-kube
 test-kube: image ## the story on the Kubernetes of KUBECONFIG, see docs/kubernetes-story.md (STORY='-out story', IMAGE_LOAD=...)

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Makes .venv with the Python packages of internal/e2e/interop/requirements.txt.  Does nothing if it is there and up to date.
+# Makes .venv with stock Pyro, this checkout's pyro_cluster and its tools.  Does nothing if it is there and up to date.
 # On Debian as root it installs what is missing of python3, its venv module and the C compiler that `go test -race` needs.
 # Elsewhere it goes on without a C compiler: only `make test` needs one, and Go says so there.
 set -eu
 cd "$(dirname "$0")/.."
-want=$(cksum <internal/e2e/interop/requirements.txt)
+want=$(cat internal/e2e/interop/requirements.txt python/requirements-dev.txt | cksum)
 [ "$(cat .venv/made-from 2>/dev/null || true)" = "$want" ] && exit 0
 
 missing=
@@ -19,7 +19,12 @@ elif [ -n "$missing" ]; then
     echo "venv.sh: missing: $missing: install these packages and run it again" >&2
     exit 1
 fi
+if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
+    echo "venv.sh: python3 is $(python3 --version), want 3.10 or newer" >&2
+    exit 1
+fi
 rm -rf .venv
 python3 -m venv .venv
-.venv/bin/pip install -q --disable-pip-version-check -r internal/e2e/interop/requirements.txt
+.venv/bin/pip install -q --disable-pip-version-check -r internal/e2e/interop/requirements.txt -r python/requirements-dev.txt
+echo "$PWD/python" >"$(.venv/bin/python -c 'import sysconfig; print(sysconfig.get_path("purelib"))')/pyro_cluster.pth"
 echo "$want" >.venv/made-from

@@ -13,16 +13,16 @@ import contextlib
 import json
 import os
 import random
-import shutil
 import signal
 import socket
 import subprocess
 import sys
-import sysconfig
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+
+from ._config import find_program
 
 __all__ = ["LocalCluster"]
 
@@ -51,7 +51,7 @@ class LocalCluster:
         self._size = nodes
         self._args = list(args)
         self._env = {k: v for k, v in os.environ.items() if not k.startswith("PCLUSTER_")} | dict(env or {})
-        self._program = _find_program()
+        self._program = find_program()
         self._ports: list[int] = []
         self._running: dict[int, subprocess.Popen[bytes]] = {}
         self._paused: set[int] = set()
@@ -191,17 +191,6 @@ class LocalCluster:
             if time.monotonic() > deadline:
                 raise TimeoutError(f"node {node} is not ready after {_TIMEOUT:.0f} s:\n{self.log(node)}")
             time.sleep(0.02)
-
-
-def _find_program() -> str:
-    """Prefer the program that was installed with this package: its venv need not be active."""
-    if chosen := os.environ.get("PCLUSTER_PROGRAM"):
-        if program := shutil.which(chosen):
-            return program
-        raise FileNotFoundError(f"PCLUSTER_PROGRAM is {chosen}, which is no program")
-    if program := shutil.which("pyro-cluster", path=sysconfig.get_path("scripts")) or shutil.which("pyro-cluster"):
-        return program
-    raise FileNotFoundError("the pyro-cluster program is not on the PATH: install it, or name it in PCLUSTER_PROGRAM")
 
 
 def _claim_ports() -> tuple[int, socket.socket]:
