@@ -1,10 +1,10 @@
 // Command demo tells what pyro-cluster is for: three name server nodes, three replicas of one
-// object (two in Go, one a stock Python Pyro5 server), a Go client and a stock Python client that
-// call all the time, and a program that registers names all the time. While they do, a replica and
-// then the leader of the name servers are killed with SIGKILL and started again.
+// object (two in Go, one a stock Python Pyro5 server), three clients that call all the time (in Go,
+// with the Python package, with stock Pyro5), and a program that registers names. While they do, a
+// replica and then the leader of the name servers are killed with SIGKILL and started again.
 //
-// It ends by itself, with status 0 only if no call of the Go client failed and no acknowledged
-// registration is missing.
+// It ends by itself, with status 0 only if no call of the Go client or the Python package failed and
+// no acknowledged registration is missing.
 package main
 
 import (

@@ -23,6 +23,12 @@ import (
 
 const group = "jokegen"
 
+// The reports of the two Python clients begin with these.
+const (
+	stockReport   = "report "
+	packageReport = "package "
+)
+
 // story holds what the clients and the replicas share.
 type story struct {
 	*stage.Stage
@@ -87,14 +93,17 @@ func (s *story) cast(ctx context.Context) error {
 		}
 		s.replicas = append(s.replicas, p)
 	}
-	s.Say("starting a Go client and a stock Pyro5 client")
+	s.Say("starting three clients: in Go, with the Python package, and with stock Pyro5")
+	if err := s.User("package client", "examples/demo/package_client.py", nodes); err != nil {
+		return err
+	}
 	return s.User("python client", "examples/demo/client.py")
 }
 
 // status compares the clients with what they had done a second ago.
 func (s *story) status() string {
 	g := s.goMeter.read()
-	p, _ := s.readPython()
+	p, _ := s.readPython(stockReport)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	line := fmt.Sprintf("go %5d calls/s, %d failed   python %5d calls/s, %d failed   %4d names   leader %s",
@@ -106,7 +115,7 @@ func (s *story) status() string {
 // killReplica kills the replica that the stock client is connected to: that client has no other at
 // hand.
 func (s *story) killReplica(ctx context.Context) error {
-	_, name := s.readPython()
+	_, name := s.readPython(stockReport)
 	i := slices.IndexFunc(s.replicas, func(p *stage.Program) bool { return p.Name == name })
 	if i < 0 {
 		return fmt.Errorf("the Python client is served by %q, which is none of the replicas", name)
@@ -134,9 +143,9 @@ func (s *story) callAll(ctx context.Context) {
 	}
 }
 
-// readPython returns what the Python client has reported last, and the replica that answered it.
-func (s *story) readPython() (r reading, member string) {
-	reports := s.Said("report ")
+// readPython returns what a Python client has reported last, and the replica that answered it.
+func (s *story) readPython(prefix string) (r reading, member string) {
+	reports := s.Said(prefix)
 	if len(reports) == 0 {
 		return r, ""
 	}
@@ -212,22 +221,25 @@ func (s *story) epilogue() error {
 		missing += m
 	}
 	g := s.goMeter.read()
-	p, _ := s.readPython()
+	p, _ := s.readPython(stockReport)
+	pkg, _ := s.readPython(packageReport)
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(w, "\nclient\tcalls\tfailed\tlongest gap\tfailures")
 	for _, row := range []struct {
 		name string
 		reading
-	}{{"Go", g}, {"stock Python", p}} {
+	}{{"Go", g}, {"Python package", pkg}, {"stock Python", p}} {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d ms\t%s\n", row.name, row.calls, row.failed, row.longest.Milliseconds(), row.problem)
 	}
 	w.Flush()
 	s.Say("\nregistrations acknowledged: %d, missing on any node: %d\nleader changes: %d", len(s.acked), missing, s.changes)
 	switch {
-	case g.calls == 0 || p.calls == 0 || len(s.acked) == 0:
+	case g.calls == 0 || p.calls == 0 || pkg.calls == 0 || len(s.acked) == 0:
 		return errors.New("a client did nothing at all")
 	case g.failed > 0:
 		return fmt.Errorf("%d calls of the Go client failed, the first: %s", g.failed, g.problem)
+	case pkg.failed > 0:
+		return fmt.Errorf("calls of the Python package failed: %s", pkg.problem)
 	case missing > 0:
 		return fmt.Errorf("%d acknowledged registrations are missing", missing)
 	case s.regError != "":
