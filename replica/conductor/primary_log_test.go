@@ -181,3 +181,29 @@ func TestPrimarySkipsAndLeaves(t *testing.T) {
 		e.want(e.message("add", 1), 3)
 	})
 }
+
+// TestDeposedLeaderCannotCommit delays a commit until the next leader has committed another state.
+func TestDeposedLeaderCannotCommit(t *testing.T) {
+	withTills(t, "p q", func(w *tills) {
+		old := startEngine(w, 1)
+		old.want(old.message("add", 1), 1)
+		late := make(chan struct{})
+		old.faults.next.Store(new(func(apply func()) (fsm.Result, error) {
+			<-late
+			apply()
+			return fsm.Result{}, context.Canceled
+		}))
+		var wg sync.WaitGroup
+		wg.Go(func() { old.result(old.message("add", 10)) })
+		time.Sleep(100 * time.Millisecond)
+		wg.Go(old.stop)
+		e := startEngine(w, 2)
+		e.want(e.message("add", 1), 2)
+		close(late)
+		wg.Wait()
+		e.stop()
+		e = startEngine(w, 3)
+		defer e.stop()
+		e.want(e.message("total"), 2)
+	})
+}

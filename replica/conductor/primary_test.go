@@ -43,6 +43,13 @@ func (t *till) Total() int       { return t.Add(0) }
 func (t *till) Crash()           { t.daemon.Close() }
 func (t *till) Fail(n int) error { t.Add(n); return python.ValueError.New("after a change") }
 
+func (t *till) Report() int { return t.Slowly(0) }
+
+func (t *till) Link(text string) ([]any, error) {
+	uri, err := python.ParseURI(text)
+	return []any{python.ProxyState{URI: uri}}, err
+}
+
 func (t *till) Spoil() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -73,7 +80,7 @@ type tills struct {
 func withTills(t *testing.T, hosts string, f func(w *tills)) {
 	inWorld(t, func(base *world) {
 		w := &tills{base, map[string]*till{}}
-		d := Definition{Get: "get_state", Set: "set_state", Read: []string{"total"}, Mode: ModePrimary}
+		d := Definition{Get: "get_state", Set: "set_state", Read: []string{"total", "report"}, Mode: ModePrimary}
 		var served sync.WaitGroup
 		defer served.Wait()
 		for _, host := range strings.Fields(hosts) {
@@ -265,5 +272,28 @@ func TestPrimaryRunsEachCallOnce(t *testing.T) {
 		}
 		wg.Wait()
 		w.expect(w.proxy("a", "till"), clients*calls, "total")
+	})
+}
+
+// TestSlowReadRunsOnce reads through a follower.  Another run would make it take longer.
+func TestSlowReadRunsOnce(t *testing.T) {
+	withTills(t, "p q", func(w *tills) {
+		p := w.proxy("b", "till")
+		w.expect(p, 1, "add", 1)
+		began := time.Now()
+		w.expect(p, 1, "report")
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("a read of 1s took %v of simulated time", took)
+		}
+	})
+}
+
+func TestReturnedObjectIsRefused(t *testing.T) {
+	withTills(t, "p", func(w *tills) {
+		p := w.proxy("b", "till")
+		w.expectError(p, "returns a Pyro object of one member", "link", "PYRO:account@p:1")
+		if err := p.Call(w.Context(), "link", nil, "PYRO:printer@elsewhere:2"); err != nil {
+			t.Errorf("a proxy of another server: %v", err)
+		}
 	})
 }
