@@ -1,0 +1,17 @@
+import pytest
+from pyro_cluster.testing import LocalCluster
+from world import MODES, World
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    """Not shared_cluster, since these tests kill nodes.  They start them again."""
+    with LocalCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture(params=MODES)
+def world(request, nodes, tmp_path):
+    world = World(nodes, request.param, tmp_path)
+    yield world
+    world.close()
