@@ -33,10 +33,9 @@ def test_unsavable_state(world, kind):
 def test_mended_class_rescues_a_full_log(world):
     world.begin(1)
     world.call("put_unsavable", "rate", "decimal")
-    uploaded = 0
-    with world.proxy() as bank, pytest.raises(Pyro5.errors.PyroError, match="saved"):
+    with world.proxy() as bank:
         bank._pyroSerializer = "marshal"
-        for _ in range(1000):
+        for _ in range(180):  # more than the 64 MiB of calls that the leader keeps in memory
             uploaded = bank.upload("x" * 390_000)
     world.members[0].kill()
     world.change_leader()
