@@ -1,24 +1,64 @@
 package conductor
 
 import (
-	"context"
-	"errors"
+	"fmt"
+	"slices"
+	"time"
 )
 
-// newActive returns the engine of [ModeActive].
-func newActive(a *assignment) engine {
-	t, _ := a.topic()
-	return activeEngine{newConductor(a.ctx, a.Service, &t, a.until)}
-}
+// hungAfter is how long a member may be stuck behind the others, or in a read, until the status says
+// that it is not in sync.
+const hungAfter = 5 * time.Second
 
+// newActive returns the engine of [ModeActive].
+func newActive(a *assignment) engine { return activeEngine{newConductor(a)} }
+
+// activeEngine adds to the status of a conductor what its members are running.
 type activeEngine struct{ *conductor }
 
-func (e activeEngine) run() error {
-	e.conductor.run()
-	return nil
+func (e activeEngine) status() *Status {
+	s := e.conductor.status()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if j, age := e.blockingLocked(); age > BlockedAfter {
+		s.Blocked = &BlockedCall{Method: j.request.Method(), Since: time.Now().Add(-age)}
+	}
+	for _, m := range e.members {
+		i := slices.IndexFunc(s.Members, func(other MemberStatus) bool { return other.URI == m.uri.String() })
+		if i < 0 || m.leaving || m.line == nil {
+			continue
+		}
+		j, age := m.line.oldest()
+		hung := age > hungAfter && !e.isAwaitedLocked(j)
+		if hung || age > BlockedAfter {
+			s.Members[i].InStep = s.Members[i].InStep && !hung
+			s.Members[i].Trouble = fmt.Sprintf("no answer to %s for %v", j.request.Method(), age.Round(time.Second))
+		}
+	}
+	return s
 }
 
-func (activeEngine) setMembers(context.Context, []endpoint)    {}
-func (activeEngine) save(context.Context) (*checkpoint, error) { return nil, errors.ErrUnsupported }
-func (activeEngine) skip(context.Context) (string, error)      { return "", errors.ErrUnsupported }
-func (activeEngine) seal(context.Context) (*checkpoint, error) { return nil, errors.ErrUnsupported }
+// isAwaitedLocked reports whether a job is a call that no member has got past.
+func (c *conductor) isAwaitedLocked(j job) bool {
+	return j.call != nil && j.call.number > max(c.passed, c.answers)
+}
+
+// blockingLocked returns the request that keeps the others waiting, and for how long it has run: a
+// call that no member has got past, or else the oldest request if all members are stalled.
+func (c *conductor) blockingLocked() (blocking job, longest time.Duration) {
+	awaited, free := false, false
+	for _, m := range c.members {
+		if m.line == nil {
+			continue
+		}
+		j, age := m.line.oldest()
+		free = free || m.inStep && age < stallAfter
+		if is := c.isAwaitedLocked(j); is && !awaited || is == awaited && age > longest {
+			blocking, longest, awaited = j, age, is
+		}
+	}
+	if free && !awaited {
+		return job{}, 0
+	}
+	return blocking, longest
+}

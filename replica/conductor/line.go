@@ -31,7 +31,7 @@ type job struct {
 	// blame is called before lost if the connection broke while this was the oldest unanswered
 	// request, unless this node closed it or the previous answer announced the end.  It may be nil.
 	blame func()
-	sent  time.Time // set by the line
+	call  *call // in the log, in active mode; else nil
 }
 
 // line is a pipelined connection to a member.  One goroutine sends and closes; running and hangUp
@@ -49,7 +49,7 @@ type line struct {
 	err      error         // the cause; set before ended is closed
 
 	mu      sync.Mutex // guards what follows
-	pending []*pipeline.Request
+	pending []job
 	since   time.Time // when the member could begin with pending[0]
 }
 
@@ -98,10 +98,16 @@ func (l *line) room() int { return cap(l.flying) - len(l.flying) }
 // running returns the oldest unanswered request and for how long the member has had to run it, or
 // nil if the member is idle.
 func (l *line) running() (*pipeline.Request, time.Duration) {
+	j, age := l.oldest()
+	return j.request, age
+}
+
+// oldest is running for the whole job, which is zero if the member is idle.
+func (l *line) oldest() (job, time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.pending) == 0 {
-		return nil, 0
+		return job{}, 0
 	}
 	return l.pending[0], time.Since(l.since)
 }
@@ -113,10 +119,7 @@ func (l *line) send(work []job) error {
 		n := min(max(l.room(), 1), len(work))
 		part, rest := work[:n], work[n:]
 		work = rest
-		now := time.Now()
-		requests := make([]*pipeline.Request, n)
 		for i := range part {
-			part[i].sent, requests[i] = now, part[i].request
 			select {
 			case l.flying <- part[i]:
 			case <-l.ended:
@@ -125,7 +128,7 @@ func (l *line) send(work []job) error {
 				return l.err
 			}
 		}
-		if err := l.fence.guard(l.ctx, l.uri, func() error { return l.write(requests) }); err != nil {
+		if err := l.fence.guard(l.ctx, l.uri, func() error { return l.write(part) }); err != nil {
 			// A server that answers and then closes makes the write fail.  Its answer still counts.
 			select {
 			case <-l.ended:
@@ -138,12 +141,16 @@ func (l *line) send(work []job) error {
 	return nil
 }
 
-func (l *line) write(requests []*pipeline.Request) error {
+func (l *line) write(work []job) error {
+	requests := make([]*pipeline.Request, len(work))
+	for i := range work {
+		requests[i] = work[i].request
+	}
 	l.mu.Lock()
 	if len(l.pending) == 0 {
 		l.since = time.Now()
 	}
-	l.pending = append(l.pending, requests...)
+	l.pending = append(l.pending, work...)
 	l.mu.Unlock()
 	return l.conn.Send(requests...)
 }
@@ -234,7 +241,7 @@ func (l *line) answered() time.Duration {
 	now := time.Now()
 	took := now.Sub(l.since)
 	if len(l.pending) > 0 { // else the member has answered what was not written yet
-		l.pending[0] = nil
+		l.pending[0] = job{}
 		l.pending = l.pending[1:]
 	}
 	l.since = now

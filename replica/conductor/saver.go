@@ -3,383 +3,299 @@ package conductor
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math/rand/v2"
-	"reflect"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 // A checkpoint is made when members have worked for saveAfter since the last one, and saveShare
 // times as long as the last one took, or when the calls since then have saveBytes.  So a new leader
-// or a member that returns is in step soon, and objects with a large state do not save it all the
-// time.
+// or a member that returns is in sync soon, and objects with a large state do not save it all the
+// time.  Any call is saved after saveWithin, or 4*saveShare times as long as saving takes, so that a
+// new version of the class does not replay it.
 const (
 	saveAfter   = 250 * time.Millisecond
 	saveShare   = 5
 	saveBytes   = 8 << 20
-	savePoll    = 50 * time.Millisecond
+	saveWithin  = 2 * time.Second
+	savePoll    = 50 * time.Millisecond // while there are unsaved calls
 	saveRetry   = time.Second
-	saveTimeout = time.Minute // for a member to tell its state
+	saveTimeout = time.Minute // for the members to tell their states
 
 	comparePause = 5 * time.Second // between two comparisons of states
 )
 
 // dump asks members for their states at the same place in the log.
 type dump struct {
-	request *pipeline.Request
 	through uint64
-	answers chan dumped // has room for all
+	answers chan dumped // has room for one of each member that was asked
 }
 
 type dumped struct {
 	member *member
-	reply  *pipeline.Reply // nil if the member was lost
+	reply  *pipeline.Reply
+	err    error // errLost, or why the state cannot be saved
 }
 
-func (d *dump) answer(m *member, reply *pipeline.Reply) { d.answers <- dumped{m, reply} }
-
-// saver makes checkpoints, and compares the members when they disagree.
+// saver makes checkpoints, and compares the states of the members.  It sleeps while the object is
+// idle.
 type saver struct {
 	*conductor
-	spent atomic.Int64 // nanoseconds that all members have worked since the last checkpoint
+	wake      chan struct{} // of size 1
+	turn      chan struct{} // of size 1; holds a token while a checkpoint is made
+	spent     atomic.Int64  // nanoseconds that all members have worked since the last checkpoint
+	requested bool          // save though no call was answered; guarded by the conductor's lock
 
-	mu        sync.Mutex // guards what follows
+	mu        sync.Mutex // guards what follows; taken after the conductor's
 	suspect   *call      // that was answered in different ways; nil if there is none
 	different map[string]int
 	repaired  int // how often a member had another state than the others
 	trouble   error
 }
 
-func (s *saver) run() {
-	var took, comparing time.Duration // that the last checkpoint, and the last comparison took
-	var compared time.Time
-	for patience.Pause(s.ctx, savePoll) {
+func (s *saver) requestLocked() {
+	s.requested = true
+	nudge(s.wake)
+}
+
+// retryLocked has the saver try again if it has failed: a member has come, perhaps with a mended class.
+func (s *saver) retryLocked() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requested = s.requested || s.trouble != nil
+	nudge(s.wake)
+}
+
+func (s *saver) run(ctx context.Context) {
+	var (
+		took, comparing  time.Duration // that the last checkpoint, and the last comparison took
+		saved, compared  uint64        // number of the last answered call at these attempts
+		logged           int           // size of the calls at the last checkpoint
+		unsaved, checked time.Time     // since when there is something to save; end of the last comparison
+	)
+	for patience.Pause(ctx, savePoll) {
 		s.conductor.mu.Lock()
-		begun, state, fresh := s.begun > 0, s.state, 0
-		for i := len(s.calls) - 1; state != nil && i >= 0 && s.calls[i].number > state.through; i-- {
-			fresh += s.calls[i].request.Bytes()
-		}
+		answers, size, members := s.answers, s.logged, len(s.members)
+		toSave, toCompare := answers > saved || s.requested, answers > compared && members > 1
+		able := slices.ContainsFunc(s.members, func(m *member) bool { return m.inStep }) && !s.isSealedLocked()
 		s.conductor.mu.Unlock()
+		if !able || !toSave && !toCompare {
+			select {
+			case <-s.wake:
+			case <-ctx.Done():
+			}
+			continue
+		}
 		start := time.Now()
-		var err error
-		switch spent := time.Duration(s.spent.Load()) / time.Duration(len(s.members)); {
-		case !begun:
-			continue
-		case state == nil:
-			err = s.begin()
-		case s.suspected() != nil && start.Sub(compared) > max(comparePause, 4*saveShare*comparing):
-			err = s.reconcile()
-			compared = time.Now()
-			comparing = compared.Sub(start)
-		case fresh > 0 && spent > max(saveAfter, saveShare*took) || fresh > saveBytes:
-			err = s.renew()
-			took = time.Since(start)
-		default:
-			continue
+		if unsaved.IsZero() && toSave {
+			unsaved = start
 		}
 		s.mu.Lock()
-		s.trouble = err
+		suspected := s.suspect != nil
 		s.mu.Unlock()
-		if err != nil && s.ctx.Err() == nil {
-			s.log.Warn("conductor: save the state", "object", s.object, "error", err)
-			patience.Pause(s.ctx, saveRetry)
-		}
-	}
-}
-
-// begin makes the first checkpoint, of the first member that answers.
-func (s *saver) begin() error {
-	var errs []error
-	for _, m := range s.members {
-		state, err := s.first(m)
-		if err == nil {
-			return s.save(state, 0)
-		}
-		errs = append(errs, fmt.Errorf("%s: %w", m.uri, err))
-	}
-	return errors.Join(errs...)
-}
-
-// first returns the state of a member that has not run any call.
-func (s *saver) first(m *member) (*pipeline.Reply, error) {
-	l, err := m.connect(s.ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer l.close()
-	get, err := pipeline.NewRequest(s.definition.Get)
-	if err != nil {
-		return nil, err
-	}
-	var state *pipeline.Reply
-	if err := l.finish([]job{{request: get, done: func(r *pipeline.Reply, _ time.Duration) { state = r }}}); err != nil {
-		return nil, err
-	}
-	_, err = state.Value()
-	return state, err
-}
-
-// renew makes a checkpoint of a member in step, of another one each time.
-func (s *saver) renew() error {
-	m, err := s.awaitMember(s.ctx)
-	if err != nil {
-		return err
-	}
-	d, err := s.dump([]*member{m})
-	if err != nil {
-		return err
-	}
-	states, err := s.collect(d)
-	if err != nil {
-		return err
-	}
-	return s.save(states[0].reply, d.through)
-}
-
-// dump asks those of the members that are in step for their states.
-func (s *saver) dump(members []*member) (*dump, error) {
-	get, err := pipeline.NewRequest(s.definition.Get)
-	if err != nil {
-		return nil, err
-	}
-	d := &dump{request: get, answers: make(chan dumped, len(members))}
-	s.conductor.mu.Lock()
-	defer s.conductor.mu.Unlock()
-	for _, m := range members {
-		if m.inStep {
-			d.through = max(d.through, m.sent)
-		}
-	}
-	for _, m := range members {
-		if !m.inStep {
-			d.answer(m, nil)
+		spent := time.Duration(s.spent.Load()) / time.Duration(members)
+		toSave = toSave && (spent > max(saveAfter, saveShare*took) || size-logged > saveBytes || start.Sub(unsaved) >= max(saveWithin, 4*saveShare*took))
+		toCompare = toCompare && start.Sub(checked) > max(comparePause, 4*saveShare*comparing) && (toSave || suspected || unsaved.IsZero())
+		if !toSave && !toCompare {
 			continue
 		}
-		m.dump = d
-		m.wakeUp()
-	}
-	return d, nil
-}
-
-// collect returns the states that members have told.
-func (s *saver) collect(d *dump) (states []dumped, err error) {
-	ctx, cancel := context.WithTimeout(s.ctx, saveTimeout)
-	defer cancel()
-	for range cap(d.answers) {
-		select {
-		case a := <-d.answers:
-			if a.reply == nil {
-				err = errLost
-				continue
-			}
-			if _, refused := a.reply.Value(); refused != nil {
-				return nil, fmt.Errorf("%s of %s: %w", s.definition.Get, a.member.uri, refused)
-			}
-			states = append(states, a)
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
-	if len(states) == 0 {
-		return nil, err
-	}
-	return states, s.fence.pass(s.ctx) // another leader may have set the states meanwhile
-}
-
-// save puts a state into the log, and drops the calls that it has.
-func (s *saver) save(state *pipeline.Reply, through uint64) error {
-	data := state.Message
-	p := statePart{id: rand.Uint64(), through: through, parts: uint64((len(data) + maxRecordBytes - 1) / maxRecordBytes)}
-	for ; p.part < p.parts; p.part++ {
-		p.data = data[:min(maxRecordBytes, len(data))]
-		data = data[len(p.data):]
-		if _, err := s.append(s.ctx, s.object, p.append(nil)); err != nil {
-			return err
-		}
-	}
-	s.adopt(&checkpoint{through, state.Message})
-	s.spent.Store(0)
-	if through == 0 {
-		return nil
-	}
-	_, err := s.cluster.Apply(s.ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(s.object), Number: through + 1})
-	return err
-}
-
-// compare notes that members have answered a call differently.
-func (s *saver) compare(to *call) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.different == nil {
-		s.different = make(map[string]int)
-	}
-	s.different[to.request.Method()]++
-	s.counted.different.Add(1)
-	s.suspect = to
-}
-
-func (s *saver) suspected() *call {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.suspect
-}
-
-// reconcile compares the states of all members.  If they differ, that of the most counts, and among
-// as many that of the member whose answer a client has got.
-func (s *saver) reconcile() error {
-	s.mu.Lock()
-	suspect := s.suspect
-	s.suspect = nil
-	s.mu.Unlock()
-	d, err := s.dump(s.members)
-	if err != nil {
-		return err
-	}
-	states, err := s.collect(d)
-	if err != nil {
-		return err
-	}
-	if len(states) < 2 { // the others will be set anew
-		return nil
-	}
-	var best dumped
-	most, all := 0, true
-	for _, a := range states {
-		votes := 0
-		for _, b := range states {
-			if alike(a.reply, b.reply) {
-				votes++
-			}
-		}
-		all = all && votes == len(states)
-		if votes > most || votes == most && a.member == suspect.by {
-			best, most = a, votes
-		}
-	}
-	if all {
-		s.log.Warn("conductor: members answer differently, but have the same state", "object", s.object, "method", suspect.request.Method())
-		return nil
-	}
-	if err := s.save(best.reply, d.through); err != nil {
-		return err
-	}
-	for _, a := range states {
-		if alike(a.reply, best.reply) {
-			continue
-		}
-		s.logger(a.member).Error("conductor: the member had another state than the others, and gets theirs", "method", suspect.request.Method())
-		s.mu.Lock()
-		s.repaired++
-		s.counted.repaired.Add(1)
-		s.mu.Unlock()
 		s.conductor.mu.Lock()
-		a.member.resetLocked("it had another state than the others")
+		s.requested = false
 		s.conductor.mu.Unlock()
+		err := s.renew(ctx, 0, toCompare, max(comparePause, 2*saveShare*took))
+		if err == nil || errors.Is(err, errUnsavable) { // which only a call or another member can change
+			saved, logged, unsaved, took = answers, size, time.Time{}, time.Since(start)
+			if toCompare {
+				compared, checked, comparing = answers, time.Now(), took
+			}
+		}
+		if err != nil && ctx.Err() == nil {
+			s.log.Warn("conductor: save the state", "object", s.object, "error", err)
+			patience.Pause(ctx, saveRetry)
+		}
 	}
+}
+
+// renew makes a checkpoint through at least a number.  It asks all members, and compares them, if
+// told so or if one member gives no good state within limit.
+func (s *saver) renew(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (err error) {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() {
+		if ctx.Err() == nil && !errors.Is(err, errLost) {
+			s.mu.Lock()
+			s.trouble = err
+			s.mu.Unlock()
+		}
+	}()
+	var states []dumped
+	var through uint64
+	if !all {
+		states, through, err = s.collect(ctx, atLeast, false, limit)
+	}
+	if all || err != nil {
+		states, through, err = s.collect(ctx, atLeast, true, saveTimeout)
+	}
+	if err != nil {
+		return err
+	}
+	best, others := s.vote(states)
+	if err := s.store(ctx, best.reply, through, len(others) > 0); err != nil {
+		return err
+	}
+	s.repair(others)
 	return nil
 }
 
-// alike reports whether two answers mean the same.  Tracebacks, the order of sets and that of dicts
-// do not count.
-func alike(a, b *pipeline.Reply) bool {
-	if a.Same(b) {
-		return true
-	}
-	x, raisedX := a.Value()
-	y, raisedY := b.Value()
-	if raisedX == nil && raisedY == nil {
-		return equal(x, y)
-	}
-	e, ok1 := raisedX.(*python.Exception)
-	f, ok2 := raisedY.(*python.Exception)
-	return ok1 && ok2 && e.Class == f.Class && equal(e.Args, f.Args)
-}
+var errStateLate = errors.New("the state is not saved: no member has returned it in time")
 
-func equal(a, b any) bool {
-	switch a := a.(type) {
-	case []any:
-		b, ok := b.([]any)
-		return ok && equalLists(a, b)
-	case python.Tuple:
-		b, ok := b.(python.Tuple)
-		return ok && equalLists(a, b)
-	case python.Set:
-		b, ok := b.(python.Set)
-		return ok && equalSets(a, b)
-	case python.FrozenSet:
-		b, ok := b.(python.FrozenSet)
-		return ok && equalSets(a, b)
-	case python.Dict:
-		b, ok := b.(python.Dict)
-		if !ok {
-			return false
+// collect returns the good states of one member or all, at the same place in the log.  Once it has
+// one, it does not wait long for a member that hangs.
+func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (states []dumped, through uint64, err error) {
+	s.conductor.mu.Lock()
+	var asked []*member
+	if all {
+		asked = slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return !m.inStep })
+	} else if m := s.pickLocked(nil); m != nil {
+		asked = append(asked, m)
+	}
+	d := &dump{through: max(atLeast, s.state.through), answers: make(chan dumped, len(asked))}
+	for _, m := range asked {
+		d.through, m.dump = max(d.through, m.sent), d
+		nudge(m.wake)
+	}
+	s.conductor.mu.Unlock()
+	defer func() {
+		s.conductor.mu.Lock()
+		defer s.conductor.mu.Unlock()
+		for _, m := range asked {
+			m.dump = nil
+			nudge(m.wake)
 		}
-		return equalSets(pairs(a), pairs(b))
-	}
-	return reflect.DeepEqual(a, b)
-}
-
-func equalLists(a, b []any) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if !equal(a[i], b[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-func pairs(d python.Dict) []any {
-	list := make([]any, len(d))
-	for i, p := range d {
-		list[i] = python.Tuple{p.Key, p.Value}
-	}
-	return list
-}
-
-// equalSets compares lists whatever their order is.  Mostly it is the same.
-func equalSets(a, b []any) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	byText := make(map[string][]any)
-	for _, v := range b {
-		byText[key(v)] = append(byText[key(v)], v)
-	}
-	for _, v := range a {
-		candidates := byText[key(v)]
-		found := false
-		for i, c := range candidates {
-			if equal(v, c) {
-				byText[key(v)] = append(candidates[:i:i], candidates[i+1:]...)
-				found = true
-				break
+	}()
+	start, timeout := time.Now(), time.NewTimer(limit)
+	defer timeout.Stop()
+	err = errLost
+	for waiting, first := len(asked), true; waiting > 0; waiting-- {
+		select {
+		case a := <-d.answers:
+			if a.err == nil {
+				states = append(states, a)
+			} else if errors.Is(a.err, errLost) {
+				continue
+			} else {
+				err = a.err
 			}
-		}
-		if !found {
-			return false
+			if first {
+				first = false
+				timeout.Reset(max(saveRetry, 2*time.Since(start)))
+			}
+		case <-timeout.C:
+			if waiting = 0; first {
+				err = errStateLate
+			}
+		case <-ctx.Done():
+			return nil, 0, context.Cause(ctx)
 		}
 	}
-	return true
+	if len(states) == 0 {
+		return nil, 0, err
+	}
+	return states, d.through, s.fence.pass(ctx) // another leader may have set the states meanwhile
 }
 
-// key returns a text that equal members of a set have in common.
-func key(v any) string {
-	if t, ok := v.(python.Tuple); ok && len(t) > 0 {
-		v = t[0] // the key of a dict's item
+// store puts a state into the log, and drops the calls that it has.  Without a new call it does so
+// only to replace the state.
+func (s *saver) store(ctx context.Context, reply *pipeline.Reply, through uint64, replace bool) error {
+	s.conductor.mu.Lock()
+	base := s.state
+	if through < base.through || !replace && !s.hasCallsLocked(base.through, through) {
+		s.conductor.mu.Unlock()
+		return nil
 	}
-	switch v.(type) {
-	case python.Tuple, python.FrozenSet:
-		return ""
+	var keys []once.Number
+	var replies [][]byte
+	for i, _ := s.findLocked(base.through + 1); i < len(s.calls) && s.calls[i].number <= through; i++ {
+		if key := s.calls[i].key; key != nil {
+			kept, _ := s.keys.lookup(*key)
+			keys, replies = append(keys, *key), append(replies, kept)
+		}
 	}
-	return fmt.Sprintf("%T%v", v, v)
+	s.writing = through
+	s.conductor.mu.Unlock()
+
+	state := &savedState{through: through, data: reply.Message, results: base.results}
+	if len(keys) > 0 {
+		state.results = base.results.clone()
+		for i, key := range keys {
+			state.results.record(key, replies[i])
+		}
+	}
+	_, _, err := s.saveState(ctx, s.object, state)
+	s.conductor.mu.Lock()
+	if s.writing = 0; err == nil {
+		s.adoptLocked(state)
+	}
+	s.conductor.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	s.spent.Store(0)
+	_, err = s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(s.object), Number: through + 1})
+	return err
+}
+
+// hasCallsLocked reports whether the log has a call after one number and through another.
+func (c *conductor) hasCallsLocked(after, through uint64) bool {
+	i, _ := c.findLocked(after + 1)
+	return i < len(c.calls) && c.calls[i].number <= through
+}
+
+func (c *conductor) isSealedLocked() bool { return c.sealed != math.MaxUint64 }
+
+// save implements [engine].
+func (c *conductor) save(ctx context.Context) (*checkpoint, error) { return c.saveNow(ctx, false) }
+
+// seal implements [engine].
+func (c *conductor) seal(ctx context.Context) (*checkpoint, error) { return c.saveNow(ctx, true) }
+
+// saveNow saves all calls that the log has now, which includes one-way calls that have yet to run.
+func (c *conductor) saveNow(ctx context.Context, seal bool) (*checkpoint, error) {
+	ctx, cancel := c.whileRunning(ctx)
+	defer cancel()
+	t, _ := c.topic()
+	err := c.await(ctx, func() bool { return c.begun > 0 && c.read >= t.Last })
+	c.mu.Lock()
+	last := min(c.read, c.sealed)
+	if seal {
+		c.sealed = last
+	}
+	c.mu.Unlock()
+	for {
+		c.mu.Lock()
+		state := c.state
+		complete := err != nil || !c.hasCallsLocked(state.through, last)
+		c.mu.Unlock()
+		if complete {
+			return state, err
+		}
+		if _, err = c.awaitMember(ctx, nil); err != nil {
+			continue
+		}
+		if err = c.saver.renew(ctx, last, true, 0); errors.Is(err, errLost) {
+			err = nil
+			patience.Pause(ctx, retryPause)
+		}
+	}
 }

@@ -1,0 +1,197 @@
+package conductor
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// call is one in the log.
+type call struct {
+	number   uint64
+	method   string
+	methods  []string      // those of a batch, or method
+	key      *once.Number  // nil unless the call is deduplicated
+	answered chan struct{} // closed when settled
+
+	// The conductor's lock guards the rest.
+	request  *pipeline.Request // nil if it is only on disk
+	settled  bool
+	reply    *pipeline.Reply // the first answer; nil before, and when it was too long ago
+	err      error           // the answer, if there is no reply
+	by       *member         // whose answer it is
+	original *call           // an earlier call with the same key, whose answer is also this one's
+	skipped  bool            // no member is to run it
+	verdict  *pipeline.Reply // its answer once it is skipped; until then members wait before it
+	known    bool            // a member that has its methods has got it
+	failures int             // how often it has ended a member's connection
+}
+
+// callKey identifies the attempts at one call.
+type callKey struct {
+	session  [16]byte
+	sequence uint64
+}
+
+func (c *call) id() callKey { return callKey{c.key.Session, c.key.Sequence} }
+
+// callIn returns the call in an event, or nil if that has another record.
+func callIn(e *fsm.Event) (*call, error) {
+	if len(e.Data) == 0 {
+		return nil, fsm.ErrCorrupt
+	}
+	kind := recordKind(e.Data[0])
+	if kind != recordCall && kind != recordKeyedCall {
+		return nil, nil
+	}
+	r, err := pipeline.ParseRequest(e.Data[1:])
+	if err != nil { // the node that took it has read it
+		return nil, err
+	}
+	c := &call{number: e.Number, method: r.Method(), methods: r.Methods(), request: r, answered: make(chan struct{})}
+	if kind == recordKeyedCall {
+		key, ok, err := keyOf(r)
+		if !ok {
+			return c, err
+		}
+		c.key = &key
+	}
+	return c, nil
+}
+
+// admitLocked records the key of a call, or skips the call as a duplicate.  It sees all calls after
+// a checkpoint in their order, so every leader decides alike.
+func (c *conductor) admitLocked(next *call) {
+	if next.key == nil {
+		return
+	}
+	if _, seen := c.keys.lookup(*next.key); !seen {
+		var reply []byte
+		if next.reply != nil { // an earlier leader has dropped it
+			reply = next.reply.Message
+		}
+		c.keys.record(*next.key, reply)
+		if !next.settled {
+			c.awaited[next.id()] = next
+		}
+		return
+	}
+	next.skipped = true
+	if next.original = c.awaited[next.id()]; next.original == nil {
+		next.err = errKeyExpired
+		c.recallLocked(next)
+	}
+}
+
+// recallLocked settles a call that does not run, with the reply that its key has, if any.
+func (c *conductor) recallLocked(old *call) {
+	var reply *pipeline.Reply
+	if old.key != nil {
+		if message, _ := c.keys.lookup(*old.key); message != nil {
+			reply, _ = pipeline.ParseReply(message) // else the answer is lost
+		}
+	}
+	c.settleLocked(old, reply)
+}
+
+// settleLocked gives a call its answer, unless it has one.  reply may be nil.
+func (c *conductor) settleLocked(to *call, reply *pipeline.Reply) {
+	if to.settled {
+		return
+	}
+	to.settled, to.reply = true, reply
+	close(to.answered)
+	if to.key != nil && c.awaited[to.id()] == to {
+		delete(c.awaited, to.id())
+		if _, seen := c.keys.lookup(*to.key); seen && reply != nil {
+			c.keys.record(*to.key, reply.Message)
+		}
+	}
+	if reply == nil {
+		return
+	}
+	c.replies, c.kept = append(c.replies, to), c.kept+len(reply.Message)
+	for len(c.replies) > 1 && (c.kept > keptBytes || len(c.replies) > 8*keptCalls) {
+		c.kept -= len(c.replies[0].reply.Message)
+		c.replies[0].reply = nil
+		c.replies = c.replies[1:]
+	}
+}
+
+// answeredBy notes the answer of a member to a call.
+func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply) {
+	s.mu.Lock()
+	if s.session.Err() != nil { // its state no longer counts
+		s.mu.Unlock()
+		return
+	}
+	s.done = max(s.done, to.number)
+	first := to.reply
+	if !to.settled {
+		to.by, s.answers = s.member, max(s.answers, to.number)
+		s.settleLocked(to, reply)
+		nudge(s.saver.wake)
+	}
+	if reply.IsStream() { // which the client does not get
+		if closing, err := reply.CloseStream(); err == nil {
+			s.askLocked(&request{Request: closing})
+		}
+	}
+	s.mu.Unlock()
+	if first != nil && !alike(first, reply) {
+		s.saver.compare(to)
+	}
+}
+
+var errAnswerLost = python.ConnectionClosedError.New("the call has run, and its answer is lost")
+
+// answerTo returns the answer to a call as soon as there is one.
+func (c *conductor) answerTo(ctx context.Context, number uint64) ([]byte, error) {
+	var asked *call
+	if err := c.await(ctx, func() bool {
+		if i, ok := c.findLocked(number); ok {
+			if asked = c.calls[i]; asked.original != nil {
+				asked = asked.original
+			}
+		}
+		return c.read >= number && c.begun > 0
+	}); err != nil {
+		return nil, err
+	}
+	if asked == nil {
+		return nil, errAnswerLost
+	}
+	for {
+		select {
+		case <-asked.answered:
+			c.mu.Lock()
+			reply, err := asked.reply, asked.err
+			c.mu.Unlock()
+			switch {
+			case reply != nil:
+				return reply.Message, c.fence.pass(ctx) // if another node leads, it has set the members anew
+			case err != nil:
+				return nil, err
+			}
+			return nil, errAnswerLost
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-time.After(memberPatience / 20):
+			if c.isAlone() {
+				return nil, python.ConnectionClosedError.New("no member of %s can be reached; the call will run when one is back", c.object)
+			}
+		}
+	}
+}
+
+// isAlone reports whether no member has been connected for memberPatience.
+func (c *conductor) isAlone() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.lost) >= memberPatience && !slices.ContainsFunc(c.members, func(m *member) bool { return m.line != nil })
+}

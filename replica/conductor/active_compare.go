@@ -1,0 +1,59 @@
+package conductor
+
+// compare notes that members have answered a call differently.
+func (s *saver) compare(to *call) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.different == nil {
+		s.different = make(map[string]int)
+	}
+	s.different[to.method]++
+	s.counted.different.Add(1)
+	s.suspect = to
+}
+
+// vote returns the state that most members have, and the members that have another.  Among as many,
+// the member counts whose disputed answer a client has got.
+func (s *saver) vote(states []dumped) (best dumped, others []*member) {
+	if len(states) == 1 {
+		return states[0], nil
+	}
+	var trusted *member
+	s.conductor.mu.Lock()
+	s.mu.Lock()
+	if s.suspect != nil {
+		trusted, s.suspect = s.suspect.by, nil
+	}
+	s.mu.Unlock()
+	s.conductor.mu.Unlock()
+	most := 0
+	for _, a := range states {
+		var differing []*member
+		for _, b := range states {
+			if !sameState(a.reply, b.reply) {
+				differing = append(differing, b.member)
+			}
+		}
+		if votes := len(states) - len(differing); votes > most || votes == most && a.member == trusted {
+			best, others, most = a, differing, votes
+		}
+		if len(differing) == 0 {
+			break
+		}
+	}
+	return best, others
+}
+
+// repair resyncs members that have diverged.
+func (s *saver) repair(diverged []*member) {
+	for _, m := range diverged {
+		s.logger(m).Error("conductor: the member had another state than the others, and gets theirs")
+		s.counted.repaired.Add(1)
+		s.conductor.mu.Lock()
+		m.resetLocked("it had another state than the others")
+		s.mu.Lock()
+		s.repaired++
+		s.mu.Unlock()
+		s.conductor.mu.Unlock()
+	}
+}

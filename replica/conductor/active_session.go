@@ -1,0 +1,303 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+)
+
+const (
+	// settleTime is how long a call that an earlier connection has left behind has to end, before
+	// the state of its member is set.  See [memberSession.catchUp].
+	settleTime = 50 * time.Millisecond
+	maxSettle  = time.Minute
+)
+
+// memberSession is one connection to a member, from its resync to its loss.
+type memberSession struct {
+	*member
+	session context.Context // ends, under the conductor's lock, when the member's state stops counting
+	last    uint64          // number of the last call that it has answered; guarded by that lock
+}
+
+// catchUp gives the member the last checkpoint, and has it run the calls after that.
+//
+// An earlier connection may have left a call behind that still runs, and that ends after the state
+// was set.  So there is a pause first, and what is run afterwards shows whether it was long enough:
+// if no call takes longer than half of it, a call that was left behind has ended.
+func (s *memberSession) catchUp() error {
+	for wait := settleTime; ; {
+		if !patience.Pause(s.session, wait) {
+			return context.Cause(s.session)
+		}
+		answers, slowest, err := s.replay()
+		if err != nil {
+			return err
+		}
+		if slowest <= wait/2 || wait == maxSettle {
+			for _, a := range answers {
+				s.answeredBy(a.call, a.reply)
+			}
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.inStep, s.trouble, s.since, s.done = true, nil, time.Now(), s.sent
+			s.saver.retryLocked()
+			return nil
+		}
+		wait = min(2*slowest, maxSettle)
+	}
+}
+
+// repeated is the answer to a call that was run again.
+type repeated struct {
+	call  *call
+	reply *pipeline.Reply
+}
+
+// replay sets the state, runs the calls after it, and returns the answers and how long the slowest
+// call took.  Then the member is in sync, except for calls that came meanwhile.
+func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err error) {
+	s.mu.Lock()
+	state, last := s.state, s.read
+	s.sent, s.done, s.last = state.through, state.through, 0
+	s.mu.Unlock()
+	set, err := state.setRequest(s.definition.Set)
+	if err != nil {
+		return nil, 0, err
+	}
+	reply, err := s.line.call(set)
+	if err != nil {
+		return nil, 0, err
+	}
+	if refused := reply.Err(); refused != nil {
+		return nil, 0, fmt.Errorf("%s: %w", s.definition.Set, refused)
+	}
+	careful, room := s.careful, maxFlying
+	if careful {
+		room = 1
+	}
+	for s.careful = true; ; {
+		s.mu.Lock()
+		work, err := s.claimLocked(last, room, func(c *call, r *pipeline.Reply, took time.Duration) {
+			answers, slowest = append(answers, repeated{c, r}), max(slowest, took)
+		})
+		s.mu.Unlock()
+		if err == nil && len(work) == 0 {
+			s.careful = false
+			return answers, slowest, nil
+		}
+		if err == nil {
+			err = s.load(s.session, work)
+		}
+		if err == nil && careful {
+			work[0].blame = func() { s.blame(work[0].call, work[0].request) }
+		}
+		if err == nil {
+			err = s.line.finish(work)
+		}
+		if err == nil {
+			err = context.Cause(s.session)
+		}
+		if err == nil {
+			err = s.confirm(answers[len(answers)-1], careful)
+		}
+		if err != nil {
+			s.line.hangUp()
+			<-s.line.ended // no callback may write to the results any more
+			return nil, 0, err
+		}
+	}
+}
+
+// confirm checks that the connection has survived an exception.  Pyro closes it after any exception
+// of a method that is marked as a callback, which the answer does not show.
+func (s *memberSession) confirm(a repeated, careful bool) error {
+	if a.reply.Err() == nil {
+		return nil
+	}
+	err := s.ping()
+	if err != nil && careful && s.session.Err() == nil {
+		s.mu.Lock()
+		s.rejectLocked(a.call, a.reply)
+		s.mu.Unlock()
+	}
+	return err
+}
+
+// ping returns when the member has answered all that it has got.  It asks for an attribute that no
+// class has, which runs none of its code.
+func (s *memberSession) ping() error {
+	r, err := pipeline.NewRequest("__getattr__", "pyro cluster ping")
+	if err == nil {
+		_, err = s.line.call(r)
+	}
+	return err
+}
+
+// heardLocked notes that the member has answered, and so has survived the call before.  It reports
+// whether the answer counts.
+func (s *memberSession) heardLocked() bool {
+	if s.session.Err() != nil {
+		return false
+	}
+	s.passed = max(s.passed, s.last)
+	return true
+}
+
+// claimLocked returns the next calls through a number, at most room of them.  Their requests may have
+// to be loaded.  done gets the answers that count.
+func (s *memberSession) claimLocked(last uint64, room int, done func(*call, *pipeline.Reply, time.Duration)) (work []job, err error) {
+	if s.sent < s.dropped {
+		return nil, errTooSlow
+	}
+	last = min(last, s.sealed)
+	i, _ := s.findLocked(s.sent + 1)
+	for ; i < len(s.calls) && s.calls[i].number <= last; i++ {
+		c := s.calls[i]
+		if len(work) >= room || c.verdict != nil {
+			return work, nil
+		}
+		if !c.skipped {
+			method, lacks := s.lacksLocked(c.methods)
+			if lacks && (c.known || s.isOfferedLocked(method)) {
+				return nil, fmt.Errorf("it has no method %q, which another member has run: it waits for a saved state", method)
+			}
+			c.known = c.known || !lacks
+			work = append(work, job{request: c.request, call: c, done: func(r *pipeline.Reply, took time.Duration) {
+				if s.accept(c, r) {
+					done(c, r, took)
+				}
+			}})
+		}
+		s.sent = c.number
+	}
+	s.sent = max(s.sent, last)
+	return work, nil
+}
+
+// accept reports whether the member's answer to a call counts.
+func (s *memberSession) accept(c *call, r *pipeline.Reply) bool {
+	raised := r.Err() != nil
+	closes := raised && endsConnection(r)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.heardLocked() {
+		return false
+	}
+	if closes {
+		s.abort(fmt.Errorf("it closed the connection after %s: %w", c.method, r.Err()))
+		s.rejectLocked(c, r)
+		return false
+	}
+	if s.last = c.number; !raised {
+		s.passed = max(s.passed, c.number)
+	}
+	return true
+}
+
+// follow sends the member calls and reads as they come.
+func (s *memberSession) follow() error {
+	for {
+		work, d, err := s.next()
+		if errors.Is(err, errLeaving) {
+			return errors.Join(err, s.ping())
+		}
+		if err == nil {
+			err = s.load(s.session, work)
+		}
+		if err == nil {
+			err = s.line.send(work)
+		}
+		if d != nil {
+			if err != nil {
+				d.answers <- dumped{member: s.member, err: errLost}
+			} else {
+				d.answers <- s.getState()
+			}
+		}
+		if err != nil {
+			return err
+		}
+		if len(work) == 0 && d == nil {
+			select {
+			case <-s.wake:
+			case <-s.line.ended:
+				return s.line.err
+			}
+		}
+	}
+}
+
+var errLeaving = errors.New("it is no member any more")
+
+// next returns what is to be sent now, and the dump that is due after that, if any.
+func (s *memberSession) next() (work []job, due *dump, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.leaving {
+		return nil, nil, errLeaving
+	}
+	for _, r := range s.asked {
+		work = append(work, s.readJob(r))
+	}
+	s.asked, s.reading = nil, append(s.reading, s.asked...)
+	last := s.read
+	if s.dump != nil {
+		last = s.dump.through
+	}
+	calls, err := s.claimLocked(last, max(s.line.room(), 1), func(c *call, r *pipeline.Reply, took time.Duration) {
+		s.answeredBy(c, r)
+		s.saver.spent.Add(int64(took))
+	})
+	if err == nil && s.dump != nil && s.sent >= last {
+		due, s.dump = s.dump, nil
+	}
+	return append(work, calls...), due, err
+}
+
+// readJob returns the job of a read.  If it is lost, [member.leave] tells its client.
+func (s *memberSession) readJob(r *request) job {
+	return job{
+		request: r.Request,
+		done: func(reply *pipeline.Reply, _ time.Duration) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.heardLocked() {
+				s.reading = slices.DeleteFunc(s.reading, func(other *request) bool { return other == r })
+				r.endLocked(s.member, reply)
+			}
+		},
+		blame: func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			r.failures++
+		},
+	}
+}
+
+// getState returns the member's state after all that was sent, if it can be saved.
+func (s *memberSession) getState() dumped {
+	d := dumped{member: s.member}
+	ask := func(r *pipeline.Request) (*pipeline.Reply, error) {
+		reply, err := s.line.call(r)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if err != nil || !s.heardLocked() {
+			return nil, errLost
+		}
+		return reply, nil
+	}
+	get, err := pipeline.NewRequest(s.definition.Get)
+	if err == nil {
+		d.reply, err = ask(get)
+	}
+	if d.err = err; err == nil {
+		d.err = checkState(d.reply, s.definition.Get, ask)
+	}
+	return d
+}

@@ -1,0 +1,177 @@
+package conductor
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+)
+
+// A call is dropped in two steps.  First members stop before it, and those that have got it are
+// resynced.  When its skip record is in the log, so that all later leaders agree, its client gets the
+// verdict and the members go on.  The record ends with that verdict, which older nodes ignore.
+
+var errPoison = python.ConnectionClosedError.New("the call ended each server that ran it")
+
+// dropLocked begins to drop a call, unless a client may have seen its effects.
+func (c *conductor) dropLocked(to *call, verdict *pipeline.Reply) bool {
+	if to.number <= c.passed || to.skipped || to.verdict != nil {
+		return false
+	}
+	to.verdict, c.toDrop = verdict, append(c.toDrop, to)
+	c.undoLocked(to)
+	nudge(c.drops)
+	return true
+}
+
+// refuseLocked is dropLocked with an exception as the verdict.
+func (c *conductor) refuseLocked(to *call, request *pipeline.Request, why error) bool {
+	verdict, err := request.RaisedReply(why)
+	if err != nil {
+		c.log.Error("conductor: answer a call that is left out", "object", c.object, "error", err)
+		return false
+	}
+	return c.dropLocked(to, verdict)
+}
+
+// undoLocked resyncs the members that have got a call.
+func (c *conductor) undoLocked(to *call) {
+	for _, m := range c.members {
+		if m.sent >= to.number {
+			m.resetLocked("it may have run a call that is left out")
+		}
+	}
+}
+
+// blame counts that a member was lost while it ran a call, and nothing else.  When each member may
+// have tried, and one of them twice, the call is dropped.
+func (c *conductor) blame(to *call, request *pipeline.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if to.failures++; to.failures > len(c.members) && !to.settled {
+		c.refuseLocked(to, request, errPoison)
+	}
+}
+
+// rejectLocked counts that a member has answered a call with an exception and closed the connection.
+// No member could replay that call and then the later ones, so it is dropped.
+func (c *conductor) rejectLocked(to *call, reply *pipeline.Reply) {
+	if to.failures++; to.failures >= len(c.members) {
+		c.dropLocked(to, reply)
+	}
+}
+
+// checkMethodsLocked refuses a new call of a method that only some members have.
+func (c *conductor) checkMethodsLocked(next *call) {
+	for _, m := range c.members {
+		if method, ok := m.lacksLocked(next.methods); ok && m.line != nil && c.isOfferedLocked(method) {
+			c.refuseLocked(next, next.request, python.AttributeError.New("member %s has no method %q: it can be called when all members have it", m.uri, method))
+			return
+		}
+	}
+}
+
+// isOfferedLocked reports whether any connected member has a method.
+func (c *conductor) isOfferedLocked(method string) bool {
+	return slices.ContainsFunc(c.members, func(m *member) bool { return m.line != nil && slices.Contains(m.meta.Methods, method) })
+}
+
+// skip implements [engine].
+func (c *conductor) skip(ctx context.Context) (string, error) {
+	ctx, cancel := c.whileRunning(ctx)
+	defer cancel()
+	c.mu.Lock()
+	j, age := c.blockingLocked()
+	var method string
+	switch {
+	case age < stallAfter:
+	case j.call == nil:
+		method = c.skipReadLocked(j.request)
+	case c.refuseLocked(j.call, j.request, c.errSkipped()):
+		method = j.call.method
+	}
+	c.mu.Unlock()
+	if method == "" {
+		return "", errNothingToSkip
+	}
+	return method, c.await(ctx, func() bool { return j.call == nil || j.call.skipped })
+}
+
+func (c *conductor) errSkipped() error {
+	return python.PyroError.New("the call blocked %s, and was dropped by replicate skip", c.object)
+}
+
+// writeRecords writes the record with which this conductor begins, and then the skip records.
+func (c *conductor) writeRecords(ctx context.Context) {
+	begin := numbersRecord(recordBegin, c.id)
+	for c.write(ctx, begin) != nil {
+		if !patience.Pause(ctx, retryPause) {
+			return
+		}
+	}
+	for ctx.Err() == nil {
+		c.mu.Lock()
+		c.toDrop = slices.DeleteFunc(c.toDrop, func(to *call) bool { return to.skipped })
+		var record []byte
+		if len(c.toDrop) > 0 {
+			record = append(numbersRecord(recordSkip, c.id, c.toDrop[0].number), c.toDrop[0].verdict.Message...)
+			if len(record) > maxRecordBytes {
+				record = numbersRecord(recordSkip, c.id, c.toDrop[0].number)
+			}
+			if c.reign != c.id { // the first record of a deposed leader came late
+				record = begin
+			}
+		}
+		c.mu.Unlock()
+		if record == nil {
+			select {
+			case <-c.drops:
+			case <-ctx.Done():
+			}
+		} else if c.write(ctx, record) != nil {
+			patience.Pause(ctx, retryPause)
+		}
+	}
+}
+
+// write appends a record under the leader's lease, and waits until the conductor has read it.
+func (c *conductor) write(ctx context.Context, record []byte) error {
+	if err := c.fence.pass(ctx); err != nil {
+		return err
+	}
+	number, err := c.append(ctx, c.object, record)
+	if err != nil {
+		return err
+	}
+	return c.await(ctx, func() bool { return c.read >= number })
+}
+
+// takeSkipLocked follows a skip record, unless a deposed leader wrote it.
+//
+// If the latest begin record was purged, the checkpoint is past it.  A call after the checkpoint is
+// then later than that record, and no earlier leader can have judged it.
+func (c *conductor) takeSkipLocked(record []byte) error {
+	d := decoder{rest: record}
+	by, number := d.uvarint(), d.uvarint()
+	i, ok := c.findLocked(number)
+	if d.err != nil || !ok || by != c.reign && c.reign != 0 || c.calls[i].skipped {
+		return d.err
+	}
+	left := c.calls[i]
+	if verdict, err := pipeline.ParseReply(slices.Clone(d.rest)); err == nil {
+		left.verdict = verdict
+	} else if left.verdict == nil {
+		left.err = errPoison // the only reason for which older nodes drop a call
+	}
+	if c.begun > 0 {
+		c.log.Warn("conductor: a call is left out", "object", c.object, "method", left.method)
+	}
+	left.skipped = true
+	c.settleLocked(left, left.verdict)
+	left.verdict = nil
+	c.undoLocked(left)
+	c.saver.requestLocked() // nodes of an older version may not honor the record
+	return nil
+}
