@@ -66,10 +66,10 @@ func (p *primary) call(ctx context.Context, c *queuedCall) ([]byte, error) {
 		case <-c.done:
 			return c.reply, c.err
 		case <-p.ctx.Done():
-			return nil, context.Cause(p.ctx)
+			return c.replyOr(context.Cause(p.ctx))
 		case <-ctx.Done():
 			p.leave(c)
-			return nil, context.Cause(ctx)
+			return c.replyOr(context.Cause(ctx))
 		case <-overdue.C:
 			if err := p.checkVacancy(); err != nil {
 				p.leave(c)
@@ -78,6 +78,19 @@ func (p *primary) call(ctx context.Context, c *queuedCall) ([]byte, error) {
 			overdue.Reset(memberPatience / 5)
 		}
 	}
+}
+
+// replyOr returns the reply if the call has one by now, so that it need not be sent again, and else
+// err.
+func (c *queuedCall) replyOr(err error) ([]byte, error) {
+	select {
+	case <-c.done:
+		if c.err == nil {
+			return c.reply, nil
+		}
+	default:
+	}
+	return nil, err
 }
 
 // checkVacancy returns an error if the object has been without a primary for too long.
