@@ -11,9 +11,10 @@ import time
 import counter
 import pyro_cluster as pc
 import servant
-from Pyro5.api import current_context, oneway
+from Pyro5.api import current_context, expose, oneway
 
 
+@expose  # like its base class, so only what is marked is served
 class Counter(counter.Counter):
     @pc.read_only
     def read(self) -> int:
