@@ -13,6 +13,7 @@ from ._connection import Connection, Metadata
 from ._contract import Contract
 from ._errors import NotExecuted, OutcomeUnknown
 from ._keys import Key
+from ._values import dump_call
 
 GET_ATTRIBUTE = "__getattr__"
 SET_ATTRIBUTE = "__setattr__"
@@ -74,7 +75,7 @@ class Call:
         """Return the message for one attempt."""
         payload = self._payloads.get(object_id)
         if payload is None:
-            payload = connection.serializer.dumpsCall(object_id, self.method, self.args, self.kwargs)
+            payload = dump_call(connection.serializer, object_id, self.method, self.args, self.kwargs)
             self._payloads[object_id] = payload
         annotations = self.annotations
         if connection.metadata.max_request and not oneway and self.deadline != math.inf:

@@ -134,7 +134,7 @@ class Cluster:
     def publish(self, topic: str, data: object, *, id: str = "", key: str = "") -> None:
         """Publish an event, never twice. For a durable topic, this returns when a quorum has it on disk.
 
-        ``id`` and ``key`` need a durable topic, which ignores an event whose ``id`` it has seen.
+        With ``id`` or ``key``, a topic that is not durable becomes so. It ignores an event whose ``id`` it has seen.
         """
         run(self._publisher.publish(topic, data, id, key))
 
@@ -152,6 +152,7 @@ class Cluster:
         ``durable`` names a consumer group of one durable topic instead: its workers share the events, and an
         event comes again unless it is acknowledged within ``ack_wait`` seconds (30). After ``max_attempts``
         it goes to the dead-letter topic. A new group starts at ``"first"`` (default), ``"new"`` or an offset.
+        A topic that is not durable becomes so.
         """
         return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts))
 

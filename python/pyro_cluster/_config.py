@@ -52,6 +52,12 @@ def load(
     """
     if address is not None and context is not None:
         raise ValueError("address and context exclude each other")
+    if address is not None and not all(isinstance(part, str) for part in address):
+        raise TypeError(f"address is {address!r}, want 'host:port' or a list of these")
+    if tls is not None and not isinstance(tls, ssl.SSLContext):
+        raise TypeError(f"tls is {tls!r}, want an ssl.SSLContext such as ssl.create_default_context()")
+    if secret is not None and not isinstance(secret, str):
+        raise TypeError(f"secret is {type(secret).__name__}, want a string")
     if context is not None:
         settings = _from_context(context)
     else:

@@ -11,11 +11,11 @@ from typing import Any
 from Pyro5 import errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
-from . import _contract, _exceptions
+from . import _contract, _exceptions, _values
 from ._runtime import RemoteStopIteration, Stream
+from ._values import Serializer
 
 Message = Any  # Pyro5.protocol.ReceivingMessage; Pyro5 has no type annotations
-Serializer = Any
 
 _HEADER_SIZE = 40
 # A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
@@ -135,7 +135,7 @@ class Connection:
         if reply.serializer_id != self.serializer.serializer_id:
             raise errors.SerializeError(f"invalid serializer in response: {reply.serializer_id}")
         if not reply.flags & protocol.FLAGS_EXCEPTION:
-            return self.serializer.loads(reply.data)
+            return _values.load(self.serializer, bytes(reply.data), "the call ran, but its result cannot be read")
         try:
             exception = self.serializer.loads(reply.data)
         except (errors.SerializeError, errors.SecurityError):
@@ -144,7 +144,9 @@ class Connection:
             raise errors.SerializeError(f"the remote exception cannot be read: {bytes(reply.data[:200])!r}")
         if isinstance(exception, (errors.CommunicationError, errors.SecurityError)):
             self.close()  # the server closes its end after these
-        return RemoteStopIteration(exception) if isinstance(exception, StopIteration) else exception
+        if isinstance(exception, StopIteration):
+            return RemoteStopIteration(exception)
+        return _values.explain(exception, "the server cannot read a value")
 
     def close(self) -> None:
         self.stream.close()

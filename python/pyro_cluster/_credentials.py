@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import codecs
-import logging
 import os
 import re
 import ssl
@@ -12,9 +11,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, NoReturn, TypeVar
 
-T = TypeVar("T")
+from ._runtime import log
 
-log = logging.getLogger("pyro_cluster")
+T = TypeVar("T")
 
 SYSTEM_CA = "system"
 """The value of ``tls-ca`` that stands for the CAs of the operating system."""

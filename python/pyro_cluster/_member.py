@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from Pyro5.core import URI
 from Pyro5.errors import CommunicationError
 
-from ._connection import Connection, Refused, Serializer
+from ._connection import Connection, Refused
 from ._runtime import Address, Runtime, log
+from ._values import Serializer
 
 TRANSPORT_ERRORS = (OSError, CommunicationError)
 

@@ -116,11 +116,19 @@ class Proxy(_Base):
     def __bool__(self) -> bool:
         return True
 
-    def __len__(self) -> int:
+    def _offers(self, method: str) -> bool:
         try:
-            self._invoke(DESCRIBE, "__len__")
-        except AttributeError as error:
-            raise TypeError(str(error)) from None  # list() asks for a length, and expects this if there is none
+            self._invoke(DESCRIBE, method)
+        except AttributeError:
+            return False
+        return True
+
+    def __contains__(self, item: Any) -> bool:
+        return bool(self._invoke("__contains__", item)) if self._offers("__contains__") else item in iter(self)
+
+    def __len__(self) -> int:
+        if not self._offers("__len__"):
+            raise TypeError(f"{self!r} has no len()")  # list() asks for a length, and expects this if there is none
         length: int = self._invoke("__len__")
         return length
 
@@ -134,9 +142,7 @@ class Proxy(_Base):
         self._invoke("__delitem__", key)
 
     def __iter__(self) -> Iterator[Any]:
-        try:
-            self._invoke(DESCRIBE, "__iter__")
-        except AttributeError:
+        if not self._offers("__iter__"):
             for index in itertools.count():
                 try:
                     yield self[index]

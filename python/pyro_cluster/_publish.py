@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Iterator
 
 import Pyro5
 from Pyro5 import serializers
@@ -13,7 +12,7 @@ from Pyro5 import serializers
 from ._client import Client
 from ._errors import NotExecuted, OutcomeUnknown
 from ._event_wire import EVENT_SERVICE, SERIALIZER, sized
-from ._runtime import reset_after_fork
+from ._runtime import log, reset_after_fork
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _MAX_IN_FLIGHT = 16
@@ -21,15 +20,15 @@ _ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscrib
 _UNKNOWN_TOPIC = 11
 
 
-@contextlib.contextmanager
-def needs_durable(topic: str, feature: str) -> Iterator[None]:
-    """Explain a node's refusal of a topic that was not created."""
-    try:
-        yield
-    except ValueError as error:
-        if getattr(error, "code", None) != _UNKNOWN_TOPIC:
-            raise
-        raise ValueError(f"{feature} needs a durable topic: call create_topic({topic!r}) first") from error
+def is_unknown_topic(error: ValueError) -> bool:
+    """Report whether a node has refused a topic because it is not durable."""
+    return getattr(error, "code", None) == _UNKNOWN_TOPIC
+
+
+async def create_on_first_use(client: Client, topic: str) -> None:
+    """Create a topic that a node has just reported as unknown."""
+    await create_topic(client, topic, None, None, None)
+    log.warning("created the durable topic %r, which keeps all events: create_topic sets its retention", topic)
 
 
 async def create_topic(
@@ -66,8 +65,15 @@ class Publisher:
         codec, message = bytes([serializer.serializer_id]), serializer.dumps(data)
         if id or key or len(message) > _MAX_LIVE_BYTES:
             event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
-            with needs_durable(topic, "an id or a key" if id or key else "a message of more than 128 KiB"):
-                await self._client.write("append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
+            try:
+                await self._append(topic, event)
+            except ValueError as error:
+                if not is_unknown_topic(error):
+                    raise
+                if not id and not key:
+                    raise ValueError(f"a message of over 128 KiB needs a durable topic: call create_topic({topic!r}) first") from error
+                await create_on_first_use(self._client, topic)
+                await self._append(topic, event)
             return
         if not await self._slots.acquire(time.monotonic() + self._client.timeout):
             raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
@@ -81,6 +87,9 @@ class Publisher:
         finally:
             self._idle.append((publisher, number + 1))
             self._slots.release()
+
+    async def _append(self, topic: str, event: bytes) -> None:
+        await self._client.write("append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
 
     async def _submit(self, *args: object) -> None:
         """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""

@@ -14,12 +14,13 @@ from typing import Any, Literal, TypeVar
 from Pyro5 import serializers
 from Pyro5.errors import CommunicationError
 
+from . import _values
 from ._client import Client
 from ._config import parse_address
 from ._errors import Closed, NotExecuted
 from ._event_wire import EVENT_SERVICE, SERIALIZER, Reader, ranges
 from ._link import Link
-from ._publish import needs_durable
+from ._publish import create_on_first_use, is_unknown_topic
 from ._runtime import log, run
 from ._stream import Source
 
@@ -49,7 +50,7 @@ class BaseEvent:
     @functools.cached_property
     def data(self) -> Any:
         """The message. It is decoded on first use, so an event that cannot be decoded can still be acknowledged."""
-        return serializers.serializers_by_id[self._codec].loads(self._message)
+        return _values.load(serializers.serializers_by_id[self._codec], self._message, "the event cannot be read")
 
     async def _ack(self) -> None:
         if self._subscription is None or self.offset is None:
@@ -258,8 +259,13 @@ class Durable(_Subscription[V]):
     async def _join(self) -> str | None:
         held = self._prune_held()
         options = {**self._options, "again": self.opened, "left": self._key, "receipts": True}
-        with needs_durable(self._topic, "durable="):
+        try:
             answer = await self._call("open_subscription", self._topic, self._group, options, ranges(held))
+        except ValueError as error:
+            if self.opened or not is_unknown_topic(error):  # a running worker must not undo the removal of its topic
+                raise
+            await create_on_first_use(self.client, self._topic)
+            return ""
         if not answer.get("key"):
             return str(answer.get("leader") or "")
         self._key, self._takes_receipts, self._received = answer["key"], answer.get("receipts", False), held

@@ -42,6 +42,15 @@ def test_bad_addresses(address):
         _config.load(address)
 
 
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [({"tls": True}, "want an ssl.SSLContext"), ({"secret": b"x"}, "secret is bytes"), ({"address": ("n1", 9090)}, "host:port")],
+)
+def test_arguments_of_the_wrong_type(options, message):
+    with pytest.raises(TypeError, match=message):
+        _config.load(**options)
+
+
 def test_any_text_is_an_address_or_a_value_error():
     rng = random.Random(1)
     accepted = 0

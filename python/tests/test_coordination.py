@@ -1,7 +1,6 @@
 import asyncio
 import os
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
@@ -67,13 +66,27 @@ def test_a_forked_child_leaves_the_lock_alone(cluster):
 def test_live_events(cluster):
     with cluster.subscribe("news.*") as news:
         cluster.publish("news.a", {1: (2, 3)})
-        cluster.publish("news.b", None)
+        cluster.publish("news.b", b"\xff")
         events = [news.get(LONG) for _ in range(2)]
-    assert [(e.topic, e.data, e.lost) for e in events] == [("news.a", {1: (2, 3)}, 0), ("news.b", None, 0)]
+    assert [(e.topic, e.data, e.lost) for e in events] == [("news.a", {1: (2, 3)}, 0), ("news.b", b"\xff", 0)]
     with pytest.raises(ValueError, match="create_topic"):
-        cluster.publish("news.a", 1, id="x")
-    with pytest.raises(ValueError, match="create_topic"):
-        cluster.subscribe("news.a", durable="x")
+        cluster.publish("news.a", "x" * 200_000)
+
+
+def test_durable_topic_is_created_on_first_use(cluster):
+    cluster.publish("published-first", {"book": 17}, id="order-17")
+    assert cluster.subscribe("published-first", durable="billing").get(LONG).data == {"book": 17}
+    with cluster.subscribe("subscribed-first", durable="billing") as events:
+        cluster.publish("subscribed-first", 1)
+        assert events.get(LONG).offset == 1
+
+
+def test_first_use_keeps_the_limits_of_a_topic(cluster):
+    cluster.create_topic("limited", max_events=1)
+    cluster.subscribe("limited", durable="early").close()
+    for id in "abc":
+        cluster.publish("limited", id, id=id)
+    assert cluster.subscribe("limited", durable="late").get(LONG).data == "c"
 
 
 def test_consumer_group_and_dead_letters(cluster):
@@ -133,8 +146,8 @@ def test_everything_survives_the_leader(local_cluster):
 
 @pytest.mark.faults
 def test_a_lock_is_renewed_and_lost_without_a_quorum(local_cluster):
-    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=4) as lock:
-        time.sleep(5)
+    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=6) as lock:
+        assert not lock.lost.wait(7)
         assert lock.held and cluster.holder("job").fence == lock.fence
         local_cluster.kill(0)
         local_cluster.kill(1)

@@ -1,5 +1,6 @@
 import asyncio
 import contextlib
+import dataclasses
 import os
 import signal
 import socket
@@ -24,6 +25,11 @@ class Overdrawn(Exception):
         self.by = by
 
 
+@dataclasses.dataclass
+class Point:
+    x: int
+
+
 @Pyro5.api.expose
 class Thing:
     def __init__(self):
@@ -34,6 +40,15 @@ class Thing:
 
     def echo(self, value):
         return value
+
+    def describe(self, value):
+        return repr(value)
+
+    def point(self):
+        return Point(1)
+
+    def __contains__(self, item):
+        return item == "joe"
 
     def peer(self):
         return Pyro5.api.current_context.client_sock_addr[1]
@@ -149,6 +164,43 @@ def test_works_like_a_stock_proxy(cluster, thing, uri, serializer):
     assert thing.entered.wait(BOUND)
 
 
+def test_in_asks_the_server(cluster, uri):
+    proxy = cluster.proxy(uri)
+    assert "joe" in proxy
+    assert "ann" not in proxy
+
+
+def test_in_falls_back_to_iteration(cluster):
+    @Pyro5.api.expose
+    class Squares:
+        proceed = threading.Event()
+
+        def __getitem__(self, index):
+            return [0, 1, 4][index]
+
+    with daemon_of(Squares()) as uri:
+        assert 4 in cluster.proxy(uri)
+        assert 2 not in cluster.proxy(uri)
+
+
+def test_bytes_stay_bytes(cluster, uri):
+    proxy, data = cluster.proxy(uri), bytes(range(256))
+    assert proxy.describe(data) == repr(data)
+    lookalikes = [{"data": "AQI=", "encoding": "base64", "name": "a"}, {"data": "!", "encoding": "base64"}]
+    value = {"a": [data, (b"", 1)], "b": lookalikes}
+    assert proxy.echo(value) == value
+    with pytest.raises(TypeError, match="got bytes"):  # Go reads them, too
+        cluster.proxy("Pyro.NameServer").grant(data)
+
+
+def test_unknown_class_is_explained(cluster, uri):
+    proxy = cluster.proxy(uri)
+    with pytest.raises(Pyro5.errors.SerializeError, match=r"Point.*dataclasses\.asdict"):
+        proxy.echo(Point(1))
+    with pytest.raises(Pyro5.errors.SerializeError, match=r"the call ran.*Point.*dataclasses\.asdict"):
+        proxy.point()
+
+
 def test_calls_go_servers_and_reports_unknown_names(cluster):
     assert cluster.proxy("Pyro.NameServer").count() >= 1
     with pytest.raises(Pyro5.errors.NamingError, match="unknown name"):
@@ -196,9 +248,13 @@ def test_slow_call_does_not_hold_up_keys():
 def test_deadline_tells_the_outcome(cluster, thing, uri, silent):
     with pytest.raises(pc.NotExecuted):
         cluster.proxy(silent, Thing, timeout=0.05).change()
-    cluster.proxy(uri).echo(1)
-    with pytest.raises(pc.OutcomeUnknown):
-        cluster.proxy(uri, timeout=0.5).hold()
+    for timeout in (0.1, 1, 10):  # on a loaded machine, a short deadline can pass before the call is sent
+        with pytest.raises((pc.NotExecuted, pc.OutcomeUnknown)) as raised:
+            cluster.proxy(uri, timeout=timeout).hold()
+        if raised.type is pc.OutcomeUnknown:
+            break
+        assert not thing.entered.is_set()
+    assert raised.type is pc.OutcomeUnknown
 
 
 def test_threads_share_a_proxy(cluster, uri):
@@ -223,6 +279,7 @@ def test_interrupted_call_leaves_no_reply_behind(cluster, thing, uri):
     threading.Thread(target=lambda: thing.entered.wait(BOUND) and signal.pthread_kill(main, signal.SIGUSR1)).start()
     with pytest.raises(KeyboardInterrupt):
         proxy.hold()
+    thing.proceed.set()
     signal.signal(signal.SIGUSR1, previous)
     assert proxy.echo(1) == 1
 
