@@ -56,11 +56,7 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 	if err := json.Unmarshal(answer, &c.offered); err != nil {
 		return nil, fmt.Errorf("conductor: what %s offers: %w", v.Object, err)
 	}
-	if definition.mode() == ModePrimary {
-		v.Describe(definition.announce(c.offered, s.cluster.LocalView().Format()))
-	} else {
-		v.Describe(c.offered)
-	}
+	v.Describe(definition.announce(c.offered, s.cluster.LocalView().Format()))
 	return c, nil
 }
 
@@ -176,7 +172,11 @@ func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byt
 	if c.definition.mode() == ModePrimary { // also a one-way call is awaited, so that the client's next one follows it
 		return c.service.ask(ctx, &question{kind: askCall, object: c.object, request: message})
 	}
-	number, err := c.calls.append(ctx, append([]byte{byte(recordCall)}, message...))
+	record, err := callRecord(message, c.service.cluster.LocalView().Format())
+	if err != nil {
+		return nil, err
+	}
+	number, err := c.calls.append(ctx, record)
 	if err != nil || oneway {
 		return nil, err
 	}

@@ -61,7 +61,8 @@ type primary struct {
 	running *batch                      // at the primary; nil if it is idle
 }
 
-func newPrimaryEngine(a *assignment) *primary {
+// newPrimary returns the engine of [ModePrimary].
+func newPrimary(a *assignment) *primary {
 	p := &primary{
 		assignment: a, fence: newFence(a.Service, a.object, a.until),
 		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), turn: make(chan struct{}, 1),

@@ -52,7 +52,7 @@ func startEngine(w *tills, term uint64) *loneEngine {
 		uri, _ := python.ParseURI(text)
 		a.endpoints = append(a.endpoints, endpoint{uri: uri})
 	}
-	e.primary = newPrimaryEngine(a)
+	e.primary = newPrimary(a)
 	var running sync.WaitGroup
 	running.Go(func() { e.primary.run() })
 	e.stop = func() { cancel(); running.Wait() }
