@@ -160,7 +160,8 @@ class LocalCluster:
         return (self._dir / f"{node}.log").read_text(encoding="utf-8", errors="replace")
 
     def _awake(self) -> list[str]:
-        return [self.addresses[node] for node in self._running if node not in self._paused]
+        up = self._running.keys() - self._paused
+        return [address for node, address in enumerate(self.addresses) if node in up]
 
     def _process(self, node: int) -> subprocess.Popen[bytes]:
         if node not in self._running:
