@@ -172,7 +172,7 @@ class Group:
 
             repeatable = bool(contract) and not (oneway and contract is Contract.NUMBERED)
             limit = call.deadline
-            if call.attempt_timeout is not None and repeatable:
+            if call.attempt_timeout is not None:
                 limit = min(limit, time.monotonic() + call.wait + call.attempt_timeout * patience)
             reusable = False
             try:

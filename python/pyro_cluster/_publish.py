@@ -99,13 +99,13 @@ class Publisher:
                 "publish_events", *args, obj=EVENT_SERVICE, attempt=_ATTEMPT_TIMEOUT, serializer=SERIALIZER, repeat=False
             )
             if any(result["unsure"] for result in results or ()):
-                raise OutcomeUnknown("the event may have been published: the cluster has no quorum")
-        except OutcomeUnknown:
+                raise OutcomeUnknown("the cluster has no quorum")
+        except OutcomeUnknown as error:
             results = None
             with contextlib.suppress(NotExecuted, OutcomeUnknown):
                 results = await client.read("confirm_events", *args, obj=EVENT_SERVICE, serializer=SERIALIZER)
             if not results:  # no node answers, or the topic is not durable
-                raise
+                raise OutcomeUnknown(f"the event may have been published: {error.__cause__ or error}") from error
         for result in results or ():
             if result["denied"]:
                 raise PermissionError(result["denied"])

@@ -1,4 +1,5 @@
 import asyncio
+import math
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -6,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pyro_cluster as pc
 import pytest
 from Pyro5.errors import NamingError
+from pyro_cluster import _publish
 
 URI = "PYRO:thing@127.0.0.1:1"
 LONG = 60
@@ -152,3 +154,21 @@ def test_a_lock_is_renewed_and_lost_without_a_quorum(local_cluster):
         local_cluster.kill(0)
         local_cluster.kill(1)
         assert lock.lost.wait(LONG) and not lock.held
+
+
+@pytest.mark.faults
+def test_publish_gives_up_on_a_node_that_hangs(local_cluster, monkeypatch):
+    monkeypatch.setattr(_publish, "_ATTEMPT_TIMEOUT", 0.2)
+    with pc.connect(local_cluster.address, timeout=math.inf) as cluster, ThreadPoolExecutor(1) as pool:
+        cluster.create_topic("jobs")
+        cluster.publish("jobs", "first")
+        events = cluster._client._services["Pyro.EventService", "msgpack"]
+        node = local_cluster.addresses.index(events._preferred)
+        local_cluster.pause(node)
+        try:
+            pool.submit(cluster.publish, "jobs", "second").result(LONG)
+        finally:
+            local_cluster.resume(node)
+        cluster.publish("jobs", "last")
+        jobs = cluster.subscribe("jobs", durable="workers")
+        assert [jobs.get(LONG).data for _ in range(3)] == ["first", "second", "last"]
