@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import signal
 import threading
 import time
@@ -117,6 +118,7 @@ class Server:
         self._cluster, self._host, self._port, self._advertise, self._http_port = cluster, host, port, advertise, http_port
         self._ttl, self._drain_timeout, self._new_contract = ttl, drain_timeout, new_contract
         self._running: contextlib.ExitStack | None = None
+        self._pid = 0  # of the process that started the server
 
     def start(self) -> None:
         """Listen and join. Raises the reason if that fails; from then on the server rejoins by itself."""
@@ -147,12 +149,12 @@ class Server:
             daemon.start()
             membership.start()
             stack.callback(self._drain, membership, daemon)
-            self._running = stack.pop_all()
+            self._pid, self._running = os.getpid(), stack.pop_all()
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:
-        """Leave, let the calls in progress end, and stop."""
-        if self._running is not None:
+        """Leave, let the calls in progress end, and stop. In a forked child, this does nothing."""
+        if self._running is not None and self._pid == os.getpid():
             self._running.close()
 
     def __enter__(self) -> Server:  # noqa: PYI034 (typing.Self needs Python 3.11)

@@ -229,3 +229,16 @@ def test_example_survives_its_servers(shared_cluster):
         for server in servers:
             server.kill()
             server.communicate()
+
+
+@pytest.mark.faults
+def test_forked_child_does_not_stop_the_server(shared_cluster):
+    with pc.Server("serve.fork", Shop(), cluster=shared_cluster.address, drain_timeout=0) as server:
+        if (child := os.fork()) == 0:
+            try:
+                server.close()
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        with Pyro5.api.Proxy(f"PYRONAME:serve.fork@{shared_cluster.addresses[0]}") as shop:
+            assert shop.echo(1) == 1
