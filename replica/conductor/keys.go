@@ -53,11 +53,11 @@ func callRecord(message []byte, format uint8) ([]byte, error) {
 
 // announce returns what clients are told of an object whose members offer meta.  Proxies may send
 // reads again after a failure.  The other methods are numbered once all nodes honor keys, so that
-// proxies send those again, too.  Deadlines stay.
+// proxies send those again, too.  So are attributes, for their assignment.  Deadlines stay.
 func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
 	contracts := make(map[string]expose.Contract, len(meta.Methods))
 	maps.Copy(contracts, meta.Contracts)
-	for _, method := range meta.Methods {
+	for _, method := range slices.Concat(meta.Methods, meta.Attrs) {
 		own := meta.Contracts[method]
 		switch {
 		case own.Repeat() == expose.ReadOnly:
