@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
 import threading
 import time
 from collections.abc import Callable
@@ -15,7 +14,7 @@ from Pyro5.errors import CommunicationError, NamingError
 from ._client import Client
 from ._errors import Closed
 from ._lease import BaseLease, E, Renewer
-from ._runtime import log, reset_after_fork, run
+from ._runtime import deadline_after, log, reset_after_fork, run
 
 _ONE_LOCK = "one-lock-"  # tells the nodes that a lease keeps one lock only, which can then survive a restore
 _POLL_WAIT = 2.0
@@ -84,10 +83,7 @@ class BaseLock(Generic[E]):
     async def _acquire(self, blocking: bool, timeout: float | None) -> bool:
         if not blocking and timeout is not None:
             raise ValueError("a non-blocking call takes no timeout")
-        timeout = 0 if not blocking else self._timeout if timeout is None else timeout
-        if timeout is not None and not timeout >= 0:
-            raise ValueError(f"timeout must not be negative (None for no limit), got {timeout!r}")
-        deadline = math.inf if timeout is None else time.monotonic() + timeout
+        deadline = deadline_after(0 if not blocking else self._timeout if timeout is None else timeout)
         if not await self._turn.acquire(deadline):
             return False
         won = None

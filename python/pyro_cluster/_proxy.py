@@ -75,6 +75,11 @@ def _check_public(name: str) -> None:
         raise AttributeError(f"a proxy has no attribute {name!r}: names that begin with an underscore are not remote")
 
 
+def _run(call: Coroutine[Any, Any, Any]) -> Any:
+    result = run(call)
+    return RemoteIterator(result) if isinstance(result, AsyncRemoteIterator) else result
+
+
 class Proxy(_Base):
     """Calls a remote object and fails over between its servers. Threads can share it."""
 
@@ -89,19 +94,18 @@ class Proxy(_Base):
         return self._method(name)
 
     def _method(self, name: str) -> Callable[..., Any]:
+        # The function does not refer to the proxy, which would then be part of a reference cycle.
         group, timeout, contract = self._group, self._timeout, self._methods.get(name, Contract.PLAIN)
 
         def method(*args: Any, **kwargs: Any) -> Any:
-            result = run(group.call(Call(name, args, kwargs, timeout, contract)))
-            return RemoteIterator(result) if isinstance(result, AsyncRemoteIterator) else result
+            return _run(group.call(Call(name, args, kwargs, timeout, contract)))
 
         method.__name__ = method.__qualname__ = name
         vars(self)[name] = method  # the next access does not reach __getattr__
         return method
 
     def _invoke(self, method: str, *args: Any) -> Any:
-        result = run(self._call(method, *args))
-        return RemoteIterator(result) if isinstance(result, AsyncRemoteIterator) else result
+        return _run(self._call(method, *args))
 
     def __setattr__(self, name: str, value: Any) -> None:
         _check_public(name)

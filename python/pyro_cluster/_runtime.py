@@ -119,6 +119,13 @@ def report(runtime: Runtime, name: str, error: BaseException) -> None:
         log.error("%s failed", name, exc_info=error)
 
 
+def deadline_after(timeout: float | None) -> float:
+    """Convert a timeout, or None for no limit, to a deadline."""
+    if timeout is not None and not timeout >= 0:
+        raise ValueError(f"timeout must not be negative (None for no limit), got {timeout!r}")
+    return math.inf if timeout is None else time.monotonic() + timeout
+
+
 def time_left(deadline: float) -> float | None:
     """Convert a deadline to a timeout."""
     return None if deadline == math.inf else max(deadline - time.monotonic(), 0.0)

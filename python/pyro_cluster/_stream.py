@@ -14,7 +14,7 @@ from Pyro5.errors import CommunicationError
 
 from ._client import Client
 from ._errors import Closed
-from ._runtime import log, reset_after_fork, run
+from ._runtime import deadline_after, log, reset_after_fork, run
 
 T = TypeVar("T")
 
@@ -85,12 +85,6 @@ class Source(ABC, Generic[T]):
             await self.client.runtime.sleep(min(left, _RETRY_PAUSE))
 
 
-def _deadline(timeout: float | None) -> float:
-    if timeout is not None and not timeout >= 0:
-        raise ValueError(f"timeout must not be negative (None for no limit), got {timeout!r}")
-    return math.inf if timeout is None else time.monotonic() + timeout
-
-
 class Stream(Generic[T]):
     """An iterator that waits for items, also through outages. It ends when it or its cluster is closed."""
 
@@ -100,7 +94,7 @@ class Stream(Generic[T]):
 
     def get(self, timeout: float | None = None) -> T:
         """Return the next item, or raise TimeoutError. Threads that call it share the items."""
-        deadline, source = _deadline(timeout), self._source
+        deadline, source = deadline_after(timeout), self._source
         item = source.take()
         while item is None:
             run(source.fill(deadline))
@@ -154,7 +148,7 @@ class AsyncStream(Generic[T]):
 
     async def get(self, timeout: float | None = None) -> T:
         """Return the next item, or raise TimeoutError. Tasks that call it share the items."""
-        deadline, source = _deadline(timeout), self._source
+        deadline, source = deadline_after(timeout), self._source
         item = source.take()
         await self._open()
         while item is None:
