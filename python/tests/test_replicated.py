@@ -28,6 +28,14 @@ class Ledger:
         self.entries.append(entry)
         return len(self.entries)
 
+    @property
+    def last(self):
+        return self.entries[-1]
+
+    @last.setter
+    def last(self, entry):
+        self.entries[-1] = entry
+
     @pc.read_only
     def all(self):
         return self.entries
@@ -125,10 +133,12 @@ def test_repeated_key_gets_its_reply_until_it_expires(shared_cluster, monkeypatc
         first = keys.next()
         first.finish()
         first.finish = lambda: None
-        monkeypatch.setattr(ledger._group._keys, "next", iter([first, first, keys.next(), first]).__next__)
+        monkeypatch.setattr(ledger._group._keys, "next", iter([first, first, keys.next(), first, first]).__next__)
         assert [ledger.add("a"), ledger.add("a"), ledger.add("b")] == [1, 1, 2]
         with pytest.raises(pc.OutcomeUnknown, match="has expired"):
             ledger.add("a")
+        with pytest.raises(pc.OutcomeUnknown, match="has expired"):
+            ledger.last = "c"
         monkeypatch.undo()
         assert ledger.all() == ["a", "b"]
 
