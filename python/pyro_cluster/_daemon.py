@@ -22,6 +22,8 @@ import Pyro5.server
 import Pyro5.socketutil
 from Pyro5.callcontext import current_context
 
+from ._runtime import reset_after_fork
+
 log = logging.getLogger("pyro_cluster.serve")
 
 _HEADER_SIZE = 40
@@ -99,6 +101,13 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
         self._connections: set[Connection] = set()
         self._draining = False
         self._acceptor = threading.Thread(target=self._accept, name="pyro-cluster accept", daemon=True)
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        """Close the child's copies of the sockets, or clients would not notice the death of the parent."""
+        self._listener.close()
+        for connection in self._connections:
+            connection.sock.close()  # no shutdown: the parent goes on using it
 
     def start(self) -> None:
         if isinstance(self._listener, ssl.SSLSocket):  # PYRO_SSL: a silent client must not block accept

@@ -9,6 +9,8 @@ from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 
+from ._runtime import reset_after_fork
+
 
 class Probes(socketserver.ThreadingTCPServer):
     """Answers ``GET path`` with 200 if ``checks[path]()`` is None, and otherwise with 503 and that reason."""
@@ -21,6 +23,10 @@ class Probes(socketserver.ThreadingTCPServer):
         self.checks = checks
         super().__init__((host, port), _Handler)
         threading.Thread(target=self.serve_forever, name="pyro-cluster probes", daemon=True).start()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self.socket.close()  # or the child would keep the port from a restarted server
 
     def close(self) -> None:
         self.shutdown()

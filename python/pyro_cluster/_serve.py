@@ -8,7 +8,7 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Any
 
 from ._address import choose_address
@@ -20,6 +20,7 @@ from ._expose import Interface, Operation, Runner
 from ._membership import GroupMember, Membership, ReplicaMember, Role
 from ._probes import Probes
 from ._replica import Replica
+from ._runtime import reset_after_fork
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -59,7 +60,7 @@ def serve(
         new_contract=new_contract,
     )
     # The handler is restored before the drain, so that a second signal ends the process at once.
-    with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _sigterm_interrupts():
+    with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
         server.start()
         while True:
             time.sleep(1)
@@ -187,14 +188,20 @@ class Server:
             log.warning("%s: calls or iterators may have been cut off after the drain timeout of %g s", self.name, self._drain_timeout)
 
 
-@contextlib.contextmanager
-def _sigterm_interrupts() -> Iterator[None]:
-    """Make SIGTERM raise KeyboardInterrupt, as SIGINT does. Only the main thread gets signals."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGTERM, previous)
+class _SigtermInterrupts:
+    """Makes SIGTERM raise KeyboardInterrupt, as SIGINT does. Only the main thread gets signals."""
+
+    _previous: Any = None
+
+    def __enter__(self) -> None:
+        if threading.current_thread() is threading.main_thread():
+            self._previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
+            reset_after_fork(self)
+
+    def __exit__(self, *exc_info: object) -> None:
+        if self._previous is not None:
+            signal.signal(signal.SIGTERM, self._previous)
+            self._previous = None
+
+    def after_fork(self) -> None:
+        self.__exit__()  # multiprocessing ends its workers with SIGTERM

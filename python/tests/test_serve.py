@@ -1,6 +1,7 @@
 """pc.serve and pc.Server on a real cluster."""
 
 import asyncio
+import contextlib
 import dataclasses
 import http.client
 import os
@@ -242,3 +243,59 @@ def test_forked_child_does_not_stop_the_server(shared_cluster):
         os.waitpid(child, 0)
         with Pyro5.api.Proxy(f"PYRONAME:serve.fork@{shared_cluster.addresses[0]}") as shop:
             assert shop.echo(1) == 1
+
+
+FORKING_SERVER = """
+import os, sys
+import pyro_cluster as pc
+
+class Forker:
+    def fork(self):
+        if (child := os.fork()) == 0:
+            print("forked", flush=True)
+            sys.stdin.read()
+            os._exit(0)
+        return child
+
+    def end(self, child):
+        os.kill(child, 15)
+        return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+
+pc.serve(sys.argv[1], Forker())
+"""
+
+
+@contextlib.contextmanager
+def forking_server(shared_cluster, name):
+    """Yield a server process, a stock proxy for it, and the id of a child that one of its methods has forked."""
+    env = os.environ | {"PCLUSTER_NS": shared_cluster.address}
+    with (
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+        subprocess.Popen([sys.executable, "-c", FORKING_SERVER, name], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server,
+    ):
+        try:
+            eventually(lambda: cluster.list(name))
+            with Pyro5.api.Proxy(cluster.lookup(name)) as proxy:
+                proxy._pyroTimeout = 60
+                child = proxy.fork()
+                assert server.stdout.readline()
+                yield server, proxy, child
+        finally:
+            server.kill()
+
+
+@pytest.mark.faults
+def test_forked_child_keeps_no_sockets_of_a_dead_server(shared_cluster):
+    with forking_server(shared_cluster, "serve.orphan") as (server, proxy, _):
+        server.kill()
+        server.wait()
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection((proxy._pyroUri.host, proxy._pyroUri.port), 60).close()
+        with pytest.raises(Pyro5.errors.ConnectionClosedError):
+            proxy.fork()
+
+
+@pytest.mark.faults
+def test_forked_child_has_the_usual_sigterm(shared_cluster):
+    with forking_server(shared_cluster, "serve.sigterm") as (_, proxy, child):
+        assert proxy.end(child) == -signal.SIGTERM
