@@ -42,8 +42,8 @@ func (s *Service) Forward(others forwardFunc) forwardFunc {
 }
 
 func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, keys *keyPool) (core.Forwarder, error) {
-	definition, err := definitionIn(t)
-	if err != nil {
+	c := &client{service: s, calls: s.appenderTo(v.Object), keys: keys, object: v.Object}
+	if err := c.follow(t); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
@@ -52,11 +52,10 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 	if err != nil {
 		return nil, fmt.Errorf("no member of %s can be reached: %w", v.Object, err)
 	}
-	c := &client{service: s, calls: s.appenderTo(v.Object), keys: keys, object: v.Object, settings: t.Settings, definition: definition}
 	if err := json.Unmarshal(answer, &c.offered); err != nil {
 		return nil, fmt.Errorf("conductor: what %s offers: %w", v.Object, err)
 	}
-	v.Describe(definition.announce(c.offered, s.cluster.LocalView().Format()))
+	v.Describe(c.definition.announce(c.offered, s.cluster.LocalView().Format()))
 	return c, nil
 }
 
@@ -66,8 +65,10 @@ type client struct {
 	calls      *appender
 	keys       *keyPool
 	object     string
-	settings   string // of the topic, from which definition was read
+	created    uint64 // [fsm.Topic].Created
+	settings   string // of the topic, from which the next two were read
 	definition Definition
+	suspended  bool
 	offered    core.Metadata
 }
 
@@ -81,6 +82,9 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	}
 	if err := c.refresh(c.service.cluster.LocalView()); err != nil {
 		return notRun(python.ExceptionOf(err))
+	}
+	if c.suspended { // in active mode the call would wait in the log, and run after a resume
+		return notRun(python.ConnectionClosedError.New("%s is %s", c.object, suspendedText(c.object)))
 	}
 	if err := r.Rewrite(); err != nil {
 		return err
@@ -96,7 +100,7 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	var answer []byte
 	if c.definition.reads(methods, c.offered.Contracts) {
 		c.service.counted.reads.Add(1)
-		answer, err = c.service.ask(ctx, &question{kind: askRead, object: c.object, request: message})
+		answer, err = c.ask(ctx, question{kind: askRead, request: message})
 	} else {
 		c.service.counted.changes.Add(1)
 		answer, err = c.change(ctx, message, r.IsOneway())
@@ -116,12 +120,16 @@ func (c *client) refresh(view *fsm.View) error {
 	if !ok {
 		return unknownObject(c.object)
 	}
-	if t.Settings == c.settings {
+	return c.follow(&t)
+}
+
+func (c *client) follow(t *fsm.Topic) error {
+	if t.Created == c.created && t.Settings == c.settings {
 		return nil
 	}
-	definition, err := definitionIn(&t)
+	s, err := settingsIn(t)
 	if err == nil {
-		c.settings, c.definition = t.Settings, definition
+		c.created, c.settings, c.definition, c.suspended = t.Created, t.Settings, s.Definition, s.Suspended
 	}
 	return err
 }
@@ -170,7 +178,7 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 // submit sends a call the way of the mode that this node knows.
 func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
 	if c.definition.mode() == ModePrimary { // also a one-way call is awaited, so that the client's next one follows it
-		return c.service.ask(ctx, &question{kind: askCall, object: c.object, request: message})
+		return c.ask(ctx, question{kind: askCall, request: message})
 	}
 	record, err := callRecord(message, c.service.cluster.LocalView().Format())
 	if err != nil {
@@ -180,7 +188,13 @@ func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byt
 	if err != nil || oneway {
 		return nil, err
 	}
-	return c.service.ask(ctx, &question{kind: askAnswer, object: c.object, number: number})
+	return c.ask(ctx, question{kind: askAnswer, number: number})
+}
+
+// ask asks the leader about the object, and gives up if that ends.
+func (c *client) ask(ctx context.Context, q question) ([]byte, error) {
+	q.object, q.created = c.object, c.created
+	return c.service.ask(ctx, &q)
 }
 
 func errTooLarge(size int) error {

@@ -23,12 +23,17 @@ const (
 	leaderPatience = 10 * time.Second       // without a node that leads
 )
 
+// maxQuestionBytes is the limit of [Cluster.Send].
+const maxQuestionBytes = 512 << 10
+
 // question is what a node asks the one that leads.
 type question struct {
 	kind    questionKind
 	object  string
 	number  uint64 // of a call
 	request []byte // for askRead and askCall
+	// created is [fsm.Topic].Created of the object that a client has called, or 0.  It is not sent.
+	created uint64
 }
 
 type questionKind byte
@@ -105,6 +110,10 @@ func (s *Service) answer(ctx context.Context, q *question) ([]byte, error) {
 func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
 	contact, attempt := time.Now(), lastAttempt
 	for {
+		// In the log of the next object with that name, the number would be another client's call.
+		if t, _ := s.cluster.LocalView().Topic(topicOf(q.object)); q.created != 0 && t.Created != q.created {
+			return nil, python.ConnectionClosedError.New("the replicated object %s has ended", q.object)
+		}
 		began := time.Now()
 		answer, err := s.answer(ctx, q)
 		if errors.Is(err, errNotLeading) {
@@ -224,7 +233,11 @@ func (s *Service) askNode(ctx context.Context, node string, q *question) ([]byte
 }
 
 func (s *Service) send(ctx context.Context, node string, q *question) ([]byte, error) {
-	b, err := s.cluster.Send(ctx, node, q.append(nil))
+	body := q.append(nil)
+	if len(body) > maxQuestionBytes {
+		return nil, errTooLarge(len(q.request))
+	}
+	b, err := s.cluster.Send(ctx, node, body)
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
