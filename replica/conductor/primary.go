@@ -132,11 +132,15 @@ func (p *primary) takeOverLocked() {
 			}
 		}
 	}
+	// Strays go first: a client's next call would make the key of its one-way call expire.
+	later := p.queue
+	p.queue = nil
 	for _, e := range p.history.strays {
 		if c, err := newQueuedCall(e.Data[1:], false); err == nil { // the node that appended it has parsed it
 			p.enqueueLocked(c)
 		}
 	}
+	p.queue = append(p.queue, later...)
 	if len(p.history.used) > 0 {
 		p.notifyLocked()
 	}

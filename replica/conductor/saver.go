@@ -268,7 +268,26 @@ func (c *conductor) isSealedLocked() bool { return c.sealed != math.MaxUint64 }
 func (c *conductor) save(ctx context.Context) (*checkpoint, error) { return c.saveNow(ctx, false) }
 
 // seal implements [engine].
-func (c *conductor) seal(ctx context.Context) (*checkpoint, error) { return c.saveNow(ctx, true) }
+func (c *conductor) seal(ctx context.Context) (*checkpoint, error) {
+	state, err := c.saveNow(ctx, true)
+	if err != nil {
+		return state, err
+	}
+	// A member that lags may finish a call after the next engine has set its state.  Primary mode
+	// would commit that call a second time, so it has to prefer the others.
+	var resets []fsm.NewEvent
+	c.mu.Lock()
+	for _, m := range c.members {
+		if !m.inStep || c.hasCallsLocked(m.done, c.sealed) {
+			resets = append(resets, fsm.NewEvent{Data: append([]byte{byte(recordReset)}, m.uri.String()...)})
+		}
+	}
+	c.mu.Unlock()
+	if len(resets) > 0 {
+		_, err = c.appendAll(ctx, c.object, resets)
+	}
+	return state, err
+}
 
 // saveNow saves all calls that the log has now, which includes one-way calls that have yet to run.
 func (c *conductor) saveNow(ctx context.Context, seal bool) (*checkpoint, error) {
