@@ -49,6 +49,11 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 		return nil, python.ValueError.New("%v", err)
 	}
 	_, existed := view.Topic(topicOf(name))
+	if !existed && view.Format() < extendedFormat {
+		if err := s.checkFirstStates(ctx, name, &d); err != nil {
+			return nil, python.ValueError.New("%v", err)
+		}
+	}
 	switch {
 	case existed && view.Format() >= extendedFormat:
 		_, err = s.command(ctx, askDefine, name, &d)

@@ -106,18 +106,7 @@ func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Defini
 		return err
 	}
 	errs := visitAll(d.endpointsIn(s.cluster.LocalView(), object), func(m endpoint) error {
-		ctx, cancel := context.WithTimeout(ctx, budget(ctx))
-		defer cancel()
-		conn, err := pipeline.Dial(ctx, m.uri, s.opts.Proxy)
-		if err != nil {
-			return err
-		}
-		defer conn.Close()
-		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		if err := conn.Send(get); err != nil {
-			return err
-		}
-		own, err := conn.Receive()
+		own, err := s.stateAt(ctx, m.uri, d.Get)
 		if err == nil && !sameState(own, state) {
 			err = errSessionState
 		}

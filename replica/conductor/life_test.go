@@ -216,6 +216,12 @@ func TestEarlierFormat(t *testing.T) {
 		if err := errors.Join(err, earlier.View().Persist(&snapshot), w.state.Restore(&snapshot)); err != nil {
 			t.Fatal(err)
 		}
+		// A leader of that release would take the first state, so the node that is asked compares them.
+		w.members["y"].bank.SetState(map[string]int{"irmen": 1000})
+		if err := w.tryReplicate("bank", "x", "y"); err == nil || !strings.Contains(err.Error(), "different states") {
+			t.Errorf("got %v, want a refusal of different states", err)
+		}
+		w.members["y"].bank.SetState(nil)
 		w.elect("a")
 		w.replicate("x", "y")
 		w.replicate("x", "y", "z")

@@ -240,6 +240,11 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	case want != "" && want != next.mode():
 		next.NextMode, next.Switch = want, rand.Uint64()
 	}
+	if hasState {
+		if err := v.checkChange(ctx, &next.Definition); err != nil {
+			return err
+		}
+	}
 	if err := v.store(next); err != nil {
 		return err
 	}

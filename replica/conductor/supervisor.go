@@ -325,6 +325,9 @@ func (v *supervisor) status() *Status {
 	if d.Suspended {
 		s.Trouble, why, members = suspendedText(v.object), "suspended", d.endpointsIn(v.cluster.LocalView(), v.object)
 	}
+	if d.Group != "" && len(members) == 0 && s.Trouble == "" && !s.Starting {
+		s.Trouble = "its group has no members"
+	}
 	known := s.Members
 	s.Members = make([]MemberStatus, len(members))
 	for i, m := range members {

@@ -1,0 +1,156 @@
+package conductor
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// A member that is still running a call of active mode must not become the primary: the call would
+// end after the resync, and be committed a second time.
+func TestSwitchWithSlowMember(t *testing.T) {
+	inWorld(t, func(w *world) {
+		p, release := w.proxy("b", "bank"), make(chan struct{})
+		w.members["x"].hangs.Store(&release)
+		w.deposit(p, "deposit", 1, 1)
+		err := w.operateAt("define", nil, "bank", `{"mode": "primary"}`)
+		time.Sleep(2 * time.Second)
+		close(release)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		w.deposit(p, "deposit", 1, 2)
+	})
+}
+
+// A call that waits while its object ends must not get an answer of the next object with that name.
+func TestCallOutlivesItsObject(t *testing.T) {
+	inWorld(t, func(w *world) {
+		release, result := make(chan struct{}), make(chan error)
+		for _, m := range w.members {
+			m.hangs.Store(&release)
+		}
+		go func() { result <- w.proxy("b", "bank").Call(w.Context(), "deposit", nil, "joe", 1000) }()
+		time.Sleep(time.Second)
+		w.mustOperate("end", nil, "bank", true)
+		time.Sleep(time.Second)
+		close(release)
+		time.Sleep(time.Second)
+		w.replicate("x", "y", "z")
+		for n := range 5 {
+			w.deposit(w.proxy("a", "bank"), "deposit", 1, n+1)
+		}
+		if err := <-result; !errors.Is(err, python.ConnectionClosedError) || !strings.Contains(err.Error(), "has ended") {
+			t.Errorf("got %v, want a ConnectionClosedError that says that the object has ended", err)
+		}
+	})
+}
+
+// A call that a suspended object has refused must not run when the object is resumed.
+func TestSuspendedObjectRefusesCalls(t *testing.T) {
+	inWorld(t, func(w *world) {
+		p := w.proxy("b", "bank")
+		w.deposit(p, "deposit", 1, 1)
+		w.mustOperate("suspend", nil, "bank")
+		if err := p.Call(w.Context(), "deposit", nil, "irmen", 100); err == nil || core.OutcomeOf(err) != core.CallNotExecuted {
+			t.Errorf("got %v, want that the call has not run", err)
+		}
+		w.mustOperate("resume", nil, "bank")
+		w.deposit(w.proxy("b", "bank"), "deposit", 1, 2)
+	})
+}
+
+// The status of an object that all members have left says why its calls fail.
+func TestStatusOfEmptyGroup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		if _, err := w.nodes["a"].Apply(w.Context(), fsm.Command{Kind: fsm.KindJoin, Name: "banks", Member: fsm.Member{URI: "PYRO:bank@x:1"}}); err != nil {
+			t.Fatal(err)
+		}
+		w.mustOperate("define", nil, "bank", `{"group": "banks", "get": "get_state", "set": "set_state"}`)
+		w.mustOperate("leave", nil, "bank", "PYRO:bank@x:1")
+		if s := w.status(); !strings.Contains(s.Trouble, "no members") {
+			t.Errorf("got %+v, want the trouble that the group has no members", s)
+		}
+	})
+}
+
+// A typo in a second replicate must not stop an object that works.
+func TestMistakenRedefinition(t *testing.T) {
+	const members = `{"members": ["PYRO:bank@x:1", "PYRO:bank@y:1", "PYRO:bank@z:1"], `
+	for name, c := range map[string]struct{ definition, want string }{
+		"swapped methods": {members + `"get": "set_state", "set": "get_state"}`, "set_state"},
+		"wrong getter":    {members + `"get": "who", "set": "set_state"}`, "who"},
+		"wrong setter":    {members + `"get": "get_state", "set": "deposit"}`, "deposit"},
+		"unknown group":   {`{"group": "bnaks", "get": "get_state", "set": "set_state"}`, "bnaks"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.deposit(w.proxy("b", "bank"), "deposit", 1, 1)
+				if err := w.operateAt("define", nil, "bank", c.definition); err == nil || !strings.Contains(err.Error(), c.want) {
+					t.Errorf("got %v, want an error that names %s", err, c.want)
+				}
+				w.deposit(w.proxy("b", "bank"), "deposit", 1, 2)
+				w.agree(2)
+			})
+		})
+	}
+}
+
+// A one-way call that a node appended after the seal of active mode has no client to send it again.
+func TestOnewayCallBehindSeal(t *testing.T) {
+	inWorld(t, func(w *world) {
+		var keys keyPool
+		deposit := func() []byte { // as a node sends the calls of one client
+			request, err := pipeline.NewRequest("deposit", "irmen", 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			key := keys.take()
+			defer keys.giveBack(key)
+			message, err := request.Message("bank")
+			if err == nil {
+				message, err = withKey(message, key)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return message
+		}
+		stray := append([]byte{byte(recordKeyedCall)}, deposit()...)
+		w.mustOperate("define", nil, "bank", `{"mode": "primary"}`)
+		if _, err := w.nodes["b"].service.append(w.Context(), "bank", stray); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		w.deposit(w.proxy("b", "bank"), "deposit", 1, 2)
+
+		// The client's next call may arrive while the engine reads the log.  Run first, it would make
+		// the key of the one-way call expire.
+		p := newPrimary(&assignment{Service: w.nodes["a"].service})
+		next, err := newQueuedCall(deposit(), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.enqueueLocked(next)
+		p.history.strays = []fsm.Event{{Data: stray}}
+		if p.takeOverLocked(); len(p.queue) != 2 || p.queue[1] != next {
+			t.Error("the later call does not wait behind the one from the log")
+		}
+	})
+}
+
+func TestLargeReadThroughFollower(t *testing.T) {
+	inWorld(t, func(w *world) {
+		err := w.proxy("b", "bank").Call(w.Context(), "balance", nil, strings.Repeat("x", 600<<10))
+		if !errors.Is(err, python.MessageTooLargeError) {
+			t.Errorf("got %v, want a MessageTooLargeError", err)
+		}
+	})
+}

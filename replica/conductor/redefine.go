@@ -1,0 +1,78 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+)
+
+// checkChange refuses a definition that would stop the object or lose its state, as after a typo.
+// It may stop the engine.
+func (v *supervisor) checkChange(ctx context.Context, d *Definition) error {
+	old, members := &v.settings, d.endpointsIn(v.cluster.LocalView(), v.object)
+	if d.Group != old.Group && len(members) == 0 {
+		return fmt.Errorf("%s is unchanged, since the group %s has no members: start its servers first", v.object, d.Group)
+	}
+	if d.Get == old.Get && d.Set == old.Set {
+		return nil
+	}
+	status := v.status()
+	i := slices.IndexFunc(members, func(m endpoint) bool {
+		return slices.ContainsFunc(status.Members, func(s MemberStatus) bool { return s.InStep && s.URI == m.uri.String() })
+	})
+	if i < 0 { // no member has both pairs of methods
+		return nil
+	}
+	// The trial changes a member, so the log needs the state first.  If the present methods cannot
+	// save it, the new ones may be the remedy.
+	saving, cancel := context.WithTimeout(ctx, budget(ctx)/2)
+	defer cancel()
+	data, _, err := v.seal(saving)
+	if err != nil {
+		return nil
+	}
+	if err := v.tryStateMethods(ctx, members[i], d, data); err != nil {
+		return fmt.Errorf("%s is unchanged, since --state %s,%s fails at %s: %w", v.object, d.Get, d.Set, members[i].uri, err)
+	}
+	return nil
+}
+
+// tryStateMethods checks that the state methods of d take a saved state, and carry it unchanged as
+// the present getter sees it.  The next engine resyncs the member.
+func (v *supervisor) tryStateMethods(ctx context.Context, m endpoint, d *Definition, data []byte) error {
+	saved, err := pipeline.ParseReply(data)
+	if err != nil {
+		return err
+	}
+	term, err := v.newTerm(ctx)
+	if err != nil {
+		return err
+	}
+	x := v.fence.visit(ctx, m, term, d.Get)
+	defer x.close()
+	if x.err != nil {
+		return x.err
+	}
+	pass := func(state *pipeline.Reply) (*pipeline.Reply, error) {
+		if err := x.give(d.Set, state); err != nil {
+			return nil, err
+		}
+		return x.invoke(v.settings.Get)
+	}
+	before, err := pass(saved)
+	if err != nil {
+		return err
+	}
+	state, err := x.invoke(d.Get)
+	if err != nil {
+		return err
+	}
+	after, err := pass(state)
+	if err == nil && !sameState(before, after) {
+		err = errors.New("the state does not come back unchanged")
+	}
+	return err
+}
