@@ -54,6 +54,17 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 			return nil, python.ValueError.New("%v", err)
 		}
 	}
+	if existed && d.isOnlyMode() { // a switch waits for the members that are in sync now
+		status, err := s.statusOf(ctx, name)
+		if err != nil {
+			return nil, closed(err)
+		}
+		for _, m := range status.Members {
+			if !m.InStep {
+				absent = append(absent, m.URI)
+			}
+		}
+	}
 	switch {
 	case existed && view.Format() >= extendedFormat:
 		_, err = s.command(ctx, askDefine, name, &d)
@@ -127,7 +138,8 @@ func (s *Service) statusOf(ctx context.Context, name string) (status Status, err
 }
 
 // awaitSync returns the status of an object when all its members are in sync, except the absent
-// ones.  With a definition they have to be its members; if it names none, one in sync is enough.
+// ones.  They have to be the members that the definition names, if any; without a definition, one
+// in sync is enough.
 // works is true unless the object is known to have no member in sync.
 func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, absent []string) (text string, works bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
@@ -148,7 +160,7 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 		works, all := false, true
 		for _, m := range last.Members {
 			if works = works || m.InStep; !m.InStep {
-				all = all && (anyMember || slices.Contains(absent, m.URI))
+				all = all && (d == nil || slices.Contains(absent, m.URI))
 				troubles = append(troubles, m.URI+": "+cmp.Or(m.Trouble, "not in sync"))
 			}
 		}

@@ -30,6 +30,28 @@ func TestSwitchWithSlowMember(t *testing.T) {
 	})
 }
 
+// A switch returns when the members that were in sync are so again, and does not wait for dead ones.
+func TestSwitchAwaitsMembers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.members["z"].kill()
+		time.Sleep(time.Second)
+		w.network.mu.Lock()
+		w.write = func(address string) {
+			if address == "y:1" {
+				time.Sleep(200 * time.Millisecond)
+			}
+		}
+		w.network.mu.Unlock()
+		for _, mode := range []string{"primary", "active"} {
+			var text string
+			w.mustOperate("define", &text, "bank", `{"mode": "`+mode+`"}`)
+			if n := strings.Count(text, `"in_step":true`); n != 2 {
+				t.Errorf("%d members are in sync, want 2: %s", n, text)
+			}
+		}
+	})
+}
+
 // A call that waits while its object ends must not get an answer of the next object with that name.
 func TestCallOutlivesItsObject(t *testing.T) {
 	inWorld(t, func(w *world) {
