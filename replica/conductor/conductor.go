@@ -15,9 +15,6 @@ import (
 // memberPatience is how long a client waits while no member can be reached.
 const memberPatience = 5 * time.Second
 
-// checkpoint is the state of the object after all calls through a number.
-type checkpoint = savedState
-
 // conductor is the engine of active mode: it sends each call in the log to all members.
 type conductor struct {
 	*assignment

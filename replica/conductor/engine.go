@@ -28,14 +28,14 @@ type engine interface {
 	setMembers(ctx context.Context, members []endpoint)
 	// save makes sure that the log has a checkpoint with all calls that were answered, and returns
 	// it.  If that fails, it returns the latest checkpoint, if there is one, with the error.
-	save(ctx context.Context) (*checkpoint, error)
+	save(ctx context.Context) (*savedState, error)
 	// skip drops the call that keeps the others waiting, and returns the name of its method.  It
 	// returns errNothingToSkip if there is none.
 	skip(ctx context.Context) (method string, err error)
 	// seal is save, after which the engine runs no more calls.  The checkpoint is one that an engine
 	// of either mode starts from, and contains every call that has run.  Later calls get no answer
 	// until the engine stops, and then go to the next one.  Even a seal that fails is final.
-	seal(ctx context.Context) (*checkpoint, error)
+	seal(ctx context.Context) (*savedState, error)
 }
 
 var (

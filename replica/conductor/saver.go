@@ -265,10 +265,10 @@ func (c *conductor) hasCallsLocked(after, through uint64) bool {
 func (c *conductor) isSealedLocked() bool { return c.sealed != math.MaxUint64 }
 
 // save implements [engine].
-func (c *conductor) save(ctx context.Context) (*checkpoint, error) { return c.saveNow(ctx, false) }
+func (c *conductor) save(ctx context.Context) (*savedState, error) { return c.saveNow(ctx, false) }
 
 // seal implements [engine].
-func (c *conductor) seal(ctx context.Context) (*checkpoint, error) {
+func (c *conductor) seal(ctx context.Context) (*savedState, error) {
 	state, err := c.saveNow(ctx, true)
 	if err != nil {
 		return state, err
@@ -290,7 +290,7 @@ func (c *conductor) seal(ctx context.Context) (*checkpoint, error) {
 }
 
 // saveNow saves all calls that the log has now, which includes one-way calls that have yet to run.
-func (c *conductor) saveNow(ctx context.Context, seal bool) (*checkpoint, error) {
+func (c *conductor) saveNow(ctx context.Context, seal bool) (*savedState, error) {
 	ctx, cancel := c.whileRunning(ctx)
 	defer cancel()
 	t, _ := c.topic()
