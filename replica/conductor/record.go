@@ -39,10 +39,6 @@ type statePart struct {
 	data        []byte
 }
 
-func (p *statePart) append(b []byte) []byte {
-	return append(append(b, numbersRecord(recordState, p.id, p.through, p.part, p.parts)...), p.data...)
-}
-
 func parseStatePart(b []byte) (p statePart, err error) {
 	for _, n := range []*uint64{&p.id, &p.through, &p.part, &p.parts} {
 		value, used := binary.Uvarint(b)
