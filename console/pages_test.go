@@ -346,7 +346,7 @@ func TestTopics(t *testing.T) {
 		for path, want := range map[string]string{
 			"/events":            "Not acknowledged orders 2 ",
 			"/topic?name=orders": "billing 2 60 s ago whoever asks",
-			"/name?name=bank":    "A replicated object: each call runs on all of its members.",
+			"/name?name=bank":    "A replicated object: the nodes keep its state, and forward its calls to the members.",
 		} {
 			if got := textOf(get(p, path).Body.String()); !strings.Contains(got, want) {
 				t.Errorf("%s: got no %q in\n%s", path, want, got)
