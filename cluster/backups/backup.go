@@ -240,7 +240,7 @@ func Read(path string) (*Backup, error) {
 // It changes nothing unless the whole file is sound.  Replicated Python objects are suspended.
 func Restore(path, dir string) (b *Backup, id cluster.Identity, err error) {
 	b, err = open(path, func(b *Backup, events io.Reader) error {
-		id, err = cluster.Restore(dir, b.View.WithObjectsSuspended(), events)
+		id, err = cluster.Restore(dir, withObjectsSuspended(b.View), events)
 		return err
 	})
 	return b, id, err

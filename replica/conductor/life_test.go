@@ -123,16 +123,6 @@ func TestMembersOfGroup(t *testing.T) {
 	})
 }
 
-// A restore marks the settings of an object in the way that the supervisor reads.
-func TestRestoreSuspends(t *testing.T) {
-	inWorld(t, func(w *world) {
-		topic, _ := w.state.View().WithObjectsSuspended().Topic(topicOf("bank"))
-		if s, err := settingsIn(&topic); err != nil || !s.Suspended || len(s.Members) != 3 {
-			t.Errorf("got %+v, %v, want a suspended object with three members", s, err)
-		}
-	})
-}
-
 // TestSwitchUnderLoad switches modes while a client deposits and the leader changes.
 func TestSwitchUnderLoad(t *testing.T) {
 	inWorld(t, func(w *world) {

@@ -1,0 +1,12 @@
+package fsm
+
+// WithTopicSettings returns the state in which change has rewritten the settings of the topics with
+// a prefix.  It is for a restore, which starts a new cluster from the result.
+func (v *View) WithTopicSettings(prefix string, change func(settings string) string) *View {
+	next := *v
+	for t := range v.Topics(prefix) {
+		t.Settings = change(t.Settings)
+		next.topics = next.topics.put(t.Name, &t)
+	}
+	return &next
+}
