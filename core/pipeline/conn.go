@@ -190,10 +190,10 @@ func (c *Conn) appendRequest(out []byte, r *Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(r.argument) < wire.FlushBytes {
-		return append(append(out, r.argument...), afterArgument...), nil
+	if len(r.argumentBytes()) < wire.FlushBytes {
+		return append(append(out, r.argumentBytes()...), afterArgument...), nil
 	}
-	for _, part := range [][]byte{out, r.argument} {
+	for _, part := range [][]byte{out, r.argumentBytes()} {
 		if _, err := c.wire.Write(part); err != nil {
 			return nil, err
 		}

@@ -17,9 +17,17 @@ import (
 type Request struct {
 	relay  *relay.Request
 	object string // that is called in place of the connection's; mostly empty
-	// argument is the only argument as marshal has encoded it, for a request of [Reply.PassTo]; else
+	// argument is the reply whose value is the only argument, for a request of [Reply.PassTo]; else
 	// nil.  The payload of relay then has None in its place.
-	argument []byte
+	argument *Reply
+}
+
+// argumentBytes returns the argument of [Reply.PassTo] as marshal has encoded it, or nil.
+func (r *Request) argumentBytes() []byte {
+	if r.argument == nil {
+		return nil
+	}
+	return r.argument.payload
 }
 
 // NewRequest returns a call of a method.  It is encoded by marshal, which tells the most of
@@ -92,7 +100,7 @@ func (r *Request) Methods() []string { return r.relay.Methods() }
 
 // Bytes returns the size of the request, about.
 func (r *Request) Bytes() int {
-	return wire.HeaderBytes + len(r.relay.Annotations) + len(r.relay.Payload) + len(r.argument)
+	return wire.HeaderBytes + len(r.relay.Annotations) + len(r.relay.Payload) + len(r.argumentBytes())
 }
 
 // Annotation returns the data of the request's annotation with that id.
@@ -118,7 +126,7 @@ func Annotate(message []byte, id string, data []byte) ([]byte, error) {
 // afterArgument ends a request in marshal: it is the empty dict of keyword arguments.
 const afterArgument = "{0"
 
-// appendHead appends all that comes before r.argument in the message for an object.  Nothing in it
+// appendHead appends all that comes before r.argumentBytes() in the message for an object.  Nothing in it
 // can be the target of a marshal reference, so those inside of the argument keep their numbers.
 func (r *Request) appendHead(dst []byte, object string) ([]byte, error) {
 	start := len(dst)
@@ -129,7 +137,7 @@ func (r *Request) appendHead(dst []byte, object string) ([]byte, error) {
 	}
 	dst = dst[:len(dst)-len("N"+afterArgument)]
 	header := r.relay.Header
-	return dst, wire.FinishMessageParts(dst[start:], len(r.argument)+len(afterArgument), &header)
+	return dst, wire.FinishMessageParts(dst[start:], len(r.argumentBytes())+len(afterArgument), &header)
 }
 
 // Reply is the answer of a server.
@@ -233,7 +241,7 @@ func (r *Reply) PassTo(method string) (*Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	request.argument = r.payload
+	request.argument = r
 	return request, nil
 }
 
