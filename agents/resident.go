@@ -368,4 +368,7 @@ func (t *tenure) withdraw(ctx context.Context, r *resident, w *withdrawal) {
 			r.revision = revision
 		}
 	}
+	if w.err != nil && ctx.Err() != nil || errors.Is(w.err, errMovedAway) {
+		w.err = errMoved(r.id) // this host has lost its lease or the agent: callers ask the next one
+	}
 }
