@@ -333,6 +333,7 @@ func TestReplicatedIsRestored(t *testing.T) {
 	for i := range b.members {
 		b.launch(t, i)
 	}
+	b.run(t, "replicate", "resume", "bank")
 	b.awaitStep(t, "bank")
 	deposit("1", "101")
 }
