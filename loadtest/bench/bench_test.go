@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
 )
@@ -22,9 +23,18 @@ func TestCompare(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "cells.json")
 	var out, progress bytes.Buffer
-	args := []string{"-rounds", "1", "-duration", "200ms", "-warmup", "10ms", "-idle", "10", "-json", file}
-	if err := run(t.Context(), args, &out, &progress); err != nil {
-		t.Fatalf("%v\n%s", err, &progress)
+	for duration := 200 * time.Millisecond; ; duration *= 4 {
+		out.Reset()
+		progress.Reset()
+		args := []string{"-rounds", "1", "-duration", duration.String(), "-warmup", "10ms", "-idle", "10", "-json", file}
+		err := run(t.Context(), args, &out, &progress)
+		if err == nil {
+			break
+		}
+		// On a busy machine one large call can outlast the measurement.
+		if duration > time.Second || !strings.Contains(progress.String(), "measure longer") {
+			t.Fatalf("%v\n%s", err, &progress)
+		}
 	}
 	cells := len(systems()) * len(peer.Works())
 	if got := strings.Count(progress.String(), "\n"); got != cells {
