@@ -22,6 +22,7 @@ import types
 import uuid
 import zoneinfo
 
+import numpy as np
 import pytest
 from pyro_cluster._allowlist import AllowList
 from pyro_cluster._state import StateCodec
@@ -102,7 +103,6 @@ def test_random_generator_continues():
 
 
 def test_numpy():
-    np = pytest.importorskip("numpy", reason="numpy is not installed")
     matrix = np.arange(6.0).reshape(2, 3)
     for value in matrix, matrix.T, matrix[:, ::2], np.float32(1.5), np.array(["2026-01-02"], "datetime64[D]"), np.zeros(2, "i4,f8"):
         loaded = round_trip(value)
