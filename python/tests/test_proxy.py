@@ -337,8 +337,8 @@ def test_follows_the_group_and_outlives_the_nodes(local_cluster, thing, uri):
         proxy = cluster.proxy(name)
         proxy.change()
         with names(local_cluster) as server:
+            server.leave(name, old)  # first, so that a proxy that knows the new member has forgotten the old
             server.join(name, uri)
-            server.leave(name, old)
         for _ in range(100 * BOUND):
             proxy.change()
             if thing.runs:
