@@ -81,7 +81,7 @@ SEQUENTIAL = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
-TOOLS = ./deploy/k8s/... ./internal/powercut/... ./internal/release/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
+TOOLS = ./deploy/k8s/... ./internal/testutil/powercut/... ./internal/release/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
 
 .PHONY: test
 test: build venv ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five minutes

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/consoletest"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/consoletest"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
 )
 
 // The tree does not depend on names that the user may not look up.  Even a count would reveal them,

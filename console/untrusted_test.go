@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/consoletest"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
 )
 
 func TestCommandsAreQuoted(t *testing.T) {

@@ -17,10 +17,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/mutate"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/mutate"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 

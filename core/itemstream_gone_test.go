@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // waiter has iterators whose items take long.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/mutate"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/mutate"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/mutate"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/mutate"
 )
 
 // TestMutatedFrames does the same for whole messages, compressed ones too.  It has no t.Parallel,

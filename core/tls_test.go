@@ -19,7 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/authority"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // tlsFiles are the files of one side, whose certificate is issued by own and which trusts those of

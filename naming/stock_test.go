@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 const uriC = "PYRO:c@h3:3"

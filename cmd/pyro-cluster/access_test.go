@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // users are the authenticated callers.  Each has the permission that it is named after, for all

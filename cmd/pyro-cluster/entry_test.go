@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // TestWhyNotIn starts nodes that cannot get into a cluster.  Each says so in its own log, once and

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // TestWhoIsWell stops one node of three after the other: the list of nodes says who is gone, also

@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // TestSecureNode runs a node that lets in only who shows a certificate and knows the secret, and a

@@ -17,7 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

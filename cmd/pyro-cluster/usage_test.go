@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // cutShort is what a try to connect ends with when its time is over.

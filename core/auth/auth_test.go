@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

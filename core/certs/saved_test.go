@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 // resave writes a changed copy of a file.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/pyvalues"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/pyvalues"
 )
 
 //go:embed testdata/values.txt

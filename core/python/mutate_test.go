@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/mutate"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/mutate"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 

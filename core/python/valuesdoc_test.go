@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/pyvalues"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/pyvalues"
 )
 
 // docTable returns the rows of the table in docs/values.md whose first line begins with head,

@@ -22,7 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

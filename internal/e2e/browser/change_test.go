@@ -14,7 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/consoletest"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
 )
 
 // TestChange signs in and makes changes, by keys alone.

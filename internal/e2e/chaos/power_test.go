@@ -69,7 +69,7 @@ func TestPowerCutAfterKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}
-	powercut := e2e.Build(t, "internal/powercut")
+	powercut := e2e.Build(t, "internal/testutil/powercut")
 	var disks []*disk
 	for i := range 3 {
 		disks = append(disks, mountDisk(t, powercut, filepath.Join(c.Dir, fmt.Sprint("node", i+1))))
@@ -114,7 +114,7 @@ func TestPowerCutAfterKill(t *testing.T) {
 	}
 }
 
-// disk is one of internal/powercut.
+// disk is one of internal/testutil/powercut.
 type disk struct {
 	p     *spawn.Process
 	input io.WriteCloser

@@ -175,7 +175,7 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 	if !*randomMachines {
 		w.trial = startClients(t, start(t, c), seed)
 	} else {
-		powercut := e2e.Build(t, "internal/powercut")
+		powercut := e2e.Build(t, "internal/testutil/powercut")
 		w.useMachines(t, c, powercut)
 		w.trial = startClients(t, start(t, c), seed)
 		w.archive = startArchive(t, w.Addresses(), powercut)

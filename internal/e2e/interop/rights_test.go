@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 
 type rightsBank struct{}

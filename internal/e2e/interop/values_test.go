@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/pyvalues"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/pyvalues"
 )
 
 var (

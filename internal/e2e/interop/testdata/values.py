@@ -4,7 +4,7 @@
                                  what Pyro5 reads in them.
     values.py read               reads lines "serializer data" and prints "text data": what Pyro5 reads, and writes again.
 
-data is hexadecimal, or an exclamation mark and an exception where Pyro5 refuses.  Texts are those of internal/pyvalues.
+data is hexadecimal, or an exclamation mark and an exception where Pyro5 refuses.  Texts are those of internal/testutil/pyvalues.
 """
 
 import array

@@ -1,4 +1,4 @@
-module github.com/pyro-cluster/pyro-cluster/internal/powercut
+module github.com/pyro-cluster/pyro-cluster/internal/testutil/powercut
 
 go 1.26.0
 
