@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
-	"github.com/pyro-cluster/pyro-cluster/internal/session"
 )
 
 const (
@@ -60,7 +60,7 @@ type Client struct {
 	nodes     []python.URI // of their event servers
 	opts      ClientOptions
 	publisher publisher
-	session   session.Client         // numbers what changes durable topics, and knows the leader
+	session   leaderwrite.Client     // numbers what changes durable topics, and knows the leader
 	writers   *failover.Proxy        // for that; the leader, if it is one of the nodes
 	readers   *failover.Proxy        // for what any node answers
 	shared    sharedProxies          // for durable subscriptions

@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
-	"github.com/pyro-cluster/pyro-cluster/internal/session"
 )
 
 const (
@@ -37,7 +37,7 @@ func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 		return fsm.Result{}, errNotRunning()
 	}
 	if info := core.CallInfoFrom(ctx); info != nil {
-		number, err := session.Of(ctx)
+		number, err := leaderwrite.Of(ctx)
 		if err != nil {
 			return fsm.Result{}, err
 		}
@@ -48,7 +48,7 @@ func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	}
 	r, err := d.run(ctx, c)
 	if c.Session != "" {
-		session.TellLeader(ctx, d.cluster.LeaderAddress())
+		leaderwrite.TellLeader(ctx, d.cluster.LeaderAddress())
 	}
 	return r, err
 }

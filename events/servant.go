@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/session"
+	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
 )
 
 const (
@@ -202,7 +202,7 @@ func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, re
 	commands, others := n.divide(b.cluster.LocalView(), denied)
 	results := append(b.durable.keep(ctx, commands), denied...)
 	if len(others) == 0 {
-		session.TellLeader(ctx, b.cluster.LeaderAddress())
+		leaderwrite.TellLeader(ctx, b.cluster.LeaderAddress())
 	}
 	if err := b.publishParts(ctx, n.publisher, n.first, others); err != nil {
 		return err

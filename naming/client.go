@@ -18,7 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/session"
+	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
 )
 
 const (
@@ -68,15 +68,15 @@ type Client struct {
 	Operator
 
 	opts      ClientOptions
-	addresses map[string]bool // of the nodes, as location has them
-	names     *failover.Proxy // Pyro.NameServer
-	admin     *failover.Proxy // Pyro.Cluster
-	repeated  *failover.Proxy // the same, for what may be repeated though its method in general may not
-	watches   *failover.Proxy // Pyro.NameServer, for calls that wait there
-	followers *failover.Proxy // the same at the leader, see [WatchOptions].FromLeader
-	writes    *failover.Proxy // Pyro.NameServer, for changes, which go to the leader
-	session   session.Client  // numbers changes, and knows the leader
-	plain     atomic.Bool     // a node is a stock one, or of an earlier version, and lacks the methods that are faster
+	addresses map[string]bool    // of the nodes, as location has them
+	names     *failover.Proxy    // Pyro.NameServer
+	admin     *failover.Proxy    // Pyro.Cluster
+	repeated  *failover.Proxy    // the same, for what may be repeated though its method in general may not
+	watches   *failover.Proxy    // Pyro.NameServer, for calls that wait there
+	followers *failover.Proxy    // the same at the leader, see [WatchOptions].FromLeader
+	writes    *failover.Proxy    // Pyro.NameServer, for changes, which go to the leader
+	session   leaderwrite.Client // numbers changes, and knows the leader
+	plain     atomic.Bool        // a node is a stock one, or of an earlier version, and lacks the methods that are faster
 
 	memberships memberships // that are made again when they vanish
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
-	"github.com/pyro-cluster/pyro-cluster/internal/session"
 )
 
 // ObjectID is the id and the name of the name server, AdminID the id of the object that tells about
@@ -205,7 +205,7 @@ func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 		return r, python.NamingError.New("%s%s", textLeaseEnded, c.Lease.ID)
 	}
 	if s.leader != nil && c.Session != "" { // the client numbers its changes, so it is one of this project
-		session.TellLeader(ctx, s.leader())
+		leaderwrite.TellLeader(ctx, s.leader())
 	}
 	s.changed(ctx, &c, &r)
 	return r, nil
@@ -255,7 +255,7 @@ func identify(ctx context.Context, c *fsm.Command) error {
 	if len(c.Reason) > maxReasonBytes {
 		return python.ValueError.New("a reason of %d bytes: want at most %d", len(c.Reason), maxReasonBytes)
 	}
-	number, err := session.Of(ctx)
+	number, err := leaderwrite.Of(ctx)
 	if err != nil {
 		return err
 	}

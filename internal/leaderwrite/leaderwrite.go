@@ -1,7 +1,7 @@
-// Package session is how clients change the replicated state.  Each call has a number, so that the
+// Package leaderwrite sends the writes of a client.  Each call has an idempotency key, so that the
 // change happens once, however often the call is sent, and to whichever nodes.  Calls go to the
 // leader if it is known, which saves the way from another node to it.
-package session
+package leaderwrite
 
 import (
 	"context"
