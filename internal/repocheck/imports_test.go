@@ -1,4 +1,5 @@
-// Package repocheck tests the repository itself: its layers, its dependencies and its documents.
+// Package repocheck tests the repository itself: its layers, its dependencies, its documents, and
+// the files for Prometheus and Grafana against the metrics that exist.
 package repocheck
 
 import (

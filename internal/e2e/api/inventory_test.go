@@ -152,7 +152,7 @@ var (
 	metricLabel = regexp.MustCompile("`(\\w+)`")
 )
 
-// addMetrics reads the table of docs/metrics.md, which a test of internal/dashboards keeps equal to
+// addMetrics reads the table of docs/metrics.md, which a test of internal/repocheck keeps equal to
 // the code.  A scrape would lack the metrics that have no samples yet.
 func (v inventory) addMetrics(doc string) {
 	for _, row := range metricRow.FindAllStringSubmatch(doc, -1) {

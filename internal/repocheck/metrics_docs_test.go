@@ -1,4 +1,4 @@
-package dashboards
+package repocheck
 
 import (
 	"fmt"
@@ -28,7 +28,7 @@ func TestDocument(t *testing.T) {
 		return
 	}
 	if os.Getenv("UPDATE_DOCS") == "" {
-		t.Fatalf("the table in %s differs from the metrics; update it with UPDATE_DOCS=1 go test ./internal/dashboards\ngot:\n%s\nwant:\n%s", path, got, want)
+		t.Fatalf("the table in %s differs from the metrics; update it with UPDATE_DOCS=1 go test ./internal/repocheck\ngot:\n%s\nwant:\n%s", path, got, want)
 	}
 	if err := os.WriteFile(path, []byte(before+begin+want+end+after), 0o644); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,4 @@
-// Package dashboards holds the files for Prometheus and Grafana, and the list of metrics in the
-// documents, against the metrics that exist.
-package dashboards
+package repocheck
 
 import (
 	"context"
