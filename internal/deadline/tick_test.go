@@ -1,4 +1,4 @@
-package beat_test
+package deadline_test
 
 import (
 	"context"
@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 func TestPeriodsEndTogether(t *testing.T) {
@@ -18,7 +18,7 @@ func TestPeriodsEndTogether(t *testing.T) {
 		defer cancel()
 		var got []int64
 		time.Sleep(70 * time.Millisecond) // within the bubble
-		for beat.Wait(ctx, 250*time.Millisecond) {
+		for deadline.WaitTick(ctx, 250*time.Millisecond) {
 			got = append(got, time.Since(start).Milliseconds())
 		}
 		if want := []int64{250, 500, 750, 1000}; !slices.Equal(got, want) {

@@ -1,4 +1,4 @@
-package patience
+package deadline
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestLimit(t *testing.T) {
+func TestAfter(t *testing.T) {
 	t.Parallel()
 	cause := errors.New("the caller is gone")
 	for name, test := range map[string]struct {
@@ -23,7 +23,7 @@ func TestLimit(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				caller, cancelCaller := context.WithCancelCause(t.Context())
 				defer cancelCaller(nil)
-				ctx, cancel := Limit(caller, time.Second)
+				ctx, cancel := After(caller, time.Second)
 				defer cancel()
 				if early {
 					ctx.Done()
@@ -55,7 +55,7 @@ func TestDeadline(t *testing.T) {
 	defer cancel()
 	want, _ := caller.Deadline()
 	for _, d := range []time.Duration{time.Minute, 2 * time.Hour} {
-		ctx, cancel := Limit(caller, d)
+		ctx, cancel := After(caller, d)
 		defer cancel()
 		if got, ok := ctx.Deadline(); !ok || got.Before(want) != (d < time.Hour) {
 			t.Errorf("%v within an hour: got %v, want at most %v", d, got, want)
@@ -63,7 +63,7 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-func TestPause(t *testing.T) {
+func TestSleep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -78,7 +78,7 @@ func TestPause(t *testing.T) {
 			{0, 0, false},
 		} {
 			start := time.Now()
-			if got := Pause(ctx, step.pause); got != step.want || time.Since(start) != step.took {
+			if got := Sleep(ctx, step.pause); got != step.want || time.Since(start) != step.took {
 				t.Errorf("pause of %v: got %t after %v, want %t after %v", step.pause, got, time.Since(start), step.want, step.took)
 			}
 		}
