@@ -1,0 +1,55 @@
+// Package seqno gives out the sequence numbers with which a server deduplicates a client's retries
+// (Raft thesis, 6.3).
+//
+// A request is identified by a session and a sequence number.  It also carries the session's floor:
+// no request with a lower number will be sent again, so the server may drop those results.
+package seqno
+
+import "sync"
+
+// Window is how many consecutive numbers the unfinished requests of one session may span.  A server
+// must remember at least that many results per session.
+const Window = 512
+
+// Source numbers the requests of one client.  ID is the type of a session's identifier.  The zero
+// value is ready, and safe for concurrent use.
+type Source[ID any] struct {
+	mu      sync.Mutex // guards current and the fields of all sessions
+	current *session[ID]
+}
+
+type session[ID any] struct {
+	id       ID
+	last     uint64       // latest number given out
+	floor    uint64       // lowest number that is unfinished, or last+1
+	inflight [Window]bool // unfinished requests, indexed by number modulo Window
+}
+
+// Next numbers a request.  Numbers begin with 1.  The caller calls end when it will not send the
+// request again; calling it twice is harmless.
+//
+// Next starts a session, whose identifier it gets from newID, at its first call and whenever one
+// slow request has held the floor for a whole window.  So it never waits for that request.
+func (s *Source[ID]) Next(newID func() ID) (id ID, sequence, floor uint64, end func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current == nil || s.current.last+1-s.current.floor >= Window {
+		s.current = &session[ID]{id: newID(), floor: 1}
+	}
+	c := s.current
+	c.last++
+	n := c.last
+	c.inflight[n%Window] = true
+	return c.id, n, c.floor, func() { s.end(c, n) }
+}
+
+func (s *Source[ID]) end(c *session[ID], n uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n >= c.floor { // at a second call, the slot may belong to a later request
+		c.inflight[n%Window] = false
+	}
+	for c.floor <= c.last && !c.inflight[c.floor%Window] {
+		c.floor++
+	}
+}
