@@ -22,14 +22,16 @@ import (
 
 // What a data directory holds.
 const (
-	identityFile = "node.json"
-	lockFile     = "LOCK"
-	logFile      = "raft.db"
-	snapshotDir  = "snapshots" // made by raft.FileSnapshotStore
-	topicsDir    = "topics"    // see the package segments
+	identityFile  = "node.json"
+	lockFile      = "LOCK"
+	logFile       = "raft.db"
+	lastIndexFile = "last-index" // see boltLog
+	snapshotDir   = "snapshots"  // made by raft.FileSnapshotStore
+	topicsDir     = "topics"     // see the package segments
 
 	identityFormat = 1
-	// Kinds of the log store.  A plain one gets a journal when the node starts.
+	// Names of the log stores in node.json.  Releases know both, so they read the log completely or
+	// refuse the directory.
 	plainLog     = "boltdb"
 	journaledLog = "boltdb+journal"
 
@@ -67,6 +69,19 @@ type identity struct {
 	Promise *promise `json:"promise,omitempty"`
 
 	Checksum string `json:"checksum"` // CRC-32C of this in compact form without the checksum
+}
+
+func (id identity) logStore() LogStore {
+	if id.Log == journaledLog {
+		return LogStoreWAL
+	}
+	return LogStoreBoltDB
+}
+
+func (id *identity) setLogStore(kind LogStore) {
+	if id.Log = plainLog; kind == LogStoreWAL {
+		id.Log = journaledLog
+	}
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

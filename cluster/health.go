@@ -24,11 +24,15 @@ type Health struct {
 	Reason  string // why the member is not alive, or not ready
 	Follows string // id of the node that the member takes for the leader; empty if it knows none
 	Applied uint64 // index of the last log entry in the member's state
+	// LogStore is the member's log store.  It is empty if the member does not answer, or runs a
+	// version that does not report it.
+	LogStore LogStore
 }
 
 // checkup finds out how nodes are.
 type checkup struct {
 	id      string // of this node
+	store   LogStore
 	ready   func(ctx context.Context) error
 	watch   *leaderWatch
 	machine *machine
@@ -39,10 +43,10 @@ type checkup struct {
 func (c *checkup) look(ctx context.Context, h *Health) {
 	body := []byte(nil)
 	if h.ID == c.id {
-		body = c.handleHealth(ctx)
+		body = c.handleHealth(ctx, withLogStore)
 	} else {
 		var err error
-		body, err = c.members.call(ctx, peer{h.ID, h.RaftAddress}, requestHealth, nil, nil)
+		body, err = c.members.call(ctx, peer{h.ID, h.RaftAddress}, requestHealth, withLogStore, nil)
 		if err != nil {
 			// An older version answers that it does not know the question.
 			h.Alive, h.Reason = errors.Is(err, errAnswer), explain(err)
@@ -51,11 +55,18 @@ func (c *checkup) look(ctx context.Context, h *Health) {
 	}
 	f := fields.NewReader(body)
 	h.Ready, h.Reason, h.Follows, h.Applied = f.Bool(), f.Text(), f.Text(), f.Uint()
+	if f.More() {
+		h.LogStore = LogStore(f.Text())
+	}
 	h.Alive = f.End() == nil
 }
 
-// handleHealth says how this node is.
-func (c *checkup) handleHealth(ctx context.Context) []byte {
+// withLogStore is the body of a health request whose sender accepts the log store at the end of the
+// reply.  Older versions ignore the body, and reject a reply that is longer than they expect.
+var withLogStore = []byte{1}
+
+// handleHealth reports this node's health.
+func (c *checkup) handleHealth(ctx context.Context, request []byte) []byte {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	err := c.ready(ctx)
@@ -64,5 +75,9 @@ func (c *checkup) handleHealth(ctx context.Context) []byte {
 		reason = err.Error()
 	}
 	b := fields.AppendString(fields.AppendString(fields.AppendBool(nil, err == nil), reason), c.watch.current().ID)
-	return binary.AppendUvarint(b, c.machine.index())
+	b = binary.AppendUvarint(b, c.machine.index())
+	if len(request) > 0 {
+		b = fields.AppendString(b, string(c.store))
+	}
+	return b
 }

@@ -3,9 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"os"
 	"runtime"
 	"runtime/debug"
 	"sync/atomic"
@@ -13,22 +11,19 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/journal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/boltcheck"
 )
 
-// logStore keeps raft's log and its few other values in raft-boltdb, behind a journal.  A damaged
+// logStore keeps raft's log and its few other values in either kind of store.  A damaged
 // or full disk stops the node, and not the process.
 type logStore struct {
 	path string
+	kind LogStore
 	bolt raftStore
 	// fail stops the node; it is nil until raft runs.
 	fail    atomic.Pointer[func(error)]
@@ -39,7 +34,8 @@ type logStore struct {
 	// configuration is the last one in the log after the snapshot, or empty.  verify sets it.
 	configuration raft.Configuration
 
-	// overlaps reports whether entries may be written in the background now; nil means never.
+	// overlaps reports whether entries may be written in the background now; nil means never.  Only
+	// the write-ahead log asks it.
 	overlaps   func() bool
 	background overlap.Writer
 	end        pipeline.End
@@ -48,7 +44,7 @@ type logStore struct {
 	meter   journal.Meter
 }
 
-// raftStore is what raft needs of a disk.  It is a *journal.Log, except in tests.
+// raftStore is what raft needs of a disk.  It is a *boltLog or a *journal.Log, except in tests.
 type raftStore interface {
 	raft.LogStore
 	raft.StableStore
@@ -59,75 +55,6 @@ var (
 	_ raft.LogStore    = (*logStore)(nil)
 	_ raft.StableStore = (*logStore)(nil)
 )
-
-// openLogStore opens the log of a data directory, after it has checked the file for damage.
-func openLogStore(d *directory, opts *Options) (*logStore, error) {
-	path := d.file(logFile)
-	if d.identity().LogCreated {
-		free, err := checkLogFile(path)
-		if err != nil {
-			return nil, err
-		}
-		if err := errors.Join(boltcheck.Shrink(path, free), durable.SyncDir(d.path)); err != nil {
-			opts.Logger.Warn("cluster: the log's file stays as large as it is", "path", path, "err", err)
-		}
-	} else if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		// A crash interrupted the making of this file, and raft has not yet written to it.
-		return nil, fmt.Errorf("cluster: make log: %w", err)
-	}
-	s := &logStore{path: path, written: opts.Observer.LogWritten}
-	s.meter.Grown = make(chan struct{}, 1)
-	if err := s.open(d, opts); err != nil {
-		return nil, errors.Join(fmt.Errorf("cluster: open log: %w", err), s.Close())
-	}
-	return s, nil
-}
-
-func (s *logStore) open(d *directory, opts *Options) error {
-	err := s.guard("open", func() error {
-		bolt, err := raftboltdb.New(raftboltdb.Options{
-			Path: s.path,
-			BoltOptions: &bbolt.Options{
-				Timeout:        time.Second, // for the file's own lock
-				NoFreelistSync: true,
-				FreelistType:   bbolt.FreelistMapType,
-			},
-			MsgpackUseNewTimeFormat: true,
-		})
-		if err == nil {
-			s.bolt = seal.Store{Backend: bolt, Check: fsm.CheckEntry}
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if id := d.identity(); id.Log != journaledLog || !id.LogCreated {
-		created := func(id *identity) error { id.Log, id.LogCreated = journaledLog, true; return nil }
-		if err := errors.Join(journal.Create(s.path), durable.SyncDir(d.path), d.update(created)); err != nil {
-			return err
-		}
-	}
-	return s.guard("open journal", func() error {
-		log, err := journal.Open(s.path, s.bolt, func(f func() error) error { return s.guard("write", f) })
-		if err == nil {
-			s.bolt = opts.disk(log)
-		}
-		return err
-	})
-}
-
-// checkLogFile returns how many bytes of the log's file are free, or [ErrDamaged] if it is missing
-// or not sound.
-func checkLogFile(path string) (free int64, err error) {
-	switch free, err = boltcheck.Check(path, seal.Known); {
-	case errors.Is(err, fs.ErrNotExist):
-		return 0, damaged(path, "missing")
-	case err != nil:
-		return 0, damaged(path, err.Error())
-	}
-	return free, nil
-}
 
 // guard runs f.  Panics of bbolt, faults of reading its mapping, and damage of the journal become
 // [ErrDamaged].
@@ -198,13 +125,14 @@ func (s *logStore) GetLog(index uint64, l *raft.Log) error {
 
 func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs may return before a leader's entries are on the disk, see package overlap.  It always
-// waits for a configuration, which may leave the leader as the only voter.
+// StoreLogs returns when the entries are durable.  Only with the write-ahead log may it return
+// earlier on a leader, see package overlap.  Even then it waits for a configuration entry, which may
+// leave the leader as the only voter.
 func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 {
 		defer s.end.Set(logs[len(logs)-1].Index)
 	}
-	if len(logs) > 0 && logs[0].Type != raft.LogConfiguration && s.overlaps != nil && s.overlaps() {
+	if s.kind == LogStoreWAL && len(logs) > 0 && logs[0].Type != raft.LogConfiguration && s.overlaps != nil && s.overlaps() {
 		return s.background.Begin(logs, s.write)
 	}
 	if err := s.background.Wait(); err != nil {

@@ -234,7 +234,7 @@ func (n *Node) connect() {
 		links: n.messages, receive: n.opts.Message,
 	}
 	n.checkup = &checkup{
-		id: n.self.ID, ready: n.opts.Ready, watch: n.watch, machine: n.machine, members: n.members,
+		id: n.self.ID, store: n.disk.store.kind, ready: n.opts.Ready, watch: n.watch, machine: n.machine, members: n.members,
 	}
 	if n.checkup.ready == nil {
 		n.checkup.ready = n.Ready
@@ -260,8 +260,8 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 			}
 			return n.status(), err
 		},
-		requestHealth: func(ctx context.Context, _ *preamble, _ []byte) ([]byte, error) {
-			return n.checkup.handleHealth(ctx), nil
+		requestHealth: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+			return n.checkup.handleHealth(ctx, body), nil
 		},
 		requestReach: func(ctx context.Context, from *preamble, _ []byte) ([]byte, error) {
 			return e.handleReach(ctx, from), nil

@@ -31,9 +31,34 @@ const (
 	ProfileWAN     Profile = "wan"     // 2 s: nodes far apart
 )
 
+// LogStore names the store that keeps a node's Raft log.  With either one, a write is acknowledged
+// only when it is on the disks of a quorum.  The nodes of a cluster may have different stores.
+type LogStore string
+
+// The log stores.
+const (
+	// LogStoreBoltDB commits every entry to hashicorp/raft-boltdb before raft goes on.
+	LogStoreBoltDB LogStore = "boltdb"
+	// LogStoreWAL appends entries to a write-ahead log in front of raft-boltdb, and lets the leader
+	// write them while it replicates them.  A write then waits for one disk sync in place of four.
+	LogStoreWAL LogStore = "wal"
+)
+
+// Check returns an error unless s is empty or names a log store.
+func (s LogStore) Check() error {
+	if s != "" && s != LogStoreBoltDB && s != LogStoreWAL {
+		return fmt.Errorf("cluster: log store %q: want %s or %s", string(s), LogStoreBoltDB, LogStoreWAL)
+	}
+	return nil
+}
+
 // Options describe a node.
 type Options struct {
 	DataDir string
+	// LogStore selects the store of the Raft log.  Empty keeps the one that DataDir has, and is
+	// [LogStoreBoltDB] for a new directory.  If DataDir has the other one, Open migrates the log; a
+	// crash during the migration loses nothing.
+	LogStore LogStore
 	// Name is what people call the node, beside its id.  It may be empty.  No two nodes may have
 	// the same name.  Nodes of a version that knows no names stop when they hear one: upgrade all
 	// nodes before you name any.
@@ -205,6 +230,9 @@ func (o *Options) check() error {
 	}
 	if o.DataDir == "" {
 		return errors.New("cluster: no data directory given")
+	}
+	if err := o.LogStore.Check(); err != nil {
+		return err
 	}
 	if err := CheckName(o.Name); err != nil {
 		return err

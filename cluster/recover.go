@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/journal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 )
 
@@ -17,7 +16,7 @@ import (
 // majority of its nodes for good.  As after [Restore] no other node of the old cluster can join,
 // should one come back after all.
 //
-// What was in the directory moves to a new one in it, old.  A crash in the midst leaves a directory
+// The directory keeps its kind of log store.  What was in it moves to a new one in it, old.  A crash in the midst leaves a directory
 // that no node starts on; the data is in old then.
 func Recover(dir string) (id Identity, old string, err error) {
 	d := &directory{path: dir}
@@ -36,7 +35,7 @@ func Recover(dir string) (id Identity, old string, err error) {
 	if err := errors.Join(os.RemoveAll(next.path), os.Mkdir(next.path, 0o700)); err != nil {
 		return id, "", fmt.Errorf("cluster: recover: %w", err)
 	}
-	if id, err = next.found(s.View, func() error { return nil }); err != nil {
+	if id, err = next.found(s.View, s.LogStore, func() error { return nil }); err != nil {
 		return id, "", errors.Join(err, os.RemoveAll(next.path))
 	}
 	old = d.file("before-recovery-" + time.Now().UTC().Format("20060102T150405Z"))
@@ -69,11 +68,7 @@ func (d *directory) replace(next *directory, old string) error {
 	if err := os.Link(d.file(identityFile), filepath.Join(old, identityFile)); err != nil {
 		return err
 	}
-	files := []string{d.file(logFile), d.file(snapshotDir)}
-	if d.id.Log == journaledLog {
-		files = append(files, journal.Paths(d.file(logFile))...)
-	}
-	for _, file := range files {
+	for _, file := range append(d.logFiles(), d.file(snapshotDir)) {
 		if err := os.Rename(file, filepath.Join(old, filepath.Base(file))); err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func Restore(dir string, v *fsm.View, events io.Reader) (Identity, error) {
 	if err := d.acquire(); err != nil {
 		return Identity{}, err
 	}
-	id, err := d.found(v, func() error { return d.loadEvents(events, v) })
+	id, err := d.found(v, LogStoreBoltDB, func() error { return d.loadEvents(events, v) })
 	return id, errors.Join(err, d.close())
 }
 
@@ -68,7 +68,7 @@ const unreachable = "127.0.0.1:1"
 // found writes the data of the first node of a new cluster, with the events that loadEvents writes.
 // The snapshot comes first and the identity last: no node starts on a snapshot without an identity,
 // which is what a crash leaves.
-func (d *directory) found(v *fsm.View, loadEvents func() error) (Identity, error) {
+func (d *directory) found(v *fsm.View, store LogStore, loadEvents func() error) (Identity, error) {
 	for _, name := range []string{identityFile, logFile, snapshotDir, topicsDir} {
 		if _, err := os.Lstat(d.file(name)); !errors.Is(err, fs.ErrNotExist) {
 			return Identity{}, fmt.Errorf("%w: there is %s", ErrNotEmpty, d.file(name))
@@ -76,6 +76,7 @@ func (d *directory) found(v *fsm.View, loadEvents func() error) (Identity, error
 	}
 	id := newIdentity()
 	id.Cluster, id.Restored = newClusterID(), true
+	id.setLogStore(store)
 	err := d.foundSnapshot(id, v.ForNewCluster(id.Cluster, time.Now().UnixNano()))
 	if err == nil {
 		err = loadEvents()

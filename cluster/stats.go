@@ -31,6 +31,7 @@ type Stats struct {
 
 	SnapshotIndex uint64    // 0 if there is no snapshot
 	SnapshotTime  time.Time // when the newest snapshot was begun; zero if there is none
+	LogStore      LogStore  // the store in use; never empty
 	LogBytes      int64     // size of the log's file; 0 if that cannot be told
 	DataBytes     int64     // size of all files in the data directory, a moment ago
 	// DiskBytes and DiskFreeBytes are the size of the data directory's file system and its free
@@ -52,6 +53,7 @@ func (n *Node) Stats() Stats {
 		LastIndex:     n.raft.LastIndex(),
 		CommitIndex:   n.raft.CommitIndex(),
 		AppliedIndex:  n.machine.index(),
+		LogStore:      n.disk.store.kind,
 		LeaderChanges: n.watch.seen.Load(),
 	}
 	if state != raft.Leader {

@@ -8,11 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/journal"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -21,6 +17,7 @@ import (
 type Stopped struct {
 	Dir string
 	Identity
+	LogStore LogStore  // the kind of store that the directory has
 	Voters   []string  // ids, in the node's last configuration
 	Term     uint64    // of the last entry
 	Last     uint64    // index of the last entry, in the log or in the newest snapshot
@@ -89,6 +86,9 @@ func (d *directory) read(events *segments.Files) (*Stopped, error) {
 		}
 	}
 	s.Identity = Identity{d.id.ID, d.id.Cluster}
+	if identified == nil {
+		s.LogStore = d.id.logStore()
+	}
 	newest, _, snapshotErr := checkSnapshots(d.file(snapshotDir))
 	s.Snapshot, s.Last, s.Term = newest.Index, newest.Index, newest.Term
 	configuration := newest.Configuration
@@ -103,7 +103,7 @@ func (d *directory) read(events *segments.Files) (*Stopped, error) {
 	}
 	var logErr error
 	if d.id.LogCreated || identified != nil {
-		log, err := openLogToRead(d.file(logFile), d.id.Log == journaledLog)
+		log, err := openLogToRead(d)
 		if err == nil {
 			err = s.readLog(log, m, snapshotErr == nil)
 			if len(log.configuration.Servers) > 0 {
@@ -124,37 +124,6 @@ func (d *directory) read(events *segments.Files) (*Stopped, error) {
 		s.BadSegments, eventsErr = segments.Audit(d.file(topicsDir), saved, s.View)
 	}
 	return s, errors.Join(identified, snapshotErr, logErr, eventsErr)
-}
-
-// openLogToRead opens the log after it has checked its file.
-func openLogToRead(path string, journaled bool) (*logStore, error) {
-	if _, err := checkLogFile(path); err != nil {
-		return nil, err
-	}
-	s := &logStore{path: path}
-	err := s.guard("open", func() error {
-		bolt, err := raftboltdb.New(raftboltdb.Options{
-			Path: path, BoltOptions: &bbolt.Options{Timeout: time.Second, ReadOnly: true},
-		})
-		if err != nil {
-			return err
-		}
-		if s.bolt = (seal.Store{Backend: bolt, Check: fsm.CheckEntry}); !journaled {
-			return nil
-		}
-		log, err := journal.OpenToRead(path, s.bolt)
-		if errors.Is(err, ErrNewerVersion) {
-			return errors.Join(err, bolt.Close())
-		} else if err != nil {
-			return errors.Join(damaged(path, err.Error()), bolt.Close())
-		}
-		s.bolt = log
-		return nil
-	})
-	if err != nil {
-		return nil, fmt.Errorf("cluster: open log: %w", err)
-	}
-	return s, nil
 }
 
 // readLog checks the log, and applies its entries to m if apply is set.

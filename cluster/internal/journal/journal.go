@@ -121,6 +121,16 @@ func Open(path string, s Store, guard func(func() error) error) (*Log, error) {
 	return l, nil
 }
 
+// Drain moves all entries of a journal to its log store, which stays open.  The journal is valid
+// after an error or a crash at any point, and has no entry once Drain has returned nil.
+func Drain(path string, s Store) error {
+	l, err := Open(path, s, nil)
+	if err != nil {
+		return err
+	}
+	return errors.Join(l.empty(), l.closeFiles())
+}
+
 // OpenToRead is Open for a log in which nothing may change.
 func OpenToRead(path string, s Store) (*Log, error) {
 	l := &Log{StableStore: s, store: s, path: path}
