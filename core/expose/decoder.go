@@ -177,25 +177,37 @@ func (d *Decoder) Value(out any) {
 func (d *Decoder) scalar(out any) bool {
 	switch out := out.(type) {
 	case *int64:
-		if v, n := msgpack.ScanInt(d.B); n > 0 {
+		if v, n := msgpack.ScanInt(d.B); n > 0 && out != nil {
 			d.take(n)
 			*out = v
 			return true
 		}
 	case *int:
-		if v, n := msgpack.ScanInt(d.B); n > 0 && int64(int(v)) == v {
+		if v, n := msgpack.ScanInt(d.B); n > 0 && out != nil && int64(int(v)) == v {
 			d.take(n)
 			*out = int(v)
 			return true
 		}
+	case *float64:
+		if v, n := msgpack.ScanFloat(d.B); n > 0 && out != nil {
+			d.take(n)
+			*out = v
+			return true
+		}
+	case *bool:
+		if v, n := msgpack.ScanBool(d.B); n > 0 && out != nil {
+			d.take(n)
+			*out = v
+			return true
+		}
 	case *string:
-		if text, n := msgpack.ScanText(d.B); n > 0 && bounds.IsUTF8(text) {
+		if text, n := msgpack.ScanText(d.B); n > 0 && out != nil && bounds.IsUTF8(text) {
 			d.take(n)
 			*out = string(text)
 			return true
 		}
 	case *[]byte:
-		if part, n := msgpack.ScanBin(d.B); n > 0 {
+		if part, n := msgpack.ScanBin(d.B); n > 0 && out != nil {
 			*out = d.own(part)
 			d.take(n)
 			return true

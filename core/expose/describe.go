@@ -38,6 +38,9 @@ func describe(obj any, opts Options, made bool) (*Servant, error) {
 		return nil, fmt.Errorf("core: register %s: Names, Params, Readable and Writable are for Go values, a Servant has its own", s.Class)
 	default:
 		s = &Servant{s.Class, s.Doc, slices.Clone(s.Methods), slices.Clone(s.Attributes)}
+		for i := range s.Methods {
+			s.Methods[i].bound = nil // a caller of Describe may have changed Func since
+		}
 	}
 	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("core: register %s: %w", s.Class, err)

@@ -25,6 +25,7 @@ func (m *Method) intercept(f interceptor) {
 		m.code = codeOf(run, direct)
 	}
 	if run != nil {
+		m.bound = nil
 		m.Func = func(ctx context.Context, args []any) (result any, err error) {
 			err = f(ctx, name, func(ctx context.Context) (err error) {
 				result, err = run(ctx, args)

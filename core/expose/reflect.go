@@ -66,11 +66,10 @@ func addMethods(s *Servant, v reflect.Value, opts Options, made bool) error {
 		case name == "" || name == "-":
 			continue
 		}
-		m, err := reflectMethod(v.Method(i), name, params[name])
+		m, err := reflectMethod(v, v.Type().Method(i).Func, name, params[name])
 		if err != nil {
 			return fmt.Errorf("method %s: %w (hide it with Names: %q: \"-\")", goName, err, goName)
 		}
-		m.code = v.Type().Method(i).Func.Pointer()
 		delete(params, name)
 		s.Methods = append(s.Methods, m)
 	}
@@ -83,27 +82,14 @@ func addMethods(s *Servant, v reflect.Value, opts Options, made bool) error {
 	return nil
 }
 
-// boundMethod is a Go method and what was found out about its type.
-type boundMethod struct {
-	name        string
-	params      []string // for error texts
-	fn          reflect.Value
-	types       []reflect.Type // of the parameters behind the context; the last one of a variadic is that of an element
-	takesCtx    bool
-	variadic    bool
-	returnsErr  bool
-	returnCount int // without the error
-	streams     bool
-	ordered     bool // the arguments are
-	anyKwargs   bool // the variadic parameter takes keyword arguments as well
-}
-
-func reflectMethod(fn reflect.Value, name string, params []string) (Method, error) {
+// reflectMethod describes a method of receiver.  fn is its function, whose first parameter is the
+// receiver.
+func reflectMethod(receiver, fn reflect.Value, name string, params []string) (Method, error) {
 	t := fn.Type()
-	b := &boundMethod{name: name, params: params, fn: fn, variadic: t.IsVariadic(), returnCount: t.NumOut()}
-	for i := range t.NumIn() {
+	b := &boundMethod{name: name, params: params, receiver: receiver, fn: fn, variadic: t.IsVariadic(), returnCount: t.NumOut()}
+	for i := 1; i < t.NumIn(); i++ {
 		in := t.In(i)
-		if i == 0 && in == contextType {
+		if i == 1 && in == contextType {
 			b.takesCtx = true
 			continue
 		}
@@ -114,6 +100,7 @@ func reflectMethod(fn reflect.Value, name string, params []string) (Method, erro
 			return Method{}, fmt.Errorf("a parameter of type %s cannot be sent", in)
 		}
 		b.types = append(b.types, in)
+		b.scalars = append(b.scalars, scalarFields[in])
 	}
 	if n := t.NumOut(); n > 0 && t.Out(n-1) == errorType {
 		b.returnsErr = true
@@ -131,7 +118,7 @@ func reflectMethod(fn reflect.Value, name string, params []string) (Method, erro
 		}
 	}
 	b.ordered = slices.ContainsFunc(b.types, python.KeepsOrder)
-	m := Method{Name: name, Variadic: b.variadic, Streams: b.streams, Ordered: b.ordered, Func: b.call}
+	m := Method{Name: name, Variadic: b.variadic, Streams: b.streams, Ordered: b.ordered, Func: b.call, code: fn.Pointer()}
 	count := len(b.types)
 	switch {
 	case b.variadic:
@@ -150,6 +137,11 @@ func reflectMethod(fn reflect.Value, name string, params []string) (Method, erro
 		m.Params[i].Name = params[i]
 	}
 	m.Signature = b.signature(&m)
+	// A result of an interface type may turn out to be an iterator, which an Encoder cannot stream.
+	mayStream := b.streams || b.returnCount == 1 && t.Out(0).Kind() == reflect.Interface
+	if !mayStream && !m.Ordered && !m.Variadic && !m.Kwargs {
+		m.bound = b
+	}
 	return m, nil
 }
 
@@ -160,55 +152,6 @@ func isValueType(t reflect.Type) bool {
 		return false
 	}
 	return true
-}
-
-// call converts the arguments and runs the method.
-func (b *boundMethod) call(ctx context.Context, args []any) (any, error) {
-	in := make([]reflect.Value, 0, len(args)+1)
-	if b.takesCtx {
-		in = append(in, reflect.ValueOf(ctx))
-	}
-	if last := len(args) - 1; b.anyKwargs && len(args[last].(python.Kwargs)) == 0 {
-		args = args[:last]
-	}
-	for i, arg := range args {
-		t := b.types[min(i, len(b.types)-1)]
-		if b.ordered && !python.KeepsOrder(t) {
-			arg = python.Unordered(arg)
-		}
-		v, err := convertArg(t, arg)
-		if err != nil {
-			return nil, python.TypeError.New("%s() argument %s: %v", b.name, b.paramText(i), err)
-		}
-		in = append(in, v)
-	}
-	return b.results(b.fn.Call(in))
-}
-
-func (b *boundMethod) paramText(i int) string {
-	if i < len(b.params) {
-		return "'" + b.params[i] + "'"
-	}
-	return fmt.Sprint(i + 1)
-}
-
-func (b *boundMethod) results(out []reflect.Value) (any, error) {
-	if b.returnsErr {
-		if last := out[b.returnCount]; !last.IsNil() {
-			return nil, last.Interface().(error)
-		}
-	}
-	switch b.returnCount {
-	case 0:
-		return nil, nil
-	case 1:
-		return out[0].Interface(), nil
-	}
-	tuple := make(python.Tuple, b.returnCount)
-	for i := range tuple {
-		tuple[i] = out[i].Interface()
-	}
-	return tuple, nil
 }
 
 // convertArg is Convert for a type; what most arguments are goes without it.

@@ -66,7 +66,11 @@ type Method struct {
 	// Signature is made from Params.
 	Signature, Doc string
 
-	code uintptr // of the Go method, if it is not that of Func or Direct
+	code uintptr // entry point of the Go method, if Func or Direct only wraps it
+
+	// bound is the Go method behind Func, if it can also be called with encoded arguments.  Whoever
+	// may have replaced or wrapped Func clears it, or calls would bypass the new Func.
+	bound *boundMethod
 }
 
 // Attribute is a readable, perhaps writable member of a [Servant].
@@ -85,6 +89,18 @@ func (m *Method) Run(ctx context.Context, values []any) (any, error) {
 		return m.runDirect(ctx, values)
 	}
 	return m.Func(ctx, values)
+}
+
+// RunsEncoded reports whether [Method.RunEncoded] can run the method.  It is for package core.
+func (m *Method) RunsEncoded() bool { return m.Direct != nil || m.bound != nil }
+
+// RunEncoded runs the method with one MessagePack argument per parameter, and encodes its result.
+// It is for package core.
+func (m *Method) RunEncoded(ctx context.Context, args *Decoder, result *Encoder) error {
+	if m.Direct != nil {
+		return m.Direct(ctx, args, result)
+	}
+	return m.bound.callEncoded(ctx, args, result)
 }
 
 // Place is where the code of the method begins, as a line of a traceback.  An error of Go does not

@@ -1,6 +1,10 @@
 package msgpack
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+)
 
 // AppendTarget appends the start of a request, which says what is called.
 func AppendTarget(b []byte, object, method string) []byte {
@@ -35,6 +39,46 @@ type Arguments struct {
 func (a *Arguments) Scan(b []byte) (ok bool) {
 	a.B, a.N, ok = scanArguments(b)
 	return ok
+}
+
+// IsPlain reports whether decoding the arguments cannot fail: their texts are UTF-8, they have no
+// extension, and each map has text keys and does not stand for an object of a Python class.
+func (a *Arguments) IsPlain() bool {
+	_, ok := skipPlain(a.B, uint64(a.N))
+	return ok
+}
+
+// classKey marks a map that Pyro decodes into an object.
+const classKey = "__class__"
+
+// skipPlain returns what follows the first count values of b, or false if one of them is not plain.
+// [Check] has verified the lengths and the depth of b.
+func skipPlain(b []byte, count uint64) (rest []byte, ok bool) {
+	for range count {
+		kind, n, size := ReadHead(b)
+		b, ok = b[size:], true
+		switch kind {
+		case IsText:
+			b, ok = b[n:], bounds.IsUTF8(b[:n])
+		case IsBin:
+			b = b[n:]
+		case IsArray:
+			b, ok = skipPlain(b, n)
+		case IsMap:
+			for ; ok && n > 0; n-- {
+				if key, size := ScanText(b); size == 0 || string(key) == classKey {
+					return nil, false
+				}
+				b, ok = skipPlain(b, 2)
+			}
+		case IsExt:
+			ok = false
+		}
+		if !ok {
+			return nil, false
+		}
+	}
+	return b, true
 }
 
 func scanArguments(b []byte) (args []byte, count int, ok bool) {
