@@ -3,7 +3,7 @@ package core
 import (
 	"reflect"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -22,7 +22,7 @@ type autoproxy struct{ d *Daemon }
 // values as they are.
 func (a autoproxy) Replace(v any) any {
 	rv := reflect.ValueOf(v)
-	for range bounds.Depth {
+	for range limits.Depth {
 		if rv.Kind() != reflect.Pointer || rv.IsNil() || !rv.CanInterface() {
 			break
 		}

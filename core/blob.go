@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -55,7 +55,7 @@ func (b *Blob) read(s python.Serializer) (any, error) {
 			return value, nil
 		}
 	}
-	return nil, bounds.ErrNoRequest
+	return nil, limits.ErrNoRequest
 }
 
 // Decode reads what is in the blob into the variable that out points to, as [python.Convert] does.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/iterate"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -248,5 +248,5 @@ func Contains(ctx context.Context, o Caller, value any) (bool, error) {
 
 // Deprecated: Use Items of package core/container.
 func Items(ctx context.Context, o Caller) iter.Seq2[any, error] {
-	return iterate.Items(ctx, o, func(err error) error { return &LocalError{Executed: true, Err: err} })
+	return iterator.Items(ctx, o, func(err error) error { return &LocalError{Executed: true, Err: err} })
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
@@ -312,7 +312,7 @@ func (c *turn) forwardNext(m wire.Message, err error) (goesOn bool) {
 		if _, err := c.Write(c.out); err != nil {
 			return false
 		}
-		c.out = buffers.KeepLarge(c.out)
+		c.out = bufpool.KeepLarge(c.out)
 	}
 	return goesOn
 }

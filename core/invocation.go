@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -132,7 +132,7 @@ func (v *Invocation) Free() {
 	if v.large && v.Result.Memory == nil {
 		v.reply = nil // it was given away
 	}
-	args, reply := buffers.KeepLarge(v.Args.B), buffers.KeepLarge(v.reply)
+	args, reply := bufpool.KeepLarge(v.Args.B), bufpool.KeepLarge(v.reply)
 	v.Result = expose.Decoder{}
 	v.Args = expose.Encoder{}
 	v.invoked = invoked{} // not in one assignment with Args, for which both would be made and copied
@@ -197,7 +197,7 @@ func (v *Invocation) appendPayload(dst []byte, s python.Serializer, object strin
 		}
 		return s.AppendRequest(dst, r)
 	}
-	dst = buffers.Grown(dst, len(v.Args.B)+len(v.Args.Large)+len(object)+len(v.method)+32)
+	dst = bufpool.Grown(dst, len(v.Args.B)+len(v.Args.Large)+len(object)+len(v.method)+32)
 	dst, cut, err := v.appendArguments(msgpack.AppendTarget(dst, object, v.method))
 	if err == nil && v.Args.Large != nil {
 		dst = slices.Insert(dst, cut, v.Args.Large...)
@@ -258,7 +258,7 @@ func (v *Invocation) setResult(s python.Serializer, payload []byte) error {
 		return fmt.Errorf("core: msgpack: offset %d: %w", check.Pos, err)
 	}
 	if check.Pos != len(payload) {
-		return fmt.Errorf("core: msgpack: offset %d: %w", check.Pos, bounds.ErrTrailing)
+		return fmt.Errorf("core: msgpack: offset %d: %w", check.Pos, limits.ErrTrailing)
 	}
 	v.Result.B = payload
 	if v.large = len(payload) >= wire.LargeBytes; v.large {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -214,7 +214,7 @@ func TestInvokeErrors(t *testing.T) {
 		{"too many", "add", func(e *expose.Encoder) { e.Int(1); e.Int(1); e.Int(1) }, nil, python.TypeError, "add() takes from 1 to 2 positional arguments but 3 were given"},
 		{"two results", "twice", func(*expose.Encoder) {}, nil, python.RuntimeError, "twice wrote 2 results, want one"},
 		{"bad result", "broken", func(*expose.Encoder) {}, nil, python.SerializeError, "result of broken() cannot be sent"},
-		{"bad argument", "text", func(e *expose.Encoder) { e.String("\xff") }, nil, bounds.ErrNotUTF8, "text is not UTF-8"},
+		{"bad argument", "text", func(e *expose.Encoder) { e.String("\xff") }, nil, limits.ErrNotUTF8, "text is not UTF-8"},
 		{"unknown method", "nope", func(*expose.Encoder) {}, nil, python.AttributeError, "has no exposed attribute or method 'nope'"},
 		{"result of another type", "text", func(e *expose.Encoder) { e.String("x") }, func(d *expose.Decoder) { d.Int() }, nil, "core: text: result: got str"},
 		{"two results read", "add", func(e *expose.Encoder) { e.Int(1); e.Int(1) }, func(d *expose.Decoder) { d.Int(); d.Int() }, nil, "there is no such value"},

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/interrupt"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
@@ -401,7 +401,7 @@ func (m *muxConn) takeSlot() *slot {
 }
 
 func (m *muxConn) giveBack(s *slot) {
-	s.Body = buffers.KeepLarge(s.Body)
+	s.Body = bufpool.KeepLarge(s.Body)
 	s.state.Store(slotFree)
 	m.mu.Lock()
 	m.free = append(m.free, s)
@@ -514,7 +514,7 @@ func (m *muxConn) putBackLocked(left ...[]byte) {
 // wroteLocked keeps the memory of what was written, and ends the connection if that failed.
 func (m *muxConn) wroteLocked(out []byte, err error) {
 	if m.spare = out[:0]; cap(out) > keepSharedBytes {
-		m.spare = buffers.KeepLarge(out)
+		m.spare = bufpool.KeepLarge(out)
 	}
 	if err != nil {
 		m.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -351,7 +351,7 @@ func TestPackedMemory(t *testing.T) {
 	t.Parallel()
 	servant := packedServant()
 	servant.Methods = append(servant.Methods, expose.Method{Name: "others", Direct: func(context.Context, *expose.Decoder, *expose.Encoder) error {
-		b := buffers.GetLarge(1) // as another connection does that reads a large message
+		b := bufpool.GetLarge(1) // as another connection does that reads a large message
 		copy(b[:cap(b)], bytes.Repeat([]byte("?"), cap(b)))
 		return nil
 	}})
@@ -360,7 +360,7 @@ func TestPackedMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 20 {
-		buffers.KeepLarge(make([]byte, 0, 1<<20))
+		bufpool.KeepLarge(make([]byte, 0, 1<<20))
 		c := connectPacked(t, d, "packed")
 		large := strings.Repeat("x", wire.LargeBytes)
 		c.sendBytes(packed(wire.PackedInvoke, c.call(1, "text", large), c.call(2, "others"), c.call(3, "text", "mine")))

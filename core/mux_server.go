@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
@@ -222,7 +222,7 @@ func (s *muxServer) flush(t *turn, served int) bool {
 		return false
 	}
 	if t.out = t.out[:0]; cap(t.out) > keepReplies {
-		t.out = buffers.KeepLarge(t.out)
+		t.out = bufpool.KeepLarge(t.out)
 	}
 	t.large, t.pack = nil, wire.Packer{}
 	if s.pollsAfter(served) && len(s.packed) == 0 && !s.d.draining.Load() {
@@ -394,7 +394,7 @@ func (j *job) release() {
 	if j.given() {
 		j.bytes = nil
 	}
-	out, bytes, work, calls, ids := buffers.KeepSmall(j.out), buffers.KeepSmall(j.bytes), j.work, j.calls, j.ids
+	out, bytes, work, calls, ids := bufpool.KeepSmall(j.out), bufpool.KeepSmall(j.bytes), j.work, j.calls, j.ids
 	*j = job{}
 	j.out, j.bytes, j.work, j.calls, j.ids = out, bytes, work, calls, ids
 	jobs.Put(j)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/itemstream"
@@ -208,7 +208,7 @@ func (c *turn) answerNext() (goesOn bool) {
 		if c.WriteLarge(c.out, c.large, c.cut) != nil {
 			return false
 		}
-		c.out, c.large = buffers.KeepLarge(c.out), nil
+		c.out, c.large = bufpool.KeepLarge(c.out), nil
 	}
 	c.Trim()
 	return goesOn

@@ -11,7 +11,7 @@ import (
 	"iter"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/iterate"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
 )
 
 // Len returns the length of a container, Python's len(o).
@@ -48,5 +48,5 @@ func Contains(ctx context.Context, o core.Caller, value any) (bool, error) {
 // __iter__ returns, or without such a method o[0], o[1] and so on up to an IndexError.  An error is
 // the last thing it yields.
 func Items(ctx context.Context, o core.Caller) iter.Seq2[any, error] {
-	return iterate.Items(ctx, o, func(err error) error { return &core.LocalError{Executed: true, Err: err} })
+	return iterator.Items(ctx, o, func(err error) error { return &core.LocalError{Executed: true, Err: err} })
 }

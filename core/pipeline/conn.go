@@ -17,7 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
@@ -165,7 +165,7 @@ func (c *Conn) Send(requests ...*Request) error {
 			out = out[:0]
 		}
 	}
-	c.wire.Out = buffers.KeepLarge(out)
+	c.wire.Out = bufpool.KeepLarge(out)
 	if len(out) == 0 {
 		return nil
 	}
@@ -224,7 +224,7 @@ func (c *Conn) Receive() (*Reply, error) {
 		return nil, fmt.Errorf("pipeline: receive: %w", wire.ErrMessageType(m.Type, "5"))
 	}
 	message, err := new(relay.Request).AppendReply(nil, m, true)
-	c.wire.Body = buffers.KeepLarge(c.wire.Body) // each connection would keep its largest reply
+	c.wire.Body = bufpool.KeepLarge(c.wire.Body) // each connection would keep its largest reply
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: receive: %w", err)
 	}

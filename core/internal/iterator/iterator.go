@@ -1,4 +1,5 @@
-// Package iterator knows the kinds of Go's iterators.
+// Package iterator adapts iterators in both directions: those that Go methods return, and Python's
+// iteration protocol on a remote object.
 package iterator
 
 import (

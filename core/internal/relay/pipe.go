@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -71,7 +71,7 @@ func (p *Pipe) passRequests(wait func() error) {
 		if _, err := p.Server.Write(out); err != nil {
 			return
 		}
-		out = buffers.KeepLarge(out)
+		out = bufpool.KeepLarge(out)
 		p.Client.Trim()
 	}
 }
@@ -93,7 +93,7 @@ func (p *Pipe) passReplies() {
 		if p.Tell(out) != nil {
 			return
 		}
-		out = buffers.KeepLarge(out)
+		out = bufpool.KeepLarge(out)
 		p.Server.Trim()
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 )
 
 // Combiner lets many goroutines write to one connection with few system calls (flat combining, see
@@ -76,7 +76,7 @@ func (c *Combiner) SendWith(b, large []byte, cut int, gather bool) error {
 		b := c.waiting
 		c.waiting = c.spare[:0]
 		c.writeLocked(b, nil, 0)
-		c.spare = buffers.KeepLarge(b)
+		c.spare = bufpool.KeepLarge(b)
 		c.room.Broadcast()
 	}
 	c.busy = false

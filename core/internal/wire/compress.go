@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // Pyro5's choices (Pyro5 protocol.py, SendingMessage): the size above which payloads are
@@ -40,7 +40,7 @@ func CompressMessage(b []byte, start int) []byte {
 	c := compressors.Get().(*compressor)
 	defer compressors.Put(c)
 	c.out.Reset()
-	if c.out.Cap() > bounds.PooledBytes {
+	if c.out.Cap() > limits.PooledBytes {
 		c.out = bytes.Buffer{}
 	}
 	c.z.Reset(&c.out)

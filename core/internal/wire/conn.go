@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
@@ -203,7 +203,7 @@ func (w *Conn) MemoryOf(payload []byte) []byte {
 func (w *Conn) readLarge(n int) ([]byte, error) {
 	w.Body = w.Body[:0]
 	if cap(w.Body) < n {
-		if kept := buffers.GetLarge(n); kept != nil {
+		if kept := bufpool.GetLarge(n); kept != nil {
 			w.Body = kept
 		}
 	}
@@ -387,7 +387,7 @@ func (w *Conn) TakeAhead(m *Message) bool {
 
 // Trim gives large buffers away, which an idle connection should not keep.
 func (w *Conn) Trim() {
-	w.Body, w.Out = buffers.KeepLarge(w.Body), buffers.KeepLarge(w.Out)
+	w.Body, w.Out = bufpool.KeepLarge(w.Body), bufpool.KeepLarge(w.Out)
 	w.giveMemory()
 }
 

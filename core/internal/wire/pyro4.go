@@ -8,7 +8,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -323,7 +323,7 @@ func (p *Pyro4) Translate(b []byte, start int) ([]byte, error) {
 	}
 	binary.BigEndian.PutUint16(head[18:], uint16(n))
 	binary.BigEndian.PutUint16(head[22:], sum48(head))
-	p.head = buffers.KeepLarge(head)
+	p.head = bufpool.KeepLarge(head)
 	return slices.Replace(b, start, start+body, head...), nil
 }
 

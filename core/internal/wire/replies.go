@@ -3,7 +3,7 @@ package wire
 import (
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 )
 
 // NoticeSeq is the sequence number of the messages that a server sends without being asked.
@@ -168,7 +168,7 @@ func (r *ReplyReader) beginLarge(h *Header) (err error) {
 	}
 	size := int(h.BodyLen())
 	if cap(r.large.Body) < size {
-		r.large.Body = buffers.GetLarge(size)
+		r.large.Body = bufpool.GetLarge(size)
 	}
 	if cap(r.large.Body) == 0 {
 		r.large.Body = make([]byte, 0, NextStep(size, r.conn.In.Buffered()))

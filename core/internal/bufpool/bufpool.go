@@ -1,6 +1,6 @@
-// Package buffers keeps the memory of large messages for the next ones.  To have it allocated and
+// Package bufpool keeps the memory of large messages for the next ones.  To have it allocated and
 // cleared anew costs more than to send it.
-package buffers
+package bufpool
 
 import "sync"
 

@@ -1,4 +1,4 @@
-package buffers
+package bufpool
 
 import "testing"
 

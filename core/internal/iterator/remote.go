@@ -1,5 +1,4 @@
-// Package iterate runs Python's for loop over a remote object, for the packages core and container.
-package iterate
+package iterator
 
 import (
 	"context"

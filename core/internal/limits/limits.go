@@ -1,9 +1,9 @@
-// Package bounds has the limits on values in messages, which hold for every format, and the errors
+// Package limits has the limits on values in messages, which hold for every format, and the errors
 // of messages that go beyond them or are cut off.
 //
 // They hold for reading, where the bytes may come from anybody, and for writing, where they turn a
 // value that contains itself into an error.
-package bounds
+package limits
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package bounds
+package limits
 
 import "unicode/utf8"
 

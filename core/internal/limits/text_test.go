@@ -1,4 +1,4 @@
-package bounds
+package limits
 
 import (
 	"bytes"
