@@ -2,6 +2,7 @@ package core
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -12,23 +13,41 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// BenchmarkInvoke is one caller at a time on a connection for many.
+// BenchmarkInvoke measures calls of generated code over one multiplexed connection on loopback,
+// with both ends in this process.
 func BenchmarkInvoke(b *testing.B) {
-	p := serveTyped(b, ProxyOptions{})
-	ctx := context.Background()
-	b.ReportAllocs()
-	for b.Loop() {
-		call := NewInvocation("add")
-		call.Args.Int(1)
-		call.Args.Int(2)
-		if err := p.Invoke(ctx, call); err != nil {
-			b.Fatal(err)
+	add := func(b *testing.B, p *Proxy, calls int, oneway bool) {
+		for range calls {
+			call := NewInvocation("add")
+			if oneway {
+				call.Oneway()
+			}
+			call.Args.Int(1)
+			call.Args.Int(2)
+			if err := p.Invoke(context.Background(), call); err != nil || !oneway && call.Result.Int() != 3 {
+				b.Errorf("wrong sum, or an error: %v", err)
+				return
+			}
+			call.Free()
 		}
-		if call.Result.Int() != 3 {
-			b.Fatal("wrong sum")
-		}
-		call.Free()
 	}
+	for _, callers := range []int{1, 64} {
+		b.Run(fmt.Sprintf("%d callers", callers), func(b *testing.B) {
+			p := serveTyped(b, ProxyOptions{})
+			b.ReportAllocs()
+			var all sync.WaitGroup
+			for range callers {
+				all.Go(func() { add(b, p, b.N/callers, false) })
+			}
+			all.Wait()
+		})
+	}
+	b.Run("oneway", func(b *testing.B) {
+		p := serveTyped(b, ProxyOptions{})
+		b.ReportAllocs()
+		add(b, p, b.N, true)
+		add(b, p, 1, false) // its reply shows that the server has read the others
+	})
 }
 
 // BenchmarkClient measures what the client's end spends on a call, without sockets.
