@@ -135,9 +135,6 @@ const maxSlab = 16
 
 // nextCall makes the context of a method, as newCall does.
 func (c *turn) nextCall(m *wire.Message, method *method) *directCall {
-	if m.Flags&(wire.FlagOneway|wire.FlagCorrelationID) == wire.FlagOneway && len(m.Annotations) == 0 {
-		return c.nextUnnamed(uint64(m.Seq)|callUnnamed, method)
-	}
 	if len(c.calls) == 0 {
 		c.slab = min(max(2*c.slab, 1), maxSlab)
 		c.calls = make([]directCall, c.slab)
@@ -148,7 +145,7 @@ func (c *turn) nextCall(m *wire.Message, method *method) *directCall {
 	switch {
 	case m.Flags&wire.FlagCorrelationID != 0:
 		call.correlationID = m.CorrelationID
-	case m.Flags&wire.FlagOneway != 0: // with a deadline
+	case m.Flags&wire.FlagOneway != 0:
 		call.timing |= callUnnamed
 	default: // the reply carries it
 		if c.ids == nil {
@@ -160,18 +157,6 @@ func (c *turn) nextCall(m *wire.Message, method *method) *directCall {
 		call.annotate(m)
 	}
 	return call
-}
-
-// nextUnnamed makes the context of a oneway call of which only the method is known. Such calls come
-// by the million and differ in nothing, so one context serves those of a method until somebody asks
-// it who called: then that call has its own correlation id. (Two calls share one if the first hands
-// its context to a goroutine that asks only while the second runs.)
-func (c *turn) nextUnnamed(timing uint64, method *method) *directCall {
-	if call := c.unnamed; call != nil && call.method == method && call.timing == timing && call.full.Load() == nil {
-		return call
-	}
-	c.unnamed = &directCall{conn: c.serverConn, method: method, timing: timing}
-	return c.unnamed
 }
 
 // annotate takes the annotations of a request.

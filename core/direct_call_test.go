@@ -143,6 +143,31 @@ func TestCorrelationIDOfOneway(t *testing.T) {
 	}
 }
 
+// Oneway calls have correlation ids of their own, also if their contexts are asked only afterwards.
+func TestOnewayCallsShareNoCorrelationID(t *testing.T) {
+	t.Parallel()
+	const calls = 8
+	contexts := make(chan context.Context, calls)
+	_, proxies := serveDirect(t, func(ctx context.Context, _ *expose.Decoder, _ *expose.Encoder) error {
+		contexts <- ctx
+		return nil
+	})
+	var all []context.Context
+	for range calls {
+		if err := proxies["shared"].CallOneway(context.Background(), "run"); err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, within(t, contexts))
+	}
+	ids := make(map[[16]byte]bool)
+	for _, ctx := range all {
+		ids[CallInfoFrom(ctx).CorrelationID] = true
+	}
+	if len(ids) != calls {
+		t.Errorf("%d calls have %d correlation ids", calls, len(ids))
+	}
+}
+
 // Annotations arrive, and those of the reply come back, however the call travels: in a packed
 // message, in one of its own, or on a plain connection.
 func TestRequestAnnotation(t *testing.T) {

@@ -119,13 +119,6 @@ func (v *Invocation) Method() string { return v.method }
 // Free gives the memory back for other calls.  Nothing of v may be used afterwards.  A stream that
 // nobody took out of the result is closed.
 func (v *Invocation) Free() {
-	if v.flags != 0 && v.Result.Name == "" && v.Result.Failed == nil && !v.named && v.Args.Replacer == nil && v.fitsPacked() {
-		// A oneway call of a flood has touched nothing else, and to clear all would take a tenth
-		// of its time.
-		v.Args.B, v.Args.N, v.kwargs, v.flags, v.sent = v.Args.B[:0], 0, nil, 0, 0
-		invocations.Put(v)
-		return
-	}
 	if s, ok := v.Result.Decoded.(*Stream); ok && (v.Result.Left > 0 || v.Result.Failed != nil) {
 		s.drop()
 	}

@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -42,19 +41,17 @@ func (m *members) declare(contracts map[string]expose.Contract) {
 	}
 }
 
-// within returns a context that ends with the deadline that the server declares for a method,
-// unless ctx ends before.
-func (m *members) within(ctx context.Context, method string) (context.Context, context.CancelFunc) {
-	if m.limited {
-		limit, own := m.Contracts[method].Deadline(), time.Duration(math.MaxInt64)
-		if deadline, ok := ctx.Deadline(); ok {
-			own = time.Until(deadline)
-		}
-		if limit > 0 && limit < own {
-			return context.WithTimeout(ctx, limit)
-		}
+// timeout returns the timeout that the server declares for a method, or 0 if there is none or ctx
+// expires sooner.
+func (m *members) timeout(ctx context.Context, method string) time.Duration {
+	if !m.limited {
+		return 0
 	}
-	return ctx, func() {}
+	limit := m.Contracts[method].Deadline()
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= limit {
+		return 0
+	}
+	return limit
 }
 
 // copied is what callers get, who may change it.

@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -37,23 +38,18 @@ const maxSlots = 4096
 type muxConn struct {
 	c *clientConn // only the goroutine that has set leading may read from it
 
-	mu         sync.Mutex // guards what follows
-	out        []byte     // requests that are to be written
-	spare      []byte
-	pack       wire.Packer // of out
-	free       []*slot
-	queued     uint64 // bytes that were ever put into out
-	handed     uint64 // of those, bytes that were given to a write, which may have sent them though it has not returned
-	written    uint64 // of those, bytes that were surely written
-	retired    bool   // takes no more calls
-	err        error  // ended everything
-	reading    bool   // the reading goroutine was started
-	room       sync.Cond
-	last       string      // the method of the last oneway call, or empty
-	lastNumber int         // of that method in packed messages
-	posts      int         // oneway calls that postAgain has put into out
-	linger     *time.Timer // see lingerLocked; nil before the first time
-	lingers    bool        // that timer runs
+	mu      sync.Mutex // guards what follows
+	out     []byte     // requests that are to be written
+	spare   []byte
+	pack    wire.Packer // of out
+	free    []*slot
+	queued  uint64 // bytes that were ever put into out
+	handed  uint64 // of those, bytes that were given to a write, which may have sent them though it has not returned
+	written uint64 // of those, bytes that were surely written
+	retired bool   // takes no more calls
+	err     error  // ended everything
+	reading bool   // the reading goroutine was started
+	room    sync.Cond
 
 	flushing atomic.Bool             // somebody writes; changes under mu
 	slots    atomic.Pointer[[]*slot] // by sequence number; replaced as a whole when one is added
@@ -189,7 +185,42 @@ type request struct {
 	flags    uint16
 	patience int64  // milliseconds that the caller waits; 0 is without end
 	callID   uint64 // if the server keeps the answer
+
+	packed     bool // the call is encoded as a part of a packed message
+	repeatable bool // the call is read-only or has an idempotency key
 }
+
+// prepare makes r the request of v on c, and chooses its encoding.
+func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (err error) {
+	if r.flags, r.method, err = c.flags(v); err != nil {
+		return err
+	}
+	if v.named {
+		err = v.encode(c.proxy.daemon(ctx))
+	} else if v.Args.Failed != nil {
+		err = v.unsent(v.Args.Failed)
+	}
+	if err != nil {
+		return err
+	}
+	r.v, r.conn, r.out = v, c, outgoing.From(ctx)
+	if deadline, ok := ctx.Deadline(); ok {
+		r.patience = max(time.Until(deadline).Milliseconds(), 1)
+	}
+	if r.method != nil {
+		r.repeatable = !r.isOneway() && (r.method.ReadOnly || r.out.Has(once.Annotation))
+		r.packed = c.packs && r.method.Number < wire.PackedOneway && v.fitsPacked() && r.out.FitsPacked()
+	}
+	if r.packed { // it is small, and both ends pack only without compression
+		return nil
+	}
+	if err := r.checkSize(); err != nil || !c.proxy.opts.Compress {
+		return err
+	}
+	return r.compress()
+}
+
+func (r *request) isOneway() bool { return r.flags&wire.FlagOneway != 0 }
 
 // large are the bytes that append leaves out.
 func (r *request) large() []byte {
@@ -199,8 +230,20 @@ func (r *request) large() []byte {
 	return r.v.Args.Large
 }
 
-// append appends the message without its large bytes, which belong at cut.
-func (r *request) append(b []byte, seq uint16) (_ []byte, cut int, err error) {
+// append appends the request without its large bytes, which belong at cut.
+func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut int, err error) {
+	if !r.packed {
+		return r.appendMessage(b, seq)
+	}
+	if r.isOneway() {
+		seq = wire.PackedOneway
+	}
+	b, r.sent = pack.Call(b, seq, r.method.Number, r.v.Args.N, r.v.Args.B, r.out.Annotations, r.patience, r.callID)
+	return b, 0, nil
+}
+
+// appendMessage is append for a request that is a message of its own.
+func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err error) {
 	start := len(b)
 	if r.ready != nil {
 		b = append(b, r.ready...)
@@ -246,7 +289,7 @@ func (r *request) append(b []byte, seq uint16) (_ []byte, cut int, err error) {
 	return b, cut, nil
 }
 
-// requestHeader is the header of an INVOKE in msgpack, with zeros where [request.append] fills in
+// requestHeader is the header of an INVOKE in msgpack, with zeros where [request.appendMessage] fills in
 // flags, number, lengths and correlation id.
 const requestHeader = wire.HeaderTag + "\x01\xf6\x04\x04" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" +
 	"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" + "\x00\x00\x4d\xc5"
@@ -256,7 +299,7 @@ func (r *request) checkSize() error {
 	if len(r.v.Args.B)+len(r.v.Args.Large) <= r.conn.peerLimit {
 		return nil
 	}
-	_, _, err := r.append(nil, 0)
+	_, _, err := r.appendMessage(nil, 0)
 	return err
 }
 
@@ -264,38 +307,37 @@ func (r *request) checkSize() error {
 // later would keep others waiting.
 func (r *request) compress() error {
 	r.v.Args.Join()
-	b, _, err := r.append(nil, 0)
+	b, _, err := r.appendMessage(nil, 0)
 	if err == nil {
 		r.ready = wire.CompressMessage(b, 0)
 	}
 	return err
 }
 
-// send puts a message into the buffer and has it written.  The slot is nil of a message without a
-// reply.
-func (m *muxConn) send(ctx context.Context, r *request) (*slot, error) {
+// send puts a request into the buffer and has it written.  The slot is nil for a oneway call.
+// If leads is true, nothing is written yet: see [replyReader.tryLeadLocked].
+func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, err error) {
 	large := r.large()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if large != nil && m.flushing.Load() {
 		m.awaitTurnLocked(ctx)
 		if ctx.Err() != nil {
-			return nil, m.c.fault(opSend, false, contextError(ctx))
+			return nil, false, m.c.fault(opSend, false, contextError(ctx))
 		}
 	}
 	if !m.watch.awake {
 		if err := m.watch.wakeLocked(ctx); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 	}
 	if m.retired {
-		return nil, errRetired
+		return nil, false, errRetired
 	}
-	var s *slot
 	seq := uint16(0)
-	if r.flags&wire.FlagOneway == 0 {
+	if !r.isOneway() {
 		if s = m.takeSlot(); s == nil {
-			return nil, errFull
+			return nil, false, errFull
 		}
 		seq = s.seq
 		if r.method != nil && r.method.Kept {
@@ -303,12 +345,12 @@ func (m *muxConn) send(ctx context.Context, r *request) (*slot, error) {
 		}
 	}
 	before := len(m.out)
-	out, cut, err := r.append(m.out, seq)
+	out, cut, err := r.append(m.out, &m.pack, seq)
 	if err != nil {
 		if s != nil {
 			m.free = append(m.free, s)
 		}
-		return nil, err
+		return nil, false, err
 	}
 	m.out = out
 	others := s != nil && s.begin(m)
@@ -320,11 +362,13 @@ func (m *muxConn) send(ctx context.Context, r *request) (*slot, error) {
 		m.writeLargeLocked(ctx, large, cut)
 	case s == nil:
 		m.watch.posted = true
-		return nil, m.postLocked()
+		return nil, false, m.postLocked()
+	case !others && m.in.tryLeadLocked():
+		return s, true, nil
 	default:
 		m.flushLocked(ctx, others)
 	}
-	return s, nil
+	return s, false, nil
 }
 
 // begin makes it the slot of a call that is about to be queued; m is locked. It reports whether
@@ -430,9 +474,6 @@ func (m *muxConn) postLocked() error {
 	switch {
 	case m.flushing.Load():
 	case len(m.out) >= postBytes:
-		if m.lingers {
-			m.lingerLocked() // the flood goes on
-		}
 		m.flushLocked(context.Background(), false)
 	default:
 		m.flushing.Store(true)
@@ -485,10 +526,6 @@ func (m *muxConn) writeLocked() {
 		m.mu.Lock()
 		m.written += uint64(n)
 		m.wroteLocked(out, err)
-		if m.posts >= floodPosts && len(m.out) < postBytes && m.inflight.Load() == 0 && !m.retired {
-			m.lingerLocked()
-			break
-		}
 	}
 	m.flushing.Store(false)
 	m.room.Broadcast()
@@ -502,7 +539,7 @@ func (m *muxConn) writeLocked() {
 // takeLocked returns the requests in the buffer for a write, and leaves the buffer empty.
 func (m *muxConn) takeLocked() []byte {
 	out := m.out
-	m.out, m.pack, m.handed, m.posts = m.spare[:0], wire.Packer{}, m.queued, 0
+	m.out, m.pack, m.handed = m.spare[:0], wire.Packer{}, m.queued
 	return out
 }
 
@@ -615,41 +652,58 @@ func (m *muxConn) isQuiet() bool {
 	return quiet
 }
 
-// exchange sends a request and returns the slot with its reply, which giveBack frees. The slot is
-// nil of a request without a reply.
-func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, wire.Message, error) {
-	if ctx.Err() != nil {
-		return nil, wire.Message{}, m.c.fault(opSend, false, contextError(ctx))
-	}
-	if !(r.flags&wire.FlagOneway != 0 && m.flushing.Load()) && !m.isQuiet() {
-		return nil, wire.Message{}, errRetired
-	}
-	s, err := m.send(ctx, r)
-	if s == nil {
-		return nil, wire.Message{}, err
-	}
-	if err := m.await(ctx, s); err != nil {
-		return nil, wire.Message{}, m.brokenBy(ctx, s, err)
-	}
-	reply, err := m.message(s)
-	if err != nil {
-		m.giveBack(s)
-		return nil, wire.Message{}, unreadable(err)
-	}
-	return s, reply, nil
+// justAnswered is for how long after a reply a repeatable call does not check whether the server
+// has closed the connection.  The check costs a system call, and is of little use so soon: the news
+// of a close needs that long to cross a network.
+const justAnswered = 50 * time.Microsecond
+
+// mayUse reports whether the connection is still open, as far as that is worth checking for r.
+func (m *muxConn) mayUse(r *request) bool {
+	return r.isOneway() && m.flushing.Load() ||
+		r.repeatable && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < justAnswered ||
+		m.isQuiet()
 }
 
-// message returns the reply in s.
-func (m *muxConn) message(s *slot) (wire.Message, error) {
-	if s.Bad != nil {
-		return wire.Message{}, s.Bad
+// exchange sends a request and returns the slot with its reply, which giveBack frees. The slot is
+// nil for a oneway call.
+func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, error) {
+	if ctx.Err() != nil {
+		return nil, m.c.fault(opSend, false, contextError(ctx))
 	}
-	if m.in.IsPacked(&s.Head) {
-		return wire.Message{Header: s.Head, Payload: s.Body, Size: wire.PackedValueBytes + len(s.Body)}, nil
+	if !m.mayUse(r) {
+		return nil, errRetired
 	}
-	reply, err := wire.ParseBody(s.Head, s.Body, m.c.Limit)
+	s, leads, err := m.send(ctx, r)
+	if s == nil {
+		return nil, err
+	}
+	if leads {
+		m.in.leadUntil(ctx, s, m.in.send)
+		err = s.follow(ctx, m)
+	} else {
+		err = m.await(ctx, s)
+	}
+	if err != nil {
+		return nil, m.brokenBy(ctx, s, err)
+	}
+	if r.repeatable {
+		m.answered.Store(int64(wire.Now()))
+	}
+	return s, nil
+}
+
+// message makes reply the message in s.
+func (m *muxConn) message(s *slot, reply *wire.Message) (err error) {
+	switch {
+	case s.Bad != nil:
+		return s.Bad
+	case m.in.IsPacked(&s.Head):
+		reply.Header, reply.Payload, reply.Size = s.Head, s.Body, wire.PackedValueBytes+len(s.Body)
+		return nil
+	}
+	*reply, err = wire.ParseBody(s.Head, s.Body, m.c.Limit)
 	reply.Size = wire.HeaderBytes + len(s.Body)
-	return reply, err
+	return err
 }
 
 // brokenBy is the error of a call for whose slot await has returned err.
@@ -678,11 +732,15 @@ func (m *muxConn) brokenBy(ctx context.Context, s *slot, err error) error {
 
 // ping sends PING and waits for its echo.
 func (m *muxConn) ping(ctx context.Context) error {
-	s, reply, err := m.exchange(ctx, &request{ready: pingMessage})
+	s, err := m.exchange(ctx, &request{ready: pingMessage})
 	if err != nil {
 		return err
 	}
 	defer m.giveBack(s)
+	var reply wire.Message
+	if err := m.message(s, &reply); err != nil {
+		return unreadable(err)
+	}
 	if reply.Type != wire.MsgPing {
 		return m.badReply(wire.Errorf("answer to PING has type %d, want %d", reply.Type, wire.MsgPing))
 	}
@@ -697,38 +755,14 @@ func (m *muxConn) badReply(err error) error {
 
 // roundTrip implements conn.
 func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
-	var packed error
-	if m.callPacked(ctx, v, &packed) {
-		return packed
-	}
-	flags, method, err := m.c.flags(v)
-	if err != nil {
+	var r request
+	if err := r.prepare(ctx, m.c, v); err != nil {
 		return err
 	}
-	if v.named {
-		err = v.encode(m.c.proxy.daemon(ctx))
-	} else if v.Args.Failed != nil {
-		err = v.unsent(v.Args.Failed)
-	}
-	if err != nil {
-		return err
-	}
-	r := request{v: v, conn: m.c, method: method, out: outgoing.From(ctx), flags: flags}
-	if deadline, ok := ctx.Deadline(); ok {
-		r.patience = max(time.Until(deadline).Milliseconds(), 1)
-	}
-	if err := r.checkSize(); err != nil {
-		return err
-	}
-	switch {
-	case m.c.proxy.opts.Compress:
-		if err := r.compress(); err != nil {
-			return err
-		}
-	case !m.scatters:
+	if !m.scatters {
 		v.Args.Join()
 	}
-	s, reply, err := m.exchange(ctx, &r)
+	s, err := m.exchange(ctx, &r)
 	v.sent += r.sent
 	if err != nil {
 		return err
@@ -737,13 +771,17 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 		v.setValue(nil)
 		return nil
 	}
-	err = m.take(s, reply, v, r.out)
+	err = m.take(s, v, r.out)
 	m.giveBack(s)
 	return err
 }
 
 // take makes the payload of a reply the result of v, or returns the exception in it.
-func (m *muxConn) take(s *slot, reply wire.Message, v *Invocation, out *outgoing.Values) error {
+func (m *muxConn) take(s *slot, v *Invocation, out *outgoing.Values) error {
+	var reply wire.Message
+	if err := m.message(s, &reply); err != nil {
+		return unreadable(err)
+	}
 	v.received += reply.Size
 	if out.Reply != nil {
 		*out.Reply = reply.AnnotationMap()

@@ -136,7 +136,7 @@ func TestOnewayOrder(t *testing.T) {
 	defer cancel()
 	for n := range calls {
 		ctx := ctx
-		if n%1000 == 999 { // it takes the ordinary road
+		if n%1000 == 999 {
 			ctx = bounded
 		}
 		if err := p.CallOneway(ctx, "add", n, 1); err != nil {
@@ -158,8 +158,7 @@ func TestOnewayOrder(t *testing.T) {
 	}
 }
 
-// Free has a short way for oneway calls.  It leaves nothing that the next call would take for its
-// own.
+// Free leaves nothing that the next call would take for its own.
 func TestFreeOfOnewayCall(t *testing.T) { // not parallel: it looks at what it has freed
 	for name, use := range map[string]func(v *Invocation){
 		"small":        func(v *Invocation) { v.sent = 9 },

@@ -57,26 +57,23 @@ func (r *replyReader) dropStream(s *slot) {
 	if s.Head.Flags&wire.FlagItemStream == 0 {
 		return
 	}
-	reply, err := r.m.message(s)
+	var reply wire.Message
+	err := r.m.message(s, &reply)
 	if id, ok := reply.Annotation(wire.AnnotationStream); err == nil && ok {
 		go (&Stream{c: r.m, id: string(id)}).drop() // ends with the connection at the latest
 	}
 }
 
-// askLocked has the request of s written, unlocks the connection, and waits for the reply.  others
-// is what [slot.begin] has returned.  A caller that is alone takes the lead first, and writes from
-// inside its read.  That saves the system call with which a read would find no reply yet.
-func (r *replyReader) askLocked(ctx context.Context, s *slot, others bool) error {
+// tryLeadLocked gives a lone caller both halves of the connection, if they are free.  That caller
+// writes its request from inside its read, which saves the system call with which a read would find
+// no reply yet.
+func (r *replyReader) tryLeadLocked() bool {
 	m := r.m
-	if others || r.send == nil || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
-		m.flushLocked(ctx, others)
-		m.mu.Unlock()
-		return m.await(ctx, s)
+	if r.send == nil || len(m.out) > patientBytes || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
+		return false
 	}
 	m.flushing.Store(true)
-	m.mu.Unlock()
-	r.leadUntil(ctx, s, r.send)
-	return s.follow(ctx, m)
+	return true
 }
 
 // push writes what the socket takes at once, and leaves the rest to another goroutine.

@@ -67,12 +67,11 @@ func (c *gatedConn) Write(p []byte) (int, error) {
 	return c.recordingConn.Write(p)
 }
 
-// The last oneway calls of a flood are written without anything that follows them, and at once if
-// something does.
-func TestFloodLingers(t *testing.T) {
+// Oneway calls that queue up during a write are written when it ends, whatever follows them.
+func TestOnewayCallsBehindWrite(t *testing.T) {
 	t.Parallel()
 	for name, follow := range map[string]func(*Proxy) error{
-		"nothing": func(*Proxy) error { <-time.After(lingerTime); return nil },
+		"nothing": func(*Proxy) error { return nil },
 		"a call":  func(p *Proxy) error { return p.Call(context.Background(), "add", nil, 1, 2) },
 		"Close":   (*Proxy).Close,
 	} {
@@ -104,14 +103,14 @@ func TestFloodLingers(t *testing.T) {
 				written("a single call", 1)
 				conn.gate <- struct{}{}
 				post(1)
-				post(floodPosts)
+				post(32)
 				<-conn.gate
-				written("in the flood", 2)
+				written("behind a write", 34)
 				post(1)
 				if err := follow(p); err != nil {
 					t.Fatal(err)
 				}
-				written("after the flood", 3+floodPosts)
+				written("in the end", 35)
 			})
 		})
 	}

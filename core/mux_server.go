@@ -38,7 +38,6 @@ type muxServer struct {
 
 	packed  []byte   // the rest of the packed message that is being served; belongs to the leader
 	methods []target // by their numbers in packed messages; belongs to the leader
-	run     uint64   // number of the first call in packed while serveRun runs them, or else 0; set before running
 
 	watchdog.Leader
 	done    []byte        // replies of the leading goroutine that are to be written; set before running
@@ -107,16 +106,6 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 	for ; ; number++ {
 		var err error
 		if len(s.packed) > 0 {
-			if method := wire.OnewayMethod(s.packed); method >= 0 {
-				ran, leads := s.serveRun(t, method, number)
-				if !leads {
-					return number, false, false
-				}
-				if ran > 0 {
-					served, number = served+ran, number+uint64(ran)-1
-					continue
-				}
-			}
 			err = s.nextPacked(t, &r)
 		} else {
 			if !s.TakeAhead(&r.Message) {
@@ -306,9 +295,6 @@ func (s *muxServer) takeOver(number uint64) {
 	}
 	if s.current != nil {
 		s.current.pace.TookLong()
-	}
-	if s.run > 0 {
-		s.packed, s.run = wire.SkipOneway(s.packed, number-s.run+1), 0
 	}
 	// The call may still read what it was sent: that memory is left to it.
 	s.In, s.Body = s.In.Split(), nil

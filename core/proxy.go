@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -300,17 +299,8 @@ var _ Invoker = (*Proxy)(nil)
 
 // Invoke implements [Invoker].
 func (p *Proxy) Invoke(ctx context.Context, v *Invocation) error {
-	switch {
-	case p.opts.Intercept != nil:
+	if p.opts.Intercept != nil {
 		return p.opts.Intercept(ctx, p.URI(), v.method, func(ctx context.Context) error { return p.observed(ctx, v) })
-	case p.opts.Observer == nil:
-		// Generated code makes oneway calls by the million, and the steps to callPacked would cost
-		// a tenth of each.
-		if m := p.mux.Load(); v.flags != 0 && m != nil && !v.named && v.fitsPacked() &&
-			ctx.Done() == nil && outgoing.From(ctx) == &outgoing.None && m.postAgain(v) {
-			return nil
-		}
-		return p.send(ctx, v)
 	}
 	return p.observed(ctx, v)
 }
@@ -333,14 +323,14 @@ func (p *Proxy) send(ctx context.Context, v *Invocation) error {
 	if err != nil {
 		return err
 	}
-	m := p.mux.Load()
-	if m == nil || blob != nil || m.c.members.limited || !m.callPacked(ctx, v, &err) {
-		err = p.with(ctx, blob != nil, func(c conn) error {
-			ctx, cancel := c.offers().within(ctx, v.method)
+	err = p.with(ctx, blob != nil, func(c conn) error {
+		if limit := c.offers().timeout(ctx, v.method); limit > 0 {
+			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
 			return c.roundTrip(ctx, v)
-		})
-	}
+		}
+		return c.roundTrip(ctx, v)
+	})
 	if err != nil || !v.named {
 		return err
 	}

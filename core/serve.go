@@ -69,7 +69,6 @@ type turn struct {
 	request []byte       // an ordinary request made of one in a packed message
 	calls   []directCall // memory for the contexts of calls without boxing
 	slab    int          // how many calls were made room for the last time
-	unnamed *directCall  // of the last oneway call, see nextUnnamed
 	ids     *rand.PCG
 	args    expose.Decoder // of the call without boxing that is under way
 	result  expose.Encoder

@@ -174,36 +174,6 @@ func CutCall(b []byte, m *Message) (method int, rest []byte, err error) {
 	return int(head >> 32 & 0xffff), b[size:], err
 }
 
-// OnewayMethod returns the method of the first call of b if that is oneway, or else -1.
-func OnewayMethod(b []byte) int {
-	if len(b) < PackedCallBytes || b[0]&b[1] != 0xff {
-		return -1
-	}
-	return int(binary.BigEndian.Uint16(b[2:]))
-}
-
-// CutOneway is CutCall for a oneway call of this method without annotations. It returns nil if the
-// first call of b is another one.
-func CutOneway(b []byte, method int) (args, rest []byte) {
-	if len(b) < PackedCallBytes {
-		return nil, nil
-	}
-	head := binary.BigEndian.Uint64(b)
-	size := PackedCallBytes + int(head&0xffff)
-	if head>>16 != PackedOneway<<32|uint64(method)<<16 || size > len(b) {
-		return nil, nil
-	}
-	return b[PackedCallBytes:size:size], b[size:]
-}
-
-// SkipOneway returns what follows the first n calls of b, which CutOneway has returned before.
-func SkipOneway(b []byte, n uint64) []byte {
-	for range n {
-		b = b[PackedCallBytes+int(binary.BigEndian.Uint16(b[6:])):]
-	}
-	return b
-}
-
 // CutValue returns the first result of b, which is the payload of a packed message or the rest of
 // it.
 func CutValue(b []byte) (seq uint16, value, rest []byte, err error) {
