@@ -74,11 +74,7 @@ func (c *Client) registerEach(ctx context.Context, entries []Entry, safe bool) e
 	return nil
 }
 
-// directServant has the methods for clients of this project that read their arguments without
-// boxing.
-type directServant struct{ *Server }
-
-func (s directServant) methods() []expose.Method {
+func (s *Server) directMethods() []expose.Method {
 	return []expose.Method{
 		{Name: "entry", Params: []expose.Param{{Name: "name"}}, Contract: expose.ReadOnly, Direct: s.entry},
 		{Name: "register_all", Params: []expose.Param{{Name: "names"}, {Name: "safe"}}, Direct: s.registerAll, Waits: true},
@@ -87,7 +83,7 @@ func (s directServant) methods() []expose.Method {
 
 // entry is the method entry: lookup for clients of this project, without boxing.  The result is a
 // tuple of the URI as text, the revision, and the tags.
-func (s directServant) entry(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+func (s *Server) entry(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	name := args.String()
 	if args.Err() != nil {
 		return args.Err()
@@ -114,7 +110,7 @@ func (s directServant) entry(ctx context.Context, args *expose.Decoder, result *
 
 // registerAll is the method register_all: a list of names, each with its URI as text and a list of
 // tags, and whether existing names are refused.  They are one change.
-func (s directServant) registerAll(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+func (s *Server) registerAll(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	var names []fsm.Registration
 	for range args.List() {
 		args.Tuple(3)

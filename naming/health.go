@@ -160,7 +160,7 @@ func (c *Client) Members(ctx context.Context, group string) ([]MemberHealth, err
 }
 
 // groups returns the object groups whose name begins with a prefix.
-func (s groupServant) groups(ctx context.Context, args []any) (any, error) {
+func (s *Server) groups(ctx context.Context, args []any) (any, error) {
 	prefix, err := optionalText("prefix", args[0])
 	if err != nil {
 		return nil, err

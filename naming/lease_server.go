@@ -18,10 +18,7 @@ const (
 	maxRenewed = 4000 // leases in one request to the store
 )
 
-// leaseServant has the methods of a [Server] that are about leases.
-type leaseServant struct{ *Server }
-
-func (s leaseServant) methods() []expose.Method {
+func (s *Server) leaseMethods() []expose.Method {
 	return []expose.Method{
 		{Name: "grant", Params: []expose.Param{{Name: "ttl"}, {Name: "lease", Optional: true}}, Func: s.grant},
 		{Name: "renew", Params: []expose.Param{{Name: "leases"}}, Contract: expose.Idempotent, Direct: s.renew, Waits: true},
@@ -32,7 +29,7 @@ func (s leaseServant) methods() []expose.Method {
 
 // grant makes a lease that lasts for ttl seconds after it was granted or renewed, and returns its
 // id.
-func (s leaseServant) grant(ctx context.Context, args []any) (any, error) {
+func (s *Server) grant(ctx context.Context, args []any) (any, error) {
 	ttl, err := secondsArg("ttl", args[0])
 	if err != nil {
 		return nil, err
@@ -54,7 +51,7 @@ func (s leaseServant) grant(ctx context.Context, args []any) (any, error) {
 }
 
 // renew begins the time of leases anew, and returns those that have ended.
-func (s leaseServant) renew(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+func (s *Server) renew(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	ids, err := leasesArg(args)
 	if err != nil {
 		return err
@@ -102,7 +99,7 @@ func leasesArg(args *expose.Decoder) (ids []string, err error) {
 }
 
 // revoke ends a lease and all that it keeps.  It returns whether there was such a lease.
-func (s leaseServant) revoke(ctx context.Context, args []any) (any, error) {
+func (s *Server) revoke(ctx context.Context, args []any) (any, error) {
 	id, err := leaseArg(args[0])
 	if err != nil {
 		return nil, err
@@ -116,7 +113,7 @@ func (s leaseServant) revoke(ctx context.Context, args []any) (any, error) {
 
 // timeLeft returns for how many seconds a lease lasts if nobody renews it, or None if it has ended.
 // It takes the same rights as revoke.
-func (s leaseServant) timeLeft(ctx context.Context, args []any) (any, error) {
+func (s *Server) timeLeft(ctx context.Context, args []any) (any, error) {
 	id, err := leaseArg(args[0])
 	if err != nil {
 		return nil, err
@@ -140,7 +137,7 @@ func (s leaseServant) timeLeft(ctx context.Context, args []any) (any, error) {
 
 // permitChange returns nil if the caller may change all that a lease keeps.  Whoever may have a
 // lock sees the id of its holder's lease, which may keep other things as well.
-func (s leaseServant) permitChange(ctx context.Context, id string) error {
+func (s *Server) permitChange(ctx context.Context, id string) error {
 	if err := s.guard.checkLeases(ctx); err != nil {
 		return err
 	}

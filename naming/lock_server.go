@@ -15,10 +15,7 @@ import (
 // wait, and there may be thousands of them.
 const lockPause = 5 * time.Millisecond
 
-// lockServant has the methods of a [Server] that are about locks.
-type lockServant struct{ *Server }
-
-func (s lockServant) methods() []expose.Method {
+func (s *Server) lockMethods() []expose.Method {
 	name, lease := expose.Param{Name: "name"}, expose.Param{Name: "lease"}
 	return []expose.Method{
 		{Name: "lock", Params: []expose.Param{name, lease, {Name: "value", Optional: true, Default: ""},
@@ -34,7 +31,7 @@ func (s lockServant) methods() []expose.Method {
 // that stays keeps its place among those that wait, and calls again.
 //
 // Calling again when an answer was lost does no harm.
-func (s lockServant) lock(ctx context.Context, args []any) (any, error) {
+func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	c := fsm.Command{Kind: fsm.KindLock}
 	var err error
 	if c.Name, err = lockArg(args[0]); err != nil {
@@ -69,7 +66,7 @@ func (s lockServant) lock(ctx context.Context, args []any) (any, error) {
 }
 
 // awaitLock waits until a claim holds its lock.
-func (s lockServant) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wait time.Duration, stay bool) (any, error) {
+func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wait time.Duration, stay bool) (any, error) {
 	waiting, cancel := s.waiting(ctx, wait)
 	defer cancel()
 	for {
@@ -108,7 +105,7 @@ func (s lockServant) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command,
 // withdraw ends a claim that waits.  It returns false, and does nothing, if the lock has another
 // holder now than in v: that may be the claim itself, and a caller that has repeated its call may
 // have been told so.
-func (s lockServant) withdraw(ctx context.Context, v *fsm.View, c *fsm.Command) (bool, error) {
+func (s *Server) withdraw(ctx context.Context, v *fsm.View, c *fsm.Command) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	l, _ := v.Lock(c.Name)
@@ -154,7 +151,7 @@ func lockArg(v any) (string, error) {
 }
 
 // unlock gives a lock back, or ends the claim that waits for it.  It returns whether there was one.
-func (s lockServant) unlock(ctx context.Context, args []any) (any, error) {
+func (s *Server) unlock(ctx context.Context, args []any) (any, error) {
 	name, err := lockArg(args[0])
 	if err != nil {
 		return nil, err
@@ -168,7 +165,7 @@ func (s lockServant) unlock(ctx context.Context, args []any) (any, error) {
 }
 
 // locks returns who holds the locks whose names begin with prefix: a list of dicts.
-func (s lockServant) locks(ctx context.Context, args []any) (any, error) {
+func (s *Server) locks(ctx context.Context, args []any) (any, error) {
 	prefix, err := optionalText("prefix", args[0])
 	if err != nil {
 		return nil, err
@@ -191,7 +188,7 @@ func (s lockServant) locks(ctx context.Context, args []any) (any, error) {
 }
 
 // holder returns who holds a lock, or None.
-func (s lockServant) holder(ctx context.Context, args []any) (any, error) {
+func (s *Server) holder(ctx context.Context, args []any) (any, error) {
 	name, err := lockArg(args[0])
 	if err != nil {
 		return nil, err

@@ -175,7 +175,7 @@ func fitting(verdicts []fsm.Verdict) []fsm.Verdict {
 
 // leaveDead takes all members out of a group that are dead now, with and without an id of their
 // own.  It returns how many left; there may be more after maxReaped.
-func (s groupServant) leaveDead(ctx context.Context, args []any) (any, error) {
+func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("group", args[0])
 	if err != nil {
 		return nil, err

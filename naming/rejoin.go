@@ -107,7 +107,7 @@ func (c *Client) rejoin(ctx context.Context, l *Lease) {
 
 // missingMembers takes pairs of a group and a member's id, and returns those that are no members.
 // It is for whoever may join these groups.
-func (s groupServant) missingMembers(ctx context.Context, args []any) (any, error) {
+func (s *Server) missingMembers(ctx context.Context, args []any) (any, error) {
 	var pairs [][2]string
 	if err := python.Convert(&pairs, args[0]); err != nil {
 		return nil, python.ValueError.New("members is %s, want pairs of a group and a member's id", python.TypeName(args[0]))

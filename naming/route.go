@@ -22,9 +22,9 @@ type Registry interface {
 
 // Groups returns the groups of the name server for programs of the same process, such as the
 // [failover.Router] of a node.  A name is a group of one.
-func (s *Server) Groups() Registry { return ownGroups{historyServant{s}} }
+func (s *Server) Groups() Registry { return ownGroups{s} }
 
-type ownGroups struct{ server historyServant }
+type ownGroups struct{ server *Server }
 
 func (o ownGroups) Group(ctx context.Context, name string) (failover.Group, error) {
 	v, err := o.server.read(ctx)

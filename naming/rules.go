@@ -70,10 +70,7 @@ func (o *Operator) Explain(ctx context.Context, action, name string) (allowed bo
 	return allowed, reason, err
 }
 
-// rulesServant has the methods of a [Server] about rights.
-type rulesServant struct{ *Server }
-
-func (s rulesServant) methods() []expose.Method {
+func (s *Server) rulesMethods() []expose.Method {
 	return []expose.Method{
 		{Name: "rules", Contract: expose.ReadOnly, Func: s.rules},
 		{Name: "set_rules", Params: []expose.Param{{Name: "text"}, {Name: "revision", Optional: true, Default: 0}}, Func: s.setRules},
@@ -83,7 +80,7 @@ func (s rulesServant) methods() []expose.Method {
 
 // rules returns the text, the revision, the time in seconds since 1970 and who made the last
 // change.
-func (s rulesServant) rules(ctx context.Context, _ []any) (any, error) {
+func (s *Server) rules(ctx context.Context, _ []any) (any, error) {
 	v, err := s.read(ctx)
 	if err != nil {
 		return nil, err
@@ -95,7 +92,7 @@ func (s rulesServant) rules(ctx context.Context, _ []any) (any, error) {
 	return []any{d.Text, d.Modified, float64(d.Time) / 1e9, d.Actor}, nil
 }
 
-func (s rulesServant) setRules(ctx context.Context, args []any) (any, error) {
+func (s *Server) setRules(ctx context.Context, args []any) (any, error) {
 	text, ok := args[0].(string)
 	if !ok {
 		return nil, typeError("text must be str, not %s", python.ClassName(args[0]))
@@ -115,7 +112,7 @@ func (s rulesServant) setRules(ctx context.Context, args []any) (any, error) {
 }
 
 // explain returns whether the caller may do something, and the reason.
-func (s rulesServant) explain(ctx context.Context, args []any) (any, error) {
+func (s *Server) explain(ctx context.Context, args []any) (any, error) {
 	action, err := nameArg("action", args[0])
 	if err != nil {
 		return nil, err

@@ -23,7 +23,6 @@ func (s *Server) Servant() *expose.Servant {
 	// [Client] numbers its own, and declares them itself.
 	register := write("register", s.register, must("name"), must("uri"), optional("safe", false), none("metadata"), none("lease"))
 	register.Together = s.registerTogether
-	groups := groupServant{s}
 	return &expose.Servant{Class: "NameServer", Methods: slices.Concat([]expose.Method{
 		read("ping", s.ping),
 		read("count", s.count),
@@ -31,18 +30,15 @@ func (s *Server) Servant() *expose.Servant {
 		paged(read("list", s.list, none("prefix"), none("regex"),
 			optional("metadata_all", absent{}), optional("metadata_any", absent{}), optional("return_metadata", absent{}))),
 		paged(read("yplookup", s.yplookup, none("meta_all"), none("meta_any"), optional("return_metadata", true))),
-		read("members", groups.members, must("group")),
-		read("groups", groups.groups, none("prefix")),
-		read("missing_members", groups.missingMembers, must("members")),
+		read("members", s.members, must("group")),
+		read("groups", s.groups, none("prefix")),
+		read("missing_members", s.missingMembers, must("members")),
 		register,
 		write("set_metadata", s.setMetadata, must("name"), must("metadata")),
 		write("remove", s.remove, none("name"), none("prefix"), none("regex")),
-		write("join", groups.join,
+		write("join", s.join,
 			must("group"), must("uri"), none("member"), optional("zone", ""), optional("weight", 1), optional("style", ""), none("lease"), none("contract"), optional("new_contract", false)),
-		write("leave", groups.leave, must("group"), must("member")),
-		write("leave_dead", groups.leaveDead, must("group")),
-	}, directServant{s}.methods(), leaseServant{s}.methods(), lockServant{s}.methods(), transactServant{s}.methods(), historyServant{s}.methods(), rulesServant{s}.methods())}
+		write("leave", s.leave, must("group"), must("member")),
+		write("leave_dead", s.leaveDead, must("group")),
+	}, s.directMethods(), s.leaseMethods(), s.lockMethods(), s.transactMethods(), s.historyMethods(), s.rulesMethods())}
 }
-
-// groupServant has the methods of the name server for the members of groups.
-type groupServant struct{ *Server }

@@ -694,7 +694,7 @@ func (s *Server) setMetadata(ctx context.Context, args []any) (any, error) {
 	return nil, nil
 }
 
-func (s groupServant) join(ctx context.Context, args []any) (any, error) {
+func (s *Server) join(ctx context.Context, args []any) (any, error) {
 	group, err := nameArg("group", args[0])
 	if err != nil {
 		return nil, err
@@ -784,7 +784,7 @@ func styleArg(v any) (fsm.Kind, error) {
 
 const stylePrimary = "primary"
 
-func (s groupServant) leave(ctx context.Context, args []any) (any, error) {
+func (s *Server) leave(ctx context.Context, args []any) (any, error) {
 	group, err := nameArg("group", args[0])
 	if err != nil {
 		return nil, err
@@ -824,7 +824,7 @@ func memberID(g fsm.Group, idOrURI string) string {
 	return id
 }
 
-func (s groupServant) members(ctx context.Context, args []any) (any, error) {
+func (s *Server) members(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("group", args[0])
 	if err != nil {
 		return nil, err

@@ -513,7 +513,7 @@ func TestTooLong(t *testing.T) {
 		"tags":   func() (any, error) { return s.setMetadata(t.Context(), args("a", tags)) },
 		"prefix": func() (any, error) { return s.remove(t.Context(), args(nil, long, nil)) },
 		"member": func() (any, error) {
-			return groupServant{s}.join(t.Context(), args("g", uriA, long, "", int64(1), "", nil, nil, false))
+			return s.join(t.Context(), args("g", uriA, long, "", int64(1), "", nil, nil, false))
 		},
 	} {
 		_, err := f()

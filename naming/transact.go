@@ -60,10 +60,7 @@ const (
 	conditionLock = "lock"
 )
 
-// transactServant has the method of a [Server] for transactions.
-type transactServant struct{ *Server }
-
-func (s transactServant) methods() []expose.Method {
+func (s *Server) transactMethods() []expose.Method {
 	params := []expose.Param{{Name: "conditions"}, {Name: "steps"}, {Name: "lease", Optional: true}}
 	return []expose.Method{{Name: "transact", Params: params, Func: s.transact}}
 }
@@ -72,7 +69,7 @@ func (s transactServant) methods() []expose.Method {
 // triples: "name", a name and its revision, or "lock", a lock and its fence; 0 means that there is
 // none.  Steps are the name of a method with its arguments: register(name, uri, metadata),
 // remove(name) or set_metadata(name, metadata).
-func (s transactServant) transact(ctx context.Context, args []any) (any, error) {
+func (s *Server) transact(ctx context.Context, args []any) (any, error) {
 	c := fsm.Command{Kind: fsm.KindTransact}
 	conditions, err := listArg("conditions", args[0])
 	if err != nil {

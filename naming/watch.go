@@ -287,25 +287,22 @@ func (r *changeRecord) change() Change {
 	return Change{r.Revision, time.UnixMicro(int64(r.Time * 1e6)), r.Action, r.Name, r.URI, r.Tags, r.Member, r.Reason, r.Actor}
 }
 
-// historyServant has the methods of the name server that tell what has changed.
-type historyServant struct{ *Server }
-
-func (h historyServant) methods() []expose.Method {
+func (s *Server) historyMethods() []expose.Method {
 	read := func(name string, f methodFunc, params ...expose.Param) expose.Method {
 		return expose.Method{Name: name, Params: params, Contract: expose.ReadOnly, Func: f}
 	}
 	text := func(name string) expose.Param { return expose.Param{Name: name, Optional: true, Default: ""} }
 	return []expose.Method{
-		read("revision", h.revision),
-		read("changes", h.changes, expose.Param{Name: "after"}, text("name"), text("prefix"), text("tag"),
+		read("revision", s.revision),
+		read("changes", s.changes, expose.Param{Name: "after"}, text("name"), text("prefix"), text("tag"),
 			expose.Param{Name: "wait", Optional: true, Default: 0}),
-		read("members_after", h.membersAfter, expose.Param{Name: "group"}, expose.Param{Name: "version"}, expose.Param{Name: "wait"}),
-		paged(read("list_at", h.listAt, expose.Param{Name: "revision"}, text("prefix"), text("form"))),
+		read("members_after", s.membersAfter, expose.Param{Name: "group"}, expose.Param{Name: "version"}, expose.Param{Name: "wait"}),
+		paged(read("list_at", s.listAt, expose.Param{Name: "revision"}, text("prefix"), text("form"))),
 	}
 }
 
-func (h historyServant) revision(ctx context.Context, _ []any) (any, error) {
-	v, err := h.view(ctx)
+func (s *Server) revision(ctx context.Context, _ []any) (any, error) {
+	v, err := s.view(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -314,31 +311,31 @@ func (h historyServant) revision(ctx context.Context, _ []any) (any, error) {
 
 // changes returns what has changed after a revision, and the revision up to which it looked.  If
 // there is nothing it waits for as many seconds as the caller says.
-func (h historyServant) changes(ctx context.Context, args []any) (any, error) {
+func (s *Server) changes(ctx context.Context, args []any) (any, error) {
 	var after uint64
-	var s selection
+	var sel selection
 	var wait time.Duration
-	for i, to := range []any{&after, &s.name, &s.prefix, &s.tag, &wait} {
+	for i, to := range []any{&after, &sel.name, &sel.prefix, &sel.tag, &wait} {
 		if err := python.Convert(to, args[i]); err != nil {
 			return nil, python.ValueError.New("changes: %v", err)
 		}
 	}
 	var err error
-	if s.sees, err = h.guard.seen(ctx); err != nil {
+	if sel.sees, err = s.guard.seen(ctx); err != nil {
 		return nil, err
 	}
-	waiting, cancel := h.waiting(ctx, wait)
+	waiting, cancel := s.waiting(ctx, wait)
 	defer cancel()
 	for {
-		v, err := h.store.Next(waiting, after)
+		v, err := s.store.Next(waiting, after)
 		quiet := err != nil
 		if quiet {
 			// A node that is cut off hears of no changes either, so a majority has to confirm it.
-			if v, err = h.view(ctx); err != nil {
+			if v, err = s.view(ctx); err != nil {
 				return nil, err
 			}
 		}
-		changes, revision, err := s.since(v, after)
+		changes, revision, err := sel.since(v, after)
 		if err != nil {
 			return nil, err
 		}
@@ -460,12 +457,12 @@ func describe(c *fsm.Change) changeRecord {
 
 // membersAfter returns the members of a group like the method members, but waits until its version
 // is later than the given one, for as many seconds as the caller says.
-func (h historyServant) membersAfter(ctx context.Context, args []any) (any, error) {
+func (s *Server) membersAfter(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("group", args[0])
 	if err != nil {
 		return nil, err
 	}
-	if err := h.guard.checkLookup(ctx, name); err != nil {
+	if err := s.guard.checkLookup(ctx, name); err != nil {
 		return nil, err
 	}
 	var version uint64
@@ -473,7 +470,7 @@ func (h historyServant) membersAfter(ctx context.Context, args []any) (any, erro
 	if err := errors.Join(python.Convert(&version, args[1]), python.Convert(&wait, args[2])); err != nil {
 		return nil, python.ValueError.New("members_after: %v", err)
 	}
-	g, err := h.groupAfter(ctx, name, version, wait)
+	g, err := s.groupAfter(ctx, name, version, wait)
 	if err != nil {
 		return nil, err
 	}
@@ -481,21 +478,21 @@ func (h historyServant) membersAfter(ctx context.Context, args []any) (any, erro
 }
 
 // groupAfter returns a group when its version is later than the given one, or after wait.
-func (h historyServant) groupAfter(ctx context.Context, name string, version uint64, wait time.Duration) (fsm.Group, error) {
-	waiting, cancel := h.waiting(ctx, wait)
+func (s *Server) groupAfter(ctx context.Context, name string, version uint64, wait time.Duration) (fsm.Group, error) {
+	waiting, cancel := s.waiting(ctx, wait)
 	defer cancel()
-	v, err := h.view(ctx)
+	v, err := s.view(ctx)
 	if err != nil {
 		return fsm.Group{}, err
 	}
-	first, err := h.group(v, name)
-	for g := first; err == nil; g, err = h.group(v, name) {
+	first, err := s.group(v, name)
+	for g := first; err == nil; g, err = s.group(v, name) {
 		// The version of a group of nodes grows with every change of the registry.
-		ofNodes := h.isEvents(name) || isReplicated(v, name)
+		ofNodes := s.isEvents(name) || isReplicated(v, name)
 		if g.Version > version && (!ofNodes || len(g.Members) != len(first.Members)) {
 			return g, nil
 		}
-		next, ended := h.store.Next(waiting, v.Revision())
+		next, ended := s.store.Next(waiting, v.Revision())
 		if ended != nil {
 			return g, nil
 		}
@@ -506,13 +503,13 @@ func (h historyServant) groupAfter(ctx context.Context, name string, version uin
 
 // listAt returns names as they were at a revision, in the form of the method list: a dict,
 // or with the form [inBlocks] what list returns for that.
-func (h historyServant) listAt(ctx context.Context, args []any) (any, error) {
+func (s *Server) listAt(ctx context.Context, args []any) (any, error) {
 	var revision uint64
 	var prefix string
 	if err := errors.Join(python.Convert(&revision, args[0]), python.Convert(&prefix, args[1])); err != nil {
 		return nil, python.ValueError.New("list_at: %v", err)
 	}
-	v, err := h.view(ctx)
+	v, err := s.view(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -523,7 +520,7 @@ func (h historyServant) listAt(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, python.ValueError.New("revision %d is still to come: the latest is %d", revision, v.Revision())
 	}
-	sees, err := h.guard.seen(ctx)
+	sees, err := s.guard.seen(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -532,5 +529,5 @@ func (h historyServant) listAt(ctx context.Context, args []any) (any, error) {
 	if args[2] == any(inBlocks) {
 		withTags = inBlocks
 	}
-	return filter{sees: sees, accept: notOwn}.answer(ctx, h.all(past, prefix), withTags, &h.pager)
+	return filter{sees: sees, accept: notOwn}.answer(ctx, s.all(past, prefix), withTags, &s.pager)
 }
