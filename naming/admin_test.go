@@ -1,11 +1,14 @@
 package naming
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"reflect"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -53,8 +56,10 @@ func (a *fakeAdmin) RemoveNode(_ context.Context, id string) error {
 	return a.note("remove " + id)
 }
 
-func (a *fakeAdmin) Clients(context.Context) ([]ClientInfo, error)     { return a.clients, a.err }
-func (a *fakeAdmin) SignIn(context.Context) (string, error)            { return "http://h:1/sign-in", a.err }
+func (a *fakeAdmin) Clients(context.Context) ([]ClientInfo, error) { return a.clients, a.err }
+
+func (a *fakeAdmin) SignIn(context.Context) (string, error) { return "http://h:1/sign-in", a.err }
+
 func (a *fakeAdmin) Backup(context.Context, bool) (io.WriterTo, error) { return a.backup, a.err }
 
 func startAdmin(t *testing.T, a Admin) string {
@@ -139,14 +144,6 @@ func isCallError(err error) bool {
 	return ok
 }
 
-func TestNoLeader(t *testing.T) {
-	t.Parallel()
-	s := adminServant{&fakeAdmin{nodes: []NodeInfo{{ID: "1", Role: "voter"}}}}
-	if got, err := s.leader(t.Context(), nil); got != nil || err != nil {
-		t.Errorf("got %v, %v, want None", got, err)
-	}
-}
-
 // hangingAdmin is a node that hangs when it is asked first, and another one after that.
 type hangingAdmin struct {
 	fakeAdmin
@@ -154,7 +151,8 @@ type hangingAdmin struct {
 	goOn  chan struct{}
 }
 
-func (a *hangingAdmin) RemoveNode(context.Context, string) error         { return a.hang() }
+func (a *hangingAdmin) RemoveNode(context.Context, string) error { return a.hang() }
+
 func (a *hangingAdmin) TransferLeadership(context.Context, string) error { return a.hang() }
 
 func (a *hangingAdmin) hang() error {
@@ -180,4 +178,58 @@ func TestAdminAsksAnotherNode(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestJournalSaysWho: a line names the client's address, and who it is if the connection tells.
+func TestJournalSaysWho(t *testing.T) {
+	t.Parallel()
+	var log lockedBuffer
+	logger := slog.New(core.NewLogHandler(slog.NewTextHandler(&log, nil)))
+	d := listen(t, core.DaemonOptions{ValidateHandshake: func(ctx context.Context, _ any) (any, error) {
+		core.SetPrincipal(ctx, "joe")
+		return "welcome", nil
+	}})
+	s := NewServer(newFakeStore(), ServerOptions{URI: d.URI(ObjectID), Logger: logger})
+	a := &fakeAdmin{}
+	for id, servant := range map[string]*expose.Servant{ObjectID: s.Servant(), AdminID: AdminServant(s.Guarded(a))} {
+		if _, err := d.Register(id, servant, expose.Options{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	serve(t, d, make(chan struct{}))
+	c := newClient(t, ClientOptions{}, d.Addr().String())
+	ctx := core.WithCorrelationID(t.Context(), [16]byte{0xab})
+	uri := python.URI{Protocol: "PYRO", Object: "o", Host: "h", Port: 1}
+	if err := errors.Join(c.Register(ctx, "a", uri, RegisterOptions{}), c.TransferLeadership(ctx, "n2"), c.RemoveNode(ctx, "n3")); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.RemoveNode(ctx, "unknown"); err == nil {
+		t.Error("removed a node that is not there")
+	}
+	const who = ` client=127.0.0.1:\d+ principal=joe call_id=ab0{30}\n`
+	want := `^\S+ level=INFO msg=change action=register name=a uri=PYRO:o@h:1 revision=1` + who +
+		`\S+ level=INFO msg=change action="transfer leadership" peer=n2` + who +
+		`\S+ level=INFO msg=change action="remove node" peer=n3` + who +
+		`\S+ level=INFO msg=change action="remove node" peer=unknown error=".*unknown node"` + who + `$`
+	if got := log.String(); !regexp.MustCompile(want).MatchString(got) {
+		t.Errorf("got\n%s\nwant %s", got, want)
+	}
+}
+
+// lockedBuffer is a log that several goroutines write.
+type lockedBuffer struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lockedBuffer) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lockedBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
 }

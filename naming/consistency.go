@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
@@ -90,28 +88,4 @@ const consistencyAnnotation = "PCRC"
 // WithConsistency returns a context whose lookups and lists are as new as c says.
 func WithConsistency(ctx context.Context, c Consistency) context.Context {
 	return core.WithAnnotation(ctx, consistencyAnnotation, []byte(c.String()))
-}
-
-// readStore reads the store as the caller wants it, or else as this node is set up.
-func (s *Server) readStore(ctx context.Context) (*fsm.View, error) {
-	c := s.consistency
-	if text, ok := core.RequestAnnotation(ctx, consistencyAnnotation); ok {
-		var err error
-		if c, err = ParseConsistency(text); err != nil {
-			return nil, python.ValueError.New("%v", err)
-		}
-	}
-	switch c.kind {
-	case readLease:
-		return s.store.LeaseView(ctx)
-	case readAge:
-		return s.store.RecentView(ctx, c.age)
-	case readRevision:
-		v, err := s.store.ViewAt(ctx, c.revision)
-		if err == nil && v.Revision() < c.revision {
-			return nil, python.NamingError.New("there is no revision %d yet: the latest is %d", c.revision, v.Revision())
-		}
-		return v, err
-	}
-	return s.store.View(ctx)
 }

@@ -6,23 +6,6 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-)
-
-// The texts by which a client tells naming errors apart; Pyro's own.
-const (
-	textUnknownName       = "unknown name: "
-	textAlreadyRegistered = "name already registered: "
-	textUnknownNode       = "unknown node: "
-	textForgotten         = "the history does not go back that far: "
-)
-
-// The texts about leases and transactions.
-const (
-	textLeaseEnded   = "the lease has ended: "
-	textConflict     = "a condition does not hold: "
-	textDisagreement = "cannot join group: the contract differs from that of "
-	textOldNodes     = "a node of the cluster runs an earlier version, which does not know this: "
 )
 
 var (
@@ -101,37 +84,4 @@ func oldIfUnknown(err error) error {
 		return fmt.Errorf("%w, or it is a stock name server: update all nodes (%w)", ErrOldNodes, err)
 	}
 	return err
-}
-
-// unavailable is the answer of a node that has none.  An exception that was chosen by the store
-// itself stays as it is.
-func unavailable(err error) *python.Exception {
-	if e, ok := errors.AsType[*python.Exception](err); ok {
-		return e
-	}
-	return python.ConnectionClosedError.New("name server: this node cannot answer now: %v", err)
-}
-
-func isRemote(err error) bool {
-	_, ok := errors.AsType[*python.Exception](err)
-	return ok
-}
-
-func unknownName(name string) error {
-	return python.NamingError.New("%s%s", textUnknownName, name)
-}
-
-func forgotten(v *fsm.View, revision uint64) error {
-	if v.Format() == 0 {
-		return python.NamingError.New("%sit begins when all nodes run a version that knows it", textForgotten)
-	}
-	return python.NamingError.New("%sit begins after revision %d, want %d", textForgotten, v.Oldest(), revision)
-}
-
-func alreadyRegistered(name string) error {
-	return python.NamingError.New("%s%s", textAlreadyRegistered, name)
-}
-
-func noGroup(name string) error {
-	return python.NamingError.New("cannot join group: the name is registered as a single object: %s", name)
 }

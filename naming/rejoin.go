@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // A member can vanish while its lease lasts: somebody removes or replaces the group.  So the client
@@ -103,30 +102,4 @@ func (c *Client) rejoin(ctx context.Context, l *Lease) {
 			c.opts.Logger.Warn("a member has vanished from its group, and cannot join again", append(attrs, slog.Any("error", err))...)
 		}
 	}
-}
-
-// missingMembers takes pairs of a group and a member's id, and returns those that are no members.
-// It is for whoever may join these groups.
-func (s *Server) missingMembers(ctx context.Context, args []any) (any, error) {
-	var pairs [][2]string
-	if err := python.Convert(&pairs, args[0]); err != nil {
-		return nil, python.ValueError.New("members is %s, want pairs of a group and a member's id", python.TypeName(args[0]))
-	}
-	for _, pair := range pairs {
-		if err := s.guard.Check(ctx, registerAction, pair[0]); err != nil {
-			return nil, err
-		}
-	}
-	v, err := s.view(ctx)
-	if err != nil {
-		return nil, err
-	}
-	missing := []any{}
-	for _, pair := range pairs {
-		g, _ := v.Group(pair[0])
-		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.ID == pair[1] }) {
-			missing = append(missing, python.Tuple{pair[0], pair[1]})
-		}
-	}
-	return missing, nil
 }

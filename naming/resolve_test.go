@@ -78,3 +78,53 @@ func TestProxyFollowsGroup(t *testing.T) {
 		t.Errorf("got %d answers of Group and %d of GroupAfter, want one of each", polled, followed)
 	}
 }
+
+// A proxy over the name goes on at another node when one dies.
+func TestEventServerFailover(t *testing.T) {
+	t.Parallel()
+	store := newFakeStore()
+	nodes := map[string]*node{}
+	for _, id := range []string{"1", "2"} {
+		n := startNode(t, store)
+		servant := &expose.Servant{Class: "EventService", Methods: []expose.Method{
+			{Name: "who", Func: func(context.Context, []any) (any, error) { return id, nil }},
+		}}
+		if _, err := n.Register(EventsID, servant, expose.Options{}); err != nil {
+			t.Fatal(err)
+		}
+		store.do(t, fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: n.address}})
+		nodes[id] = n
+	}
+	c := newClient(t, ClientOptions{}, nodes["1"].address, nodes["2"].address)
+	for id, n := range nodes {
+		want := n.URI(EventsID)
+		if got, err := newClient(t, ClientOptions{}, n.address).Resolve(t.Context(), uri("PYRONAME:"+EventsID)); err != nil || got != want {
+			t.Errorf("node %s: got %v, %v, want its own, %v", id, got, err, want)
+		}
+	}
+	p := failover.New(EventsID, c, failover.Options{Contracts: map[string]expose.Contract{"who": expose.Idempotent}})
+	defer p.Close()
+	who := func() (id string) {
+		t.Helper()
+		if err := p.Call(t.Context(), "who", &id); err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	seen := map[string]bool{}
+	for range 100 { // to miss one of two has a chance of 2^-99
+		seen[who()] = true
+	}
+	if len(seen) != 2 {
+		t.Errorf("got answers of %v, want both nodes'", seen)
+	}
+	nodes["1"].kill()
+	for range 20 {
+		if got := who(); got != "2" {
+			t.Fatalf("after node 1 died: got an answer of %q", got)
+		}
+	}
+	if e, err := c.Lookup(t.Context(), EventsID); err != nil || e.URI != nodes["2"].URI(EventsID) {
+		t.Errorf("lookup: got %v, %v, want that of node 2", e.URI, err)
+	}
+}

@@ -1,7 +1,6 @@
 package naming
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -9,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -69,9 +66,11 @@ func (s *fakeStore) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) 
 }
 
 func (s *fakeStore) LeaseView(ctx context.Context) (*fsm.View, error) { return s.View(ctx) }
+
 func (s *fakeStore) RecentView(ctx context.Context, _ time.Duration) (*fsm.View, error) {
 	return s.View(ctx)
 }
+
 func (s *fakeStore) ViewAt(ctx context.Context, _ uint64) (*fsm.View, error) { return s.View(ctx) }
 
 func (s *fakeStore) Next(ctx context.Context, revision uint64) (*fsm.View, error) {
@@ -155,86 +154,3 @@ func (s *fakeStore) suspect(t *testing.T, group, member string) {
 }
 
 var errDown = errors.New("no leader")
-
-var ownURI = python.URI{Protocol: "PYRO", Object: ObjectID, Host: "n1", Port: 9090}
-
-// subject is a name server whose methods a test calls without a network.
-type subject struct {
-	*Server
-	store   *fakeStore
-	methods map[string]expose.Method
-}
-
-func newSubject() *subject { return newSubjectWith(ServerOptions{URI: ownURI}) }
-
-func newSubjectWith(opts ServerOptions) *subject {
-	store := newFakeStore()
-	s := &subject{Server: NewServer(store, opts), store: store, methods: map[string]expose.Method{}}
-	for _, m := range s.Servant().Methods {
-		s.methods[m.Name] = m
-	}
-	return s
-}
-
-// call binds arguments as a daemon does: by position, then by keyword.
-func (s *subject) call(t *testing.T, method string, args ...any) (any, error) {
-	t.Helper()
-	m, ok := s.methods[method]
-	if !ok {
-		t.Fatalf("no method %s", method)
-	}
-	var kwargs python.Kwargs
-	if n := len(args); n > 0 {
-		if k, ok := args[n-1].(python.Kwargs); ok {
-			kwargs, args = k, args[:n-1]
-		}
-	}
-	bound := make([]any, len(m.Params))
-	for i, p := range m.Params {
-		switch value, named := kwargs[p.Name]; {
-		case i < len(args):
-			bound[i] = args[i]
-		case named:
-			bound[i] = value
-		case p.Optional:
-			bound[i] = p.Default
-		default:
-			t.Fatalf("%s: no argument for %s", method, p.Name)
-		}
-	}
-	result, err := m.Run(t.Context(), bound)
-	if l, ok := result.(*listing); ok {
-		return l.asMap(t), err
-	}
-	return result, err
-}
-
-// asMap returns a listing as callers see it.  All serializers must send the same.
-func (l *listing) asMap(t *testing.T) dict {
-	t.Helper()
-	d, err := l.MarshalPython()
-	if err != nil {
-		t.Fatal(err)
-	}
-	want, err := python.Msgpack{}.AppendValue(nil, d)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := (python.Msgpack{}).AppendValue(nil, l); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("msgpack of a listing: got % x, %v, want % x", got, err, want)
-	}
-	m, ok := python.TextItems(d)
-	if !ok {
-		t.Fatalf("got %#v, want texts as keys", d)
-	}
-	return m
-}
-
-func (s *subject) must(t *testing.T, method string, args ...any) any {
-	t.Helper()
-	v, err := s.call(t, method, args...)
-	if err != nil {
-		t.Fatalf("%s(%v): %v", method, args, err)
-	}
-	return v
-}

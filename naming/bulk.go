@@ -1,0 +1,72 @@
+package naming
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+)
+
+// Bounds of one message of [Client.RegisterAll].  The server makes one change of it, which is
+// written to the disks of a majority once.
+const (
+	bulkNames = 1000
+	bulkBytes = maxCommandBytes / 2
+)
+
+// RegisterAll registers many names, many times faster than one call of Register for each.  With
+// safe an existing name is an error ([ErrAlreadyRegistered]), else it is overwritten.
+//
+// The names are registered in their order, in steps of up to 1,000 names that are written together.
+// After an error those before the refused one are registered, and those after it are not.  To load
+// faster still, call RegisterAll for several parts at once.
+func (c *Client) RegisterAll(ctx context.Context, entries []Entry, safe bool) error {
+	for len(entries) > 0 {
+		n, bytes := 0, 0
+		for n < len(entries) && n < bulkNames && (n == 0 || bytes < bulkBytes) {
+			bytes += entrySize(entries[n].Name, entries[n].URI.Object, entries[n].Tags)
+			n++
+		}
+		err := c.registerAll(ctx, c.names, entries[:n], safe) // not only the leader: reading the names is work
+		if errors.Is(err, python.AttributeError) {
+			c.plain.Store(true)
+			err = c.registerEach(ctx, entries[:n], safe)
+		}
+		if err != nil {
+			return err
+		}
+		entries = entries[n:]
+	}
+	return nil
+}
+
+// registerAll registers names with one call.
+func (c *Client) registerAll(ctx context.Context, by *failover.Proxy, entries []Entry, safe bool) error {
+	call := core.NewInvocation("register_all")
+	defer call.Free()
+	call.Args.Tuple(len(entries))
+	for _, e := range entries {
+		call.Args.Tuple(3)
+		call.Args.String(e.Name)
+		call.Args.String(e.URI.String())
+		call.Args.Tuple(len(e.Tags))
+		for _, tag := range e.Tags {
+			call.Args.String(tag)
+		}
+	}
+	call.Args.Bool(safe)
+	return c.session.Change(ctx, func(ctx context.Context) error { return c.invoke(ctx, by, call) })
+}
+
+// registerEach is registerAll for a stock name server.
+func (c *Client) registerEach(ctx context.Context, entries []Entry, safe bool) error {
+	for _, e := range entries {
+		if err := c.Register(ctx, e.Name, e.URI, RegisterOptions{Safe: safe, Tags: e.Tags}); err != nil {
+			return fmt.Errorf("naming: register %q: %w", e.Name, err)
+		}
+	}
+	return nil
+}

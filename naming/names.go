@@ -1,0 +1,163 @@
+package naming
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// RegisterOptions say how to register a name.
+type RegisterOptions struct {
+	Safe bool     // an existing name is an error, else it is overwritten with its tags
+	Tags []string // "group:NAME" makes the entry a member of that group, "group:NAME:primary" as with [JoinOptions].Primary
+	// Lease keeps the name: it is removed when the lease ends.  With nil it stays until it is
+	// removed.
+	Lease *Lease
+}
+
+// Ping returns nil if a node answers a linearizable read.
+func (c *Client) Ping(ctx context.Context) error { return c.read(ctx, "ping", nil) }
+
+// Count returns the number of names, the name server's own included.
+func (c *Client) Count(ctx context.Context) (int, error) {
+	var n int
+	err := c.read(ctx, "count", &n)
+	return n, err
+}
+
+// Register registers an object under a name.  The error is [ErrAlreadyRegistered] if the name
+// exists and opts.Safe is set.
+func (c *Client) Register(ctx context.Context, name string, uri python.URI, opts RegisterOptions) error {
+	if opts.Lease == nil && name != ObjectID && !c.plain.Load() {
+		err := c.registerAll(ctx, c.writes, []Entry{{Name: name, URI: uri, Tags: opts.Tags}}, opts.Safe)
+		if !errors.Is(err, python.AttributeError) {
+			return err
+		}
+		c.plain.Store(true)
+	}
+	args := []any{name, uri.String(), opts.Safe, texts(opts.Tags)}
+	err := c.write(ctx, "register", nil, append(args, keptByLease(opts.Lease)...)...)
+	if err == nil {
+		c.memberships.addRegistered(c, name, uri, opts)
+	}
+	return err
+}
+
+// Lookup returns the entry of that name, or of a group one member that is alive.  The error is
+// [ErrUnknownName] if there is none.
+func (c *Client) Lookup(ctx context.Context, name string) (e Entry, err error) {
+	err = c.patiently(ctx, func() (err error) { e, err = lookupOnce(ctx, c, name); return err })
+	return e, err
+}
+
+func lookupOnce(ctx context.Context, c *Client, name string) (Entry, error) {
+	if !c.plain.Load() {
+		e, err := findEntry(ctx, c, name)
+		if !errors.Is(err, python.AttributeError) {
+			return e, err
+		}
+		c.plain.Store(true)
+	}
+	var answer any
+	if err := c.read(ctx, "lookup", &answer, name, withRevision); err != nil {
+		return Entry{}, err
+	}
+	return entryOf(name, answer)
+}
+
+// findEntry is lookup by a method that stock name servers lack, and with which nothing is boxed.
+func findEntry(ctx context.Context, c *Client, name string) (Entry, error) {
+	call := core.NewInvocation("entry")
+	defer call.Free()
+	call.Args.String(name)
+	if err := c.invoke(ctx, c.names, call); err != nil {
+		return Entry{}, err
+	}
+	d := &call.Result
+	d.ShareTexts()
+	tags := make([]string, max(d.List()-2, 0))
+	uri, revision := d.String(), d.Uint64()
+	for i := range tags {
+		tags[i] = d.String()
+	}
+	if d.Err() != nil {
+		return Entry{}, d.Err()
+	}
+	e, err := newEntry(name, uri, tags)
+	e.Revision = revision
+	return e, err
+}
+
+// entryOf reads what the name server says of a name: a URI, tags, and the revision, which a stock
+// one does not have.
+func entryOf(name string, answer any) (Entry, error) {
+	var pair []any
+	if err := python.Convert(&pair, answer); err != nil || len(pair) < 2 {
+		return Entry{}, fmt.Errorf("naming: entry of %q: got %T, want a URI and tags", name, answer)
+	}
+	e := Entry{Name: name}
+	var err error
+	switch uri := pair[0].(type) {
+	case python.URI:
+		e.URI = uri
+	case string:
+		e.URI, err = python.ParseURI(uri)
+	default:
+		err = fmt.Errorf("got %T, want a URI", uri)
+	}
+	if err != nil {
+		return Entry{}, fmt.Errorf("naming: entry of %q: %w", name, err)
+	}
+	tags, err := tagsArg(pair[1])
+	if err != nil {
+		return Entry{}, fmt.Errorf("naming: entry of %q: tags: %w", name, err)
+	}
+	e.Tags = tags
+	if len(pair) > 2 {
+		if err := python.Convert(&e.Revision, pair[2]); err != nil {
+			return Entry{}, fmt.Errorf("naming: entry of %q: revision: %w", name, err)
+		}
+	}
+	return e, nil
+}
+
+// newEntry returns an entry.  The tags must be sorted.
+func newEntry(name, uri string, tags []string) (e Entry, err error) {
+	if e.Name = name; len(tags) > 0 {
+		e.Tags = tags
+	}
+	if e.URI, err = python.ParseURI(uri); err != nil {
+		return Entry{}, fmt.Errorf("naming: entry of %q: %w", name, err)
+	}
+	return e, nil
+}
+
+// Remove removes a name, or a group with all its members, and reports whether it was there.
+func (c *Client) Remove(ctx context.Context, name string) (bool, error) {
+	if name == "" { // to Pyro that means no name
+		return false, nil
+	}
+	c.memberships.forget(func(key memberKey, _ membership) bool { return key.group == name || key.id == name })
+	var n int
+	err := c.write(ctx, "remove", &n, name)
+	return n > 0, err
+}
+
+// RemoveAll removes the names with q's prefix, or that match its regular expression, and returns
+// how many.  One of the two must be set; tags are not possible here.
+func (c *Client) RemoveAll(ctx context.Context, q Query) (int, error) {
+	if q.fields() != 1 || q.Prefix == "" && q.Regex == "" {
+		return 0, python.ValueError.New("remove needs either a prefix or a regular expression")
+	}
+	var n int
+	err := c.write(ctx, "remove", &n, nil, q.Prefix, q.Regex)
+	return n, err
+}
+
+// SetTags replaces the tags of a name.  The error is [ErrUnknownName] if there is none.
+func (c *Client) SetTags(ctx context.Context, name string, tags []string) error {
+	return c.write(ctx, "set_metadata", nil, name, texts(tags))
+}

@@ -1,0 +1,78 @@
+package naming
+
+import (
+	"context"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+)
+
+// Operator is the part of a [Client] for those who run the cluster.
+type Operator struct{ client *Client }
+
+// Nodes returns the nodes of the cluster.
+func (o *Operator) Nodes(ctx context.Context) ([]NodeInfo, error) {
+	var nodes []NodeInfo
+	err := o.client.ask(ctx, o.client.admin, "nodes", &nodes)
+	return nodes, err
+}
+
+// Clients returns the clients of the node at an address, host:port, in no order.
+func (o *Operator) Clients(ctx context.Context, address string) ([]ClientInfo, error) {
+	uri, err := nodeURI(address)
+	if err != nil {
+		return nil, err
+	}
+	uri.Object = AdminID
+	p := core.NewProxy(uri, o.client.opts.Proxy)
+	defer func() { _ = p.Close() }() // it was for one question
+	var clients []ClientInfo
+	err = withMeaning(p.Call(ctx, "clients", &clients))
+	return clients, err
+}
+
+// TransferLeadership makes the node of that id or name the leader, or the one that is most up to
+// date if to is empty.  The error is [ErrUnknownNode] if there is none.  Without an id the call is
+// not repeated when its outcome is unknown.
+func (o *Operator) TransferLeadership(ctx context.Context, to string) error {
+	if to == "" {
+		return o.client.ask(ctx, o.client.admin, "transfer", nil, to)
+	}
+	return o.client.ask(ctx, o.client.repeated, "transfer", nil, o.nodeID(ctx, to))
+}
+
+// RemoveNode takes a node, called by its id or name, out of the cluster for good.  The error is
+// [ErrUnknownNode] if there is none.
+func (o *Operator) RemoveNode(ctx context.Context, node string) error {
+	return o.client.ask(ctx, o.client.admin, "remove", nil, o.nodeID(ctx, node))
+}
+
+// SignIn returns a link to the web page of the node that answers.  A browser that opens it within
+// two minutes may do there what this program may do.
+func (o *Operator) SignIn(ctx context.Context) (url string, err error) {
+	err = o.client.ask(ctx, o.client.admin, "sign_in", &url)
+	return url, err
+}
+
+// nodeID returns the id of a node that may be called by its name: a name could mean no node any
+// more, or another one, when the call that it is for is repeated.  If the nodes cannot be had, the
+// call will find out why.
+func (o *Operator) nodeID(ctx context.Context, node string) string {
+	nodes, _ := o.Nodes(ctx)
+	for _, n := range nodes {
+		if n.Name == node && node != "" {
+			return n.ID
+		}
+	}
+	return node
+}
+
+// Identify asks the nodes to authenticate a client of another server, which does not have the
+// cluster's secrets.  secret is the client's secret, or a token that it signed for audience.  The
+// name is empty if the secret has none, or if the nodes require no secret.
+//
+// The error is a python.SecurityError if the nodes refuse the secret, and [ErrOldNodes] if the node
+// that answers lacks the method.
+func (o *Operator) Identify(ctx context.Context, secret, audience string) (name string, err error) {
+	err = o.client.ask(ctx, o.client.admin, "identify", &name, secret, audience)
+	return name, oldIfUnknown(err)
+}
