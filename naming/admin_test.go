@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"log/slog"
 	"reflect"
 	"regexp"
@@ -18,57 +16,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-type fakeAdmin struct {
-	clients []ClientInfo
-	nodes   []NodeInfo
-	self    string
-	health  []NodeHealth
-	backup  io.WriterTo
-	err     error // of everything
-
-	mu    sync.Mutex
-	calls []string
-}
-
-func (a *fakeAdmin) note(call string) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.calls = append(a.calls, call)
-	return a.err
-}
-
-func (a *fakeAdmin) Nodes(context.Context) ([]NodeInfo, error) { return a.nodes, a.err }
-
-func (a *fakeAdmin) Health(context.Context) (string, []NodeHealth, error) {
-	return a.self, a.health, a.err
-}
-
-func (a *fakeAdmin) TransferLeadership(_ context.Context, to string) error {
-	return a.note("transfer " + to)
-}
-
-func (a *fakeAdmin) RemoveNode(_ context.Context, id string) error {
-	if id == "unknown" {
-		return fmt.Errorf("cluster: %w", ErrUnknownNode)
-	}
-	return a.note("remove " + id)
-}
-
-func (a *fakeAdmin) Clients(context.Context) ([]ClientInfo, error) { return a.clients, a.err }
-
-func (a *fakeAdmin) SignIn(context.Context) (string, error) { return "http://h:1/sign-in", a.err }
-
-func (a *fakeAdmin) Backup(context.Context, bool) (io.WriterTo, error) { return a.backup, a.err }
-
-func startAdmin(t *testing.T, a Admin) string {
+func startAdmin(t *testing.T, a nameserver.Admin) string {
 	t.Helper()
-	d := listen(t, core.DaemonOptions{})
-	if _, err := d.Register(AdminID, AdminServant(a), expose.Options{}); err != nil {
+	d := namingtest.Listen(t, core.DaemonOptions{})
+	if _, err := d.Register(AdminID, nameserver.AdminServant(a), expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	serve(t, d, make(chan struct{}))
+	namingtest.Serve(t, d, make(chan struct{}))
 	return d.Addr().String()
 }
 
@@ -77,19 +35,19 @@ func TestAdmin(t *testing.T) {
 	for _, serializer := range serializers {
 		t.Run(serializer, func(t *testing.T) {
 			t.Parallel()
-			a := &fakeAdmin{nodes: []NodeInfo{
+			a := &namingtest.Admin{NodeList: []NodeInfo{
 				{ID: "1", PyroAddress: "h1:1", RaftAddress: "h1:2", HTTPAddress: "h1:3", Role: "voter", Version: "v"},
 				{ID: "2", Name: "db2", PyroAddress: "h2:1", Role: RoleLeader},
 			}}
 			address := startAdmin(t, a)
 			c := newClient(t, ClientOptions{}, address)
 			nodes, err := c.Nodes(t.Context())
-			if err != nil || !reflect.DeepEqual(nodes, a.nodes) {
-				t.Errorf("nodes: got %+v, %v, want %+v", nodes, err, a.nodes)
+			if err != nil || !reflect.DeepEqual(nodes, a.NodeList) {
+				t.Errorf("nodes: got %+v, %v, want %+v", nodes, err, a.NodeList)
 			}
-			a.clients = []ClientInfo{{Name: "joe", Connections: 2, Calls: 1 << 40}, {Host: "10.0.0.8", Connections: 1}}
-			if clients, err := c.Clients(t.Context(), address); err != nil || !reflect.DeepEqual(clients, a.clients) {
-				t.Errorf("clients: got %+v, %v, want %+v", clients, err, a.clients)
+			a.ClientList = []ClientInfo{{Name: "joe", Connections: 2, Calls: 1 << 40}, {Host: "10.0.0.8", Connections: 1}}
+			if clients, err := c.Clients(t.Context(), address); err != nil || !reflect.DeepEqual(clients, a.ClientList) {
+				t.Errorf("clients: got %+v, %v, want %+v", clients, err, a.ClientList)
 			}
 			if err := c.TransferLeadership(t.Context(), "1"); err != nil {
 				t.Error(err)
@@ -106,8 +64,8 @@ func TestAdmin(t *testing.T) {
 			if err := c.RemoveNode(t.Context(), "unknown"); !errors.Is(err, ErrUnknownNode) || !errors.Is(err, python.NamingError) {
 				t.Errorf("unknown node: got %v, want ErrUnknownNode", err)
 			}
-			if want := []string{"transfer 1", "transfer ", "transfer 2", "remove 2"}; !reflect.DeepEqual(a.calls, want) {
-				t.Errorf("calls: got %q, want %q", a.calls, want)
+			if want := []string{"transfer 1", "transfer ", "transfer 2", "remove 2"}; !reflect.DeepEqual(a.Calls, want) {
+				t.Errorf("calls: got %q, want %q", a.Calls, want)
 			}
 			p := core.NewProxy(python.URI{Protocol: "PYRO", Object: AdminID, Host: "127.0.0.1", Port: uri("PYRO:x@" + address).Port},
 				core.ProxyOptions{Serializer: serializer})
@@ -119,23 +77,23 @@ func TestAdmin(t *testing.T) {
 			if err := p.Call(t.Context(), "transfer", nil); err != nil {
 				t.Errorf("transfer without an argument: %v", err)
 			}
-			checkException(t, p.Call(t.Context(), "remove", nil, 5), python.TypeError, "id must be a str")
-			checkException(t, p.Call(t.Context(), "transfer", nil, 5), python.TypeError, "to must be a str")
+			namingtest.CheckException(t, p.Call(t.Context(), "remove", nil, 5), python.TypeError, "id must be a str")
+			namingtest.CheckException(t, p.Call(t.Context(), "transfer", nil, 5), python.TypeError, "to must be a str")
 		})
 	}
 }
 
 func TestAdminFails(t *testing.T) {
 	t.Parallel()
-	a := &fakeAdmin{err: errDown}
+	a := &namingtest.Admin{Err: namingtest.ErrDown}
 	c := newClient(t, ClientOptions{Timeout: 100 * time.Millisecond}, startAdmin(t, a))
 	if _, err := c.Nodes(t.Context()); !isCallError(err) {
 		t.Errorf("nodes: got %v, want a CallError after asking everywhere", err)
 	}
-	checkException(t, c.TransferLeadership(t.Context(), "1"), python.PyroError, "no leader")
-	checkException(t, c.RemoveNode(t.Context(), "1"), python.PyroError, "no leader")
-	if len(a.calls) != 2 {
-		t.Errorf("got %q, want each call once", a.calls)
+	namingtest.CheckException(t, c.TransferLeadership(t.Context(), "1"), python.PyroError, "no leader")
+	namingtest.CheckException(t, c.RemoveNode(t.Context(), "1"), python.PyroError, "no leader")
+	if len(a.Calls) != 2 {
+		t.Errorf("got %q, want each call once", a.Calls)
 	}
 }
 
@@ -146,7 +104,7 @@ func isCallError(err error) bool {
 
 // hangingAdmin is a node that hangs when it is asked first, and another one after that.
 type hangingAdmin struct {
-	fakeAdmin
+	namingtest.Admin
 	asked atomic.Bool
 	goOn  chan struct{}
 }
@@ -185,18 +143,18 @@ func TestJournalSaysWho(t *testing.T) {
 	t.Parallel()
 	var log lockedBuffer
 	logger := slog.New(core.NewLogHandler(slog.NewTextHandler(&log, nil)))
-	d := listen(t, core.DaemonOptions{ValidateHandshake: func(ctx context.Context, _ any) (any, error) {
+	d := namingtest.Listen(t, core.DaemonOptions{ValidateHandshake: func(ctx context.Context, _ any) (any, error) {
 		core.SetPrincipal(ctx, "joe")
 		return "welcome", nil
 	}})
-	s := NewServer(newFakeStore(), ServerOptions{URI: d.URI(ObjectID), Logger: logger})
-	a := &fakeAdmin{}
-	for id, servant := range map[string]*expose.Servant{ObjectID: s.Servant(), AdminID: AdminServant(s.Guarded(a))} {
+	s := nameserver.NewServer(newFakeStore(), nameserver.ServerOptions{URI: d.URI(ObjectID), Logger: logger})
+	a := &namingtest.Admin{}
+	for id, servant := range map[string]*expose.Servant{ObjectID: s.Servant(), AdminID: nameserver.AdminServant(s.Guarded(a))} {
 		if _, err := d.Register(id, servant, expose.Options{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	serve(t, d, make(chan struct{}))
+	namingtest.Serve(t, d, make(chan struct{}))
 	c := newClient(t, ClientOptions{}, d.Addr().String())
 	ctx := core.WithCorrelationID(t.Context(), [16]byte{0xab})
 	uri := python.URI{Protocol: "PYRO", Object: "o", Host: "h", Port: 1}

@@ -8,7 +8,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
+
+// backupChunk is the size of the parts in which the name server sends a backup.
+const backupChunk = 256 << 10
 
 // written is a backup that fails after its bytes if err is not nil.
 type written struct {
@@ -29,7 +33,7 @@ func TestBackup(t *testing.T) {
 	t.Parallel()
 	large := bytes.Repeat([]byte("many bytes in a line\n"), 3*backupChunk/20)
 	for _, serializer := range []string{"serpent", "marshal", "msgpack"} { // json has no bytes
-		a := &fakeAdmin{backup: written{bytes: large}}
+		a := &namingtest.Admin{BackupData: written{bytes: large}}
 		c := newClient(t, ClientOptions{Proxy: core.ProxyOptions{Serializer: serializer}}, startAdmin(t, a))
 		var got bytes.Buffer
 		if err := Backup(t.Context(), c, &got, true); err != nil || !bytes.Equal(got.Bytes(), append(large, '\n')) {
@@ -40,12 +44,12 @@ func TestBackup(t *testing.T) {
 
 func TestBackupFails(t *testing.T) {
 	t.Parallel()
-	a := &fakeAdmin{backup: written{[]byte("a part"), errors.New("disk on fire")}}
+	a := &namingtest.Admin{BackupData: written{[]byte("a part"), errors.New("disk on fire")}}
 	c := newClient(t, ClientOptions{}, startAdmin(t, a))
-	checkException(t, Backup(t.Context(), c, io.Discard, false), python.RuntimeError, "disk on fire")
+	namingtest.CheckException(t, Backup(t.Context(), c, io.Discard, false), python.RuntimeError, "disk on fire")
 
 	full := errors.New("no room")
-	a.backup = written{bytes: bytes.Repeat([]byte("line\n"), backupChunk)}
+	a.BackupData = written{bytes: bytes.Repeat([]byte("line\n"), backupChunk)}
 	if err := Backup(t.Context(), c, fullDisk{full}, false); err != full {
 		t.Errorf("got %v, want %v", err, full)
 	}

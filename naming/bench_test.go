@@ -6,16 +6,19 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // benchClient returns a client of a name server with so many names, over loopback TCP.
 func benchClient(b *testing.B, names int) *Client {
 	b.Helper()
+	store := newFakeStore()
+	store.Fill(b, names)
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
 	if err != nil {
 		b.Fatal(err)
 	}
-	if _, err := d.Register(ObjectID, benchSubject(b, names).Servant(), expose.Options{}); err != nil {
+	if _, err := d.Register(ObjectID, nameserver.NewServer(store, nameserver.ServerOptions{}).Servant(), expose.Options{}); err != nil {
 		b.Fatal(err)
 	}
 	stopped := make(chan struct{})

@@ -8,13 +8,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // Bounds of one message of [Client.RegisterAll].  The server makes one change of it, which is
 // written to the disks of a majority once.
 const (
 	bulkNames = 1000
-	bulkBytes = maxCommandBytes / 2
+	bulkBytes = protocol.MaxCommandBytes / 2
 )
 
 // RegisterAll registers many names, many times faster than one call of Register for each.  With
@@ -27,7 +28,7 @@ func (c *Client) RegisterAll(ctx context.Context, entries []Entry, safe bool) er
 	for len(entries) > 0 {
 		n, bytes := 0, 0
 		for n < len(entries) && n < bulkNames && (n == 0 || bytes < bulkBytes) {
-			bytes += entrySize(entries[n].Name, entries[n].URI.Object, entries[n].Tags)
+			bytes += protocol.EntrySize(entries[n].Name, entries[n].URI.Object, entries[n].Tags)
 			n++
 		}
 		err := c.registerAll(ctx, c.names, entries[:n], safe) // not only the leader: reading the names is work

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 const (
@@ -44,7 +45,9 @@ func (o ClientOptions) withDefaults() ClientOptions {
 	if o.Proxy.Serializer == "marshal" {
 		o.Proxy.Serializer = ""
 	}
-	o.Logger = loggerOr(o.Logger)
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
 	return o
 }
 
@@ -114,10 +117,10 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	c := &Client{opts: opts, addresses: map[string]bool{}}
 	var names, admins []python.URI
 	for _, uri := range uris {
-		if c.addresses[location(uri)] {
+		if c.addresses[protocol.Location(uri)] {
 			continue
 		}
-		c.addresses[location(uri)] = true
+		c.addresses[protocol.Location(uri)] = true
 		names = append(names, uri)
 		uri.Object = AdminID
 		admins = append(admins, uri)
@@ -131,7 +134,7 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	c.Coordinator, c.Operator = Coordinator{client: c}, Operator{c}
 	c.leases = newRenewer(c.renewals())
 	waiting := c.opts.proxyOptions(map[string]expose.Contract{"changes": expose.ReadOnly, "members_after": expose.ReadOnly, "lock": expose.Idempotent})
-	waiting.AttemptTimeout, waiting.NoHedging = watchWait+time.Second, true
+	waiting.AttemptTimeout, waiting.NoHedging = protocol.WatchWait+time.Second, true
 	c.watches = failover.New(ObjectID, failover.Static(names...), waiting)
 	waiting.Pick = c.session.Pick
 	c.followers = failover.New(ObjectID, failover.Static(names...), waiting)
@@ -148,7 +151,7 @@ func (c *Client) renewals() func(ctx context.Context, ids []string) (gone []stri
 		if time.Since(failed) < time.Minute {
 			nodes = c.names
 		}
-		if err = c.ask(ctx, nodes, "renew", &gone, texts(ids)); err != nil {
+		if err = c.ask(ctx, nodes, "renew", &gone, protocol.Texts(ids)); err != nil {
 			failed = time.Now()
 		}
 		return gone, err

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +20,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 func TestClient(t *testing.T) {
@@ -48,7 +49,7 @@ func TestClient(t *testing.T) {
 				t.Errorf("count: got %d, want 3", n)
 			}
 			e, err := c.Lookup(ctx, "a")
-			if want := (Entry{"a", uri(uriA), []string{"x", "y"}, 1}); err != nil || !reflect.DeepEqual(e, want) {
+			if want := (Entry{Name: "a", URI: uri(uriA), Tags: []string{"x", "y"}, Revision: 1}); err != nil || !reflect.DeepEqual(e, want) {
 				t.Errorf("lookup: got %+v, %v, want %+v", e, err, want)
 			}
 			_, err = c.Lookup(ctx, "none")
@@ -93,14 +94,14 @@ func TestClient(t *testing.T) {
 			}
 			testRegisterAll(t, c, store)
 			testClientGroup(t, c, store)
-			if got := store.last(t).Actor; got == "" || got == "@" {
+			if got := store.Last(t).Actor; got == "" || got == "@" {
 				t.Errorf("actor of the last command: got %q, want an address", got)
 			}
 		})
 	}
 }
 
-func testRegisterAll(t *testing.T, c *Client, store *fakeStore) {
+func testRegisterAll(t *testing.T, c *Client, store *namingtest.Store) {
 	t.Helper()
 	ctx := t.Context()
 	entries := make([]Entry, 2500)
@@ -108,11 +109,11 @@ func testRegisterAll(t *testing.T, c *Client, store *fakeStore) {
 		entries[i] = Entry{Name: fmt.Sprintf("all.%04d", i), URI: uri(uriA), Tags: []string{"x"}}
 	}
 	entries[7].Tags = []string{"y", "x", "y"}
-	revision := store.state.View().Revision()
+	revision := store.State.View().Revision()
 	if err := c.RegisterAll(ctx, entries, true); err != nil {
 		t.Fatal(err)
 	}
-	if n := store.state.View().Revision() - revision; n != 3 {
+	if n := store.State.View().Revision() - revision; n != 3 {
 		t.Errorf("2,500 names took %d commands, want 3", n)
 	}
 	got, err := c.List(ctx, Query{Prefix: "all."})
@@ -148,7 +149,7 @@ func values(entries iter.Seq2[string, Entry]) iter.Seq[Entry] {
 	}
 }
 
-func testClientGroup(t *testing.T, c *Client, store *fakeStore) {
+func testClientGroup(t *testing.T, c *Client, store *namingtest.Store) {
 	t.Helper()
 	ctx := t.Context()
 	for i := range 3 {
@@ -161,9 +162,9 @@ func testClientGroup(t *testing.T, c *Client, store *fakeStore) {
 	if _, err := c.Join(ctx, "g", uri("PYRONAME:other"), JoinOptions{Member: "indirect"}); err != nil {
 		t.Fatal(err)
 	}
-	store.suspect(t, "g", "m1")
+	store.Suspect(t, "g", "m1")
 	g, err := c.Group(ctx, "g")
-	want := failover.Group{Name: "g", Version: store.state.View().Revision(), Members: []failover.Member{
+	want := failover.Group{Name: "g", Version: store.State.View().Revision(), Members: []failover.Member{
 		{ID: "m0", URI: uri("PYRO:o@h:1"), Zone: "z", Weight: 1, Alive: true},
 		{ID: "m1", URI: uri("PYRO:o@h:2"), Zone: "z", Weight: 1},
 		{ID: "m2", URI: uri("PYRO:o@h:3"), Zone: "z", Weight: 2, Alive: true},
@@ -271,21 +272,22 @@ func TestNodeDies(t *testing.T) {
 	if n, err := c.Count(t.Context()); err != nil || n != workers*rounds+1 {
 		t.Errorf("count: got %d, %v, want %d", n, err, workers*rounds+1)
 	}
-	if got := store.state.View().Revision(); got != workers*rounds {
+	if got := store.State.View().Revision(); got != workers*rounds {
 		t.Errorf("commands that ran: got %d, want %d", got, workers*rounds)
 	}
 }
 
 // downStore is a node that lost its leader.
-type downStore struct{ Store }
+type downStore struct{ nameserver.Store }
 
-func (downStore) View(context.Context) (*fsm.View, error) { return nil, errDown }
+func (downStore) View(context.Context) (*fsm.View, error) { return nil, namingtest.ErrDown }
+
 func (downStore) Apply(context.Context, fsm.Command) (fsm.Result, error) {
-	return fsm.Result{}, errDown
+	return fsm.Result{}, namingtest.ErrDown
 }
 
 // oldLeaderStore is that of a node whose leader runs an earlier version.
-type oldLeaderStore struct{ Store }
+type oldLeaderStore struct{ nameserver.Store }
 
 func (oldLeaderStore) Apply(context.Context, fsm.Command) (fsm.Result, error) {
 	return fsm.Result{}, errors.New("kind 99: fsm: unknown command")
@@ -315,7 +317,7 @@ func TestNodeWithoutLeader(t *testing.T) {
 
 func TestNoNodeAnswers(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, ClientOptions{Timeout: 50 * time.Millisecond}, startNode(t, downStore{}).address, freeAddress(t))
+	c := newClient(t, ClientOptions{Timeout: 50 * time.Millisecond}, startNode(t, downStore{}).address, namingtest.FreeAddress(t))
 	err := c.Ping(t.Context())
 	if e, ok := errors.AsType[*failover.CallError](err); !ok || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v (%v), want a CallError for the deadline", err, e)
@@ -323,26 +325,6 @@ func TestNoNodeAnswers(t *testing.T) {
 	if errors.Is(err, python.NamingError) {
 		t.Errorf("got a NamingError: %v", err)
 	}
-}
-
-// freeAddress is one where nobody listens: the port is taken, so that no other test gets it, but
-// not listened on.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	syscall.CloseOnExec(fd)
-	t.Cleanup(func() { syscall.Close(fd) })
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	name, err := syscall.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprintf("127.0.0.1:%d", name.(*syscall.SockaddrInet4).Port)
 }
 
 // The reply to a write is lost; the write is sent again and happens once.
@@ -369,7 +351,7 @@ func TestLostReply(t *testing.T) {
 		if err := w.run(); err != nil {
 			t.Errorf("%s: %v", w.name, err)
 		}
-		if got := store.state.View().Revision(); got != uint64(i+1) {
+		if got := store.State.View().Revision(); got != uint64(i+1) {
 			t.Errorf("%s: got %d commands that ran, want %d", w.name, got, i+1)
 		}
 	}
@@ -384,7 +366,7 @@ func TestLostReply(t *testing.T) {
 		t.Fatal(err)
 	}
 	cut.lose.Store(1)
-	checkException(t, plain.Call(t.Context(), "register", nil, "b", uriA, true), python.NamingError, "name already registered: b")
+	namingtest.CheckException(t, plain.Call(t.Context(), "register", nil, "b", uriA, true), python.NamingError, "name already registered: b")
 }
 
 func wasThere(there bool, err error) error {
@@ -452,16 +434,16 @@ func TestResolve(t *testing.T) {
 	here, there := newFakeStore(), newFakeStore()
 	node, other := startNode(t, here), startNode(t, there)
 	c := newClient(t, ClientOptions{Timeout: 5 * time.Second}, node.address)
-	register := func(s *fakeStore, name, uri string, tags ...string) {
-		s.do(t, fsm.Command{Kind: fsm.KindRegister, Name: name, URI: uri, Tags: tags})
+	register := func(s *namingtest.Store, name, uri string, tags ...string) {
+		s.Do(t, fsm.Command{Kind: fsm.KindRegister, Name: name, URI: uri, Tags: tags})
 	}
 	register(here, "a", uriA, "x", "y")
 	register(there, "a", uriB, "x")
-	here.do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: "1", URI: "PYRO:o@h:1"}})
-	here.do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: "2", URI: "PYRO:o@h:2"}})
-	here.suspect(t, "g", "1")
+	here.Do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: "1", URI: "PYRO:o@h:1"}})
+	here.Do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: "2", URI: "PYRO:o@h:2"}})
+	here.Suspect(t, "g", "1")
 	// A URI that names one of the nodes is for all of them: here that one is dead.
-	dead := freeAddress(t)
+	dead := namingtest.FreeAddress(t)
 	both := newClient(t, ClientOptions{Timeout: 5 * time.Second}, dead, node.address)
 	if got, err := both.Resolve(t.Context(), uri("PYRONAME:a@"+dead)); err != nil || got.String() != uriA {
 		t.Errorf("at a dead node: got %v, %v, want %s", got, err, uriA)
@@ -524,11 +506,11 @@ func stockServant(entries map[string]python.URI) *expose.Servant {
 
 func startStock(t *testing.T, entries map[string]python.URI) string {
 	t.Helper()
-	d := listen(t, core.DaemonOptions{})
+	d := namingtest.Listen(t, core.DaemonOptions{})
 	if _, err := d.Register(ObjectID, stockServant(entries), expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	serve(t, d, make(chan struct{}))
+	namingtest.Serve(t, d, make(chan struct{}))
 	return d.Addr().String()
 }
 
@@ -564,7 +546,7 @@ func TestAnnotationRoundTrip(t *testing.T) {
 		if err := c.Register(t.Context(), "a", uri(uriA), RegisterOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		got := store.last(t)
+		got := store.Last(t)
 		id = cmp.Or(id, got.Session)
 		if id == "" || got.Session != id || got.Sequence != want || got.Floor != want {
 			t.Errorf("got session %x, sequence %d, floor %d, want %x, %d, %d", got.Session, got.Sequence, got.Floor, id, want, want)
@@ -604,7 +586,7 @@ func TestPrimary(t *testing.T) {
 	join("z", 1, JoinOptions{Primary: true})
 	join("a", 2, JoinOptions{})
 	works(1)
-	store.suspect(t, "bank", "z")
+	store.Suspect(t, "bank", "z")
 	works(2)
 	join("z", 3, JoinOptions{Primary: true}) // it is back, without what its successor did meanwhile
 	works(2)
@@ -617,7 +599,7 @@ func TestPrimary(t *testing.T) {
 func TestChangesGoToLeader(t *testing.T) {
 	t.Parallel()
 	var leader atomic.Pointer[node]
-	stores := []*fakeStore{newFakeStore(), newFakeStore(), newFakeStore()}
+	stores := []*namingtest.Store{newFakeStore(), newFakeStore(), newFakeStore()}
 	var nodes []*node
 	var addresses []string
 	for i, s := range stores {
@@ -632,11 +614,11 @@ func TestChangesGoToLeader(t *testing.T) {
 	leader.Store(nodes[0])
 	c := newClient(t, ClientOptions{}, addresses...)
 	// counts returns how many changes each node has got since the last call.
+	before := make([]int, len(stores))
 	counts := func() (n []int) {
-		for _, s := range stores {
-			s.mu.Lock()
-			n, s.commands = append(n, len(s.commands)), nil
-			s.mu.Unlock()
+		for i, s := range stores {
+			total := len(s.Commands())
+			n, before[i] = append(n, total-before[i]), total
 		}
 		return n
 	}
@@ -655,4 +637,11 @@ func TestChangesGoToLeader(t *testing.T) {
 	if err := c.Register(t.Context(), "later", uri(uriA), RegisterOptions{}); err != nil {
 		t.Errorf("register without the leader: %v", err)
 	}
+}
+
+// unknownName and alreadyRegistered return the exceptions of a stock name server.
+func unknownName(name string) error { return python.NamingError.New("unknown name: %s", name) }
+
+func alreadyRegistered(name string) error {
+	return python.NamingError.New("name already registered: %s", name)
 }

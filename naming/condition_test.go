@@ -4,10 +4,13 @@ import (
 	"context"
 	"reflect"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 type diagnosingAdmin struct {
-	*fakeAdmin
+	*namingtest.Admin
 	conditions []Condition
 }
 
@@ -24,16 +27,17 @@ func TestConditionsInViews(t *testing.T) {
 	orders := Condition{Kind: "lag", Node: "n1", Topic: "orders", Subscription: "billing", What: "billing lags", Do: "Start billing"}
 	hidden := func(kind string) Condition { return Condition{Kind: kind, Node: "n1"}.Redacted() }
 	for name, row := range map[string]struct {
-		guard Guard
+		guard nameserver.Guard
 		want  []Condition
 	}{
-		"no ACL":      {openGuard{}, []Condition{node, bank, shop, orders}},
-		"some names":  {&fakeGuard{"lookup:bank", "lookup:orders"}, []Condition{node, bank, hidden("down"), hidden("lag")}},
-		"the topic":   {&fakeGuard{"subscribe:orders"}, []Condition{node, hidden("down"), orders}},
-		"ACL unknown": {&strangeGuard{}, []Condition{node, hidden("down"), hidden("lag")}},
+		"no ACL":      {nil, []Condition{node, bank, shop, orders}},
+		"some names":  {&namingtest.Guard{"lookup:bank", "lookup:orders"}, []Condition{node, bank, hidden("down"), hidden("lag")}},
+		"the topic":   {&namingtest.Guard{"subscribe:orders"}, []Condition{node, hidden("down"), orders}},
+		"ACL unknown": {&namingtest.GuardWithoutRules{}, []Condition{node, hidden("down"), hidden("lag")}},
 	} {
-		admin := diagnosingAdmin{&fakeAdmin{self: "n1"}, []Condition{node, bank, shop, orders}}
-		c, err := NewClient([]string{startAdmin(t, guardedAdmin{Admin: admin, guard: row.guard})}, ClientOptions{})
+		admin := diagnosingAdmin{&namingtest.Admin{Self: "n1"}, []Condition{node, bank, shop, orders}}
+		server := nameserver.NewServer(newFakeStore(), nameserver.ServerOptions{Guard: row.guard})
+		c, err := NewClient([]string{startAdmin(t, server.Guarded(admin))}, ClientOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

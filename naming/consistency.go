@@ -2,90 +2,39 @@ package naming
 
 import (
 	"context"
-	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Consistency says how new what is read must be.  The zero value is [Linearizable].
-type Consistency struct {
-	kind     readKind
-	age      time.Duration
-	revision uint64
-}
-
-type readKind uint8
-
-const (
-	readLinearizable readKind = iota
-	readLease
-	readAge
-	readRevision
-)
+// Consistency is the consistency level of a read: [Linearizable], which is the zero value,
+// [LeaderLease], [MaxAge] or [AtLeast].  Values are comparable, and the String method returns what
+// [ParseConsistency] reads.
+type Consistency = protocol.Consistency
 
 var (
-	// Linearizable reads have every change that was acknowledged before the call.  Each costs a
-	// round of messages between the nodes, which all reads that wait at the time share.
-	Linearizable = Consistency{}
-	// LeaderLease reads promise the same as long as the clocks of the nodes run at about the same
-	// speed.  They cost no message at the leader, and one question at other nodes.
-	LeaderLease = Consistency{kind: readLease}
+	// Linearizable reads see every write that was acknowledged before the call.  They cost one round
+	// of messages between the nodes, which concurrent reads share.
+	Linearizable = protocol.Linearizable
+	// LeaderLease reads give the same guarantee as long as the clocks of the nodes run at about the
+	// same rate.  They cost no message at the leader, and one request at a follower.
+	LeaderLease = protocol.LeaderLease
 )
 
-// MaxAge reads have every change that was acknowledged until d before the call.  A node answers
-// from its own copy while that is new enough, also without a leader.
-func MaxAge(d time.Duration) Consistency { return Consistency{kind: readAge, age: d} }
+// MaxAge reads have bounded staleness: they see every write that was acknowledged at least d before
+// the call.  A node answers from its own copy while that is fresh enough, even without a leader.
+func MaxAge(d time.Duration) Consistency { return protocol.MaxAge(d) }
 
-// AtLeast reads have every change up to a revision.  With the revision of your last write, or the
-// highest that you have seen, you never go back in time, whichever node answers.  See
-// [Client.Revision].  A revision that nobody has written is a python.NamingError.
-func AtLeast(revision uint64) Consistency { return Consistency{kind: readRevision, revision: revision} }
+// AtLeast reads see every write up to a revision.  Pass the revision of your last write, or the
+// highest that you have seen, for monotonic reads across nodes; see [Client.Revision].  A revision
+// that does not exist yet is a python.NamingError.
+func AtLeast(revision uint64) Consistency { return protocol.AtLeast(revision) }
 
-// ParseConsistency reads what String returns: linearizable, lease, age=500ms, revision=42.
-func ParseConsistency(s string) (Consistency, error) {
-	name, value, _ := strings.Cut(s, "=")
-	switch name {
-	case "linearizable":
-		if value == "" {
-			return Linearizable, nil
-		}
-	case "lease":
-		if value == "" {
-			return LeaderLease, nil
-		}
-	case "age":
-		if d, err := parse.Duration(value); err == nil && d >= 0 {
-			return MaxAge(d), nil
-		}
-	case "revision":
-		if n, err := strconv.ParseUint(value, 10, 64); err == nil {
-			return AtLeast(n), nil
-		}
-	}
-	return Consistency{}, fmt.Errorf("naming: consistency %q: want linearizable, lease, age=DURATION or revision=NUMBER", s)
-}
+// ParseConsistency parses "linearizable", "lease", "age=500ms" or "revision=42".
+func ParseConsistency(s string) (Consistency, error) { return protocol.ParseConsistency(s) }
 
-func (c Consistency) String() string {
-	switch c.kind {
-	case readLease:
-		return "lease"
-	case readAge:
-		return "age=" + c.age.String()
-	case readRevision:
-		return "revision=" + strconv.FormatUint(c.revision, 10)
-	}
-	return "linearizable"
-}
-
-// consistencyAnnotation has the String of the consistency that a client wants.  Without it the node
-// decides, see [ServerOptions].
-const consistencyAnnotation = "PCRC"
-
-// WithConsistency returns a context whose lookups and lists are as new as c says.
+// WithConsistency returns a context whose lookups and lists have consistency level c.
 func WithConsistency(ctx context.Context, c Consistency) context.Context {
-	return core.WithAnnotation(ctx, consistencyAnnotation, []byte(c.String()))
+	return core.WithAnnotation(ctx, protocol.ConsistencyAnnotation, []byte(c.String()))
 }

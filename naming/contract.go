@@ -6,6 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // The members of a group have to agree on what their methods promise: a call whose outcome is
@@ -14,6 +15,9 @@ import (
 //
 // The group's contract is a tag of the group.  So nodes need no new format for it, backups and
 // exports carry it, everybody can read it, and it ends with the group.
+
+// IsContractTag reports whether a tag holds the contract of a group.
+func IsContractTag(tag string) bool { return protocol.IsContractTag(tag) }
 
 // ContractOf returns what each method of an object promises, for [JoinOptions].Contract; nil if its
 // server does not tell, as those in Python without annotation PCCT.

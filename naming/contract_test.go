@@ -17,7 +17,7 @@ import (
 // TestJoinComparesContracts has servers join a group whose members promise something else.
 func TestJoinComparesContracts(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	type contract = map[string]expose.Contract
 	join := func(member string, promises contract, renew bool) error {
@@ -26,7 +26,7 @@ func TestJoinComparesContracts(t *testing.T) {
 		return err
 	}
 	members := func() (ids []string) {
-		g, _ := store.state.View().Group("bank")
+		g, _ := store.State.View().Group("bank")
 		for _, m := range g.Members {
 			ids = append(ids, m.ID)
 		}
@@ -61,7 +61,7 @@ func TestJoinComparesContracts(t *testing.T) {
 	}
 	for _, id := range members() {
 		if id != "b" {
-			store.suspect(t, "bank", id)
+			store.Suspect(t, "bank", id)
 		}
 	}
 	if err := join("b", contract{"balance": expose.Once}, false); err != nil {
@@ -70,7 +70,7 @@ func TestJoinComparesContracts(t *testing.T) {
 	if err := join("a", first, false); !errors.Is(err, ErrDisagreement) {
 		t.Errorf("another one is back with the old contract: %v", err)
 	}
-	g, _ := store.state.View().Group("bank")
+	g, _ := store.State.View().Group("bank")
 	if want := []string{"contract:balance=once"}; !slices.Equal(g.Tags, want) {
 		t.Errorf("tags of the group: got %q, want %q", g.Tags, want)
 	}
@@ -79,7 +79,7 @@ func TestJoinComparesContracts(t *testing.T) {
 // TestServeComparesContracts has a program with another contract not begin to serve.
 func TestServeComparesContracts(t *testing.T) {
 	t.Parallel()
-	n := startNode(t, newFakeStore().latest(t))
+	n := startNode(t, newFakeStore().Latest(t))
 	ctx, stop := context.WithCancel(t.Context())
 	serve := func(object expose.Options, ready func(map[string]python.URI)) error {
 		return Serve(ctx, map[string]any{"greeters": &greeting{}}, ServeOptions{

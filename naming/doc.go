@@ -1,14 +1,13 @@
-// Package naming is Pyro's name server on a replicated store, its client, and the discovery of
-// both.
+// Package naming is the client of the name server: names, object groups, leases, locks and watches.
 //
-// [Server] offers the whole interface of Pyro5's name server (Pyro5 docs, "Name Server"), so that
-// stock programs use it unchanged, and adds object groups: several servers behind one name.  What
-// it needs of storage is a [Store]; a node of package cluster is one.  A node runs beside it a
-// [Prober], which finds out which members of groups live, [Respond], which answers the broadcasts
-// by which Pyro's clients search, and [AdminServant], which tells about the nodes.
+// [Locate] finds a name server as Pyro5's locate_ns does, and [NewClient] takes the addresses of the
+// nodes.  Both return a [Client], which fails over between the nodes.  Each write carries an
+// idempotency key, so a retry never applies it twice.  [Serve] runs a daemon and registers its
+// objects in one call.
 //
-// [Client] asks any of several nodes, goes to the next when one fails, and gives every write a
-// number so that one that is repeated happens once.  [Locate] finds a name server as Pyro5's
-// locate_ns does.  Its [Coordinator] has leases, which keep names for as long as a program lives,
-// and locks; its [Operator] is for those who run the cluster.
+// A Client has the methods of its two embedded parts as well: [Coordinator] has leases, locks and
+// transactions, and [Operator] administers the cluster.  It also works with a stock Pyro5 name
+// server, as far as that has the feature.
+//
+// The server side is package [nameserver].  Its names remain here as deprecated aliases.
 package naming

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 var (
@@ -34,7 +35,7 @@ var (
 	ErrNoNameServer = errors.New("naming: no name server answers")
 	// ErrUnknownNode is a node id that no node has.  Implementations of [Admin] wrap it, and a
 	// [Client] returns it.
-	ErrUnknownNode = errors.New("naming: unknown node")
+	ErrUnknownNode = protocol.ErrUnknownNode
 	// ErrForgotten ends a watch that asks for changes which the name server does not remember any
 	// more.  Read the state anew, and go on after its revision.
 	ErrForgotten = errors.New("naming: these changes are forgotten")
@@ -45,14 +46,14 @@ var meanings = []struct {
 	prefix  string
 	meaning error
 }{
-	{textUnknownName, ErrUnknownName},
-	{textAlreadyRegistered, ErrAlreadyRegistered},
-	{textUnknownNode, ErrUnknownNode},
-	{textLeaseEnded, ErrLeaseEnded},
-	{textConflict, ErrConflict},
-	{textDisagreement, ErrDisagreement},
-	{textOldNodes, ErrOldNodes},
-	{textForgotten, ErrForgotten},
+	{protocol.TextUnknownName, ErrUnknownName},
+	{protocol.TextAlreadyRegistered, ErrAlreadyRegistered},
+	{protocol.TextUnknownNode, ErrUnknownNode},
+	{protocol.TextLeaseEnded, ErrLeaseEnded},
+	{protocol.TextConflict, ErrConflict},
+	{protocol.TextDisagreement, ErrDisagreement},
+	{protocol.TextOldNodes, ErrOldNodes},
+	{protocol.TextForgotten, ErrForgotten},
 }
 
 // nameError is a NamingError of which the client knows what it means.

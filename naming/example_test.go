@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"net"
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -13,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // A client registers an object under a name and finds it again.
@@ -92,36 +92,6 @@ func ExampleClient_Resolve() {
 	// Output: 1 <nil>
 }
 
-// Nodes answer the broadcasts by which Pyro's clients search.
-func ExampleRespond() {
-	conn, err := net.ListenPacket("udp4", "127.0.0.1:0")
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithCancel(context.Background())
-	var work sync.WaitGroup
-	work.Go(func() {
-		uri := python.URI{Protocol: "PYRO", Object: naming.ObjectID, Host: "n1.example", Port: 9090}
-		if err := naming.Respond(ctx, conn, uri, func() bool { return true }); !errors.Is(err, context.Canceled) {
-			log.Print(err)
-		}
-	})
-
-	asker, err := net.Dial("udp4", conn.LocalAddr().String())
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer asker.Close()
-	fmt.Fprint(asker, "GET_NSURI")
-	reply := make([]byte, 100)
-	n, err := asker.Read(reply)
-	fmt.Println(string(reply[:n]), err)
-	cancel()
-	work.Wait()
-	// Output: PYRO:Pyro.NameServer@n1.example:9090 <nil>
-}
-
 // startNameServer serves a registry that lives in memory; a node of package cluster is one that
 // lasts.
 func startNameServer() (address string, stop func()) {
@@ -129,7 +99,7 @@ func startNameServer() (address string, stop func()) {
 	if err != nil {
 		log.Fatal(err)
 	}
-	server := naming.NewServer(&memory{state: fsm.New()}, naming.ServerOptions{URI: d.URI(naming.ObjectID)})
+	server := nameserver.NewServer(&memory{state: fsm.New()}, nameserver.ServerOptions{URI: d.URI(naming.ObjectID)})
 	if _, err := d.Register(naming.ObjectID, server.Servant(), expose.Options{}); err != nil {
 		log.Fatal(err)
 	}
@@ -142,10 +112,10 @@ func startNameServer() (address string, stop func()) {
 	return d.Addr().String(), func() { d.Close(); work.Wait() }
 }
 
-// memory has what a naming.Store needs for names and groups.
+// memory has what a nameserver.Store needs for names and groups.
 type memory struct {
-	naming.Store // nil: there are no leases and watches
-	state        *fsm.State
+	nameserver.Store // nil: there are no leases and watches
+	state            *fsm.State
 
 	mu    sync.Mutex
 	index uint64
@@ -156,7 +126,7 @@ func (m *memory) View(context.Context) (*fsm.View, error) { return m.state.View(
 func (m *memory) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c, err := naming.Prepare(m.state.View(), c)
+	c, err := nameserver.Prepare(m.state.View(), c)
 	if err != nil {
 		return fsm.Result{}, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // JoinOptions describe a new member of a group.
@@ -44,7 +45,7 @@ func (c *Client) Join(ctx context.Context, group string, uri python.URI, opts Jo
 func (c *Client) join(ctx context.Context, group string, uri python.URI, opts JoinOptions) (member string, err error) {
 	style := ""
 	if opts.Primary {
-		style = stylePrimary
+		style = protocol.StylePrimary
 	}
 	args := []any{group, uri.String(), opts.Member, opts.Zone, max(opts.Weight, 1), style}
 	if opts.Contract != nil {

@@ -9,10 +9,13 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 func TestLeaveDead(t *testing.T) {
 	t.Parallel()
+	const maxReaped = 256 // how many members the name server removes in one call
 	store := newFakeStore()
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	if _, err := c.LeaveDead(t.Context(), "g"); err == nil || !strings.Contains(err.Error(), "unknown name: g") {
@@ -20,25 +23,25 @@ func TestLeaveDead(t *testing.T) {
 	}
 	want := []string{}
 	for i := range 2*maxReaped + 10 {
-		m := fsm.Member{ID: string(rune('a'+i/26/26)) + string(rune('a'+i/26%26)) + string(rune('a'+i%26)), URI: uri1}
-		store.do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: m})
+		m := fsm.Member{ID: string(rune('a'+i/26/26)) + string(rune('a'+i/26%26)) + string(rune('a'+i%26)), URI: uriA}
+		store.Do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: m})
 		if i%10 == 0 {
 			want = append(want, m.ID)
 			continue
 		}
-		store.suspect(t, "g", m.ID)
+		store.Suspect(t, "g", m.ID)
 	}
 	left, err := c.LeaveDead(t.Context(), "g")
-	if got := membersOf(store, "g"); err != nil || left != 2*maxReaped+10-len(want) || !slices.Equal(got, want) {
+	if got := namingtest.MembersOf(store, "g"); err != nil || left != 2*maxReaped+10-len(want) || !slices.Equal(got, want) {
 		t.Errorf("got %d, %v, and the members %q; want those that live, %q", left, err, got, want)
 	}
 	for _, id := range want {
-		store.suspect(t, "g", id)
+		store.Suspect(t, "g", id)
 	}
 	if left, err := c.LeaveDead(t.Context(), "g"); left != len(want) || err != nil {
 		t.Errorf("all dead: got %d, %v, want %d", left, err, len(want))
 	}
-	if got := membersOf(store, "g"); len(got) > 0 {
+	if got := namingtest.MembersOf(store, "g"); len(got) > 0 {
 		t.Errorf("the group still has %q", got)
 	}
 }
@@ -48,7 +51,7 @@ func TestLeaveDead(t *testing.T) {
 // spec: H4
 func TestDeathIsSeen(t *testing.T) {
 	t.Parallel()
-	store, leader := newFakeStore(), &leadership{}
+	store, leader := newFakeStore(), &namingtest.Leadership{}
 	leader.Store(true)
 	first, second := startNode(t, newFakeStore()), startNode(t, newFakeStore()) // any objects would do
 	name := startNode(t, store)
@@ -58,16 +61,14 @@ func TestDeathIsSeen(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	prober := &Prober{Store: store, Leader: leader, Interval: 10 * time.Millisecond, Timeout: 5 * time.Second}
+	prober := &nameserver.Prober{Store: store, Leader: leader, Interval: 10 * time.Millisecond, Timeout: 5 * time.Second}
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() { stopped <- prober.Run(ctx) }()
 	first.kill()
 	deadline := time.After(20 * time.Second)
 	for alive := 2; alive != 1; {
-		store.mu.Lock()
-		changed := store.changed
-		store.mu.Unlock()
+		changed := store.Changed()
 		g, err := c.Group(t.Context(), "g")
 		if err != nil {
 			t.Fatal(err)
@@ -99,7 +100,7 @@ func TestDeathIsSeen(t *testing.T) {
 
 func TestOwnClientsStillRemoveAndReplaceGroups(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	for name, end := range map[string]func() error{
 		"remove":     func() error { _, err := c.Remove(t.Context(), "g"); return err },
@@ -112,6 +113,6 @@ func TestOwnClientsStillRemoveAndReplaceGroups(t *testing.T) {
 		if err := end(); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		wantMembers(t, store, "g")
+		namingtest.WantMembers(t, store, "g")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // NodeView is how one node sees the cluster.
@@ -56,10 +57,10 @@ func (a *asking) ask(ctx context.Context, address string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	uri, err := nodeURI(address)
-	if err != nil || a.asked[location(uri)] {
+	if err != nil || a.asked[protocol.Location(uri)] {
 		return
 	}
-	a.asked[location(uri)] = true
+	a.asked[protocol.Location(uri)] = true
 	uri.Object = AdminID
 	a.wg.Go(func() {
 		p := core.NewProxy(uri, a.client.opts.Proxy)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 	DefaultTTL = 15 * time.Second
 	// MinTTL is the least that a lease can have.  It must outlive an election, in which nobody can
 	// renew it.
-	MinTTL = time.Second
+	MinTTL = protocol.MinTTL
 )
 
 // Coordinator is the part of a [Client] for programs that must not get in each other's way: leases,
@@ -138,6 +139,9 @@ func keptByLease(l *Lease) []any {
 	return []any{l.id}
 }
 
+// renewTimeout bounds one renewal request.
+const renewTimeout = 5 * time.Second
+
 // renewer renews the leases of a client.
 type renewer struct {
 	// send renews leases at the name server, and returns those that have ended.
@@ -227,7 +231,7 @@ func (r *renewer) run(ctx context.Context) {
 func (r *renewer) renew(ctx context.Context) {
 	r.mu.Lock()
 	ids := slices.Collect(maps.Keys(r.leases))
-	shortest := maxTTL
+	shortest := protocol.MaxTTL
 	for _, l := range r.leases {
 		shortest = min(shortest, l.ttl)
 	}
@@ -236,7 +240,7 @@ func (r *renewer) renew(ctx context.Context) {
 	if len(ids) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(shortest/3, storeTimeout))
+	ctx, cancel := context.WithTimeout(ctx, min(shortest/3, renewTimeout))
 	defer cancel()
 	sent := time.Now()
 	gone, err := r.send(ctx, ids)

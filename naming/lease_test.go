@@ -14,6 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // landlord stands for the name server: it notes when which leases were renewed.
@@ -98,7 +100,7 @@ func TestLeaseIsLostInTime(t *testing.T) {
 		if isLost(a) || !isLost(b) {
 			t.Errorf("the name server has ended b: got a lost %t, b lost %t", isLost(a), isLost(b))
 		}
-		server.answer(nil, errDown) // the last renewal was after 3.3 s
+		server.answer(nil, namingtest.ErrDown) // the last renewal was after 3.3 s
 		time.Sleep(8 * time.Second)
 		if isLost(a) {
 			t.Error("lost 8.7 s after the last renewal, want 9 s")
@@ -114,7 +116,7 @@ func TestLeaseIsLostInTime(t *testing.T) {
 func TestRenewalIsRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := &landlord{err: errDown}
+		server := &landlord{err: namingtest.ErrDown}
 		r := newRenewer(server.renew)
 		defer r.close()
 		a := leaseOf(t, r, "a", 10*time.Second)
@@ -132,7 +134,7 @@ func TestRenewalIsRepeated(t *testing.T) {
 // spec: H5
 func TestLeaseKeeps(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	n := startNode(t, store)
 	c := newClient(t, ClientOptions{}, n.address)
 	ctx := t.Context()
@@ -153,13 +155,13 @@ func TestLeaseKeeps(t *testing.T) {
 	if err := c.Register(ctx, "a", uri, RegisterOptions{Safe: true, Lease: l}); !errors.Is(err, ErrAlreadyRegistered) {
 		t.Errorf("register again: got %v, want %v", err, ErrAlreadyRegistered)
 	}
-	if kept, ok := store.state.View().Lease(l.ID()); !ok || kept.Count() != 2 || kept.TTL != DefaultTTL {
+	if kept, ok := store.State.View().Lease(l.ID()); !ok || kept.Count() != 2 || kept.TTL != DefaultTTL {
 		t.Errorf("got lease %+v, want one of %v that keeps two things", kept, DefaultTTL)
 	}
 	if err := l.Revoke(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if v := store.state.View(); v.Count() != 0 {
+	if v := store.State.View(); v.Count() != 0 {
 		t.Errorf("%d names are left", v.Count())
 	}
 	if err := c.Register(ctx, "a", uri, RegisterOptions{Lease: l}); !errors.Is(err, ErrLeaseEnded) {
@@ -186,7 +188,7 @@ func TestNoLeasesYet(t *testing.T) {
 // A server whose lease was lost joins again by itself.
 func TestServeJoinsAgain(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	n := startNode(t, store)
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
@@ -207,13 +209,13 @@ func TestServeJoinsAgain(t *testing.T) {
 		}
 	}
 	first := lease("")
-	store.do(t, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{first}})
+	store.Do(t, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{first}})
 	lease(first)
 	cancel()
 	if err := <-served; err != nil {
 		t.Error(err)
 	}
-	if v := store.state.View(); v.Count() != 0 {
+	if v := store.State.View(); v.Count() != 0 {
 		t.Errorf("%d names are left after the server has stopped", v.Count())
 	}
 }
@@ -232,10 +234,10 @@ func TestLeaseAfterUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if g, ok := store.state.View().Group("g"); !ok || g.Members[0].Lease != "" {
+	if g, ok := store.State.View().Group("g"); !ok || g.Members[0].Lease != "" {
 		t.Fatalf("before the upgrade: got %+v, want a member without a lease", g)
 	}
-	store.latest(t)
+	store.Latest(t)
 	for v, err := store.Next(t.Context(), 0); ; v, err = store.Next(t.Context(), v.Revision()) {
 		if err != nil {
 			t.Fatal(err)
@@ -247,16 +249,16 @@ func TestLeaseAfterUpgrade(t *testing.T) {
 	if err := leave(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if v := store.state.View(); v.Count() != 0 {
+	if v := store.State.View(); v.Count() != 0 {
 		t.Errorf("%d names are left after the server has left", v.Count())
 	}
 }
 
 func TestTimeLeft(t *testing.T) {
 	t.Parallel()
-	ctx, store := t.Context(), newFakeStore().latest(t)
+	ctx, store := t.Context(), newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
-	store.do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: 5 * time.Second}})
+	store.Do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: 5 * time.Second}})
 	if left, err := c.TimeLeft(ctx, "l"); left != 2500*time.Millisecond || err != nil {
 		t.Errorf("got %v, %v, want 2.5s", left, err)
 	}
@@ -266,19 +268,19 @@ func TestTimeLeft(t *testing.T) {
 	if left, err := c.TimeLeft(ctx, ""); !errors.Is(err, python.ValueError) {
 		t.Errorf("no id: got %v, %v, want a ValueError", left, err)
 	}
-	store.fail(errors.ErrUnsupported)
+	store.Fail(errors.ErrUnsupported)
 	if left, err := c.TimeLeft(ctx, "l"); !errors.Is(err, ErrOldNodes) {
 		t.Errorf("a leader of an earlier version: got %v, %v, want %v", left, err, ErrOldNodes)
 	}
 
-	d := listen(t, core.DaemonOptions{})
-	old := NewServer(store, ServerOptions{}).Servant()
+	d := namingtest.Listen(t, core.DaemonOptions{})
+	old := nameserver.NewServer(store, nameserver.ServerOptions{}).Servant()
 	old.Methods = slices.DeleteFunc(old.Methods, func(m expose.Method) bool { return m.Name == "time_left" })
 	if _, err := d.Register(ObjectID, old, expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	serve(t, d, make(chan struct{}))
-	store.fail(nil)
+	namingtest.Serve(t, d, make(chan struct{}))
+	store.Fail(nil)
 	if left, err := newClient(t, ClientOptions{}, d.Addr().String()).TimeLeft(ctx, "l"); !errors.Is(err, ErrOldNodes) {
 		t.Errorf("a name server without the method: got %v, %v, want %v", left, err, ErrOldNodes)
 	}

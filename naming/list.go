@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // listAttempts is how often a client begins a list that breaks off before its caller has a part.
@@ -21,7 +22,7 @@ const listAttempts = 3
 // The whole list is in memory when List returns, so the iterator cannot fail and may be used again.
 // For lists of any length there is [Client.Entries].
 func (c *Client) List(ctx context.Context, q Query) (iter.Seq2[string, Entry], error) {
-	return lister{c, q.invoke}.whole(ctx)
+	return lister{c, currentQuery(q).invoke}.whole(ctx)
 }
 
 // ListAt is List for the names that began with prefix at a revision.  The error is [ErrForgotten]
@@ -37,7 +38,7 @@ func (c *Client) ListAt(ctx context.Context, revision uint64, prefix string) (it
 // An error is the last thing that the iterator yields.  It may follow entries, for instance when
 // the node fails: the list is not complete then.
 func (c *Client) Entries(ctx context.Context, q Query) iter.Seq2[Entry, error] {
-	return lister{c, q.invoke}.entries(ctx)
+	return lister{c, currentQuery(q).invoke}.entries(ctx)
 }
 
 // EntriesAt is [Client.ListAt] in bounded memory, in the way of [Client.Entries].
@@ -45,15 +46,17 @@ func (c *Client) EntriesAt(ctx context.Context, revision uint64, prefix string) 
 	return lister{c, pastQuery{revision, prefix}.invoke}.entries(ctx)
 }
 
-// invoke asks for the names that q selects.
-func (q Query) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
+// currentQuery selects among the names that are registered now.
+type currentQuery Query
+
+func (q currentQuery) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
 	switch {
-	case q.fields() > 1:
+	case protocol.CountFilters(Query(q)) > 1:
 		return python.ValueError.New("you can only filter on one thing at a time")
 	case len(q.All)+len(q.Any) > 0:
-		return invokeList(ctx, c, read, "yplookup", texts(q.All), texts(q.Any), inBlocks)
+		return invokeList(ctx, c, read, "yplookup", protocol.Texts(q.All), protocol.Texts(q.Any), protocol.InBlocks)
 	}
-	return invokeList(ctx, c, read, "list", q.Prefix, q.Regex, inBlocks)
+	return invokeList(ctx, c, read, "list", q.Prefix, q.Regex, protocol.InBlocks)
 }
 
 // pastQuery selects the names that began with a prefix at a revision.
@@ -63,7 +66,7 @@ type pastQuery struct {
 }
 
 func (q pastQuery) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
-	err := invokeList(ctx, c, read, "list_at", q.revision, q.prefix, inBlocks)
+	err := invokeList(ctx, c, read, "list_at", q.revision, q.prefix, protocol.InBlocks)
 	if errors.Is(err, python.TypeError) && !errors.Is(err, errBrokenOff) { // a node of an earlier version
 		err = invokeList(ctx, c, read, "list_at", q.revision, q.prefix)
 	}
@@ -118,7 +121,7 @@ func (l lister) whole(ctx context.Context) (iter.Seq2[string, Entry], error) {
 		var blocks []string
 		err := l.pages(ctx, func(page []string) bool { blocks = append(blocks, page...); return true })
 		if err == nil {
-			return func(yield func(string, Entry) bool) { eachEntry(blocks, yield, l.leftOut) }, nil
+			return func(yield func(string, Entry) bool) { protocol.EachEntry(blocks, yield, l.leftOut) }, nil
 		}
 		if !mayBeginAnew(ctx, err, attempt) {
 			return nil, err
@@ -136,7 +139,7 @@ func (l lister) entries(ctx context.Context) iter.Seq2[Entry, error] {
 		begun := false
 		each := func(_ string, e Entry) bool { begun = true; return yield(e, nil) }
 		for attempt := 1; ; attempt++ {
-			err := l.pages(ctx, func(page []string) bool { return eachEntry(page, each, l.leftOut) })
+			err := l.pages(ctx, func(page []string) bool { return protocol.EachEntry(page, each, l.leftOut) })
 			if err == nil {
 				return
 			}
@@ -158,7 +161,7 @@ func (l lister) pages(ctx context.Context, yield func(page []string) bool) error
 	return l.invoke(ctx, l.c, func(call *core.Invocation) error {
 		stream, ok := call.Result.Decoded.(*core.Stream)
 		if !ok {
-			page, err := readBlocks(&call.Result)
+			page, err := protocol.ReadBlocks(&call.Result)
 			if err == nil {
 				yield(page)
 			}
@@ -185,5 +188,5 @@ func (l lister) nextPage(ctx context.Context, stream *core.Stream) (page []strin
 	if err := stream.Next(ctx, &page); err != nil {
 		return nil, err
 	}
-	return page, checkBlocks(page)
+	return page, protocol.CheckBlocks(page)
 }

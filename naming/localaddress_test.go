@@ -9,6 +9,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // remoteListener makes its clients look like those of another machine.
@@ -43,11 +45,11 @@ func TestLocalAddressOfRemoteServerIsLogged(t *testing.T) {
 		}
 		var log bytes.Buffer
 		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		if _, err := d.Register(ObjectID, NewServer(newFakeStore(), ServerOptions{Logger: logger}).Servant(), expose.Options{}); err != nil {
+		if _, err := d.Register(ObjectID, nameserver.NewServer(newFakeStore(), nameserver.ServerOptions{Logger: logger}).Servant(), expose.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		stopped := make(chan struct{})
-		serve(t, d, stopped)
+		namingtest.Serve(t, d, stopped)
 		if err := newClient(t, ClientOptions{}, ln.Addr().String()).Register(t.Context(), "n", uri("PYRO:o@"+tt.host+":1"), RegisterOptions{}); err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 const (
@@ -176,7 +177,7 @@ func (e environment) send(ctx context.Context, conn net.PacketConn) (sent bool) 
 			continue
 		}
 		to := &net.UDPAddr{IP: ips[0].IP, Zone: ips[0].Zone, Port: e.broadcastPort}
-		if _, err := conn.WriteTo([]byte(broadcastRequest), to); err == nil {
+		if _, err := conn.WriteTo([]byte(protocol.BroadcastRequest), to); err == nil {
 			sent = true
 		}
 	}
@@ -187,7 +188,7 @@ func receive(conn net.PacketConn, deadline time.Time) (node string, ok bool) {
 	if err := conn.SetReadDeadline(deadline); err != nil {
 		return "", false
 	}
-	buf := make([]byte, maxBroadcastReply)
+	buf := make([]byte, protocol.MaxBroadcastReply)
 	for {
 		n, _, err := conn.ReadFrom(buf)
 		if err != nil {
@@ -195,7 +196,7 @@ func receive(conn net.PacketConn, deadline time.Time) (node string, ok bool) {
 		}
 		uri, err := python.ParseURI(string(buf[:n]))
 		if err == nil && uri.Protocol == "PYRO" && uri.Object == ObjectID && uri.Socket == "" {
-			return location(uri), true
+			return protocol.Location(uri), true
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // spec: D3 G1
@@ -45,7 +47,7 @@ func TestReadEnvironment(t *testing.T) {
 func TestLocateNodes(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, newFakeStore())
-	c, err := Locate(t.Context(), []string{freeAddress(t), n.address}, ClientOptions{})
+	c, err := Locate(t.Context(), []string{namingtest.FreeAddress(t), n.address}, ClientOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +58,7 @@ func TestLocateNodes(t *testing.T) {
 	if _, err := Locate(t.Context(), []string{"h:x"}, ClientOptions{}); err == nil || errors.Is(err, ErrNoNameServer) {
 		t.Errorf("bad address: got %v, want its error", err)
 	}
-	_, err = Locate(t.Context(), []string{freeAddress(t)}, ClientOptions{Timeout: 50 * time.Millisecond})
+	_, err = Locate(t.Context(), []string{namingtest.FreeAddress(t)}, ClientOptions{Timeout: 50 * time.Millisecond})
 	if !errors.Is(err, ErrNoNameServer) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("nobody there: got %v, want ErrNoNameServer for the deadline", err)
 	}
@@ -100,13 +102,13 @@ func TestLocateByBroadcast(t *testing.T) {
 	t.Parallel()
 	store := newFakeStore()
 	first, second := startNode(t, store), startNode(t, store)
-	admin := &fakeAdmin{nodes: []NodeInfo{{ID: "1", PyroAddress: first.address}, {ID: "2", PyroAddress: second.address}, {ID: "3"}}}
-	if _, err := first.Register(AdminID, AdminServant(admin), expose.Options{}); err != nil {
+	admin := &namingtest.Admin{NodeList: []NodeInfo{{ID: "1", PyroAddress: first.address}, {ID: "2", PyroAddress: second.address}, {ID: "3"}}}
+	if _, err := first.Register(AdminID, nameserver.AdminServant(admin), expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	env := directly(t, freeAddress(t))
+	env := directly(t, namingtest.FreeAddress(t))
 	env.broadcast = []string{"::1", "127.0.0.1"}
-	env.broadcastPort = startResponder(t, first.URI(ObjectID), always).Port
+	env.broadcastPort = namingtest.StartResponder(t, nameserver.Respond, first.URI(ObjectID), func() bool { return true }).Port
 	c, err := env.locate(t.Context(), ClientOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -122,12 +124,12 @@ func TestLocateByBroadcast(t *testing.T) {
 }
 
 // busyAdmin is that of a node that takes longer to tell of the others than to answer a ping.
-type busyAdmin struct{ *fakeAdmin }
+type busyAdmin struct{ *namingtest.Admin }
 
 func (a busyAdmin) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	select {
 	case <-time.After(answerTimeout + 100*time.Millisecond):
-		return a.fakeAdmin.Nodes(ctx)
+		return a.Admin.Nodes(ctx)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -135,9 +137,9 @@ func (a busyAdmin) Nodes(ctx context.Context) ([]NodeInfo, error) {
 
 func TestLocateBusyNode(t *testing.T) {
 	t.Parallel()
-	first, second := startNode(t, newFakeStore()), freeAddress(t)
-	admin := busyAdmin{&fakeAdmin{nodes: []NodeInfo{{ID: "1", PyroAddress: first.address}, {ID: "2", PyroAddress: second}}}}
-	if _, err := first.Register(AdminID, AdminServant(admin), expose.Options{}); err != nil {
+	first, second := startNode(t, newFakeStore()), namingtest.FreeAddress(t)
+	admin := busyAdmin{&namingtest.Admin{NodeList: []NodeInfo{{ID: "1", PyroAddress: first.address}, {ID: "2", PyroAddress: second}}}}
+	if _, err := first.Register(AdminID, nameserver.AdminServant(admin), expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	c, err := directly(t, first.address).locate(t.Context(), ClientOptions{})
@@ -152,7 +154,7 @@ func TestLocateBusyNode(t *testing.T) {
 
 func TestLocateNothing(t *testing.T) {
 	t.Parallel()
-	_, err := directly(t, freeAddress(t)).locate(t.Context(), ClientOptions{Timeout: 50 * time.Millisecond})
+	_, err := directly(t, namingtest.FreeAddress(t)).locate(t.Context(), ClientOptions{Timeout: 50 * time.Millisecond})
 	if !errors.Is(err, ErrNoNameServer) {
 		t.Errorf("got %v, want ErrNoNameServer", err)
 	}

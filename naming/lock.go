@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // LockOptions say how to get a lock; the zero value waits for it.
@@ -72,7 +73,7 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions) erro
 	defer cancel()
 	deadline := time.Now().Add(opts.Wait)
 	for {
-		poll := watchWait
+		poll := protocol.WatchWait
 		if opts.Wait != 0 {
 			poll = max(min(poll, time.Until(deadline)), 0)
 		}

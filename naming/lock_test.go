@@ -8,10 +8,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
 // claimed waits until a lock has a number of claims.
-func claimed(t *testing.T, s *fakeStore, lock string, claims int) {
+func claimed(t *testing.T, s *namingtest.Store, lock string, claims int) {
 	t.Helper()
 	v, err := s.Next(t.Context(), 0)
 	for ; err == nil; v, err = s.Next(t.Context(), v.Revision()) {
@@ -40,7 +41,7 @@ func lockLater(ctx context.Context, c *Client, name string, opts LockOptions) <-
 // A lock has one holder at a time, each with a higher fence than the one before.
 func TestLock(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	n := startNode(t, store)
 	a, b := newClient(t, ClientOptions{}, n.address), newClient(t, ClientOptions{}, n.address)
 	ctx := t.Context()
@@ -65,8 +66,8 @@ func TestLock(t *testing.T) {
 	if err != nil || !held || holder.Value != "a" || holder.Fence != first.Fence || holder.Waiting != 2 || time.Since(holder.Since) > time.Hour {
 		t.Errorf("holder: got %+v, %t, %v, want a with fence %d, and two who wait", holder, held, err, first.Fence)
 	}
-	cancel(errDown)
-	if got := <-gaveUp; !errors.Is(got.err, errDown) {
+	cancel(namingtest.ErrDown)
+	if got := <-gaveUp; !errors.Is(got.err, namingtest.ErrDown) {
 		t.Errorf("lock after the end of its context: got %v, want its cause", got.err)
 	}
 	claimed(t, store, "x", 2)
@@ -92,7 +93,7 @@ func TestLock(t *testing.T) {
 		t.Errorf("locks: got %+v, %v", locks, err)
 	}
 	// An operator takes the lock away.
-	store.do(t, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{locks[0].Lease}})
+	store.Do(t, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{locks[0].Lease}})
 	working, stop := got.lock.Context(ctx)
 	defer stop()
 	<-working.Done()
@@ -104,7 +105,7 @@ func TestLock(t *testing.T) {
 // Several locks can share a lease, and one of them can be given back.
 func TestLocksShareALease(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	n := startNode(t, store)
 	c := newClient(t, ClientOptions{}, n.address)
 	lease, err := c.Grant(t.Context(), 0)
@@ -131,7 +132,7 @@ func TestLocksShareALease(t *testing.T) {
 // A node that hung may read a request long after its caller has gone.  It gets no lock then.
 func TestLateClaim(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	lease, err := c.Grant(t.Context(), 0)
 	if err != nil {
@@ -141,11 +142,11 @@ func TestLateClaim(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	claim := store.last(t)
+	claim := store.Last(t)
 	if err := l.Unlock(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if r := store.do(t, claim); r.Code != fsm.Forgotten {
+	if r := store.Do(t, claim); r.Code != fsm.Forgotten {
 		t.Errorf("a claim that comes late: got %+v, want code %d", r, fsm.Forgotten)
 	}
 	claimed(t, store, "x", 0)
@@ -154,9 +155,9 @@ func TestLateClaim(t *testing.T) {
 // A node that stops sends those who wait to another one, where they keep their place.
 func TestLockOutlivesNode(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
-	store.do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: time.Minute}})
-	store.do(t, fsm.Command{Kind: fsm.KindLock, Name: "x", Lease: fsm.Lease{ID: "l"}})
+	store := newFakeStore().Latest(t)
+	store.Do(t, fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "l", TTL: time.Minute}})
+	store.Do(t, fsm.Command{Kind: fsm.KindLock, Name: "x", Lease: fsm.Lease{ID: "l"}})
 	first, second := startNode(t, store), startNode(t, store)
 	c := newClient(t, ClientOptions{}, first.address, second.address)
 	done := lockLater(t.Context(), c, "x", LockOptions{})
@@ -165,7 +166,7 @@ func TestLockOutlivesNode(t *testing.T) {
 	if err := first.Shutdown(t.Context()); err != nil {
 		t.Errorf("shutdown while a client waits for a lock: %v", err)
 	}
-	store.do(t, fsm.Command{Kind: fsm.KindUnlock, Name: "x", Lease: fsm.Lease{ID: "l"}})
+	store.Do(t, fsm.Command{Kind: fsm.KindUnlock, Name: "x", Lease: fsm.Lease{ID: "l"}})
 	if got := <-done; got.err != nil {
 		t.Error(got.err)
 	}

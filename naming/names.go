@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // RegisterOptions say how to register a name.
@@ -38,7 +39,7 @@ func (c *Client) Register(ctx context.Context, name string, uri python.URI, opts
 		}
 		c.plain.Store(true)
 	}
-	args := []any{name, uri.String(), opts.Safe, texts(opts.Tags)}
+	args := []any{name, uri.String(), opts.Safe, protocol.Texts(opts.Tags)}
 	err := c.write(ctx, "register", nil, append(args, keptByLease(opts.Lease)...)...)
 	if err == nil {
 		c.memberships.addRegistered(c, name, uri, opts)
@@ -62,7 +63,7 @@ func lookupOnce(ctx context.Context, c *Client, name string) (Entry, error) {
 		c.plain.Store(true)
 	}
 	var answer any
-	if err := c.read(ctx, "lookup", &answer, name, withRevision); err != nil {
+	if err := c.read(ctx, "lookup", &answer, name, protocol.WithRevision); err != nil {
 		return Entry{}, err
 	}
 	return entryOf(name, answer)
@@ -111,7 +112,7 @@ func entryOf(name string, answer any) (Entry, error) {
 	if err != nil {
 		return Entry{}, fmt.Errorf("naming: entry of %q: %w", name, err)
 	}
-	tags, err := tagsArg(pair[1])
+	tags, err := protocol.ParseTags(pair[1])
 	if err != nil {
 		return Entry{}, fmt.Errorf("naming: entry of %q: tags: %w", name, err)
 	}
@@ -149,7 +150,7 @@ func (c *Client) Remove(ctx context.Context, name string) (bool, error) {
 // RemoveAll removes the names with q's prefix, or that match its regular expression, and returns
 // how many.  One of the two must be set; tags are not possible here.
 func (c *Client) RemoveAll(ctx context.Context, q Query) (int, error) {
-	if q.fields() != 1 || q.Prefix == "" && q.Regex == "" {
+	if protocol.CountFilters(q) != 1 || q.Prefix == "" && q.Regex == "" {
 		return 0, python.ValueError.New("remove needs either a prefix or a regular expression")
 	}
 	var n int
@@ -159,5 +160,5 @@ func (c *Client) RemoveAll(ctx context.Context, q Query) (int, error) {
 
 // SetTags replaces the tags of a name.  The error is [ErrUnknownName] if there is none.
 func (c *Client) SetTags(ctx context.Context, name string, tags []string) error {
-	return c.write(ctx, "set_metadata", nil, name, texts(tags))
+	return c.write(ctx, "set_metadata", nil, name, protocol.Texts(tags))
 }

@@ -11,32 +11,34 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // node is a name server on a port of its own.
 type node struct {
 	*core.Daemon
-	names   *Server
+	names   *nameserver.Server
 	address string
 	stopped chan struct{}
 }
 
 // startNode serves a store; the test's end stops it.
-func startNode(t *testing.T, s Store) *node {
+func startNode(t *testing.T, s nameserver.Store) *node {
 	t.Helper()
 	return startFollower(t, s, nil)
 }
 
 // startFollower is startNode with [ServerOptions].Leader.
-func startFollower(t *testing.T, s Store, leader func() string) *node {
+func startFollower(t *testing.T, s nameserver.Store, leader func() string) *node {
 	t.Helper()
-	d := listen(t, core.DaemonOptions{})
-	server := NewServer(s, ServerOptions{URI: d.URI(ObjectID), Events: d.URI(EventsID), Leader: leader})
+	d := namingtest.Listen(t, core.DaemonOptions{})
+	server := nameserver.NewServer(s, nameserver.ServerOptions{URI: d.URI(ObjectID), Events: d.URI(EventsID), Leader: leader})
 	if _, err := d.Register(ObjectID, server.Servant(), expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	n := &node{Daemon: d, names: server, address: d.Addr().String(), stopped: make(chan struct{})}
-	serve(t, d, n.stopped)
+	namingtest.Serve(t, d, n.stopped)
 	return n
 }
 
@@ -44,29 +46,6 @@ func startFollower(t *testing.T, s Store, leader func() string) *node {
 func (n *node) kill() {
 	n.Daemon.Close()
 	<-n.stopped
-}
-
-func listen(t *testing.T, opts core.DaemonOptions) *core.Daemon {
-	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return d
-}
-
-func serve(t *testing.T, d *core.Daemon, stopped chan struct{}) {
-	t.Helper()
-	go func() {
-		defer close(stopped)
-		if err := d.Serve(context.WithoutCancel(t.Context())); err != nil {
-			t.Errorf("serve: %v", err)
-		}
-	}()
-	t.Cleanup(func() {
-		d.Close()
-		<-stopped
-	})
 }
 
 func newClient(t *testing.T, opts ClientOptions, nodes ...string) *Client {
@@ -141,3 +120,16 @@ func (c *cutter) replies(client io.Writer, server io.Reader) {
 		}
 	}
 }
+
+const (
+	uriA = "PYRO:a@h1:1"
+	uriB = "PYRO:b@h2:2"
+	uriC = "PYRO:c@h3:3"
+)
+
+var (
+	serializers = []string{"serpent", "marshal", "json", "msgpack"}
+	uri         = namingtest.URI
+)
+
+func newFakeStore() *namingtest.Store { return namingtest.NewStore(nameserver.Prepare) }

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // A member can vanish while its lease lasts: somebody removes or replaces the group.  So the client
@@ -61,7 +62,7 @@ func (m *memberships) of(l *Lease) map[memberKey]membership {
 
 // addRegistered remembers the memberships that the tags of a registration have made.
 func (m *memberships) addRegistered(c *Client, name string, uri python.URI, opts RegisterOptions) {
-	groups, id := groupsOf(opts.Tags), name
+	groups, id := protocol.GroupsOf(opts.Tags), name
 	if slices.Contains(groups, name) {
 		id = uri.String()
 	}

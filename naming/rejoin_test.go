@@ -7,11 +7,12 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
 func TestVanishedMembersJoinAgain(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	var lease *Lease
 	end, err := c.Keep(t.Context(), time.Hour, func(ctx context.Context, l *Lease) error {
@@ -30,18 +31,18 @@ func TestVanishedMembersJoinAgain(t *testing.T) {
 	if _, err := c.Leave(t.Context(), "g", "left"); err != nil {
 		t.Fatal(err)
 	}
-	store.do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"g"}})
-	store.do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: "replaced", URI: uriC}})
+	store.Do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"g"}})
+	store.Do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: "replaced", URI: uriC}})
 	c.rejoin(t.Context(), lease)
-	wantMembers(t, store, "g", "joined", "replaced", "tagged")
-	if g, _ := store.state.View().Group("g"); len(g.Members) > 1 && g.Members[1].URI != uriC {
+	namingtest.WantMembers(t, store, "g", "joined", "replaced", "tagged")
+	if g, _ := store.State.View().Group("g"); len(g.Members) > 1 && g.Members[1].URI != uriC {
 		t.Errorf("the successor with the same id was pushed out: %+v", g.Members[1])
 	}
 }
 
 func TestServeJoinsAgainAfterRemoval(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	n := startNode(t, store)
 	ctx, cancel := context.WithCancel(t.Context())
 	served, ready := make(chan error, 1), make(chan struct{})
@@ -55,7 +56,7 @@ func TestServeJoinsAgainAfterRemoval(t *testing.T) {
 	<-ready
 	waiting, stop := context.WithTimeout(ctx, 20*time.Second)
 	defer stop()
-	for revision := store.do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"g"}}).Revision; ; {
+	for revision := store.Do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"g"}}).Revision; ; {
 		v, err := store.Next(waiting, revision)
 		if err != nil {
 			t.Fatalf("the server has not joined again: %v", err)

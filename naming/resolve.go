@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // patiently repeats f while the name it asks for is unknown, for as long as LookupDelay says
@@ -53,9 +54,9 @@ func (c *Client) Group(ctx context.Context, name string) (failover.Group, error)
 // than the given one, or after two seconds.
 func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
 	var answer groupAnswer
-	err := withMeaning(c.watches.Call(ctx, "members_after", &answer, name, version, watchWait.Seconds()))
+	err := withMeaning(c.watches.Call(ctx, "members_after", &answer, name, version, protocol.WatchWait.Seconds()))
 	if errors.Is(err, python.AttributeError) { // a stock name server
-		patience.Pause(ctx, watchWait)
+		patience.Pause(ctx, protocol.WatchWait)
 		return c.single(ctx, name)
 	}
 	if err != nil {
@@ -104,7 +105,7 @@ func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error
 	if uri.Protocol == "PYRO" {
 		return uri, nil
 	}
-	if elsewhere := uri.Host != "" || uri.Socket != ""; elsewhere && !c.addresses[location(uri)] {
+	if elsewhere := uri.Host != "" || uri.Socket != ""; elsewhere && !c.addresses[protocol.Location(uri)] {
 		return c.resolveAt(ctx, uri)
 	}
 	switch uri.Protocol {
@@ -119,7 +120,7 @@ func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error
 
 // resolveAt asks the name server that uri names, with a client for this one question.
 func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, error) {
-	node := location(uri)
+	node := protocol.Location(uri)
 	other, err := NewClient([]string{node}, c.opts)
 	if err != nil {
 		return python.URI{}, err
@@ -132,7 +133,7 @@ func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, err
 func (c *Client) resolveTags(ctx context.Context, tags []string) (python.URI, error) {
 	var uris map[string]string
 	err := c.patiently(ctx, func() error {
-		if err := c.read(ctx, "yplookup", &uris, texts(tags), nil, false); err != nil {
+		if err := c.read(ctx, "yplookup", &uris, protocol.Texts(tags), nil, false); err != nil {
 			return err
 		}
 		if len(uris) == 0 {

@@ -10,19 +10,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
 // patientStore tells that somebody waits for a change.  Only a change ends that wait, or the end of
 // the test.
 type patientStore struct {
-	*fakeStore
+	*namingtest.Store
 	t     *testing.T
 	waits atomic.Bool
 }
 
 func (s *patientStore) Next(_ context.Context, revision uint64) (*fsm.View, error) {
 	s.waits.Store(true)
-	return s.fakeStore.Next(s.t.Context(), revision)
+	return s.Store.Next(s.t.Context(), revision)
 }
 
 // countingResolver counts the answers that a proxy gets from a client.
@@ -47,15 +48,15 @@ func (r *countingResolver) GroupAfter(ctx context.Context, name string, version 
 // A proxy hears of a new member by the one question that waits at the name server.
 func TestProxyFollowsGroup(t *testing.T) {
 	t.Parallel()
-	store := &patientStore{fakeStore: newFakeStore().latest(t), t: t}
+	store := &patientStore{Store: newFakeStore().Latest(t), t: t}
 	join := func(id string) {
-		d := listen(t, core.DaemonOptions{})
+		d := namingtest.Listen(t, core.DaemonOptions{})
 		who := expose.Method{Name: "who", Func: func(context.Context, []any) (any, error) { return id, nil }}
 		if _, err := d.Register("o", &expose.Servant{Methods: []expose.Method{who}}, expose.Options{}); err != nil {
 			t.Fatal(err)
 		}
-		serve(t, d, make(chan struct{}))
-		store.do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: id, URI: d.URI("o").String()}})
+		namingtest.Serve(t, d, make(chan struct{}))
+		store.Do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: id, URI: d.URI("o").String()}})
 	}
 	join("old")
 	resolver := &countingResolver{Client: newClient(t, ClientOptions{}, startNode(t, store).address)}
@@ -92,7 +93,7 @@ func TestEventServerFailover(t *testing.T) {
 		if _, err := n.Register(EventsID, servant, expose.Options{}); err != nil {
 			t.Fatal(err)
 		}
-		store.do(t, fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: n.address}})
+		store.Do(t, fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: n.address}})
 		nodes[id] = n
 	}
 	c := newClient(t, ClientOptions{}, nodes["1"].address, nodes["2"].address)

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
 // A watch has no state at the server.  The client asks for the changes after a revision, and the
@@ -55,7 +56,7 @@ type WatchOptions struct {
 
 func (o *WatchOptions) check() error {
 	if o.Name != "" && o.Prefix+o.Tag != "" || o.Prefix != "" && o.Tag != "" {
-		return errFilters()
+		return protocol.TooManyFilters()
 	}
 	return nil
 }
@@ -80,9 +81,9 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 		}
 		answered, silent := opts.After == 0 && err == nil, false
 		for {
-			var a changesAnswer
+			var a protocol.ChangesReply
 			if err == nil {
-				a, err = c.changes(ctx, &opts, after, watchWait)
+				a, err = c.changes(ctx, &opts, after, protocol.WatchWait)
 			}
 			if ctx.Err() != nil {
 				return
@@ -101,7 +102,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 			}
 			answered, silent = true, false
 			for _, change := range a.Changes {
-				if !yield(change.change(), nil) {
+				if !yield(newChange(&change), nil) {
 					return
 				}
 			}
@@ -119,10 +120,10 @@ func (c *Client) History(ctx context.Context, opts WatchOptions) ([]Change, erro
 	until, err := c.Revision(ctx)
 	var changes []Change
 	for after := opts.After; err == nil && after < until; {
-		var a changesAnswer
+		var a protocol.ChangesReply
 		if a, err = c.changes(ctx, &opts, after, 0); err == nil {
 			for _, change := range a.Changes {
-				changes = append(changes, change.change())
+				changes = append(changes, newChange(&change))
 			}
 			after = a.Revision
 		}
@@ -132,7 +133,7 @@ func (c *Client) History(ctx context.Context, opts WatchOptions) ([]Change, erro
 
 // WithReason returns a context whose changes have a reason, of at most 1,024 bytes, for [Change].
 func WithReason(ctx context.Context, reason string) context.Context {
-	return core.WithAnnotations(ctx, core.Annotations{reasonAnnotation: []byte(reason)})
+	return core.WithAnnotations(ctx, core.Annotations{protocol.ReasonAnnotation: []byte(reason)})
 }
 
 // Revision returns the number of commands that have changed the registry so far.  Every change that
@@ -144,7 +145,7 @@ func (c *Client) Revision(ctx context.Context) (uint64, error) {
 }
 
 // changes returns the changes after a revision, and the revision up to which they are complete.
-func (c *Client) changes(ctx context.Context, o *WatchOptions, after uint64, wait time.Duration) (a changesAnswer, err error) {
+func (c *Client) changes(ctx context.Context, o *WatchOptions, after uint64, wait time.Duration) (a protocol.ChangesReply, err error) {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, wait+c.opts.Timeout)
@@ -164,17 +165,17 @@ func (c *Client) changes(ctx context.Context, o *WatchOptions, after uint64, wai
 	if err := withMeaning(watches.Invoke(ctx, call)); err != nil {
 		return a, err
 	}
-	a.read(&call.Result)
+	a.Read(&call.Result)
 	return a, call.Result.Err()
 }
 
-func (r *changeRecord) change() Change {
+func newChange(r *protocol.ChangeRecord) Change {
 	return Change{r.Revision, time.UnixMicro(int64(r.Time * 1e6)), r.Action, r.Name, r.URI, r.Tags, r.Member, r.Reason, r.Actor}
 }
 
 // ChangeOf returns a change of the registry as callers of [Client.History] see it.  It returns
 // false for changes that are not about a name.
 func ChangeOf(c *fsm.Change) (Change, bool) {
-	r := describe(c)
-	return r.change(), r.Action != ""
+	r := protocol.RecordOf(c)
+	return newChange(&r), r.Action != ""
 }

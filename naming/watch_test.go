@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
 // follow collects n changes as texts.
@@ -38,19 +39,19 @@ func registerAs(name string, tags ...string) fsm.Command {
 
 func TestWatch(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	began, err := c.Revision(t.Context())
 	if err != nil || began != 1 {
 		t.Fatalf("revision: got %d, %v, want 1", began, err)
 	}
-	store.do(t, registerAs("shop.a", "x"))
-	store.do(t, registerAs("bank"))
-	store.do(t, fsm.Command{Kind: fsm.KindJoin, Name: "shop.g", Member: fsm.Member{ID: "m", URI: uriB}})
-	store.suspect(t, "shop.g", "m")
-	store.do(t, fsm.Command{Kind: fsm.KindSetTags, Name: "shop.a"})
-	store.do(t, fsm.Command{Kind: fsm.KindLeave, Name: "shop.g", Member: fsm.Member{ID: "m"}})
-	store.do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"shop.a"}})
+	store.Do(t, registerAs("shop.a", "x"))
+	store.Do(t, registerAs("bank"))
+	store.Do(t, fsm.Command{Kind: fsm.KindJoin, Name: "shop.g", Member: fsm.Member{ID: "m", URI: uriB}})
+	store.Suspect(t, "shop.g", "m")
+	store.Do(t, fsm.Command{Kind: fsm.KindSetTags, Name: "shop.a"})
+	store.Do(t, fsm.Command{Kind: fsm.KindLeave, Name: "shop.g", Member: fsm.Member{ID: "m"}})
+	store.Do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"shop.a"}})
 	for _, row := range []struct {
 		opts WatchOptions
 		want []string
@@ -80,9 +81,9 @@ func TestWatch(t *testing.T) {
 // whatever becomes of the group later.
 func TestWatchTagOfGroup(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
-	do := func(c fsm.Command) func() { return func() { store.do(t, c) } }
+	do := func(c fsm.Command) func() { return func() { store.Do(t, c) } }
 	member := func(kind fsm.Kind, group, id string) func() {
 		return do(fsm.Command{Kind: kind, Name: group, Member: fsm.Member{ID: id, URI: uriB}})
 	}
@@ -95,7 +96,7 @@ func TestWatchTagOfGroup(t *testing.T) {
 		{tag("x"), []string{"tagged g"}},
 		{member(fsm.KindJoin, "g", "2"), []string{"joined g2"}},
 		{member(fsm.KindJoin, "other", "1"), nil},
-		{func() { store.suspect(t, "g", "2") }, []string{"suspected g2"}},
+		{func() { store.Suspect(t, "g", "2") }, []string{"suspected g2"}},
 		{member(fsm.KindLeave, "g", "2"), []string{"left g2"}},
 		{tag("y"), []string{"tagged g"}},
 		{member(fsm.KindJoin, "g", "3"), nil},
@@ -108,7 +109,7 @@ func TestWatchTagOfGroup(t *testing.T) {
 	}
 	var before []uint64 // the revision before each step
 	for last, step := range steps {
-		before = append(before, store.state.View().Revision())
+		before = append(before, store.State.View().Revision())
 		step.do()
 		var want []string
 		for first := last; first >= 0; first-- {
@@ -133,14 +134,14 @@ func TestWatchTagOfGroup(t *testing.T) {
 // A watch that waits goes on at another node when its own one fails, and misses nothing.
 func TestWatchChangesNodes(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	nodes := []*node{startNode(t, store), startNode(t, store), startNode(t, store)}
 	c := newClient(t, ClientOptions{}, nodes[0].address, nodes[1].address, nodes[2].address)
 	done := make(chan []string)
 	go func() { done <- follow(t, c, 40, WatchOptions{After: 1}) }()
 	var want []string
 	for i := range 40 {
-		store.do(t, registerAs(fmt.Sprint(i)))
+		store.Do(t, registerAs(fmt.Sprint(i)))
 		want = append(want, fmt.Sprint("registered ", i))
 		if i == 10 || i == 20 {
 			nodes[i/10].kill()
@@ -153,7 +154,7 @@ func TestWatchChangesNodes(t *testing.T) {
 
 // recovers is a log that ends a store's failure when a watch tells of it, and counts how often.
 type recovers struct {
-	store *fakeStore
+	store *namingtest.Store
 	t     *testing.T
 	lines int
 }
@@ -161,8 +162,8 @@ type recovers struct {
 func (r *recovers) Write(line []byte) (int, error) {
 	if bytes.Contains(line, []byte("a watch of names")) {
 		r.lines++
-		r.store.fail(nil)
-		r.store.do(r.t, registerAs("b"))
+		r.store.Fail(nil)
+		r.store.Do(r.t, registerAs("b"))
 	}
 	return len(line), nil
 }
@@ -170,8 +171,8 @@ func (r *recovers) Write(line []byte) (int, error) {
 // A watch outlives a time in which no node answers.  One that never had an answer ends.
 func TestWatchWaitsForNodes(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
-	store.do(t, registerAs("a"))
+	store := newFakeStore().Latest(t)
+	store.Do(t, registerAs("a"))
 	log := &recovers{store: store, t: t}
 	address := startNode(t, store).address
 	c := newClient(t, ClientOptions{Timeout: 50 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(log, nil))}, address)
@@ -183,12 +184,12 @@ func TestWatchWaitsForNodes(t *testing.T) {
 		if got = append(got, change.Name); len(got) == 2 {
 			break
 		}
-		store.fail(context.DeadlineExceeded)
+		store.Fail(context.DeadlineExceeded)
 	}
 	if want := []string{"a", "b"}; !slices.Equal(got, want) || log.lines != 1 {
 		t.Errorf("got %q, want %q; %d lines in the log, want 1", got, want, log.lines)
 	}
-	store.fail(context.DeadlineExceeded)
+	store.Fail(context.DeadlineExceeded)
 	c = newClient(t, ClientOptions{Timeout: 50 * time.Millisecond}, address)
 	for change, err := range c.Watch(t.Context(), WatchOptions{}) {
 		if !isCallError(err) {
@@ -202,9 +203,9 @@ func TestWatchForgotten(t *testing.T) {
 	t.Parallel()
 	store := newFakeStore()
 	for range 3 {
-		store.do(t, registerAs("a"))
+		store.Do(t, registerAs("a"))
 	}
-	store.latest(t) // the history begins here
+	store.Latest(t) // the history begins here
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
 	for change, err := range c.Watch(t.Context(), WatchOptions{After: 2}) {
 		if !errors.Is(err, ErrForgotten) {
@@ -221,12 +222,12 @@ func TestWatchForgotten(t *testing.T) {
 
 func TestListAt(t *testing.T) {
 	t.Parallel()
-	store := newFakeStore().latest(t)
+	store := newFakeStore().Latest(t)
 	c := newClient(t, ClientOptions{}, startNode(t, store).address)
-	store.do(t, registerAs("a", "old"))
-	revision := store.do(t, registerAs("b")).Revision
-	store.do(t, registerAs("a", "new"))
-	store.do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"b"}})
+	store.Do(t, registerAs("a", "old"))
+	revision := store.Do(t, registerAs("b")).Revision
+	store.Do(t, registerAs("a", "new"))
+	store.Do(t, fsm.Command{Kind: fsm.KindRemove, Names: []string{"b"}})
 	names, err := c.ListAt(t.Context(), revision, "")
 	if err != nil {
 		t.Fatal(err)
@@ -252,31 +253,31 @@ func TestListAt(t *testing.T) {
 
 // readsStore tells which kind of read it was asked for.
 type readsStore struct {
-	*fakeStore
+	*namingtest.Store
 	reads chan string
 }
 
 func (s readsStore) View(ctx context.Context) (*fsm.View, error) {
 	s.reads <- "linearizable"
-	return s.fakeStore.View(ctx)
+	return s.Store.View(ctx)
 }
 func (s readsStore) LeaseView(ctx context.Context) (*fsm.View, error) {
 	s.reads <- "lease"
-	return s.fakeStore.View(ctx)
+	return s.Store.View(ctx)
 }
 func (s readsStore) RecentView(ctx context.Context, age time.Duration) (*fsm.View, error) {
 	s.reads <- "age=" + age.String()
-	return s.fakeStore.View(ctx)
+	return s.Store.View(ctx)
 }
 func (s readsStore) ViewAt(ctx context.Context, revision uint64) (*fsm.View, error) {
 	s.reads <- fmt.Sprint("revision=", revision)
-	return s.fakeStore.View(ctx)
+	return s.Store.View(ctx)
 }
 
 func TestConsistency(t *testing.T) {
 	t.Parallel()
 	s := readsStore{newFakeStore(), make(chan string, 10)}
-	s.do(t, registerAs("a"))
+	s.Do(t, registerAs("a"))
 	c := newClient(t, ClientOptions{}, startNode(t, s).address)
 	for _, want := range []string{"linearizable", "lease", "age=500ms", "revision=1"} {
 		consistency, err := ParseConsistency(want)

@@ -1,0 +1,101 @@
+package namingtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+func Listen(t *testing.T, opts core.DaemonOptions) *core.Daemon {
+	t.Helper()
+	d, err := core.Listen("127.0.0.1:0", opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func Serve(t *testing.T, d *core.Daemon, stopped chan struct{}) {
+	t.Helper()
+	go func() {
+		defer close(stopped)
+		if err := d.Serve(context.WithoutCancel(t.Context())); err != nil {
+			t.Errorf("serve: %v", err)
+		}
+	}()
+	t.Cleanup(func() {
+		d.Close()
+		<-stopped
+	})
+}
+
+// FreeAddress is one where nobody listens: the port is taken, so that no other test gets it, but
+// not listened on.
+func FreeAddress(t *testing.T) string {
+	t.Helper()
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	syscall.CloseOnExec(fd)
+	t.Cleanup(func() { syscall.Close(fd) })
+	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		t.Fatal(err)
+	}
+	name, err := syscall.Getsockname(fd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprintf("127.0.0.1:%d", name.(*syscall.SockaddrInet4).Port)
+}
+
+// URI parses a URI, and panics if it is malformed.
+func URI(s string) python.URI {
+	u, err := python.ParseURI(s)
+	if err != nil {
+		panic(err)
+	}
+	return u
+}
+
+func CheckException(t *testing.T, err error, class python.ExceptionClass, text string) {
+	t.Helper()
+	e, ok := errors.AsType[*python.Exception](err)
+	if !ok {
+		t.Errorf("got %v, want a %s", err, class)
+		return
+	}
+	start, isStart := strings.CutSuffix(text, "*")
+	if e.Class != class || e.Text() != text && !(isStart && strings.HasPrefix(e.Text(), start)) {
+		t.Errorf("got %s %q, want %s %q", e.Class, e.Text(), class, text)
+	}
+}
+
+// StartResponder runs respond, which is nameserver.Respond, on a free port until the test ends.
+func StartResponder(t *testing.T, respond func(context.Context, net.PacketConn, python.URI, func() bool) error, uri python.URI, ready func() bool) *net.UDPAddr {
+	t.Helper()
+	conn, err := net.ListenPacket("udp4", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(t.Context()))
+	stopped, cause := make(chan error, 1), errors.New("the test ends")
+	go func() { stopped <- respond(ctx, conn, uri, ready) }()
+	t.Cleanup(func() {
+		cancel(cause)
+		if err := <-stopped; !errors.Is(err, cause) {
+			t.Errorf("respond: got %v, want the context's cause", err)
+		}
+		if err := conn.Close(); err != nil {
+			t.Errorf("the connection is the caller's: %v", err)
+		}
+	})
+	return conn.LocalAddr().(*net.UDPAddr)
+}

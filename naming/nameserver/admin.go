@@ -1,0 +1,200 @@
+package nameserver
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// Admin is what the node's cluster can do for an operator.
+type Admin interface {
+	Nodes(ctx context.Context) ([]NodeInfo, error)
+	// Health tells what the node self sees of the others and of itself; it needs no majority.
+	Health(ctx context.Context) (self string, nodes []NodeHealth, err error)
+	TransferLeadership(ctx context.Context, to string) error // to: a node's id or name, or empty for the best choice
+	RemoveNode(ctx context.Context, id string) error         // or name; of a node that was removed before: nil
+	// Clients returns the clients of this node, in no order.
+	Clients(ctx context.Context) ([]ClientInfo, error)
+	// Backup returns the state with every change acknowledged before the call, which then writes
+	// itself, with the events of durable topics or without.
+	Backup(ctx context.Context, events bool) (io.WriterTo, error)
+	// SignIn returns a link to the node's web page, which signs in a browser as the caller, once.
+	SignIn(ctx context.Context) (url string, err error)
+}
+
+// AdminServant returns the object to register under [AdminID]: nodes() is a list of dicts, leader()
+// one of them or None; health() is what this node alone sees, a dict of its id and such a list;
+// clients() is a list of dicts of the node's clients; backup(events=False) is a generator of the
+// bytes of a backup; sign_in() is a link; transfer(to=None) and remove(id) return None.  An unknown
+// node is a NamingError.
+func AdminServant(a Admin) *expose.Servant {
+	s := adminServant{a}
+	return &expose.Servant{Class: "Cluster", Methods: []expose.Method{
+		{Name: "nodes", Contract: expose.ReadOnly, Func: s.nodes},
+		{Name: "health", Contract: expose.ReadOnly, Func: s.health},
+		{Name: "leader", Contract: expose.ReadOnly, Func: s.leader},
+		{Name: "clients", Contract: expose.ReadOnly, Func: s.clients},
+		{Name: "backup", Params: []expose.Param{{Name: "events", Optional: true}}, Contract: expose.ReadOnly, Func: s.backup, Streams: true},
+		{Name: "sign_in", Func: s.signIn},
+		{Name: "transfer", Params: []expose.Param{{Name: "to", Optional: true}}, Func: s.transfer},
+		{Name: "remove", Params: []expose.Param{{Name: "id"}}, Contract: expose.Idempotent, Func: s.remove},
+	}}
+}
+
+type adminServant struct{ admin Admin }
+
+func (s adminServant) nodes(ctx context.Context, _ []any) (any, error) {
+	nodes, err := s.admin.Nodes(ctx)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	list := make([]any, len(nodes))
+	for i, n := range nodes {
+		list[i] = nodeDict(n)
+	}
+	return list, nil
+}
+
+func (s adminServant) clients(ctx context.Context, _ []any) (any, error) {
+	clients, err := s.admin.Clients(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := make([]any, len(clients))
+	for i, c := range clients {
+		list[i] = map[string]any{"name": c.Name, "host": c.Host, "connections": c.Connections, "calls": c.Calls}
+	}
+	return list, nil
+}
+
+func (s adminServant) leader(ctx context.Context, _ []any) (any, error) {
+	nodes, err := s.admin.Nodes(ctx)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	for _, n := range nodes {
+		if n.Role == protocol.RoleLeader {
+			return nodeDict(n), nil
+		}
+	}
+	return nil, nil
+}
+
+func nodeDict(n NodeInfo) map[string]any {
+	return map[string]any{
+		"id": n.ID, "name": n.Name, "pyro": n.PyroAddress, "raft": n.RaftAddress, "http": n.HTTPAddress, "role": n.Role, "version": n.Version,
+	}
+}
+
+func (s adminServant) transfer(ctx context.Context, args []any) (any, error) {
+	to, err := optionalText("to", args[0])
+	if err != nil {
+		return nil, err
+	}
+	return nil, adminError(s.admin.TransferLeadership(ctx, to), to)
+}
+
+func (s adminServant) signIn(ctx context.Context, _ []any) (any, error) { return s.admin.SignIn(ctx) }
+
+func (s adminServant) remove(ctx context.Context, args []any) (any, error) {
+	id, err := nameArg("id", args[0])
+	if err != nil {
+		return nil, err
+	}
+	return nil, adminError(s.admin.RemoveNode(ctx, id), id)
+}
+
+// adminError is an error of an operation that may have begun, so the caller is not sent to another
+// node.
+func adminError(err error, node string) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, protocol.ErrUnknownNode):
+		return python.NamingError.New("%s%s", protocol.TextUnknownNode, node)
+	case isRemote(err):
+		return err
+	}
+	return python.PyroError.New("%v", err)
+}
+
+// IdentifyMethod returns the method identify(secret, audience) of the object [AdminID], which
+// answers [Operator.Identify] by calling identify.
+func IdentifyMethod(identify func(ctx context.Context, secret, audience string) (name string, err error)) expose.Method {
+	return expose.Method{
+		Name: "identify", Params: []expose.Param{{Name: "secret"}, {Name: "audience"}}, Contract: expose.Idempotent,
+		Func: func(ctx context.Context, args []any) (any, error) {
+			secret, err := optionalText("secret", args[0])
+			if err != nil {
+				return nil, err
+			}
+			audience, err := nameArg("audience", args[1])
+			if err != nil {
+				return nil, err
+			}
+			return identify(ctx, secret, audience)
+		},
+	}
+}
+
+func healthDict(h NodeHealth) map[string]any {
+	d := nodeDict(h.NodeInfo)
+	d["alive"], d["ready"], d["reason"], d["leader"], d["applied"] = h.Alive, h.Ready, h.Reason, h.Leader, h.Applied
+	return d
+}
+
+// health answers without a majority: it tells what this node sees, right or wrong.
+func (s adminServant) health(ctx context.Context, _ []any) (any, error) {
+	var conditions []Condition
+	var checked []string
+	var asking sync.WaitGroup // both wait for a node that is down, so they do it together
+	asking.Go(func() { conditions, checked = conditionsOf(ctx, s.admin) })
+	self, nodes, err := s.admin.Health(ctx)
+	asking.Wait()
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	list := make([]any, len(nodes))
+	for i, n := range nodes {
+		list[i] = healthDict(n)
+	}
+	view := map[string]any{"id": self, "nodes": list}
+	if len(checked) > 0 {
+		found, ids := make([]any, len(conditions)), make([]any, len(checked))
+		for i, c := range conditions {
+			found[i] = conditionDict(c)
+		}
+		for i, id := range checked {
+			ids[i] = id
+		}
+		view["conditions"], view["checked"] = found, ids
+	}
+	return view, nil
+}
+
+// Diagnoser is implemented by an [Admin] that knows the conditions of the nodes.  The method
+// health() of [AdminServant] then reports them, see [NodeView].
+type Diagnoser interface {
+	// Conditions returns those of all nodes that answer, and the ids of these nodes.  It needs no
+	// quorum.
+	Conditions(ctx context.Context) (conditions []Condition, checked []string)
+}
+
+func conditionsOf(ctx context.Context, a Admin) (conditions []Condition, checked []string) {
+	if d, ok := a.(Diagnoser); ok {
+		return d.Conditions(ctx)
+	}
+	return nil, nil
+}
+
+func conditionDict(c Condition) map[string]any {
+	return map[string]any{
+		"kind": c.Kind, "node": c.Node, "object": c.Object, "topic": c.Topic, "subscription": c.Subscription,
+		"warning": c.Warning, "more": c.More, "what": c.What, "do": c.Do,
+	}
+}

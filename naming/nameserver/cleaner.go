@@ -1,0 +1,131 @@
+package nameserver
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+const (
+	// MinAutoclean is the least for [Cleaner].Every, as in Pyro5.
+	MinAutoclean = 3 * time.Second
+	// cleanAfter is for how long a server must be out of reach, as in Pyro5.
+	cleanAfter = 20 * time.Second
+)
+
+// Cleaner removes names whose server has been out of reach for 20 s (Pyro5's NS_AUTOCLEAN).  A
+// member that such a name has made by a tag leaves its group with it.  [Prober] and [Reaper] look
+// after all other members.
+//
+// As in Pyro5 it takes a name for alive if any Pyro server answers at its address.  Names without
+// an address stay, and so do names that are registered anew meanwhile.
+type Cleaner struct {
+	Store  Store
+	Leader Leadership        // only the leader cleans
+	Every  time.Duration     // between two looks at all servers; zero or less means never
+	Proxy  core.ProxyOptions // as [Prober].Proxy
+	Logger *slog.Logger      // gets each name that was removed; nil discards
+
+	probe func(ctx context.Context, uri python.URI) error // for tests
+}
+
+// Run works while the node is the leader, until ctx ends, and returns ctx's cause.
+func (c *Cleaner) Run(ctx context.Context) error {
+	run := *c
+	run.Logger = loggerOr(c.Logger)
+	if run.probe == nil {
+		run.probe = newProbeClient(c.Proxy).connect
+	}
+	if run.Every <= 0 {
+		<-ctx.Done()
+	}
+	since := map[string]time.Time{} // since when servers are out of reach, by location
+	for patience.Pause(ctx, max(run.Every, MinAutoclean)) {
+		if !run.Leader.IsLeader() {
+			clear(since)
+			continue
+		}
+		if err := run.round(ctx, since); err != nil && ctx.Err() == nil {
+			run.Logger.LogAttrs(ctx, slog.LevelWarn, "names of dead servers stay for now", slog.Any("error", err))
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// round looks at all servers once, and removes the names of those that are gone.
+func (c *Cleaner) round(ctx context.Context, since map[string]time.Time) error {
+	reading, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	v, err := c.Store.View(reading)
+	if err != nil {
+		return err
+	}
+	c.look(ctx, v, since)
+	for e := range v.Entries("") {
+		uri, ok := addressed(&e)
+		if began, gone := since[protocol.Location(uri)]; !ok || !gone || time.Since(began) < cleanAfter {
+			continue
+		}
+		if err := c.remove(ctx, &e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addressed returns the URI of an entry, if it has the address of a server.
+func addressed(e *fsm.Entry) (python.URI, bool) {
+	uri, err := python.ParseURI(e.URI)
+	return uri, err == nil && uri.Protocol == "PYRO" && uri.Host != ""
+}
+
+// look asks the servers of all names whether they live, and notes since when they do not.
+func (c *Cleaner) look(ctx context.Context, v *fsm.View, since map[string]time.Time) {
+	servers := map[string]python.URI{}
+	for e := range v.Entries("") {
+		if uri, ok := addressed(&e); ok {
+			uri.Object = daemonID
+			servers[protocol.Location(uri)] = uri
+		}
+	}
+	maps.DeleteFunc(since, func(at string, _ time.Time) bool { _, ok := servers[at]; return !ok })
+	var mu sync.Mutex // guards since
+	inParallel(slices.Collect(maps.Keys(servers)), func(_ int, at string) {
+		probing, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		sign := signOf(c.probe(probing, servers[at]))
+		mu.Lock()
+		defer mu.Unlock()
+		_, known := since[at]
+		switch {
+		case sign == lives || sign == missing:
+			delete(since, at)
+		case sign != unclear && !known:
+			since[at] = time.Now()
+		}
+	})
+}
+
+// remove removes a name, unless it has changed.
+func (c *Cleaner) remove(ctx context.Context, e *fsm.Entry) error {
+	applying, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	r, err := c.Store.Apply(applying, fsm.Command{
+		Kind: fsm.KindTransact, Actor: "autoclean", Reason: "its server has been out of reach for " + cleanAfter.String(),
+		Conditions: []fsm.Condition{{Name: e.Name, Revision: e.Modified}},
+		Steps:      []fsm.Command{{Kind: fsm.KindRemove, Names: []string{e.Name}}},
+	})
+	if err == nil && r.Code == fsm.OK {
+		c.Logger.LogAttrs(ctx, slog.LevelInfo, "a name was removed, since its server is out of reach", slog.String("name", e.Name), slog.String("uri", e.URI))
+	}
+	return err
+}

@@ -1,0 +1,55 @@
+package nameserver
+
+import (
+	"context"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// What some calls do depends on what the name is.  The node plans them on a view, and commits the
+// plan as a transaction whose conditions say that the names are still as in that view (optimistic
+// concurrency control).  So the state machine needs no rules of its own for them, and nodes of
+// different versions apply the log alike.
+
+// isStock reports whether an admitted command comes from a stock Pyro program.  The clients of this
+// project number their changes.
+func isStock(c *fsm.Command) bool { return c.Session == "" }
+
+// sentLike returns c with the actor and the reason of an admitted command.
+func sentLike(admitted *fsm.Command, c fsm.Command) fsm.Command {
+	c.Actor, c.Reason = admitted.Actor, admitted.Reason
+	return c
+}
+
+// unchanged returns the condition that a name is as in v.
+func unchanged(v *fsm.View, name string) fsm.Condition {
+	return fsm.Condition{Name: name, Revision: revisionOf(v, name)}
+}
+
+// commitIf commits a transaction that was planned on v.  It returns false if the plan is outdated.
+// A cluster of format 0 has no transactions, and gets the steps one by one.
+func (s *Server) commitIf(ctx context.Context, v *fsm.View, c fsm.Command) (done bool, err error) {
+	if v.Format() > 0 && len(c.Steps) > 0 {
+		r, err := s.commit(ctx, c)
+		if r.Code == fsm.LeaseEnded { // and with it the name that it kept
+			return false, nil
+		}
+		return r.Code == fsm.OK, err
+	}
+	for _, step := range c.Steps {
+		if _, err := s.commit(ctx, sentLike(&c, step)); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// revisionOf returns the revision of the last change of a name, for conditions, or 0 if no
+// condition can be on it.
+func revisionOf(v *fsm.View, name string) uint64 {
+	if e, ok := v.Entry(name); ok {
+		return e.Modified
+	}
+	g, _ := v.Group(name)
+	return g.Version
+}

@@ -1,0 +1,61 @@
+package nameserver
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// convertToGroups prepares the admitted command c, which joins groups.  Where the name of such a
+// group is a single object's, it becomes a group with that object as its first member, with the
+// same tags and lease.  Lookups find the name at all times.
+func (s *Server) convertToGroups(ctx context.Context, c *fsm.Command, groups []string) error {
+	for len(groups) > 0 {
+		v, err := s.view(ctx)
+		if err != nil {
+			return err
+		}
+		first := slices.IndexFunc(groups, func(name string) bool { _, ok := v.Entry(name); return ok })
+		if first < 0 {
+			break
+		}
+		groups = groups[first:]
+		e, _ := v.Entry(groups[0])
+		// The conversion has no number, which belongs to c.  Its condition makes it happen once.
+		done, err := s.commitIf(ctx, v, sentLike(c, fsm.Command{
+			Kind: fsm.KindTransact, Lease: fsm.Lease{ID: e.Lease},
+			Conditions: []fsm.Condition{unchanged(v, e.Name)},
+			Steps: []fsm.Command{
+				{Kind: fsm.KindRemove, Names: []string{e.Name}},
+				{Kind: fsm.KindRegister, Name: e.Name, URI: e.URI, Tags: conversionTags(v, &e, c)},
+			},
+		}))
+		if err != nil {
+			return err
+		}
+		if done {
+			groups = groups[1:]
+		}
+	}
+	return nil
+}
+
+// conversionTags returns the tags with which the server of an entry joins the group of that name.
+// It stays in the groups that it is in, and gets those that c adds to the entry's own tags.
+func conversionTags(v *fsm.View, e *fsm.Entry, c *fsm.Command) []string {
+	tags := e.Tags
+	if c.Kind == fsm.KindSetTags && c.Name == e.Name {
+		tags = c.Tags
+	}
+	tags = slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { // the state machine would refuse it
+		group, ok := fsm.GroupOfTag(tag)
+		_, isEntry := v.Entry(group)
+		return ok && group != e.Name && (isEntry || group == protocol.ObjectID)
+	})
+	return append(tags, groupTag(e.Name))
+}
+
+// groupTag returns the tag that makes a server a member of a group.
+func groupTag(group string) string { return "group:" + group }

@@ -1,0 +1,42 @@
+package nameserver
+
+import (
+	"errors"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// unavailable is the answer of a node that has none.  An exception that was chosen by the store
+// itself stays as it is.
+func unavailable(err error) *python.Exception {
+	if e, ok := errors.AsType[*python.Exception](err); ok {
+		return e
+	}
+	return python.ConnectionClosedError.New("name server: this node cannot answer now: %v", err)
+}
+
+func isRemote(err error) bool {
+	_, ok := errors.AsType[*python.Exception](err)
+	return ok
+}
+
+func unknownName(name string) error {
+	return python.NamingError.New("%s%s", protocol.TextUnknownName, name)
+}
+
+func forgotten(v *fsm.View, revision uint64) error {
+	if v.Format() == 0 {
+		return python.NamingError.New("%sit begins when all nodes run a version that knows it", protocol.TextForgotten)
+	}
+	return python.NamingError.New("%sit begins after revision %d, want %d", protocol.TextForgotten, v.Oldest(), revision)
+}
+
+func alreadyRegistered(name string) error {
+	return python.NamingError.New("%s%s", protocol.TextAlreadyRegistered, name)
+}
+
+func noGroup(name string) error {
+	return python.NamingError.New("cannot join group: the name is registered as a single object: %s", name)
+}

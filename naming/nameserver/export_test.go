@@ -1,0 +1,7 @@
+package nameserver
+
+// For tests that need the client, which only the external test package can import.
+
+const MaxLongLists = maxLongLists
+
+func SetPageBytes(s *Server, n int) { s.pager.pageBytes = n }

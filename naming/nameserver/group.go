@@ -1,0 +1,320 @@
+package nameserver
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+func (s *Server) join(ctx context.Context, args []any) (any, error) {
+	group, err := nameArg("group", args[0])
+	if err != nil {
+		return nil, err
+	}
+	m, err := memberArgs(args)
+	if err != nil {
+		return nil, err
+	}
+	kind, err := styleArg(args[5])
+	if err != nil {
+		return nil, err
+	}
+	if group == protocol.ObjectID {
+		return nil, noGroup(group)
+	}
+	lease, err := optionalLease(args[6])
+	if err != nil {
+		return nil, err
+	}
+	contract, err := contractArg(args[7])
+	if err != nil {
+		return nil, err
+	}
+	c := fsm.Command{Kind: kind, Name: group, Member: m}
+	if err := s.admit(ctx, &c); err != nil { // before the caller is told of the group's contract
+		return nil, err
+	}
+	s.warnOfLocalAddress(ctx, group, m.URI)
+	if err := s.convertToGroups(ctx, &c, []string{group}); err != nil {
+		return nil, err
+	}
+	c = fsm.Command{Kind: kind, Name: group, Member: m}
+	if contract != nil {
+		v, err := s.view(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if c, err = agree(v, c, contract, python.Truth(args[8])); err != nil {
+			return nil, err
+		}
+	}
+	r, err := s.apply(ctx, keptBy(lease, c))
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Code == fsm.ConditionFailed:
+		return nil, python.NamingError.New("%s%s has changed", protocol.TextConflict, group)
+	case r.Code != fsm.OK:
+		return nil, noGroup(group)
+	}
+	return m.ID, nil
+}
+
+func memberArgs(args []any) (fsm.Member, error) {
+	var m fsm.Member
+	var err error
+	if m.URI, err = uriArg(args[1]); err != nil {
+		return m, err
+	}
+	if m.ID, err = optionalText("member", args[2]); err != nil {
+		return m, err
+	}
+	if m.ID == "" {
+		m.ID = m.URI
+	}
+	if m.Zone, err = optionalText("zone", args[3]); err != nil {
+		return m, err
+	}
+	m.Weight, err = weightArg(args[4])
+	return m, err
+}
+
+// styleArg returns the command that joins a group in which all members serve ("" or "all"), or one
+// of them while the others stand by ("primary").
+func styleArg(v any) (fsm.Kind, error) {
+	switch style, err := optionalText("style", v); {
+	case err != nil:
+		return 0, err
+	case style == "", style == "all":
+		return fsm.KindJoin, nil
+	case style == protocol.StylePrimary:
+		return fsm.KindJoinPrimary, nil
+	default:
+		return 0, python.ValueError.New("style is %q, want all or primary", style)
+	}
+}
+
+func (s *Server) leave(ctx context.Context, args []any) (any, error) {
+	group, err := nameArg("group", args[0])
+	if err != nil {
+		return nil, err
+	}
+	member := args[1]
+	if uri, ok := member.(python.URI); ok {
+		member = uri.String()
+	}
+	id, err := nameArg("member", member)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g, _ := v.Group(group)
+	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindLeave, Name: group, Member: fsm.Member{ID: memberID(g, id)}})
+	if err != nil {
+		return nil, err
+	}
+	return r.Count > 0, nil
+}
+
+// memberID returns the id of the member that is called by its id or its URI.  What is neither is
+// taken for an id.
+func memberID(g fsm.Group, idOrURI string) string {
+	id := idOrURI
+	for _, m := range g.Members {
+		if m.ID == idOrURI {
+			return m.ID
+		}
+		if m.URI == idOrURI {
+			id = m.ID
+		}
+	}
+	return id
+}
+
+func (s *Server) members(ctx context.Context, args []any) (any, error) {
+	name, err := nameArg("group", args[0])
+	if err != nil {
+		return nil, err
+	}
+	if err := s.guard.checkLookup(ctx, name); err != nil {
+		return nil, err
+	}
+	v, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g, err := s.group(v, name)
+	if err != nil {
+		return nil, err
+	}
+	return groupDict(&g), nil
+}
+
+// group returns what name stands for as a group, that of a single object too.
+func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
+	if isReplicated(v, name) {
+		return s.takers(v, name), nil
+	}
+	if g, ok := v.Group(name); ok {
+		return g, nil
+	}
+	f, _, ok := s.find(v, name)
+	if !ok {
+		return fsm.Group{}, unknownName(name)
+	}
+	e, registered := v.Entry(name)
+	if !registered && s.isEvents(name) {
+		return fsm.Group{Name: name, Version: v.Revision(), Members: s.eventServers(v, name)}, nil
+	}
+	return fsm.Group{Name: name, Version: e.Modified, Members: []fsm.Member{{ID: f.uri, URI: f.uri}}}, nil
+}
+
+func groupDict(g *fsm.Group) map[string]any {
+	primary, one := g.Primary()
+	list := make([]any, len(g.Members))
+	for i, m := range g.Members {
+		list[i] = map[string]any{
+			"id": m.ID, "uri": m.URI, "zone": m.Zone, "weight": weight(m), "alive": m.Health == fsm.Alive, "reason": m.Reason,
+			"standby": one && m.ID != primary.ID,
+		}
+	}
+	return map[string]any{"name": g.Name, "version": g.Version, "members": list}
+}
+
+// pick chooses the member that works if the others stand by.  Else it chooses one at random, in
+// proportion to the weights: of those alive, or of all when none is.
+func pick(g *fsm.Group) fsm.Member {
+	if m, ok := g.Primary(); ok {
+		return m
+	}
+	members := g.Members
+	alive := func(m fsm.Member) bool { return m.Health == fsm.Alive }
+	total := totalWeight(members, alive)
+	if total == 0 {
+		alive = func(fsm.Member) bool { return true }
+		total = totalWeight(members, alive)
+	}
+	if total == 0 {
+		return fsm.Member{}
+	}
+	n := rand.IntN(total)
+	for _, m := range members {
+		if !alive(m) {
+			continue
+		}
+		if n -= weight(m); n < 0 {
+			return m
+		}
+	}
+	return fsm.Member{}
+}
+
+func totalWeight(members []fsm.Member, counts func(fsm.Member) bool) int {
+	total := 0
+	for _, m := range members {
+		if counts(m) {
+			total += weight(m)
+		}
+	}
+	return total
+}
+
+func weight(m fsm.Member) int { return min(max(m.Weight, 1), maxWeight) }
+
+// groups returns the object groups whose name begins with a prefix.
+func (s *Server) groups(ctx context.Context, args []any) (any, error) {
+	prefix, err := optionalText("prefix", args[0])
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	sees, err := s.guard.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
+	groups := map[string]any{}
+	for g := range v.Groups(prefix) {
+		if sees != nil && !sees(g.Name) {
+			continue
+		}
+		alive := 0
+		for _, m := range g.Members {
+			if m.Health == fsm.Alive {
+				alive++
+			}
+		}
+		_, primary := g.Primary()
+		groups[g.Name] = map[string]any{"members": len(g.Members), "alive": alive, "primary": primary}
+	}
+	return groups, nil
+}
+
+// leaveDead takes all members out of a group that are dead now, with and without an id of their
+// own.  It returns how many left; there may be more after maxReaped.
+func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
+	name, err := nameArg("group", args[0])
+	if err != nil {
+		return nil, err
+	}
+	if err := s.guard.Check(ctx, registerAction, name); err != nil {
+		return nil, err
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	g, ok := v.Group(name)
+	if !ok {
+		return nil, unknownName(name)
+	}
+	var dead []fsm.Verdict
+	for _, m := range g.Members {
+		if m.Health == fsm.Suspect {
+			dead = append(dead, fsm.Verdict{Group: name, Member: m.ID, Joined: m.Joined, Health: fsm.Suspect})
+		}
+	}
+	if len(dead) == 0 {
+		return 0, nil
+	}
+	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindLeaveDead, Verdicts: fitting(dead)})
+	if err != nil {
+		return nil, err
+	}
+	return r.Count, nil
+}
+
+// missingMembers takes pairs of a group and a member's id, and returns those that are no members.
+// It is for whoever may join these groups.
+func (s *Server) missingMembers(ctx context.Context, args []any) (any, error) {
+	var pairs [][2]string
+	if err := python.Convert(&pairs, args[0]); err != nil {
+		return nil, python.ValueError.New("members is %s, want pairs of a group and a member's id", python.TypeName(args[0]))
+	}
+	for _, pair := range pairs {
+		if err := s.guard.Check(ctx, registerAction, pair[0]); err != nil {
+			return nil, err
+		}
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	missing := []any{}
+	for _, pair := range pairs {
+		g, _ := v.Group(pair[0])
+		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.ID == pair[1] }) {
+			missing = append(missing, python.Tuple{pair[0], pair[1]})
+		}
+	}
+	return missing, nil
+}

@@ -1,0 +1,96 @@
+package nameserver
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"log/slog"
+	"slices"
+	"time"
+)
+
+// Guarded returns an Admin that does what a does for those who may administer the cluster, and logs
+// changes as those of names are logged.
+func (s *Server) Guarded(a Admin) Admin { return guardedAdmin{a, s.guard, s.journal} }
+
+type guardedAdmin struct {
+	Admin
+	guard   Guard
+	journal *journal
+}
+
+// Backup is for those who may know all that is in a backup: the names, the leases that keep locks,
+// and the events.
+func (a guardedAdmin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
+	actions := []string{lookupAction, lockAction}
+	if events {
+		actions = append(actions, subscribeAction)
+	}
+	for _, action := range actions {
+		if err := a.guard.Check(ctx, action, "*"); err != nil {
+			return nil, err
+		}
+	}
+	return a.Admin.Backup(ctx, events)
+}
+
+// Clients is for those who may look up all names: a client's name and address are no less private.
+func (a guardedAdmin) Clients(ctx context.Context) ([]ClientInfo, error) {
+	if err := a.guard.Check(ctx, lookupAction, "*"); err != nil {
+		return nil, err
+	}
+	return a.Admin.Clients(ctx)
+}
+
+func (a guardedAdmin) TransferLeadership(ctx context.Context, to string) error {
+	if err := a.guard.Check(ctx, adminAction, ""); err != nil {
+		return err
+	}
+	err := a.Admin.TransferLeadership(ctx, to)
+	a.record(ctx, "transfer leadership", cmp.Or(to, "the best"), err)
+	return err
+}
+
+func (a guardedAdmin) RemoveNode(ctx context.Context, id string) error {
+	if err := a.guard.Check(ctx, adminAction, ""); err != nil {
+		return err
+	}
+	err := a.Admin.RemoveNode(ctx, id)
+	a.record(ctx, "remove node", id, err)
+	return err
+}
+
+// record logs failures, too: what failed may have been done all the same.
+func (a guardedAdmin) record(ctx context.Context, action, node string, err error) {
+	attrs := []slog.Attr{slog.String("peer", node)}
+	if err != nil {
+		attrs = append(attrs, slog.Any("error", err))
+	}
+	a.journal.record(ctx, action, attrs...)
+}
+
+// aclTimeout bounds the wait for the ACL, which a node that has had no leader yet does not know.
+const aclTimeout = 500 * time.Millisecond
+
+// Conditions redacts those of objects and topics that the caller may not know about.
+func (a guardedAdmin) Conditions(ctx context.Context) (visible []Condition, checked []string) {
+	all, checked := conditionsOf(ctx, a.Admin)
+	ctx, cancel := context.WithTimeout(ctx, aclTimeout)
+	defer cancel()
+	allows := func(action, name string) bool {
+		if name == "" {
+			return true
+		}
+		allowed, err := a.guard.Allowed(ctx, action)
+		return err == nil && allowed(name)
+	}
+	for _, c := range all {
+		if !allows(lookupAction, c.Object) || !allows(subscribeAction, c.Topic) {
+			c = c.Redacted()
+		}
+		if !slices.Contains(visible, c) {
+			visible = append(visible, c)
+		}
+	}
+	return visible, checked
+}

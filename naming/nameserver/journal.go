@@ -1,0 +1,223 @@
+package nameserver
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+const (
+	journalWindow  = time.Second
+	journalLines   = 10  // of one client in that time, each about one change; the other changes share a line
+	journalClients = 100 // that are counted apart; all others share lines
+)
+
+// journal logs who changed what, at level info.  A client that changes much at once, in a batch or
+// a loop, gets a line with the number of its changes for each journalWindow, so that it cannot
+// flood the log.
+type journal struct {
+	log *slog.Logger
+
+	mu     sync.Mutex // guards what follows
+	bursts map[string]*burst
+}
+
+// burst is what a client has changed within a journalWindow.
+type burst struct {
+	lines   int
+	counted map[string]int // changes without a line of their own, by what was done
+	last    []slog.Attr    // of the last of them: what and who
+	timer   *time.Timer
+}
+
+func newJournal(log *slog.Logger) *journal { return &journal{log: log, bursts: map[string]*burst{}} }
+
+// record logs a change that the caller of ctx made.
+func (j *journal) record(ctx context.Context, action string, attrs ...slog.Attr) {
+	if !j.log.Enabled(ctx, slog.LevelInfo) {
+		return
+	}
+	who, host := caller(ctx)
+	attrs = slices.Concat([]slog.Attr{slog.String("action", action)}, attrs, who)
+	if j.count(ctx, host, action, attrs) {
+		j.log.LogAttrs(ctx, slog.LevelInfo, "change", attrs...)
+	}
+}
+
+// count adds a change to those of a client, and reports whether it gets a line of its own.
+func (j *journal) count(ctx context.Context, client, action string, attrs []slog.Attr) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	b := j.bursts[client]
+	if b == nil && len(j.bursts) >= journalClients {
+		client = "others"
+		b = j.bursts[client]
+	}
+	if b == nil {
+		b = &burst{counted: map[string]int{}}
+		b.timer = time.AfterFunc(journalWindow, func() { j.end(client) })
+		j.bursts[client] = b
+	}
+	if b.lines < journalLines {
+		b.lines++
+		return true
+	}
+	b.counted[action]++
+	b.last = attrs
+	if info := core.CallInfoFrom(ctx); info != nil { // the line is written when the call is over
+		b.last = append(b.last, slog.String("call_id", hex.EncodeToString(info.CorrelationID[:])))
+	}
+	return false
+}
+
+// end closes the window of a client.  While the client goes on like that, its next changes are only
+// counted.
+func (j *journal) end(client string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	b := j.bursts[client]
+	if b == nil {
+		return
+	}
+	if len(b.counted) == 0 {
+		delete(j.bursts, client)
+		return
+	}
+	j.sum(b)
+	b.counted = map[string]int{}
+	b.timer.Reset(journalWindow)
+}
+
+// sum writes the line for the changes that got none of their own.
+func (j *journal) sum(b *burst) {
+	total := 0
+	counts := make([]any, 0, len(b.counted))
+	for action, n := range b.counted {
+		total += n
+		counts = append(counts, slog.Int(action, n))
+	}
+	attrs := []slog.Attr{slog.Int("count", total), slog.Group("actions", counts...), {Key: "last", Value: slog.GroupValue(b.last...)}}
+	j.log.LogAttrs(context.Background(), slog.LevelInfo, "more changes", attrs...)
+}
+
+// flush writes what is still to be written.
+func (j *journal) flush() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for client, b := range j.bursts {
+		b.timer.Stop()
+		if len(b.counted) > 0 {
+			j.sum(b)
+		}
+		delete(j.bursts, client)
+	}
+}
+
+// caller says who calls: its address, and its name if the connection has one.  The host alone tells
+// clients apart, since each connection has a port of its own.  The call's id is added by
+// [core.NewLogHandler].
+func caller(ctx context.Context) (attrs []slog.Attr, host string) {
+	info := core.CallInfoFrom(ctx)
+	if info == nil {
+		return nil, ""
+	}
+	if info.Peer != nil {
+		attrs = append(attrs, slog.String("client", info.Peer.String()))
+		if host, _, _ = net.SplitHostPort(info.Peer.String()); host == "" {
+			host = info.Peer.String()
+		}
+	}
+	if info.Principal != "" {
+		attrs = append(attrs, slog.String("principal", info.Principal))
+	}
+	if c := info.PeerCertificate(); c != nil {
+		attrs = append(attrs, slog.String("certificate", cmp.Or(c.Subject.CommonName, strings.Join(c.DNSNames, ","), c.Subject.String())))
+	}
+	return attrs, host
+}
+
+// Flush logs changes that were only counted so far.  It is for a server that ends.
+func (s *Server) Flush() { s.journal.flush() }
+
+// changed logs what a command did; one that changed nothing is for level debug.
+func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
+	if !s.log.Enabled(ctx, slog.LevelInfo) {
+		return
+	}
+	if c.Kind == fsm.KindTransact && r.Code == fsm.OK {
+		for i := range c.Steps {
+			s.changed(ctx, &c.Steps[i], &fsm.Result{Revision: r.Revision, Count: 1})
+		}
+		return
+	}
+	var action string
+	var attrs []slog.Attr
+	counts := false // Result.Count tells whether anything changed
+	switch c.Kind {
+	case fsm.KindRegister:
+		action, attrs = "register", []slog.Attr{slog.String("name", c.Name), slog.String("uri", c.URI)}
+	case fsm.KindRegisterAll: // those before the one that was refused
+		names := make([]string, r.Count)
+		for i := range names {
+			names[i] = c.Registrations[i].Name
+		}
+		action, attrs, counts = "register", []slog.Attr{slog.String("name", summary(names))}, true
+	case fsm.KindSetTags:
+		action, attrs = "set_metadata", []slog.Attr{slog.String("name", c.Name), slog.String("tags", summary(c.Tags))}
+	case fsm.KindRemove:
+		action, attrs, counts = "remove", []slog.Attr{slog.String("name", summary(c.Names))}, true
+	case fsm.KindRemovePrefix:
+		action, attrs, counts = "remove", []slog.Attr{slog.String("prefix", c.Name)}, true
+	case fsm.KindRemoveMatching:
+		action, attrs, counts = "remove", []slog.Attr{slog.String("regex", c.Name)}, true
+	case fsm.KindJoin, fsm.KindJoinPrimary:
+		action, attrs = "join", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID), slog.String("uri", c.Member.URI)}
+	case fsm.KindLeave:
+		action, attrs, counts = "leave", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID)}, true
+	case fsm.KindGrantLease:
+		action, attrs = "grant", []slog.Attr{slog.String("lease", c.Lease.ID), slog.Duration("ttl", c.Lease.TTL)}
+	case fsm.KindEndLeases:
+		action, attrs, counts = "revoke", []slog.Attr{slog.String("lease", summary(c.Names))}, true
+	case fsm.KindLock:
+		action, attrs = "lock", []slog.Attr{slog.String("name", c.Name), slog.String("lease", c.Lease.ID)}
+	case fsm.KindUnlock:
+		action, attrs, counts = "unlock", []slog.Attr{slog.String("name", c.Name), slog.String("lease", c.Lease.ID)}, true
+	case fsm.KindTransact:
+		action = "transact"
+	case fsm.KindPutDocument:
+		action, attrs = "set rules", []slog.Attr{slog.Int("bytes", len(c.Settings))}
+	case fsm.KindLeaveDead:
+		action, counts = "leave_dead", true
+		if len(c.Verdicts) > 0 {
+			attrs = []slog.Attr{slog.String("group", c.Verdicts[0].Group)}
+		}
+	}
+	if counts {
+		attrs = append(attrs, slog.Int("count", r.Count))
+	}
+	attrs = append(attrs, slog.Uint64("revision", r.Revision))
+	if counts && r.Count == 0 || !counts && r.Code != fsm.OK {
+		s.log.LogAttrs(ctx, slog.LevelDebug, "no change", append(attrs, slog.String("action", action), slog.Int("code", int(r.Code)))...)
+		return
+	}
+	s.journal.record(ctx, action, attrs...)
+}
+
+// summary returns the first of several texts, and how many more there are.
+func summary(texts []string) string {
+	const shown = 5
+	if len(texts) <= shown {
+		return strings.Join(texts, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(texts[:shown], ", "), len(texts)-shown)
+}

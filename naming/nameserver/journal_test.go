@@ -1,0 +1,72 @@
+package nameserver
+
+import (
+	"bytes"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestJournal: each change leaves a line, and many at once a number.
+func TestJournal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		s := newSubjectWith(ServerOptions{URI: ownURI, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		lines := func() []string {
+			synctest.Wait() // for what timers log
+			text := log.String()
+			log.Reset()
+			return strings.Split(strings.TrimSpace(text), "\n")
+		}
+		steps := []struct {
+			method string
+			args   []any
+			want   string
+		}{
+			{"register", []any{"a", uri1}, "action=register name=a uri=" + uri1 + " revision=1"},
+			{"set_metadata", []any{"a", []any{"x", "y"}}, `action=set_metadata name=a tags="x, y" revision=2`},
+			{"join", []any{"g", uri2}, "action=join group=g member=" + uri2 + " uri=" + uri2 + " revision=3"},
+			{"leave", []any{"g", uri2}, "action=leave group=g member=" + uri2 + " count=1 revision=4"},
+			{"leave", []any{"g", uri2}, ""}, // changes nothing
+			{"remove", []any{"a"}, "action=remove name=a count=1 revision=6"},
+			{"remove", []any{nil, nil, "x.*"}, ""},
+		}
+		for _, step := range steps {
+			s.must(t, step.method, step.args...)
+			if got := lines(); len(got) != 1 || !strings.HasSuffix(got[0], step.want) || step.want != "" && !strings.Contains(got[0], "level=INFO msg=change") {
+				t.Errorf("%s%q: got %q, want %q", step.method, step.args, got, step.want)
+			}
+		}
+		batch := [][]any{}
+		for _, name := range []string{"b1", "b2", "b3", "b4", "b5", "b6", "b7", "b1", "b8"} {
+			batch = append(batch, []any{name, uri1, true, nil, nil})
+		}
+		if results, err := s.methods["register"].Together(t.Context(), batch); len(results) != 7 || err == nil {
+			t.Errorf("a batch: got %v, %v, want the eighth name to be refused", results, err)
+		}
+		if got := lines(); len(got) != 1 || !strings.HasSuffix(got[0], `action=register name="b1, b2, b3, b4, b5 and 2 more" count=7 revision=7`) {
+			t.Errorf("a batch: got %q, want one line with the number of names", got)
+		}
+		time.Sleep(2 * journalWindow)
+		lines()
+		for range 500 {
+			s.must(t, "register", "a", uri1)
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(2 * journalWindow)
+		got := lines()
+		if len(got) != journalLines+1 || !strings.Contains(got[journalLines], `msg="more changes" count=490 actions.register=490 last.action=register last.name=a`) {
+			t.Errorf("500 changes in half a second: got %d lines, the last %q; want %d, and one that counts the others", len(got), got[len(got)-1], journalLines)
+		}
+		for range 20 {
+			s.must(t, "register", "a", uri1)
+		}
+		s.Flush()
+		if got := lines(); !strings.Contains(got[len(got)-1], "count=10 ") {
+			t.Errorf("at the end of the server: got %q last, want the number of changes without a line", got[len(got)-1])
+		}
+	})
+}

@@ -1,0 +1,128 @@
+package nameserver
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"sync/atomic"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// pageBytes is about how many bytes of blocks one reply has at most.  A longer list is an item
+// stream of pages, each a list of blocks.  The stream holds one view of the registry, which never
+// changes, and makes a page only when the client asks for it.
+const pageBytes = 2 << 20
+
+// maxLongLists is how many lists a server sends in pages at a time.  Each of them holds a page and
+// a view for as long as its client takes.
+const maxLongLists = 64
+
+// pager is what the lists of a server share.
+type pager struct {
+	pageBytes int          // [pageBytes], but in tests
+	open      atomic.Int32 // lists that are being sent in pages
+}
+
+// paged marks a method that may answer with pages.  They are made after the method has returned,
+// and the guard needs its context for them.
+func paged(m expose.Method) expose.Method {
+	m.Streams = true
+	return m
+}
+
+// filter says which names are in a list.  A zero field leaves nothing out.
+type filter struct {
+	prefix  string
+	pattern *pattern
+	accept  func(found) bool
+	sees    func(name string) bool // the caller's rights
+}
+
+// answer returns the result of a method that lists.  All of names must have the prefix.
+func (s filter) answer(ctx context.Context, names iter.Seq[found], withTags any, p *pager) (any, error) {
+	l := &listing{names: names, withTags: python.Truth(withTags), pyro4: isPyro4(ctx)}
+	if withTags == any(protocol.InBlocks) {
+		var first []string
+		last, err := s.paginate(names, p.pageBytes, func(page []string) bool { first = page; return false })
+		if err != nil {
+			return nil, err
+		}
+		if first != nil {
+			return s.stream(names, p), nil // which makes the first page again
+		}
+		l.names, l.blocks = foundIn(last), last
+	} else if s.pattern != nil || s.accept != nil || s.sees != nil {
+		var selected []found
+		takes := s.matcher()
+		for f := range names {
+			if ok, err := takes(f); err != nil {
+				return nil, err
+			} else if ok {
+				selected = append(selected, f)
+			}
+		}
+		l.names = slices.Values(selected)
+	}
+	return l, nil
+}
+
+// matcher returns a function that reports whether a name is selected.  The time that the pattern
+// may take runs from now.
+func (s filter) matcher() func(found) (bool, error) {
+	matches := func(string) (bool, error) { return true, nil }
+	if s.pattern != nil {
+		matches = s.pattern.timed()
+	}
+	return func(f found) (bool, error) {
+		if s.sees != nil && !s.sees(f.name) || s.accept != nil && !s.accept(f) {
+			return false, nil
+		}
+		return matches(f.name)
+	}
+}
+
+// paginate passes each full page to yield, and returns the blocks that remain.  It stops, and
+// returns none, when yield returns false.
+func (s filter) paginate(names iter.Seq[found], pageBytes int, yield func(page []string) bool) (last []string, err error) {
+	var w protocol.BlockWriter
+	takes := s.matcher()
+	for f := range names {
+		if ok, err := takes(f); err != nil {
+			return nil, err
+		} else if !ok {
+			continue
+		}
+		if w.Add(f.name, f.uri, f.tags); w.Len() >= pageBytes {
+			if !yield(w.End()) {
+				return nil, nil
+			}
+			w, takes = protocol.BlockWriter{}, s.matcher() // the client's time is not the pattern's
+		}
+	}
+	return w.End(), nil
+}
+
+// stream returns the item stream of the pages.
+func (s filter) stream(names iter.Seq[found], p *pager) iter.Seq2[any, error] {
+	return func(yield func(any, error) bool) {
+		defer p.open.Add(-1)
+		if p.open.Add(1) > maxLongLists {
+			yield(nil, python.NamingError.New("this node sends %d long lists already: try again later", maxLongLists))
+			return
+		}
+		last, err := s.paginate(names, p.pageBytes, func(page []string) bool { return yield(page, nil) })
+		if err != nil || last != nil {
+			yield(last, err)
+		}
+	}
+}
+
+// foundIn goes through the entries in blocks.
+func foundIn(blocks []string) iter.Seq[found] {
+	return func(yield func(found) bool) {
+		protocol.EachRecord(blocks, func(name, uri string, tags []string) bool { return yield(found{name, uri, tags}) })
+	}
+}

@@ -1,0 +1,51 @@
+package nameserver
+
+import (
+	"crypto/tls"
+	"strings"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+)
+
+func TestProbesWithAndWithoutTLS(t *testing.T) {
+	t.Parallel()
+	member := func(ca *testcert.Authority) python.URI {
+		var opts core.DaemonOptions
+		if ca != nil {
+			cert, key := ca.Issue(t, "localhost", "127.0.0.1")
+			files, err := certs.Open(certs.Options{Cert: cert, Key: key})
+			if err != nil {
+				t.Fatal(err)
+			}
+			opts.TLS = files.Server()
+		}
+		d := namingtest.Listen(t, opts)
+		namingtest.Serve(t, d, make(chan struct{}))
+		return d.URI(daemonID)
+	}
+	ca := testcert.New(t, "ca")
+	files, err := certs.Open(certs.Options{CA: ca.File})
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain, secure, stranger := member(nil), member(ca), member(testcert.New(t, "other"))
+	for _, config := range []*tls.Config{nil, files.Config()} {
+		c := newProbeClient(core.ProxyOptions{TLS: config})
+		for _, uri := range []python.URI{plain, secure, plain, secure} {
+			if err := c.connect(t.Context(), uri); err != nil {
+				t.Errorf("node with TLS %t, member with TLS %t: %v", config != nil, uri == secure, err)
+			}
+			if _, err := c.registered(t.Context(), uri); err != nil {
+				t.Errorf("node with TLS %t, objects of member with TLS %t: %v", config != nil, uri == secure, err)
+			}
+		}
+		if err := c.connect(t.Context(), stranger); config != nil && (signOf(err) != silent || !strings.Contains(err.Error(), "certificate")) {
+			t.Errorf("a certificate that the node does not trust: got %v, want a verdict that says so", err)
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package nameserver
+
+import (
+	"context"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// storeTimeout bounds the wait for the store, so that a caller without a deadline of its own learns
+// that this node cannot answer and asks another.  It is longer than an election takes.
+const storeTimeout = 5 * time.Second
+
+// forStore returns a context that ends after storeTimeout at the latest.  Most callers of this
+// project wait for less, and then it is ctx itself.
+func forStore(ctx context.Context) (context.Context, context.CancelFunc) {
+	if d, ok := ctx.Deadline(); ok && time.Until(d) <= storeTimeout {
+		return ctx, func() {}
+	}
+	return patience.Limit(ctx, storeTimeout)
+}
+
+// view reads the store with all that was acknowledged before; its error is for the caller.
+func (s *Server) view(ctx context.Context) (*fsm.View, error) {
+	return s.viewBy(ctx, s.store.View)
+}
+
+// read reads the store with the consistency that the caller wants.
+func (s *Server) read(ctx context.Context) (*fsm.View, error) { return s.viewBy(ctx, s.readStore) }
+
+func (s *Server) viewBy(ctx context.Context, read func(context.Context) (*fsm.View, error)) (*fsm.View, error) {
+	ctx, cancel := forStore(ctx)
+	defer cancel()
+	v, err := read(ctx)
+	if err != nil {
+		e := unavailable(err)
+		e.NotExecuted = true
+		return nil, e
+	}
+	return v, nil
+}
+
+// readStore reads the store as the caller wants it, or else as this node is set up.
+func (s *Server) readStore(ctx context.Context) (*fsm.View, error) {
+	c := s.consistency
+	if text, ok := core.RequestAnnotation(ctx, protocol.ConsistencyAnnotation); ok {
+		var err error
+		if c, err = protocol.ParseConsistency(text); err != nil {
+			return nil, python.ValueError.New("%v", err)
+		}
+	}
+	switch kind, age, revision := protocol.ReadOf(c); kind {
+	case protocol.ReadLease:
+		return s.store.LeaseView(ctx)
+	case protocol.ReadAge:
+		return s.store.RecentView(ctx, age)
+	case protocol.ReadRevision:
+		v, err := s.store.ViewAt(ctx, revision)
+		if err == nil && v.Revision() < revision {
+			return nil, python.NamingError.New("there is no revision %d yet: the latest is %d", revision, v.Revision())
+		}
+		return v, err
+	}
+	return s.store.View(ctx)
+}

@@ -1,0 +1,174 @@
+package nameserver
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// maxReaped bounds how many members leave by one command.
+const maxReaped = 256
+
+// Reaper takes dead members out of their groups when they cannot come back: those without an id of
+// their own.  Their id is their address, and a server that starts again has another one, so that it
+// joins as one more member.
+//
+// Before a member leaves, the reaper looks at its server once more.  If the machine refuses the
+// connection, or the daemon does not know the object, the member leaves.  If there is no answer at
+// all, the network may be to blame, or this node: then it leaves only while another member of the
+// group is alive.  The last member of a group stays, so that callers learn that nobody answers, and
+// not that there is no such name.
+//
+// The state machine has the last word: it keeps a member that came back meanwhile
+// ([fsm.KindLeaveDead]).
+type Reaper struct {
+	Store  Store
+	Leader Leadership        // only the leader proposes
+	After  time.Duration     // since when a member must have been dead; zero or less keeps all
+	Proxy  core.ProxyOptions // as [Prober].Proxy
+	Logger *slog.Logger      // gets each member that left; nil discards
+
+	probe func(ctx context.Context, uri python.URI) error // for tests
+}
+
+// Run works while the node is the leader, until ctx ends, and returns ctx's cause.
+func (r *Reaper) Run(ctx context.Context) error {
+	run := *r
+	run.Logger = loggerOr(r.Logger)
+	if run.probe == nil {
+		run.probe = newProbeClient(r.Proxy).connect
+	}
+	if run.After <= 0 {
+		<-ctx.Done()
+	}
+	for pause := min(max(run.After/10, time.Second), time.Minute); patience.Pause(ctx, pause); {
+		if !run.Leader.IsLeader() {
+			continue
+		}
+		if err := run.round(ctx); err != nil && ctx.Err() == nil {
+			run.Logger.LogAttrs(ctx, slog.LevelWarn, "dead members stay for now", slog.Any("error", err))
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// round looks at all groups once.
+func (r *Reaper) round(ctx context.Context) error {
+	reading, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	v, err := r.Store.View(reading)
+	if err != nil {
+		return err
+	}
+	var dead []corpse
+	for g := range v.Groups("") {
+		dead = append(dead, r.overdue(&g, time.Now())...)
+		if len(dead) >= maxReaped {
+			break // the others have their turn in the next round
+		}
+	}
+	verdicts := r.confirm(ctx, dead[:min(len(dead), maxReaped)])
+	if len(verdicts) == 0 || ctx.Err() != nil {
+		return nil
+	}
+	applying, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	result, err := r.Store.Apply(applying, fsm.Command{
+		Kind: fsm.KindLeaveDead, Verdicts: verdicts, Safe: true, Actor: "reaper", Reason: fmt.Sprintf("the member was dead for %v", r.After),
+	})
+	if err != nil {
+		return err
+	}
+	if result.Count > 0 {
+		names := make([]string, len(verdicts))
+		for i, v := range verdicts {
+			names[i] = v.Group + " " + v.Member
+		}
+		r.Logger.LogAttrs(ctx, slog.LevelInfo, "dead members left their groups", slog.Int("count", result.Count),
+			slog.Duration("dead for", r.After), slog.String("among", summary(names)))
+	}
+	return nil
+}
+
+// corpse is a member that has been dead for long enough.
+type corpse struct {
+	fsm.Verdict
+	uri    python.URI
+	others bool // another member of the group is alive
+}
+
+// overdue returns the members of a group that may leave, those that died first at the beginning.
+func (r *Reaper) overdue(g *fsm.Group, now time.Time) []corpse {
+	if len(g.Members) < 2 {
+		return nil
+	}
+	dead := slices.DeleteFunc(slices.Clone(g.Members), func(m fsm.Member) bool {
+		return m.Health != fsm.Suspect || m.ID != m.URI || now.Sub(time.Unix(0, m.Since)) < r.After
+	})
+	slices.SortStableFunc(dead, func(a, b fsm.Member) int { return int(min(max(a.Since-b.Since, -1), 1)) })
+	others := slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive })
+	var corpses []corpse
+	for _, m := range dead {
+		if uri, err := python.ParseURI(m.URI); err == nil {
+			corpses = append(corpses, corpse{fsm.Verdict{Group: g.Name, Member: m.ID, Joined: m.Joined, Health: fsm.Suspect}, uri, others})
+		}
+	}
+	return corpses
+}
+
+// confirm looks at the servers of dead members and returns those that are to leave, in the same
+// order, as far as one command can name them.
+func (r *Reaper) confirm(ctx context.Context, dead []corpse) []fsm.Verdict {
+	leave := make([]bool, len(dead))
+	inParallel(dead, func(i int, c corpse) {
+		probing, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		switch signOf(r.probe(probing, c.uri)) {
+		case refused, missing:
+			leave[i] = true
+		case silent:
+			leave[i] = c.others
+		}
+	})
+	var verdicts []fsm.Verdict
+	for i, c := range dead {
+		if leave[i] {
+			verdicts = append(verdicts, c.Verdict)
+		}
+	}
+	return fitting(verdicts)
+}
+
+// inParallel calls f for each item, for 16 at a time, and returns when all calls have returned.
+func inParallel[T any](items []T, f func(i int, item T)) {
+	slots := make(chan struct{}, 16)
+	var calls sync.WaitGroup
+	for i, item := range items {
+		slots <- struct{}{}
+		calls.Go(func() {
+			defer func() { <-slots }()
+			f(i, item)
+		})
+	}
+	calls.Wait()
+}
+
+// fitting returns as many of the verdicts as one command can hold, the first ones.
+func fitting(verdicts []fsm.Verdict) []fsm.Verdict {
+	n, bytes := 0, 0
+	for ; n < min(len(verdicts), maxReaped); n++ {
+		if bytes += len(verdicts[n].Group) + len(verdicts[n].Member) + 32; bytes > protocol.MaxCommandBytes {
+			break
+		}
+	}
+	return verdicts[:n]
+}

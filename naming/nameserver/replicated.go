@@ -1,0 +1,47 @@
+package nameserver
+
+import (
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+func isReplicated(v *fsm.View, name string) bool {
+	if !v.HasTopics() { // mostly, and each lookup asks
+		return false
+	}
+	_, ok := v.Topic(protocol.ReplicatedPrefix + name)
+	return ok
+}
+
+// replicatedHere is the address of a replicated object at this node.
+func (s *Server) replicatedHere(name string) python.URI {
+	uri := s.uri
+	uri.Object = name
+	return uri
+}
+
+// takers returns the nodes as a group that takes the calls of a replicated object, this one first.
+func (s *Server) takers(v *fsm.View, name string) fsm.Group {
+	own := s.replicatedHere(name).String()
+	g := fsm.Group{Name: name, Version: v.Revision(), Members: []fsm.Member{{ID: own, URI: own}}}
+	for _, n := range v.Nodes() {
+		if uri := "PYRO:" + name + "@" + n.PyroAddress; uri != own && n.PyroAddress != "" {
+			g.Members = append(g.Members, fsm.Member{ID: uri, URI: uri})
+		}
+	}
+	return g
+}
+
+// replicatedOnly returns the replicated objects with a prefix whose names nobody has registered,
+// sorted.
+func (s *Server) replicatedOnly(v *fsm.View, prefix string) (objects []found) {
+	for t := range v.Topics(protocol.ReplicatedPrefix + prefix) {
+		name := t.Name[len(protocol.ReplicatedPrefix):]
+		_, isEntry := v.Entry(name)
+		if _, isGroup := v.Group(name); !isEntry && !isGroup {
+			objects = append(objects, found{name, s.replicatedHere(name).String(), []string{protocol.ReplicatedTag}})
+		}
+	}
+	return objects
+}

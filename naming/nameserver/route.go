@@ -1,0 +1,90 @@
+package nameserver
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// Groups returns the groups of the name server for programs of the same process, such as the
+// [failover.Router] of a node.  A name is a group of one.
+func (s *Server) Groups() Registry { return ownGroups{s} }
+
+type ownGroups struct{ server *Server }
+
+func (o ownGroups) Group(ctx context.Context, name string) (failover.Group, error) {
+	v, err := o.server.read(ctx)
+	if err != nil {
+		return failover.Group{}, err
+	}
+	g, err := o.server.group(v, name)
+	return callableGroup(&g), err
+}
+
+func (o ownGroups) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
+	g, err := o.server.groupAfter(ctx, name, version, protocol.WatchWait)
+	return callableGroup(&g), err
+}
+
+// List does what [Client.List] does.
+func (o ownGroups) List(ctx context.Context, q protocol.Query) (iter.Seq2[string, protocol.Entry], error) {
+	if protocol.CountFilters(q) > 1 {
+		return nil, protocol.TooManyFilters()
+	}
+	var answer any
+	var err error
+	if len(q.All)+len(q.Any) > 0 {
+		answer, err = o.server.listTagged(ctx, protocol.Texts(q.All), protocol.Texts(q.Any), true)
+	} else {
+		answer, err = o.server.listMatching(ctx, q.Prefix, q.Regex, true)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return func(yield func(string, protocol.Entry) bool) {
+		for f := range answer.(*listing).names {
+			uri, err := python.ParseURI(f.uri)
+			if err == nil && !yield(f.name, protocol.Entry{Name: f.name, URI: uri, Tags: slices.Clone(f.tags)}) {
+				return
+			}
+		}
+	}, nil
+}
+
+// callableGroup returns a group without the members that nobody can call, because their address is
+// no PYRO URI.
+func callableGroup(g *fsm.Group) failover.Group {
+	primary, one := g.Primary()
+	callable := failover.Group{Name: g.Name, Version: g.Version}
+	for _, m := range g.Members {
+		uri, err := python.ParseURI(m.URI)
+		if err != nil || uri.Protocol != python.ProtocolObject {
+			continue
+		}
+		callable.Members = append(callable.Members, failover.Member{
+			ID: m.ID, URI: uri, Zone: m.Zone, Weight: weight(m), Alive: m.Health == fsm.Alive, Standby: one && m.ID != primary.ID,
+		})
+	}
+	return callable
+}
+
+// routes are prefixes of names, see [ServerOptions].Route.
+type routes []string
+
+// takes reports whether the answer to a lookup of name is this node, which passes the calls on.
+// Programs of this project find the members by themselves, and call them directly.
+func (r routes) takes(ctx context.Context, name string) bool {
+	info := core.CallInfoFrom(ctx)
+	return info != nil && !info.Native && !strings.ContainsFunc(name, notInURI) &&
+		slices.ContainsFunc(r, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+func notInURI(r rune) bool { return r == '@' || unicode.IsSpace(r) }

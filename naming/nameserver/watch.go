@@ -1,0 +1,223 @@
+package nameserver
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// maxChanges is how many changes one answer has, but for those of the last revision.
+const maxChanges = 1000
+
+func (s *Server) historyMethods() []expose.Method {
+	read := func(name string, f methodFunc, params ...expose.Param) expose.Method {
+		return expose.Method{Name: name, Params: params, Contract: expose.ReadOnly, Func: f}
+	}
+	text := func(name string) expose.Param { return expose.Param{Name: name, Optional: true, Default: ""} }
+	return []expose.Method{
+		read("revision", s.revision),
+		read("changes", s.changes, expose.Param{Name: "after"}, text("name"), text("prefix"), text("tag"),
+			expose.Param{Name: "wait", Optional: true, Default: 0}),
+		read("members_after", s.membersAfter, expose.Param{Name: "group"}, expose.Param{Name: "version"}, expose.Param{Name: "wait"}),
+		paged(read("list_at", s.listAt, expose.Param{Name: "revision"}, text("prefix"), text("form"))),
+	}
+}
+
+func (s *Server) revision(ctx context.Context, _ []any) (any, error) {
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return v.Revision(), nil
+}
+
+// changes returns what has changed after a revision, and the revision up to which it looked.  If
+// there is nothing it waits for as many seconds as the caller says.
+func (s *Server) changes(ctx context.Context, args []any) (any, error) {
+	var after uint64
+	var sel selection
+	var wait time.Duration
+	for i, to := range []any{&after, &sel.name, &sel.prefix, &sel.tag, &wait} {
+		if err := python.Convert(to, args[i]); err != nil {
+			return nil, python.ValueError.New("changes: %v", err)
+		}
+	}
+	var err error
+	if sel.sees, err = s.guard.seen(ctx); err != nil {
+		return nil, err
+	}
+	waiting, cancel := s.waiting(ctx, wait)
+	defer cancel()
+	for {
+		v, err := s.store.Next(waiting, after)
+		quiet := err != nil
+		if quiet {
+			// A node that is cut off hears of no changes either, so a majority has to confirm it.
+			if v, err = s.view(ctx); err != nil {
+				return nil, err
+			}
+		}
+		changes, revision, err := sel.since(v, after)
+		if err != nil {
+			return nil, err
+		}
+		if len(changes) > 0 || quiet {
+			return &protocol.ChangesReply{Revision: revision, Changes: changes}, nil
+		}
+		after = revision
+	}
+}
+
+// membersAfter returns the members of a group like the method members, but waits until its version
+// is later than the given one, for as many seconds as the caller says.
+func (s *Server) membersAfter(ctx context.Context, args []any) (any, error) {
+	name, err := nameArg("group", args[0])
+	if err != nil {
+		return nil, err
+	}
+	if err := s.guard.checkLookup(ctx, name); err != nil {
+		return nil, err
+	}
+	var version uint64
+	var wait time.Duration
+	if err := errors.Join(python.Convert(&version, args[1]), python.Convert(&wait, args[2])); err != nil {
+		return nil, python.ValueError.New("members_after: %v", err)
+	}
+	g, err := s.groupAfter(ctx, name, version, wait)
+	if err != nil {
+		return nil, err
+	}
+	return groupDict(&g), nil
+}
+
+// groupAfter returns a group when its version is later than the given one, or after wait.
+func (s *Server) groupAfter(ctx context.Context, name string, version uint64, wait time.Duration) (fsm.Group, error) {
+	waiting, cancel := s.waiting(ctx, wait)
+	defer cancel()
+	v, err := s.view(ctx)
+	if err != nil {
+		return fsm.Group{}, err
+	}
+	first, err := s.group(v, name)
+	for g := first; err == nil; g, err = s.group(v, name) {
+		// The version of a group of nodes grows with every change of the registry.
+		ofNodes := s.isEvents(name) || isReplicated(v, name)
+		if g.Version > version && (!ofNodes || len(g.Members) != len(first.Members)) {
+			return g, nil
+		}
+		next, ended := s.store.Next(waiting, v.Revision())
+		if ended != nil {
+			return g, nil
+		}
+		v = next
+	}
+	return fsm.Group{}, err
+}
+
+// listAt returns names as they were at a revision, in the form of the method list: a dict,
+// or with the form [protocol.InBlocks] what list returns for that.
+func (s *Server) listAt(ctx context.Context, args []any) (any, error) {
+	var revision uint64
+	var prefix string
+	if err := errors.Join(python.Convert(&revision, args[0]), python.Convert(&prefix, args[1])); err != nil {
+		return nil, python.ValueError.New("list_at: %v", err)
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	past, err := v.At(revision)
+	switch {
+	case errors.Is(err, fsm.ErrForgotten):
+		return nil, forgotten(v, revision)
+	case err != nil:
+		return nil, python.ValueError.New("revision %d is still to come: the latest is %d", revision, v.Revision())
+	}
+	sees, err := s.guard.seen(ctx)
+	if err != nil {
+		return nil, err
+	}
+	notOwn := func(f found) bool { return f.name != protocol.ObjectID } // the own name is not in the history
+	var withTags any = true
+	if args[2] == any(protocol.InBlocks) {
+		withTags = protocol.InBlocks
+	}
+	return filter{sees: sees, accept: notOwn}.answer(ctx, s.all(past, prefix), withTags, &s.pager)
+}
+
+// selection says which changes a watcher wants.
+type selection struct {
+	name, prefix, tag string
+	sees              func(name string) bool // says which names the watcher may know about; nil means all
+}
+
+// since returns the selected changes after a revision, and the revision up to which they are
+// complete.
+func (s *selection) since(v *fsm.View, after uint64) (list []protocol.ChangeRecord, revision uint64, err error) {
+	all, err := v.Since(after)
+	if after == 0 && err != nil {
+		all, err = v.Since(v.Oldest())
+	}
+	if err != nil {
+		return nil, 0, forgotten(v, after)
+	}
+	tagged := s.tagged(v, all)
+	for i := range all {
+		c := &all[i]
+		if len(list) >= maxChanges && c.Revision != all[i-1].Revision {
+			return list, all[i-1].Revision, nil
+		}
+		if !s.wants(c) || s.tag != "" && !tagged[i] {
+			continue
+		}
+		if r := protocol.RecordOf(c); r.Action != "" {
+			list = append(list, r)
+		}
+	}
+	return list, max(v.Revision(), after), nil
+}
+
+// wants reports whether the name of a change is selected.
+func (s *selection) wants(c *fsm.Change) bool {
+	return (s.sees == nil || s.sees(c.Name)) && (s.name == "" || c.Name == s.name) && strings.HasPrefix(c.Name, s.prefix)
+}
+
+// tagged reports for each of the latest changes of v whether the tag selects it.  It returns nil if
+// the selection has no tag.
+//
+// A change of a member does not have the tags of its group.  They are the old tags in the next
+// change that tags or ends the group, or those in v if no such change follows.  So tagged goes
+// through the changes backward.
+func (s *selection) tagged(v *fsm.View, changes []fsm.Change) []bool {
+	if s.tag == "" {
+		return nil
+	}
+	hasTag := func(e *fsm.Entry) bool { return e != nil && slices.Contains(e.Tags, s.tag) }
+	selected := make([]bool, len(changes))
+	next := map[string]*fsm.Change{} // by name: the next change that tags it or ends its group
+	for i := len(changes) - 1; i >= 0; i-- {
+		c := &changes[i]
+		if c.Kind == fsm.ChangeNameTags || c.Kind == fsm.ChangeMemberLeft && c.OldEntry != nil {
+			next[c.Name] = c
+		}
+		switch later := next[c.Name]; {
+		case c.Member == nil && c.OldMember == nil:
+			selected[i] = hasTag(c.Entry) || hasTag(c.OldEntry)
+		case later == nil:
+			g, _ := v.Group(c.Name)
+			selected[i] = slices.Contains(g.Tags, s.tag)
+		default:
+			// A server that registers its group's name joins first and tags the group then, in one
+			// command.
+			selected[i] = hasTag(later.OldEntry) || later.Revision == c.Revision && hasTag(later.Entry)
+		}
+	}
+	return selected
+}

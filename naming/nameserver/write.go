@@ -1,0 +1,125 @@
+package nameserver
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+)
+
+// apply runs a command on behalf of the caller; its error is for the caller.
+func (s *Server) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	if err := s.admit(ctx, &c); err != nil {
+		return fsm.Result{}, err
+	}
+	return s.commit(ctx, c)
+}
+
+// admit checks that the caller may run a command, and notes in it who the caller is.
+func (s *Server) admit(ctx context.Context, c *fsm.Command) error {
+	if n := size(c); n > protocol.MaxCommandBytes {
+		return python.ValueError.New("%d bytes of names and tags: want at most %d", n, protocol.MaxCommandBytes)
+	}
+	if err := s.guard.permit(ctx, c); err != nil {
+		return err
+	}
+	return identify(ctx, c)
+}
+
+// commit runs a command that was admitted, or that stands for one.
+func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	ctx, cancel := forStore(ctx)
+	defer cancel()
+	r, err := s.store.Apply(ctx, c)
+	if err != nil && strings.Contains(err.Error(), fsm.ErrUnknownCommand.Error()) {
+		// A leader of an earlier version cannot decode c.  Errors come from there as texts.
+		r, err = fsm.Result{Code: fsm.FormatNeeded}, nil
+	} else if err == nil && r.Code == fsm.FormatNeeded && s.awaitFormat(ctx, c.Kind.Format()) {
+		r, err = s.store.Apply(ctx, c)
+	}
+	if err != nil {
+		return fsm.Result{}, unavailable(err)
+	}
+	switch r.Code {
+	case fsm.Forgotten:
+		return r, python.PyroError.New("this call was answered before, and the answer is forgotten")
+	case fsm.FormatNeeded:
+		return r, python.NamingError.New("%supdate all nodes", protocol.TextOldNodes)
+	case fsm.LeaseEnded:
+		return r, python.NamingError.New("%s%s", protocol.TextLeaseEnded, c.Lease.ID)
+	}
+	if s.leader != nil && c.Session != "" { // the client numbers its changes, so it is one of this project
+		leaderwrite.TellLeader(ctx, s.leader())
+	}
+	s.changed(ctx, &c, &r)
+	return r, nil
+}
+
+// size is about what c takes in the log.
+func size(c *fsm.Command) int {
+	n := protocol.EntrySize(c.Name, c.URI, c.Tags) + len(c.Settings) + len(c.Member.ID) + len(c.Member.URI) + len(c.Member.Zone)
+	for _, r := range c.Registrations {
+		n += protocol.EntrySize(r.Name, r.URI, r.Tags)
+	}
+	for i := range c.Steps {
+		n += size(&c.Steps[i])
+	}
+	for _, name := range c.Names {
+		n += len(name) + 4
+	}
+	return n
+}
+
+const maxReasonBytes = 1024
+
+// identify notes who sent the command and why, and the number that its client gave it.
+func identify(ctx context.Context, c *fsm.Command) error {
+	if !core.IsServed(ctx) {
+		return nil
+	}
+	reason, _ := core.RequestAnnotation(ctx, protocol.ReasonAnnotation)
+	c.Actor, c.Reason = cmp.Or(core.CallerName(ctx), c.Actor), cmp.Or(reason, c.Reason)
+	if len(c.Reason) > maxReasonBytes {
+		return python.ValueError.New("a reason of %d bytes: want at most %d", len(c.Reason), maxReasonBytes)
+	}
+	number, err := leaderwrite.Of(ctx)
+	if err != nil {
+		return err
+	}
+	c.Session, c.Sequence, c.Floor = number.Session, number.Sequence, number.Floor
+	return nil
+}
+
+// keptBy returns a command that does what c does, and has the lease keep it.  Without a lease it is
+// c.
+func keptBy(lease string, c fsm.Command) fsm.Command {
+	switch {
+	case lease == "":
+		return c
+	case c.Kind == fsm.KindTransact:
+		c.Lease.ID = lease
+		return c
+	}
+	return fsm.Command{Kind: fsm.KindTransact, Lease: fsm.Lease{ID: lease}, Steps: []fsm.Command{c}}
+}
+
+// formatWindow is for how long awaitFormat waits.
+const formatWindow = 500 * time.Millisecond
+
+// awaitFormat waits until the cluster takes commands of a format, which it does as soon as all
+// nodes can read them.  That may be a moment after a new cluster has begun to serve.
+func (s *Server) awaitFormat(ctx context.Context, format uint8) bool {
+	ctx, cancel := context.WithTimeout(ctx, formatWindow)
+	defer cancel()
+	v, err := s.store.Next(ctx, 0)
+	for err == nil && v.Format() < format {
+		v, err = s.store.Next(ctx, v.Revision())
+	}
+	return err == nil
+}
