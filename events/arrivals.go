@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // arrivals wakes those who wait for events of durable topics. The zero value is ready.
@@ -14,8 +15,8 @@ type arrivals struct {
 
 type arrival struct {
 	waiting int
-	last    uint64        // number of the topic's last event, as far as was heard
-	more    chan struct{} // closed and replaced at the next one, and when the topic is gone
+	last    uint64           // number of the topic's last event, as far as was heard
+	more    notify.Broadcast // woken at the next one, and when the topic is gone
 }
 
 // expect begins to wait for events of a topic. Call leave when done.
@@ -26,7 +27,7 @@ func (a *arrivals) expect(topic string) {
 		a.topics = map[string]*arrival{}
 	}
 	if a.topics[topic] == nil {
-		a.topics[topic] = &arrival{more: make(chan struct{})}
+		a.topics[topic] = &arrival{}
 	}
 	a.topics[topic].waiting++
 }
@@ -46,7 +47,7 @@ func (a *arrivals) leave(topic string) {
 func (a *arrivals) next(topic string) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.topics[topic].more
+	return a.topics[topic].more.Channel()
 }
 
 // note takes what an entry of the log changed; view returns the state with it.
@@ -60,7 +61,7 @@ func (a *arrivals) note(changes []fsm.Change, view func() *fsm.View) {
 		switch c.Kind {
 		case fsm.ChangeRestored:
 			for _, x := range a.topics {
-				x.wake()
+				x.more.Wake()
 			}
 		case fsm.ChangeTopic:
 			x := a.topics[c.Name]
@@ -69,13 +70,8 @@ func (a *arrivals) note(changes []fsm.Change, view func() *fsm.View) {
 			}
 			if t, ok := view().Topic(c.Name); !ok || t.Last != x.last {
 				x.last = t.Last
-				x.wake()
+				x.more.Wake()
 			}
 		}
 	}
-}
-
-func (x *arrival) wake() {
-	close(x.more)
-	x.more = make(chan struct{})
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // reassign gives the callbacks of nodes that do not answer to others, while this node leads.
 func (c *callbacks) reassign() {
-	for beat.Wait(c.ctx, c.peers.pace(reassignPeriod)) {
+	for deadline.WaitTick(c.ctx, c.peers.pace(reassignPeriod)) {
 		if c.cluster.IsLeader() {
 			c.assign(c.ctx, c.orphans(time.Now()), "its node does not answer")
 		}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // A batch is what a client reads from its stream:
@@ -39,7 +41,7 @@ const (
 func appendBatchHeader(b []byte, status batchStatus, lost uint64, reason string) []byte {
 	b = append(b, batchVersion, byte(status))
 	b = binary.AppendUvarint(b, lost)
-	return appendString(b, reason[:min(len(reason), maxEndReason)])
+	return varint.AppendBytes(b, reason[:min(len(reason), maxEndReason)])
 }
 
 // appendRuns appends events to a batch, in as few runs as possible.
@@ -72,13 +74,13 @@ type batch struct {
 }
 
 func parseBatch(b []byte) (batch, error) {
-	r := reader{b: b}
-	if v := r.byte(); v != batchVersion && r.err == nil {
+	r := varint.NewReader(b, errMalformed)
+	if v := r.Byte(); v != batchVersion && r.Err() == nil {
 		return batch{}, fmt.Errorf("%w: version %d", errMalformed, v)
 	}
-	out := batch{status: batchStatus(r.byte()), lost: r.uint(), reason: r.string(maxEndReason)}
-	out.runs = r.b
-	return out, r.err
+	out := batch{status: batchStatus(r.Byte()), lost: r.Uint(), reason: r.Text(maxEndReason)}
+	out.runs = r.Rest()
+	return out, r.Err()
 }
 
 // isEmpty reports whether all events of the batch have been read.
@@ -133,20 +135,20 @@ func cutMessage(b []byte, at int) (message []byte, end int) {
 
 // nextRun reads the head of the next run.
 func (b *batch) nextRun() error {
-	r := reader{b: b.runs[b.at:]}
-	e := Event{publisher: r.publisher(), sequence: r.uint()}
-	e.Time = time.Unix(0, r.int())
-	if raw := r.bytes(maxTopicBytes); string(raw) == b.like.Topic { // saves the memory of a copy
+	r := varint.NewReader(b.runs[b.at:], errMalformed)
+	e := Event{publisher: readPublisher(r), sequence: r.Uint()}
+	e.Time = time.Unix(0, r.Int())
+	if raw := r.BytesMax(maxTopicBytes); string(raw) == b.like.Topic { // saves the memory of a copy
 		e.Topic = b.like.Topic
 	} else {
 		e.Topic = string(raw)
 	}
-	e.serializer = r.byte()
-	b.left = r.uint()
-	if r.err != nil || b.left == 0 || b.left > uint64(len(r.b)) {
+	e.serializer = r.Byte()
+	b.left = r.Uint()
+	if r.Err() != nil || b.left == 0 || b.left > uint64(r.Len()) {
 		return b.malformed()
 	}
-	b.like, b.at = e, len(b.runs)-len(r.b)
+	b.like, b.at = e, len(b.runs)-r.Len()
 	return nil
 }
 

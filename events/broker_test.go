@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // testCluster is brokers that share one state and reach each other by function calls, which a test
@@ -701,7 +702,7 @@ func TestPassedOn(t *testing.T) {
 	e.publisher = publisherID{1}
 	body := append([]byte{peerVersion}, make([]byte, 16)...)
 	body = append(body, 1, 0, byte(interestSame), 1, 0, 1)
-	if _, err := c.node("a").broker.Message(t.Context(), "late", e.append(appendString(body, l.uri.String()))); err != nil {
+	if _, err := c.node("a").broker.Message(t.Context(), "late", e.append(varint.AppendBytes(body, l.uri.String()))); err != nil {
 		t.Fatal(err)
 	}
 	l.await(t, int64(1))
@@ -746,7 +747,7 @@ func TestPassedBack(t *testing.T) {
 	e.publisher, e.sequence = a.broker.id, 1
 	body := append([]byte{peerVersion}, make([]byte, 16)...)
 	body = append(body, 1, 0, byte(interestSame), 1, 0, 1)
-	if _, err := a.broker.Message(t.Context(), "other", e.append(appendString(body, l.uri.String()))); err != nil {
+	if _, err := a.broker.Message(t.Context(), "other", e.append(varint.AppendBytes(body, l.uri.String()))); err != nil {
 		t.Fatal(err)
 	}
 	a.mustCall("publish", "t", int64(3))

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // callback is a callback subscriber of the cluster, as this node knows it. The router's lock guards
@@ -84,7 +84,7 @@ func (c *callbacks) follow(begin func()) {
 		if err == nil {
 			break
 		}
-		if !patience.Pause(c.ctx, callbackRetry) {
+		if !deadline.Sleep(c.ctx, callbackRetry) {
 			return
 		}
 	}
@@ -142,7 +142,7 @@ func (c *callbacks) refresh(first bool) {
 	for _, p := range c.peers.nodes {
 		p.signal() // its link may have been idle
 	}
-	c.peers.announce()
+	c.peers.moved.Wake()
 }
 
 // update takes over one subscriber. The locks of the peers and the router are held.

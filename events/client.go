@@ -15,8 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -169,14 +170,14 @@ func notExecutedIfClosing(err error) error {
 	return &refused
 }
 
-// backoff is how long to pause next, while nodes do not answer; zero after one did.
-type backoff time.Duration
+// newBackoff returns the delays between attempts while no node answers.
+func newBackoff() backoff.Backoff { return backoff.New(nodePause, maxPause) }
 
-// pause lets time pass, each time more, and not the same for all clients; false if ctx ended.
-func (b *backoff) pause(ctx context.Context) bool {
-	d := max(time.Duration(*b), nodePause)
-	*b = backoff(min(2*d, maxPause))
-	return patience.Pause(ctx, d/2+mathrand.N(d/2))
+// pause sleeps for the next delay, with jitter so that clients do not retry in lockstep. It returns
+// false if ctx has ended.
+func pause(ctx context.Context, b *backoff.Backoff) bool {
+	d := b.Next()
+	return deadline.Sleep(ctx, d/2+mathrand.N(d/2))
 }
 
 // Close ends all subscriptions, and the calls under way. What PublishAsync left in the buffer is

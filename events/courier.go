@@ -9,7 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -73,7 +74,7 @@ func (c *courier) run(ctx, life context.Context) {
 
 func (c *courier) work(ctx, life context.Context) {
 	reached := c.id.isOfBus() // a subscriber of the bus is judged only when it has an event
-	for wait := callbackRetry; c.confirm(ctx); {
+	for retry := backoff.New(callbackRetry, courierPause); c.confirm(ctx); {
 		var err error
 		if !reached {
 			err = c.ping(ctx) // without an event, which other callbacks can have meanwhile
@@ -83,17 +84,16 @@ func (c *courier) work(ctx, life context.Context) {
 		}
 		switch reached = err == nil; {
 		case reached:
-			wait = callbackRetry
+			retry.Reset()
 			continue
 		case errors.Is(err, errElsewhere) || ctx.Err() != nil:
 			return
 		case errors.Is(err, errFenced):
 			continue
 		}
-		if c.giveUp(ctx, err) || !patience.Pause(ctx, wait) {
+		if c.giveUp(ctx, err) || !retry.Wait(ctx) {
 			return
 		}
-		wait = min(2*wait, courierPause)
 	}
 }
 
@@ -133,7 +133,7 @@ func (c *courier) deliverNext(ctx, life context.Context) error {
 	case errors.Is(err, errElsewhere) || isRefused(err):
 		return errElsewhere
 	case err != nil:
-		patience.Pause(ctx, callbackRetry)
+		deadline.Sleep(ctx, callbackRetry)
 	}
 	return nil
 }
@@ -273,7 +273,7 @@ func (c *courier) confirm(ctx context.Context) bool {
 	for !c.leased() {
 		start := time.Now()
 		if _, err := c.cluster.LeaseView(ctx); err != nil {
-			if !patience.Pause(ctx, callbackRetry) {
+			if !deadline.Sleep(ctx, callbackRetry) {
 				return false
 			}
 			continue
@@ -307,7 +307,7 @@ func (c *courier) commit(ctx context.Context, numbers []uint64) {
 		if err == nil || isRefused(err) {
 			return
 		}
-		if !patience.Pause(ctx, callbackRetry) {
+		if !deadline.Sleep(ctx, callbackRetry) {
 			// Another node leads by now, perhaps. It need not deliver them again.
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastAck)
 			defer cancel()

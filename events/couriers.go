@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -213,7 +213,7 @@ func (cs *couriers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout time.
 		defer abort()
 		defer c.proxy.Close()
 		defer c.Close()
-		if patience.Pause(ctx, time.Until(begin)) {
+		if deadline.Sleep(ctx, time.Until(begin)) {
 			c.run(ctx, life)
 		}
 		close(c.done)

@@ -14,7 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 const (
@@ -51,8 +52,8 @@ type cursor struct {
 
 	mu       sync.Mutex // guards what follows
 	handouts handouts
-	freed    chan struct{} // closed and replaced when an event can be had before its time is over
-	idle     int           // subscribers that wait for events
+	freed    notify.Broadcast // woken when an event can be had before its time is over
+	idle     int              // subscribers that wait for events
 	health   health
 }
 
@@ -78,7 +79,7 @@ func (m *member) Close() error {
 	m.gone = true
 	m.learnLocked(m.cluster.LocalView()) // its last acknowledgements may have come through another node
 	m.handouts.release(m, time.Now())
-	m.wakeLocked()
+	m.freed.Wake()
 	return nil
 }
 
@@ -119,7 +120,7 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 		if !cs.cluster.LocalView().HasTopics() {
 			period = courierPoll
 		}
-		if !beat.Wait(cs.ctx, period) {
+		if !deadline.WaitTick(cs.ctx, period) {
 			return
 		}
 		if !cs.cluster.IsLeader() {
@@ -172,7 +173,7 @@ func (cs *cursors) of(id cursorID) (*cursor, error) {
 	}
 	c := cs.all[id]
 	if c == nil {
-		c = &cursor{cursors: cs, id: id, reign: cs.reigns, freed: make(chan struct{})}
+		c = &cursor{cursors: cs, id: id, reign: cs.reigns}
 		cs.all[id] = c
 	}
 	return c, nil
@@ -280,7 +281,7 @@ func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (ev
 	if m.ahead != nil {
 		size = c.handouts.bytes(courierEvents)
 	}
-	again.freed = c.freed
+	again.freed = c.freed.Channel()
 	gone := m.gone
 	c.mu.Unlock()
 	switch {
@@ -398,7 +399,7 @@ func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
 	if m.handouts.reconcile(m, buffered, time.Now()) {
-		m.wakeLocked()
+		m.freed.Wake()
 	}
 	return m.idle > 0
 }
@@ -415,7 +416,7 @@ func (m *member) retry(number uint64) {
 			x.until = x.until.Add(min(firstPause<<min(x.tries-1, 20), lastPause))
 		}
 	}
-	m.wakeLocked()
+	m.freed.Wake()
 }
 
 // giveBack frees an event that did not reach the subscriber's program, which is no attempt.
@@ -425,12 +426,7 @@ func (m *member) giveBack(number uint64) {
 	for x := range m.handouts.heldBy(m, fsm.Range{First: number, Last: number}) {
 		x.free(time.Now())
 	}
-	m.wakeLocked()
-}
-
-func (c *cursor) wakeLocked() {
-	close(c.freed)
-	c.freed = make(chan struct{})
+	m.freed.Wake()
 }
 
 // acknowledge notes that events need not be handed out again. When it returns without an error, no
@@ -450,7 +446,7 @@ func (cs *cursors) acknowledge(ctx context.Context, id cursorID, ranges []fsm.Ra
 	wasFull := c.handouts.isFull()
 	c.learnLocked(c.cluster.LocalView())
 	if wasFull {
-		c.wakeLocked()
+		c.freed.Wake()
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 const maxNext = 1000 // events of one answer
@@ -246,11 +247,11 @@ func appendNotes(b []byte, contended bool, events []delivery) []byte {
 	count := uint64(0)
 	for i := range events {
 		if e := &events[i]; e.lost > 0 || e.confirm {
-			notes = append(binary.AppendUvarint(binary.AppendUvarint(notes, e.Number), e.lost), boolByte(e.confirm))
+			notes = varint.AppendBool(varint.AppendUint(notes, e.Number, e.lost), e.confirm)
 			count++
 		}
 	}
-	return append(binary.AppendUvarint(append(b, boolByte(contended)), count), notes...)
+	return append(binary.AppendUvarint(varint.AppendBool(b, contended), count), notes...)
 }
 
 // note is what a subscriber learns of a [delivery] besides the event.
@@ -260,11 +261,11 @@ type note struct {
 }
 
 // parseNotes reads what appendNotes wrote. The notes are by offset.
-func parseNotes(r *reader) (contended bool, notes map[uint64]note) {
-	contended, notes = r.byte() == 1, map[uint64]note{}
-	for n := r.uint(); n > 0 && r.err == nil; n-- {
-		offset := r.uint()
-		notes[offset] = note{lost: r.uint(), confirm: r.byte() == 1}
+func parseNotes(r *varint.Reader) (contended bool, notes map[uint64]note) {
+	contended, notes = r.Bool(), map[uint64]note{}
+	for n := r.Uint(); n > 0 && r.Err() == nil; n-- {
+		offset := r.Uint()
+		notes[offset] = note{lost: r.Uint(), confirm: r.Bool()}
 	}
 	return contended, notes
 }
@@ -364,19 +365,19 @@ func appendRanges(b []byte, ranges []fsm.Range) []byte {
 		b = []byte{}
 	}
 	for _, r := range ranges {
-		b = binary.AppendUvarint(binary.AppendUvarint(b, r.First), r.Last)
+		b = varint.AppendUint(b, r.First, r.Last)
 	}
 	return b
 }
 
 func parseRanges(b []byte) (ranges []fsm.Range, err error) {
-	r := reader{b: b}
-	for len(r.b) > 0 {
-		x := fsm.Range{First: r.uint(), Last: r.uint()}
+	r := varint.NewReader(b, errMalformed)
+	for r.More() {
+		x := fsm.Range{First: r.Uint(), Last: r.Uint()}
 		if x.First == 0 || x.Last < x.First || len(ranges) == maxHandouts {
 			return nil, fmt.Errorf("range %d to %d: want at most %d, of numbers from 1", x.First, x.Last, maxHandouts)
 		}
 		ranges = append(ranges, x)
 	}
-	return ranges, r.err
+	return ranges, r.Err()
 }

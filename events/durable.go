@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
 )
 
 const (
@@ -55,10 +55,10 @@ func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 
 // run runs a command. The error is one for callers, who learn why the command was refused.
 func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	ctx, cancel := patience.Limit(ctx, applyTimeout)
+	ctx, cancel := deadline.After(ctx, applyTimeout)
 	defer cancel()
 	r, err := d.cluster.Apply(ctx, c)
-	for waited := time.Duration(0); err == nil && r.Code == fsm.FormatNeeded && waited < formatWindow && patience.Pause(ctx, formatPoll); waited += formatPoll {
+	for waited := time.Duration(0); err == nil && r.Code == fsm.FormatNeeded && waited < formatWindow && deadline.Sleep(ctx, formatPoll); waited += formatPoll {
 		r, err = d.cluster.Apply(ctx, c)
 	}
 	if err != nil {

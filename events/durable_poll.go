@@ -10,6 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 const (
@@ -56,7 +58,7 @@ type batchOfEvents struct {
 
 // follow gets events from a node until that does not lead any more. The error ends the
 // subscription.
-func (s *DurableSubscription) follow(conn *subscribed, wait *backoff) error {
+func (s *DurableSubscription) follow(conn *subscribed, wait *backoff.Backoff) error {
 	for {
 		p := s.nextPoll(conn)
 		if s.ctx.Err() != nil {
@@ -67,12 +69,12 @@ func (s *DurableSubscription) follow(conn *subscribed, wait *backoff) error {
 			return err
 		}
 		if _, refused := errors.AsType[*python.Exception](err); refused {
-			wait.pause(s.ctx) // the node may keep failing, as when it cannot read an event
+			pause(s.ctx, wait) // the node may keep failing, as when it cannot read an event
 		}
 		if err != nil || answer == nil {
 			return nil
 		}
-		*wait = 0
+		wait.Reset()
 		s.add(p, answer)
 	}
 }
@@ -154,18 +156,20 @@ func (s *DurableSubscription) ask(conn *subscribed, p poll) (*batchOfEvents, err
 	if err := conn.proxy.Invoke(ctx, call); err != nil {
 		return nil, meaningOf(s.topic, err)
 	}
-	r := reader{b: call.Result.Bytes()}
-	if err := call.Result.Err(); err != nil || len(r.b) == 0 || nextStatus(r.byte()) != nextOpen {
+	r := varint.NewReader(call.Result.Bytes(), errMalformed)
+	if err := call.Result.Err(); err != nil || !r.More() || nextStatus(r.Byte()) != nextOpen {
 		return nil, err
 	}
 	var answer batchOfEvents
 	if conn.receipts {
-		answer.contended, answer.notes = parseNotes(&r)
+		answer.contended, answer.notes = parseNotes(r)
 	}
-	if r.err == nil {
-		answer.events, r.err = parseEvents(s.topic, r.b)
+	if err := r.Err(); err != nil {
+		return nil, err
 	}
-	return &answer, r.err
+	var err error
+	answer.events, err = parseEvents(s.topic, r.Rest())
+	return &answer, err
 }
 
 // add gives events to Next, but for those that were acknowledged while they were on their way.
@@ -186,7 +190,7 @@ func (s *DurableSubscription) add(p poll, answer *batchOfEvents) {
 	}
 	s.buffer, s.arrived = append(s.buffer, events...), time.Now()
 	s.prefetch.wanted, s.prefetch.batch = false, len(events)
-	s.wakeLocked()
+	s.more.Wake()
 }
 
 // sendReceipts reports events that the program has received, between two polls. A failure costs

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 const (
@@ -66,14 +67,14 @@ type DurableSubscription struct {
 	received []uint64             // events from Next for which the node has no receipt yet
 	confirm  map[uint64]bool      // events in buffer whose receipt precedes their return from Next
 	prefetch prefetch
-	acked    map[uint64]bool // since the question under way was asked
-	more     chan struct{}   // closed and replaced when there is something for Next
-	waiting  int             // calls of Next that wait
-	active   time.Time       // when the program last called Next or Ack
-	arrived  time.Time       // when the last events came
-	terminal error           // why the subscription has ended
-	acking   *ackBatch       // that the next call acknowledges; nil for none
-	acks     chan struct{}   // has a token when there is one
+	acked    map[uint64]bool  // since the question under way was asked
+	more     notify.Broadcast // woken when there is something for Next
+	waiting  int              // calls of Next that wait
+	active   time.Time        // when the program last called Next or Ack
+	arrived  time.Time        // when the last events came
+	terminal error            // why the subscription has ended
+	acking   *ackBatch        // that the next call acknowledges; nil for none
+	acks     chan struct{}    // has a token when there is one
 }
 
 // ackBatch is events that one call acknowledges.
@@ -98,7 +99,7 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
 	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, roomy: make(chan struct{}, 1), acks: make(chan struct{}, 1),
-		held: map[uint64]time.Time{}, confirm: map[uint64]bool{}, more: make(chan struct{}), active: time.Now(), arrived: time.Now()}
+		held: map[uint64]time.Time{}, confirm: map[uint64]bool{}, active: time.Now(), arrived: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	ctx, cancel := c.until(ctx, openLimit)
 	defer cancel()
@@ -143,7 +144,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	again := key != ""
 	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.touch()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
 	var leader python.URI
-	for wait := backoff(0); ; {
+	for wait := newBackoff(); ; {
 		node := leader
 		if node == (python.URI{}) {
 			i := rand.IntN(len(s.c.nodes))
@@ -162,7 +163,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 			continue
 		}
 		leader = python.URI{}
-		if !wait.pause(ctx) {
+		if !pause(ctx, &wait) {
 			return nil, errors.Join(context.Cause(ctx), err)
 		}
 	}
@@ -223,7 +224,7 @@ func (s *DurableSubscription) keep(conn *subscribed, ranges []fsm.Range) {
 
 // read asks for events until the subscription ends, at whichever node leads.
 func (s *DurableSubscription) read(conn *subscribed) {
-	for wait := backoff(0); ; {
+	for wait := newBackoff(); ; {
 		err := s.follow(conn, &wait)
 		if err != nil || s.ctx.Err() != nil {
 			// Whoever subscribes next is to get first what was left here.
@@ -246,11 +247,6 @@ func (s *DurableSubscription) read(conn *subscribed) {
 	}
 }
 
-func (s *DurableSubscription) wakeLocked() {
-	close(s.more)
-	s.more = make(chan struct{})
-}
-
 func (s *DurableSubscription) end(err error) {
 	if s.ctx.Err() != nil {
 		err = core.ErrClosed
@@ -258,7 +254,7 @@ func (s *DurableSubscription) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.terminal = err
-	s.wakeLocked()
+	s.more.Wake()
 }
 
 // Next returns the next event. The program has AckWait to acknowledge it. The error is the cause of
@@ -303,7 +299,7 @@ func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
 		}
 		s.waiting++
 		s.prefetch.want(time.Since(s.arrived))
-		return e, s.more, nil
+		return e, s.more.Channel(), nil
 	}
 	e, s.buffer[0] = s.buffer[0], Event{}
 	s.buffer = s.buffer[1:]

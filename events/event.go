@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // ObjectID is the id and the name of the event server.
@@ -146,8 +147,7 @@ func msgpackBin(b []byte) ([]byte, bool) {
 //	1 byte    serializer of the message
 //	bytes     message: uvarint length, bytes
 func (e *Event) append(b []byte) []byte {
-	b = binary.AppendUvarint(e.appendHead(b), uint64(len(e.payload)))
-	return append(b, e.payload...)
+	return varint.AppendBytes(e.appendHead(b), e.payload)
 }
 
 // appendHead is append up to the message.
@@ -155,9 +155,7 @@ func (e *Event) appendHead(b []byte) []byte {
 	b = append(b, e.publisher[:]...)
 	b = binary.AppendUvarint(b, e.sequence)
 	b = binary.AppendVarint(b, e.Time.UnixNano())
-	b = binary.AppendUvarint(b, uint64(len(e.Topic)))
-	b = append(b, e.Topic...)
-	return append(b, e.serializer)
+	return append(varint.AppendBytes(b, e.Topic), e.serializer)
 }
 
 // appendBin appends p as a message of msgpack, with its length, without the way through the
@@ -177,10 +175,6 @@ func appendBin(b, p []byte) []byte {
 	return append(append(b, h...), p...)
 }
 
-func appendString(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
 // putUvarint fills b with n, which has room in it. The last bytes are zero if n needs fewer.
 func putUvarint(b []byte, n uint64) {
 	for i := range b {
@@ -193,81 +187,17 @@ func putUvarint(b []byte, n uint64) {
 // errMalformed is bytes that are no event, or no batch.
 var errMalformed = errors.New("events: malformed message")
 
-// reader takes apart what append functions wrote; after the first error all values are zero.
-type reader struct {
-	b   []byte
-	err error
-}
-
-func (r *reader) fail() { r.b, r.err = nil, errMalformed }
-
-func (r *reader) take(n uint64) []byte {
-	if n > uint64(len(r.b)) {
-		r.fail()
-		return nil
-	}
-	b := r.b[:n:n]
-	r.b = r.b[n:]
-	return b
-}
-
-func (r *reader) byte() byte {
-	if b := r.take(1); len(b) == 1 {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *reader) uint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 {
-		r.fail()
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-func (r *reader) int() int64 {
-	v, n := binary.Varint(r.b)
-	if n <= 0 {
-		r.fail()
-		return 0
-	}
-	r.b = r.b[n:]
-	return v
-}
-
-// bytes returns a part of what is read, not a copy.
-func (r *reader) bytes(limit int) []byte {
-	n := r.uint()
-	if n > uint64(limit) {
-		r.fail()
-		return nil
-	}
-	return r.take(n)
-}
-
-func (r *reader) string(limit int) string { return string(r.bytes(limit)) }
-
-func (r *reader) publisher() (id publisherID) {
-	copy(id[:], r.take(uint64(len(id))))
+func readPublisher(r *varint.Reader) (id publisherID) {
+	copy(id[:], r.Take(len(id)))
 	return id
 }
 
-func (r *reader) end() error {
-	if r.err == nil && len(r.b) > 0 {
-		r.fail()
-	}
-	return r.err
-}
-
-// event reads what append wrote; the payload is a part of what is read.
-func (r *reader) event() Event {
-	e := Event{publisher: r.publisher(), sequence: r.uint()}
-	e.Time = time.Unix(0, r.int())
-	e.Topic = r.string(maxTopicBytes)
-	e.serializer = r.byte()
-	e.payload = r.bytes(MaxEventBytes)
+// readEvent reads what append wrote; the payload is a part of what is read.
+func readEvent(r *varint.Reader) Event {
+	e := Event{publisher: readPublisher(r), sequence: r.Uint()}
+	e.Time = time.Unix(0, r.Int())
+	e.Topic = r.Text(maxTopicBytes)
+	e.serializer = r.Byte()
+	e.payload = r.BytesMax(MaxEventBytes)
 	return e
 }

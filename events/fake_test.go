@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // fakeNet is a network in memory, for tests in virtual time, with event servers whose answers the
@@ -150,7 +150,7 @@ func (m fakeMethods) servant() *expose.Servant {
 	})
 	add("read_stream", []string{"stream", "wait"}, func(ctx context.Context, args []any) (any, error) {
 		if m.read == nil {
-			patience.Pause(ctx, readWait)
+			deadline.Sleep(ctx, readWait)
 			return appendBatchHeader(nil, streamOpen, 0, ""), nil
 		}
 		return m.read(ctx, args[0].(string)), nil

@@ -144,7 +144,7 @@ func TestAcknowledgedEventIsNotLostToPurge(t *testing.T) {
 	apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
 	apply(fsm.Command{Kind: fsm.KindPutCursor, Name: "t", Cursor: &fsm.Cursor{Name: "c", Next: 1}})
 	apply(fsm.Command{Kind: fsm.KindAppend, Name: "t", Events: []fsm.NewEvent{{Data: []byte("x")}, {Data: []byte("y")}}})
-	leader := &cursor{cursors: &cursors{durable: &durable{host: &host{cluster: &testNode{c: c}}}}, id: cursorID{"t", "c"}, freed: make(chan struct{})}
+	leader := &cursor{cursors: &cursors{durable: &durable{host: &host{cluster: &testNode{c: c}}}}, id: cursorID{"t", "c"}}
 	leader.learnLocked(c.state.View())
 	subscriber := &member{cursor: leader}
 	leader.handouts.claim(1, subscriber, time.Now(), time.Now().Add(time.Hour))

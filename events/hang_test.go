@@ -12,7 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // hangListener is a network that carries nothing any more once frozen is closed, as that of a
@@ -74,7 +74,7 @@ func TestPublishAtNodeThatHangs(t *testing.T) {
 					close(hang.frozen)
 					<-hang.thawed
 				} else {
-					patience.Pause(ctx, silenceTimeout+time.Second) // as with a slow subscriber of the policy block
+					deadline.Sleep(ctx, silenceTimeout+time.Second) // as with a slow subscriber of the policy block
 				}
 				return nil, nil
 			}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 const (
@@ -67,7 +68,7 @@ func (i *interest) append(b []byte, told uint64) []byte {
 	b = binary.AppendUvarint(append(b, byte(interestList)), i.version)
 	b = binary.AppendUvarint(b, uint64(len(i.patterns)))
 	for key, n := range i.patterns {
-		b = appendString(append(b, boolByte(n.blocking > 0)), key)
+		b = varint.AppendBytes(varint.AppendBool(b, n.blocking > 0), key)
 	}
 	return b
 }
@@ -80,28 +81,28 @@ type toldInterest struct {
 	waits    []Pattern // those of patterns for which publishers wait
 }
 
-func (i *toldInterest) parse(r *reader) error {
-	switch i.kind = interestKind(r.byte()); i.kind {
+func (i *toldInterest) parse(r *varint.Reader) error {
+	switch i.kind = interestKind(r.Byte()); i.kind {
 	case interestSame:
-		return r.err
+		return r.Err()
 	case interestAll:
-		i.version = r.uint()
+		i.version = r.Uint()
 		i.patterns = everything()
-		return r.err
+		return r.Err()
 	case interestList:
 	default:
 		return fmt.Errorf("%w: interest of kind %d", errMalformed, i.kind)
 	}
-	i.version = r.uint()
-	n := r.uint()
+	i.version = r.Uint()
+	n := r.Uint()
 	if n > maxInterest {
-		r.fail()
-		return r.err
+		r.Fail()
+		return r.Err()
 	}
 	for range n {
-		waits := r.byte() == 1
-		p, err := topic.FromString(r.string(topic.MaxPatternBytes))
-		if err := errors.Join(r.err, err); err != nil {
+		waits := r.Bool()
+		p, err := topic.FromString(r.Text(topic.MaxPatternBytes))
+		if err := errors.Join(r.Err(), err); err != nil {
 			return err
 		}
 		i.patterns = append(i.patterns, p)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // kept is what became of the events that a call published to a durable topic, or to one that was
@@ -92,7 +92,7 @@ func (d *durable) keep(ctx context.Context, commands []fsm.Command) []kept {
 	if len(commands) == 0 {
 		return nil
 	}
-	ctx, cancel := patience.Limit(ctx, applyTimeout)
+	ctx, cancel := deadline.After(ctx, applyTimeout)
 	defer cancel()
 	results := make([]kept, len(commands))
 	run := func(i int) {

@@ -7,8 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -89,7 +88,7 @@ func (l *link) waitToSend(ctx context.Context) bool {
 	if ctx.Err() == nil && (due || len(l.parcels) > 0 || l.hasMore()) {
 		return true
 	}
-	timer := time.NewTimer(beat.Until(idle))
+	timer := time.NewTimer(deadline.UntilTick(idle))
 	defer timer.Stop()
 	select {
 	case <-p.wake:
@@ -122,7 +121,7 @@ func (l *link) transfer(ctx context.Context, body []byte) (peerAnswer, error) {
 			return answer, nil
 		}
 		abandoned := ps.failed(l.peer, err)
-		if !patience.Pause(ctx, retryPause) {
+		if !deadline.Sleep(ctx, retryPause) {
 			return peerAnswer{}, context.Cause(ctx)
 		}
 		if abandoned {

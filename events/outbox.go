@@ -1,6 +1,10 @@
 package events
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+)
 
 const (
 	maxPeerEvents = 32_768 // that wait for another node
@@ -104,10 +108,16 @@ const (
 //	         event
 func (p *parcel) appendNext(b []byte) []byte {
 	targets := p.targets[p.told:min(p.told+maxTargets, len(p.targets))]
-	b = append(b, boolByte(p.streams && p.told == 0)*itemStreams|boolByte(p.told > 0)*itemContinued)
+	var flags byte
+	if p.told > 0 {
+		flags = itemContinued
+	} else if p.streams {
+		flags = itemStreams
+	}
+	b = append(b, flags)
 	b = binary.AppendUvarint(b, uint64(len(targets)))
 	for _, t := range targets {
-		b = appendString(b, t)
+		b = varint.AppendBytes(b, t)
 	}
 	e := p.event.Event
 	e.sequence += uint64(p.sent)
@@ -118,11 +128,4 @@ func (p *parcel) appendNext(b []byte) []byte {
 		p.sent++
 	}
 	return e.append(b)
-}
-
-func boolByte(v bool) byte {
-	if v {
-		return 1
-	}
-	return 0
 }

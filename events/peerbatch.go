@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // peerVersion is the version of the messages between nodes.
@@ -38,21 +39,21 @@ type peerItem struct {
 }
 
 func parsePeerBatch(body []byte) (*peerBatch, error) {
-	r := reader{b: body}
-	if v := r.byte(); v != peerVersion {
+	r := varint.NewReader(body, errMalformed)
+	if v := r.Byte(); v != peerVersion {
 		return nil, fmt.Errorf("%w: version %d", errMalformed, v)
 	}
-	in := &peerBatch{run: r.publisher(), number: r.uint(), lost: r.uint()}
-	if err := in.interest.parse(&r); err != nil {
+	in := &peerBatch{run: readPublisher(r), number: r.Uint(), lost: r.Uint()}
+	if err := in.interest.parse(r); err != nil {
 		return nil, err
 	}
 	var run eventRun
-	for range r.uint() {
-		flags := r.byte()
-		item := peerItem{streams: flags&itemStreams != 0, continued: flags&itemContinued != 0, targets: r.targets()}
-		e := r.event()
-		if r.err != nil {
-			return nil, r.err
+	for range r.Uint() {
+		flags := r.Byte()
+		item := peerItem{streams: flags&itemStreams != 0, continued: flags&itemContinued != 0, targets: readTargets(r)}
+		e := readEvent(r)
+		if r.Err() != nil {
+			return nil, r.Err()
 		}
 		if flags != itemStreams || len(item.targets) > 0 {
 			in.add(run.end())
@@ -66,7 +67,7 @@ func parsePeerBatch(body []byte) (*peerBatch, error) {
 		run.add(e)
 	}
 	in.add(run.end())
-	return in, r.end()
+	return in, r.End()
 }
 
 // add adds events for streams, if there are any.
@@ -76,16 +77,16 @@ func (in *peerBatch) add(e *routed) {
 	}
 }
 
-func (r *reader) targets() (list []string) {
-	n := r.uint()
+func readTargets(r *varint.Reader) (list []string) {
+	n := r.Uint()
 	if n > maxTargets {
-		r.fail()
+		r.Fail()
 	}
 	for range n {
-		if r.err != nil {
+		if r.Err() != nil {
 			break
 		}
-		list = append(list, r.string(maxURIBytes))
+		list = append(list, r.Text(maxURIBytes))
 	}
 	return list
 }
@@ -139,23 +140,23 @@ func (a *peerAnswer) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, a.subscribers)
 	b = binary.AppendUvarint(b, uint64(len(a.blocked)))
 	for _, p := range a.blocked {
-		b = appendString(b, p.String())
+		b = varint.AppendBytes(b, p.String())
 	}
 	return b
 }
 
 func parsePeerAnswer(body []byte) (peerAnswer, error) {
-	r := reader{b: body}
-	if v := r.byte(); v != peerVersion {
+	r := varint.NewReader(body, errMalformed)
+	if v := r.Byte(); v != peerVersion {
 		return peerAnswer{}, fmt.Errorf("%w: version %d", errMalformed, v)
 	}
-	a := peerAnswer{interest: r.uint(), subscribers: r.uint()}
-	for range min(r.uint(), maxBlocked) {
-		p, err := topic.FromString(r.string(topic.MaxPatternBytes))
-		if err != nil || r.err != nil {
-			return peerAnswer{}, errors.Join(err, r.err)
+	a := peerAnswer{interest: r.Uint(), subscribers: r.Uint()}
+	for range min(r.Uint(), maxBlocked) {
+		p, err := topic.FromString(r.Text(topic.MaxPatternBytes))
+		if err != nil || r.Err() != nil {
+			return peerAnswer{}, errors.Join(err, r.Err())
 		}
 		a.blocked = append(a.blocked, p)
 	}
-	return a, r.end()
+	return a, r.End()
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 const (
@@ -29,13 +30,13 @@ type peers struct {
 	mu        sync.Mutex // guards what follows, and the peers but for their outboxes
 	nodes     map[string]*peer
 	interest  interest
-	refreshed uint64        // version of the replicated subscribers that this node knows
-	callbacks bool          // there are such subscribers
-	moved     chan struct{} // closed and replaced when another node learned something, or refreshed changed
+	refreshed uint64           // version of the replicated subscribers that this node knows
+	callbacks bool             // there are such subscribers
+	moved     notify.Broadcast // woken when another node learned something, or refreshed changed
 }
 
 func newPeers(r *router) *peers {
-	return &peers{router: r, nodes: map[string]*peer{}, moved: make(chan struct{})}
+	return &peers{router: r, nodes: map[string]*peer{}}
 }
 
 // peer is another node: the subscriber on behalf of its streams.
@@ -197,7 +198,7 @@ func (ps *peers) isAlive(node string, now time.Time) bool {
 func (ps *peers) waitUntil(ctx context.Context, done func() bool) {
 	for {
 		ps.mu.Lock()
-		ok, moved := done(), ps.moved
+		ok, moved := done(), ps.moved.Channel()
 		ps.mu.Unlock()
 		if ok {
 			return
@@ -210,12 +211,6 @@ func (ps *peers) waitUntil(ctx context.Context, done func() bool) {
 			return
 		}
 	}
-}
-
-// announce wakes the goroutines in waitUntil.
-func (ps *peers) announce() {
-	close(ps.moved)
-	ps.moved = make(chan struct{})
 }
 
 // waitTold returns once every node that answers knows these versions of interest and subscribers,
@@ -255,7 +250,7 @@ func (ps *peers) failed(p *peer, err error) (lost bool) {
 	since := time.Since(p.failing)
 	if since > suspectAfter && !p.suspect {
 		p.suspect = true
-		ps.announce()
+		ps.moved.Wake()
 	}
 	lost = since > silentAfter
 	if lost && p.answers {
@@ -277,7 +272,7 @@ func (ps *peers) forget(p *peer) {
 	ps.setInterest(p, toldInterest{})
 	ps.router.mu.Unlock()
 	p.blocked = nil
-	ps.announce()
+	ps.moved.Wake()
 }
 
 // setInterest makes the router give the node what it wants. Both locks are held.
@@ -304,7 +299,7 @@ func (ps *peers) acknowledged(p *peer, a peerAnswer, events int, upTo uint64) {
 		ps.miss(loss{gap: p.ignorance()})
 	}
 	ps.forwarded.Add(uint64(events))
-	ps.announce()
+	ps.moved.Wake()
 }
 
 // receive handles what the broker of another node sends, and returns the answer to it.

@@ -179,7 +179,7 @@ func (c *cursor) examine(now time.Time) (h health, pending bool, deadTopic strin
 	if c.handouts.isFull() {
 		c.health.full.note(errFull)
 	} else if c.health.full.note(nil); wasFull {
-		c.wakeLocked() // a purge has made room, or an acknowledgement at another node
+		c.freed.Wake() // a purge has made room, or an acknowledgement at another node
 	}
 	if pending = c.handouts.next() <= c.handouts.last; !pending {
 		c.health.read, c.health.bury = failure{}, failure{}

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 const (
@@ -33,7 +34,7 @@ type publisher struct {
 	mu      sync.Mutex       // guards what follows, and the batches
 	filling *outgoingBatch   // nil if there is none
 	waiting []*outgoingBatch // full ones, to be sent first
-	room    chan struct{}    // closed when a batch is taken; nil if nobody waits
+	room    notify.Broadcast // woken when a batch is taken
 	running bool             // there is a sender
 	ended   bool             // there is none any more
 	last    *outgoingBatch   // the one that an event was added to last
@@ -172,10 +173,7 @@ func (c *Client) tryAdd(topic string, message any) (batch *outgoingBatch, event 
 		batch, event, err = p.put(topic, message)
 		return batch, event, nil, err
 	}
-	if p.room == nil {
-		p.room = make(chan struct{})
-	}
-	return nil, span{}, p.room, nil
+	return nil, span{}, p.room.Channel(), nil
 }
 
 // put encodes an event into the batch that is filling. p.mu is held.
@@ -297,16 +295,8 @@ func (p *publisher) take() *outgoingBatch {
 	} else {
 		b, p.filling = p.filling, nil
 	}
-	p.wake()
+	p.room.Wake()
 	return b
-}
-
-// wake lets the publishers that wait for room try again; p.mu is held.
-func (p *publisher) wake() {
-	if p.room != nil {
-		close(p.room)
-		p.room = nil
-	}
 }
 
 // finish tells what became of a batch.
@@ -342,7 +332,7 @@ func (p *publisher) end() {
 		p.finishLocked(b, core.ErrClosed)
 	}
 	p.waiting, p.filling = nil, nil
-	p.wake()
+	p.room.Wake()
 }
 
 // begin returns the events of a batch that are to be sent, if there are any, from when on it is too

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // BlockTimeout is how long a publisher waits at most for a subscriber with the policy [Block].
@@ -43,11 +45,11 @@ type queue struct {
 	capacity int
 	runs     []queued // those from head on hold the events that wait
 	head     int
-	count    int           // events that wait
-	bytes    int           // that the runs occupy
-	after    loss          // what was lost after the last event
-	room     chan struct{} // closed when there is room again; nil if nobody waits for that
-	absent   bool          // the subscriber is unreachable, so publishers do not wait for it
+	count    int              // events that wait
+	bytes    int              // that the runs occupy
+	after    loss             // what was lost after the last event
+	room     notify.Broadcast // woken when there is room again
+	absent   bool             // the subscriber is unreachable, so publishers do not wait for it
 	ended    bool
 	endedBy  string // why it ended; empty if the subscriber is to go elsewhere
 }
@@ -256,9 +258,8 @@ func (q *queue) take(into []*routed, maxEvents, maxBytes int) taken {
 	if q.count > 0 || q.after != (loss{}) || t.ended {
 		q.signal()
 	}
-	if q.room != nil && !q.fullLocked() {
-		close(q.room)
-		q.room = nil
+	if !q.fullLocked() {
+		q.room.Wake()
 	}
 	return t
 }
@@ -298,10 +299,7 @@ func (q *queue) endLocked(reason string) {
 		return
 	}
 	q.ended, q.endedBy = true, reason
-	if q.room != nil {
-		close(q.room)
-		q.room = nil
-	}
+	q.room.Wake()
 	q.signal()
 }
 
@@ -321,9 +319,8 @@ func (q *queue) fullLocked() bool {
 func (q *queue) setAbsent(absent bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.absent = absent; absent && q.room != nil {
-		close(q.room)
-		q.room = nil
+	if q.absent = absent; absent {
+		q.room.Wake()
 	}
 }
 
@@ -347,8 +344,5 @@ func (q *queue) roomLocked() <-chan struct{} {
 	if q.policy != Block || !q.fullLocked() {
 		return nil
 	}
-	if q.room == nil {
-		q.room = make(chan struct{})
-	}
-	return q.room
+	return q.room.Channel()
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 const (
@@ -244,26 +245,26 @@ func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, re
 
 // parseSubmissions takes apart what appendSubmission wrote. The payloads are parts of encoded.
 func parseSubmissions(encoded []byte) (events []submission, err error) {
-	r := reader{b: encoded}
+	r := varint.NewReader(encoded, errMalformed)
 	var e submission
 	var head []byte // of e; most events have the same as the one before
-	for len(r.b) > 0 {
+	for r.More() {
 		if len(events) == maxPublishEvents {
 			return nil, python.ValueError.New("more than %d events", maxPublishEvents)
 		}
-		if start := r.b; head != nil && bytes.HasPrefix(start, head) {
-			r.b = start[len(head):]
-		} else if e, err = parseSubmissionHead(&r); err != nil {
+		if start := encoded[len(encoded)-r.Len():]; head != nil && bytes.HasPrefix(start, head) {
+			r.Take(len(head))
+		} else if e, err = parseSubmissionHead(r); err != nil {
 			return nil, err
 		} else {
-			head = start[:len(start)-len(r.b)]
+			head = start[:len(start)-r.Len()]
 		}
-		payload := r.bytes(MaxEventBytes)
-		if r.err != nil {
-			return nil, r.err
+		payload := r.BytesMax(MaxEventBytes)
+		if r.Err() != nil {
+			return nil, r.Err()
 		}
 		if events == nil {
-			events = make([]submission, 0, min(len(encoded)/(len(encoded)-len(r.b))+1, maxPublishEvents))
+			events = make([]submission, 0, min(len(encoded)/(len(encoded)-r.Len())+1, maxPublishEvents))
 		}
 		events = append(events, submission{e.topic, e.serializer, payload})
 	}
@@ -271,13 +272,13 @@ func parseSubmissions(encoded []byte) (events []submission, err error) {
 }
 
 // parseSubmissionHead reads what stands before the message of an event.
-func parseSubmissionHead(r *reader) (submission, error) {
-	r.publisher()
-	r.uint()
-	r.int()
-	e := submission{topic: r.string(maxTopicBytes), serializer: r.byte()}
-	if r.err != nil {
-		return e, r.err
+func parseSubmissionHead(r *varint.Reader) (submission, error) {
+	readPublisher(r)
+	r.Uint()
+	r.Int()
+	e := submission{topic: r.Text(maxTopicBytes), serializer: r.Byte()}
+	if r.Err() != nil {
+		return e, r.Err()
 	}
 	if _, ok := python.SerializerByID(e.serializer); !ok {
 		return e, python.ValueError.New("message in unknown serializer %d", e.serializer)

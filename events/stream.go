@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -137,8 +137,8 @@ func (s *stream) take(ctx context.Context, into []*routed, wait time.Duration) t
 	if !t.isEmpty() {
 		return t
 	}
-	for deadline := time.Now().Add(wait); t.isEmpty() && ctx.Err() == nil; {
-		left := time.Until(deadline)
+	for end := time.Now().Add(wait); t.isEmpty() && ctx.Err() == nil; {
+		left := time.Until(end)
 		if left <= 0 {
 			break
 		}
@@ -201,7 +201,7 @@ func (s *streams) end() {
 
 // reap ends streams that nobody reads any more.
 func (s *streams) reap() {
-	for beat.Wait(s.ctx, reapInterval) {
+	for deadline.WaitTick(s.ctx, reapInterval) {
 		for _, id := range s.silent(time.Now()) {
 			s.close(id)
 		}

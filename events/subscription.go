@@ -105,9 +105,10 @@ func (c *Client) Subscribe(ctx context.Context, opts SubscribeOptions) (*Subscri
 
 // streamConn is a stream at a node, and the connection that it is read by.
 type streamConn struct {
-	node  python.URI
-	proxy *core.Proxy
-	id    string
+	node     python.URI
+	proxy    *core.Proxy
+	id       string
+	answered bool // a read has succeeded, so the next stream is opened without backoff
 }
 
 // open makes a stream at another node than the one that the subscription has left, if there is one.
@@ -126,9 +127,9 @@ func (s *Subscription) open(ctx context.Context, left python.URI, anew bool) (co
 		conn = c
 		return nil
 	}
-	for wait := backoff(0); ; {
+	for wait := newBackoff(); ; {
 		err = nodes.Do(ctx, "open_stream", expose.Idempotent, attempt)
-		if err == nil || anew || !errors.Is(err, core.ErrNotAdmitted) || !wait.pause(ctx) {
+		if err == nil || anew || !errors.Is(err, core.ErrNotAdmitted) || !pause(ctx, &wait) {
 			return conn, err
 		}
 	}
@@ -149,9 +150,9 @@ func awayFrom(left python.URI) failover.Picker {
 // read asks for events until the subscription ends, at one node after the other.
 func (s *Subscription) read(conn *streamConn) {
 	defer close(s.done)
-	var wait backoff
+	wait := newBackoff()
 	for {
-		reason, end := s.follow(conn, &wait)
+		reason, end := s.follow(conn)
 		if end != nil || s.ctx.Err() != nil {
 			s.leave(conn)
 			s.hand(handed{end: end})
@@ -159,7 +160,9 @@ func (s *Subscription) read(conn *streamConn) {
 		}
 		from := conn.node
 		s.leaveBehind(conn)
-		if wait > 0 && !wait.pause(s.ctx) {
+		if conn.answered {
+			wait.Reset()
+		} else if !pause(s.ctx, &wait) {
 			return
 		}
 		next, err := s.open(s.ctx, from, false)
@@ -181,9 +184,8 @@ func address(uri python.URI) string {
 }
 
 // follow hands out batches until the stream breaks, which has a reason, or the subscription is to
-// end. It leaves a pause to wait for before the next stream, unless it got an answer.
-func (s *Subscription) follow(conn *streamConn, wait *backoff) (reason, end error) {
-	*wait = max(*wait, backoff(nodePause))
+// end.
+func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 	for {
 		b, err := s.ask(conn)
 		if errors.Is(err, python.PermissionError) {
@@ -194,7 +196,7 @@ func (s *Subscription) follow(conn *streamConn, wait *backoff) (reason, end erro
 			return err, nil
 		}
 		if b.status == streamOpen {
-			*wait = 0
+			conn.answered = true
 		}
 		if !b.isEmpty() || b.lost > 0 || b.reason != "" && b.status == streamOpen {
 			if !s.hand(handed{batch: b}) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // numbered is a batch of events of one publisher, whose messages are their numbers.
@@ -34,7 +34,7 @@ func scripted(batches ...[]byte) fakeMethods {
 	at := 0 // reads come one at a time
 	return fakeMethods{read: func(ctx context.Context, _ string) []byte {
 		if at == len(batches) {
-			patience.Pause(ctx, readWait)
+			deadline.Sleep(ctx, readWait)
 			return numbered(streamOpen, 0, "")
 		}
 		at++
@@ -101,7 +101,7 @@ func TestSubscriptionReadsAhead(t *testing.T) {
 func TestSubscriptionMoves(t *testing.T) {
 	t.Parallel()
 	late := func(ctx context.Context) []byte {
-		patience.Pause(context.WithoutCancel(ctx), readWait+2*readTimeout)
+		deadline.Sleep(context.WithoutCancel(ctx), readWait+2*readTimeout)
 		return nil
 	}
 	for _, row := range []struct {
@@ -244,7 +244,7 @@ func TestSubscriptionLeaves(t *testing.T) {
 				if id == "1" {
 					return []byte("rubbish")
 				}
-				patience.Pause(ctx, readWait)
+				deadline.Sleep(ctx, readWait)
 				return numbered(streamOpen, 0, "")
 			},
 			close: func(id string) { mu.Lock(); left = append(left, id); mu.Unlock() },
@@ -252,7 +252,7 @@ func TestSubscriptionLeaves(t *testing.T) {
 		c := f.client("a")
 		s := mustSubscribe(t, c, anything)
 		messages(t, s, "malformed")
-		patience.Pause(t.Context(), time.Minute)
+		deadline.Sleep(t.Context(), time.Minute)
 		s.Close()
 		c.Close()
 		mu.Lock()

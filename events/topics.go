@@ -2,7 +2,6 @@ package events
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // The bounds of what durable topics take.
@@ -285,12 +285,12 @@ func appendNewEvents(b []byte, events []NewEvent) ([]byte, error) {
 		if len(e.ID) > maxIDBytes || len(e.Key) > maxIDBytes {
 			return nil, fmt.Errorf("ID of %d bytes, Key of %d bytes: want at most %d", len(e.ID), len(e.Key), maxIDBytes)
 		}
-		b = appendString(appendString(b, e.ID), e.Key)
+		b = varint.AppendBytes(varint.AppendBytes(b, e.ID), e.Key)
 		data, err := appendData(nil, s, e.Message)
 		if err != nil {
 			return nil, err
 		}
-		b = append(binary.AppendUvarint(b, uint64(len(data))), data...)
+		b = varint.AppendBytes(b, data)
 	}
 	return b, checkAppend(events, len(b))
 }
@@ -317,13 +317,13 @@ func appendData(b []byte, s python.Serializer, message any) ([]byte, error) {
 
 // parseNewEvents reads what appendNewEvents wrote. The data are parts of b.
 func parseNewEvents(b []byte) (events []fsm.NewEvent, err error) {
-	r := reader{b: b}
-	for len(r.b) > 0 {
-		events = append(events, fsm.NewEvent{ID: r.string(maxIDBytes), Key: r.string(maxIDBytes), Data: r.bytes(MaxDurableBytes + 1)})
+	r := varint.NewReader(b, errMalformed)
+	for r.More() {
+		events = append(events, fsm.NewEvent{ID: r.Text(maxIDBytes), Key: r.Text(maxIDBytes), Data: r.BytesMax(MaxDurableBytes + 1)})
 	}
 	switch {
-	case r.err != nil:
-		return nil, r.err
+	case r.Err() != nil:
+		return nil, r.Err()
 	case len(events) == 0 || len(events) > maxPublishEvents:
 		return nil, fmt.Errorf("%d events: want 1 to %d", len(events), maxPublishEvents)
 	}

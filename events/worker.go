@@ -9,7 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -41,7 +42,7 @@ func (w *worker) run() {
 	defer w.calling.Store(false)
 	defer w.queue.discard(dropGone)
 	defer w.proxy.Close()
-	if !patience.Pause(w.ctx, time.Until(w.begin)) {
+	if !deadline.Sleep(w.ctx, time.Until(w.begin)) {
 		return
 	}
 	var one [1]*routed
@@ -86,7 +87,7 @@ func (e *Event) dict() (map[string]any, error) {
 // it may not have.
 func (w *worker) deliver(e *routed, missed loss) bool {
 	may, err := w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
-	for err != nil && patience.Pause(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
+	for err != nil && deadline.Sleep(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
 		may, err = w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
 	}
 	if !may {
@@ -108,8 +109,9 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 	if w.trying.IsZero() {
 		w.trying = time.Now()
 	}
-	for wait := callbackRetry; ; wait = min(2*wait, time.Second) {
-		if again := wait > callbackRetry; again {
+	retry := backoff.New(callbackRetry, time.Second)
+	for first := true; ; first = false {
+		if !first {
 			ctx, cancel := context.WithTimeout(w.ctx, callbackTimeout)
 			if w.proxy.Ping(ctx) == nil { // connects, for which the lease may be too short; the call tells if it did not
 				w.queue.setAbsent(false)
@@ -131,7 +133,7 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 		if !again {
 			return delivered
 		}
-		if !patience.Pause(w.ctx, wait) {
+		if !retry.Wait(w.ctx) {
 			return false
 		}
 	}
@@ -180,7 +182,7 @@ func (w *worker) confirm() bool {
 		view, err := w.cluster.View(ctx)
 		cancel()
 		if err != nil {
-			if !patience.Pause(w.ctx, callbackRetry) {
+			if !deadline.Sleep(w.ctx, callbackRetry) {
 				return false
 			}
 			continue
@@ -201,7 +203,7 @@ func (w *worker) confirm() bool {
 // drained returns when nothing is left to deliver, or ctx ends.
 func (w *worker) drained(ctx context.Context) {
 	for w.queue.waiting() > 0 || w.calling.Load() {
-		if !patience.Pause(ctx, 5*time.Millisecond) {
+		if !deadline.Sleep(ctx, 5*time.Millisecond) {
 			return
 		}
 	}
