@@ -49,7 +49,10 @@ func (c *turn) accept(r *incoming, known *target, args []byte) {
 	r.method = method
 	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !c.d.draining.Load() &&
 		(method.numbered == nil || !r.HasAnnotation(once.Annotation)) &&
-		r.args.Scan(args) && method.takes(r.args.N)
+		r.args.Scan(args) && method.takes(r.args.N) &&
+		// A Go value keeps the general path for oneway calls, which get a goroutine each there, and
+		// for arguments that may fail to decode, which are rejected as not executed.
+		(method.Direct != nil || r.Flags&wire.FlagOneway == 0 && r.args.IsPlain())
 }
 
 // takes reports whether the method can be called with n positional arguments.
@@ -80,7 +83,7 @@ func (t *target) lookup(d *Daemon, payload []byte) bool {
 	if method == nil {
 		return false
 	}
-	direct := method.Direct != nil && !method.Streams && o.serial == nil && o.instances == nil && o.idle == nil
+	direct := method.RunsEncoded() && !method.Streams && o.serial == nil && o.instances == nil && o.idle == nil
 	*t = target{method, direct, append(t.target[:0], payload[:n]...), version}
 	return true
 }
@@ -183,7 +186,7 @@ func (c *turn) runDirect(call *directCall, method *method) (err error) {
 	if err := call.late(); err != nil {
 		return err
 	}
-	return method.Direct(call, &c.args, &c.result)
+	return method.RunEncoded(call, &c.args, &c.result)
 }
 
 // finishDirect makes the reply of a result that c.result has written from value on, with room for
