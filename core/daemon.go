@@ -26,6 +26,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/share"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 )
 
@@ -465,18 +466,18 @@ func (d *Daemon) serve(ctx context.Context) error {
 
 // accept starts a goroutine for each connection until the listener is closed, which is no error.
 func (d *Daemon) accept(ctx context.Context) error {
-	var delay time.Duration
+	retry := backoff.New(5*time.Millisecond, time.Second)
 	for {
 		nc, err := d.ln.Accept()
 		switch {
 		case err == nil:
-			delay = 0
+			retry.Reset()
 			d.start(ctx, nc)
 		case d.ln.IsClosed():
 			return nil
 		case listener.IsTemporary(err):
 			// As net/http: no more descriptors for now; connections wait in the kernel.
-			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
+			delay := retry.Next()
 			d.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "accept", slog.Any("error", err), slog.Duration("again_in", delay))
 			if !d.pause(delay) {
 				return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // CallIDOf returns the id of the call that has failed with err.  It is empty if the outcome is
@@ -68,7 +69,7 @@ var (
 
 // ResolveInvocation is Resolve for a call that was made by Invoke: v has the result then.
 func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation) error {
-	pause := time.Millisecond
+	poll := backoff.New(time.Millisecond, 50*time.Millisecond)
 	for {
 		a, err := p.ask(ctx, id)
 		if err != nil {
@@ -87,14 +88,9 @@ func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation)
 		default:
 			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: errors.New(string(a.State))}
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !poll.Wait(ctx) {
 			return &ResolveError{Outcome: CallUnknown, Err: fmt.Errorf("%w: %w", ErrStillRuns, contextError(ctx))}
 		}
-		pause = min(2*pause, 50*time.Millisecond)
 	}
 }
 

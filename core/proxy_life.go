@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // Release closes the connections that no call uses, and the others when their calls have ended;
@@ -64,16 +65,13 @@ const (
 // not help to try again: the proxy is closed, or its options are wrong.
 func (p *Proxy) Reconnect(ctx context.Context) error {
 	p.Release()
-	for pause := reconnectFirst; ; pause = min(2*pause, reconnectMax) {
+	retry := backoff.New(reconnectFirst, reconnectMax)
+	for {
 		_, err := p.Metadata(ctx)
 		if _, ok := errors.AsType[*TransportError](err); !ok || ctx.Err() != nil || errors.Is(err, ErrClosed) || errors.Is(err, errUsedUp) {
 			return err
 		}
-		timer := time.NewTimer(pause)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
+		if !retry.Wait(ctx) {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // Reads interrupts the reads of one connection, by its read deadline.  One goroutine at a time may
@@ -30,21 +30,21 @@ type Reads struct {
 	closed  bool
 }
 
-// CanEnd reports whether ctx.Done is not nil.  It starts no timer of package patience.
+// CanEnd reports whether ctx.Done is not nil.  It starts no timer of package deadline.
 func CanEnd(ctx context.Context) bool {
-	parent, deadline := patience.Parts(ctx)
-	return !deadline.IsZero() || parent.Done() != nil
+	parent, at := deadline.Parts(ctx)
+	return !at.IsZero() || parent.Done() != nil
 }
 
 // Begin makes reads fail with a time-out from the end of ctx on.  The deadline of a context of
-// package patience becomes that of the connection, and only its parent is watched.
+// package deadline becomes that of the connection, and only its parent is watched.
 func (r *Reads) Begin(ctx context.Context) {
-	ctx, deadline := patience.Parts(ctx)
+	ctx, at := deadline.Parts(ctx)
 	done := ctx.Done()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.limited = !deadline.IsZero(); r.limited {
-		r.Conn.SetReadDeadline(deadline)
+	if r.limited = !at.IsZero(); r.limited {
+		r.Conn.SetReadDeadline(at)
 	}
 	if r.stays = done == r.done && !r.closed; !r.stays {
 		r.stopLocked()

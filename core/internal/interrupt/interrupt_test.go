@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // fakeConn knows whether reads would fail.
@@ -100,7 +100,7 @@ func TestLimit(t *testing.T) {
 		caller := &countedContext{Context: inner}
 		for i := range 10 {
 			limit := time.Now().Add(time.Duration(i+1) * time.Second)
-			ctx, cancel := patience.Until(caller, limit)
+			ctx, cancel := deadline.At(caller, limit)
 			r.Begin(ctx)
 			check("in a call", limit)
 			if i == 9 {
@@ -114,7 +114,7 @@ func TestLimit(t *testing.T) {
 		if caller.begun != 2 {
 			t.Errorf("got %d watches for 10 calls, want 2", caller.begun)
 		}
-		if ctx, _ := patience.Limit(context.Background(), time.Second); !CanEnd(ctx) || CanEnd(context.Background()) {
+		if ctx, _ := deadline.After(context.Background(), time.Second); !CanEnd(ctx) || CanEnd(context.Background()) {
 			t.Error("want that a context with a limit can end, and that Background cannot")
 		}
 	})
