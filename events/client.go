@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
@@ -84,7 +85,7 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	opts.Proxy.Serializer, opts.Proxy.Resolver, opts.Proxy.MaxConns = defaultMessage, nil, 1
+	opts.Proxy.Serializer, opts.Proxy.Resolver, opts.Proxy.MaxConns = protocol.DefaultSerializer, nil, 1
 	if opts.SilenceTimeout <= 0 {
 		opts.SilenceTimeout = silenceTimeout
 	}

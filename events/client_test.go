@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -14,33 +13,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// serve lets clients reach a node, and returns its address and what cuts them off.
-func (n *testNode) serve() (address string, cut func()) {
-	n.c.t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{DrainTimeout: time.Millisecond})
-	if err != nil {
-		n.c.t.Fatal(err)
-	}
-	if _, err := d.Register(ObjectID, n.broker.Servant(), expose.Options{}); err != nil {
-		n.c.t.Fatal(err)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		d.Serve(context.WithoutCancel(n.c.t.Context()))
-	}()
-	var once sync.Once
-	cut = func() { once.Do(func() { d.Close(); <-done }) }
-	n.c.t.Cleanup(cut)
-	n.c.mu.Lock()
-	defer n.c.mu.Unlock()
-	n.address, n.daemon = d.Addr().String(), d
-	return n.address, cut
-}
 
 func newTestClient(t *testing.T, nodes ...string) *Client {
 	t.Helper()
@@ -61,132 +37,6 @@ func mustSubscribe(t *testing.T, c *Client, opts SubscribeOptions) *Subscription
 	return s
 }
 
-// next returns the message of the next event, and counts losses on the way to it.
-func next(t *testing.T, s *Subscription, losses *int) any {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	for {
-		e, err := s.Next(ctx)
-		if _, lost := errors.AsType[*LostError](err); lost {
-			*losses++
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		v, err := e.Message()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
-// spec: E9
-func TestClient(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, "a", "b")
-	a, _ := c.node("a").serve()
-	b, _ := c.node("b").serve()
-	subscriber := mustSubscribe(t, newTestClient(t, b), SubscribeOptions{Topics: []string{"prices.*"}, Expressions: []string{"news"}})
-	publisher := newTestClient(t, a)
-	values := []any{"text", []byte("bytes"), int64(3), []any{int64(1), nil}, map[string]any{"k": 1.5}}
-	for _, v := range values {
-		if err := publisher.Publish(t.Context(), "Prices.EUR", v); err != nil {
-			t.Fatal(err)
-		}
-	}
-	losses := 0
-	for _, want := range values {
-		if got := next(t, subscriber, &losses); !reflect.DeepEqual(got, want) || losses > 0 {
-			t.Errorf("got %#v after %d losses, want %#v", got, losses, want)
-		}
-	}
-	if err := publisher.Publish(t.Context(), "news", []byte("abc")); err != nil {
-		t.Fatal(err)
-	}
-	e, err := subscriber.Next(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	var raw []byte
-	if err := e.Decode(&raw); err != nil || string(raw) != "abc" || e.Topic != "news" || time.Since(e.Time).Abs() > time.Hour {
-		t.Errorf("event %+v decodes to %q, %v", e, raw, err)
-	}
-	var n int
-	if err := e.Decode(&n); err == nil {
-		t.Errorf("bytes decode to the number %d", n)
-	}
-	topics, err := publisher.Topics(t.Context())
-	if err != nil || len(topics) != 4 { // a counts two topics, and knows of two patterns at b, one of which is a topic's name
-		t.Errorf("topics: got %+v, %v", topics, err)
-	}
-}
-
-// Events that are published without waiting arrive all, once and in order, mixed with those of
-// callers who wait.
-func TestPublishOrder(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, "a")
-	a, _ := c.node("a").serve()
-	s := mustSubscribe(t, newTestClient(t, a), SubscribeOptions{Topics: []string{"t"}, Queue: MaxQueue})
-	publisher := newTestClient(t, a)
-	const n = 5000
-	for i := range n {
-		publish := publisher.PublishAsync
-		if i%1000 == 999 {
-			publish = publisher.Publish
-		}
-		if err := publish(t.Context(), "t", i); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := publisher.Flush(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	losses := 0
-	for i := range n {
-		if got := next(t, s, &losses); got != any(int64(i)) || losses > 0 {
-			t.Fatalf("event %d: got %v after %d losses", i, got, losses)
-		}
-	}
-}
-
-// A node that goes away costs a subscriber a reported gap, a publisher at most the events under
-// way.
-func TestClientsMove(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, "a", "b")
-	a, cutA := c.node("a").serve()
-	b, cutB := c.node("b").serve()
-	client := newTestClient(t, a, b)
-	s := mustSubscribe(t, client, SubscribeOptions{Topics: []string{"t"}})
-	publish := func(i int) {
-		t.Helper()
-		for core.OutcomeOf(client.Publish(t.Context(), "t", i)) != core.CallOK {
-			i++ // this one may have been published: it must not come twice
-		}
-	}
-	publish(1)
-	losses := 0
-	if got := next(t, s, &losses); got != any(int64(1)) || losses > 0 {
-		t.Fatalf("got %v after %d losses, want the first event", got, losses)
-	}
-	cut := cutA
-	if c.node("b").broker.Stats().Streams == 1 {
-		cut = cutB
-	}
-	cut()
-	awaitThat(t, "stream at the other node", func() bool {
-		return c.node("a").broker.Stats().Streams+c.node("b").broker.Stats().Streams == 2 // the one that was cut off is not gone yet
-	})
-	publish(10)
-	if got := next(t, s, &losses).(int64); got < 10 || losses != 1 {
-		t.Errorf("got %v after %d losses, want an event published later, and that the gap is told", got, losses)
-	}
-}
-
 // What a subscriber has seen does not come again, whatever a node sends.
 func TestNoRepetition(t *testing.T) {
 	t.Parallel()
@@ -195,18 +45,7 @@ func TestNoRepetition(t *testing.T) {
 		t.Fatal(err)
 	}
 	batches := make(chan []byte, 10)
-	event := func(sequence int) []*routed {
-		e := testEvent(sequence).Event
-		e.publisher = publisherID{7}
-		return []*routed{newRouted(e)}
-	}
-	send := func(lost uint64, sequences ...int) {
-		b := appendBatchHeader(nil, streamOpen, lost, "")
-		for _, n := range sequences {
-			b = appendRuns(b, event(n))
-		}
-		batches <- b
-	}
+	send := func(lost uint64, sequences ...int) { batches <- numbered(protocol.StreamOpen, lost, "", sequences...) }
 	servant := &expose.Servant{Class: "Fake", Methods: []expose.Method{
 		{Name: "open_stream", Params: []expose.Param{{Name: "o"}}, Func: func(context.Context, []any) (any, error) { return "id", nil }},
 		{Name: "close_stream", Params: []expose.Param{{Name: "s"}}, Func: func(context.Context, []any) (any, error) { return nil, nil }},
@@ -214,7 +53,7 @@ func TestNoRepetition(t *testing.T) {
 			if b, ok := <-batches; ok {
 				return b, nil
 			}
-			return appendBatchHeader(nil, streamCut, 0, "over"), nil
+			return protocol.AppendBatchHeader(nil, protocol.StreamCut, 0, "over"), nil
 		}},
 	}}
 	if _, err := d.Register(ObjectID, servant, expose.Options{}); err != nil {
@@ -304,31 +143,4 @@ func TestCloseEndsWaits(t *testing.T) {
 	if err := client.PublishAsync(t.Context(), "t", 1); !errors.Is(err, core.ErrClosed) {
 		t.Errorf("publish after Close: got %v, want ErrClosed", err)
 	}
-}
-
-// A subscription outlives its reader's context, and ends with its own Close.
-func TestSubscriptionContext(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, "a")
-	a, _ := c.node("a").serve()
-	client := newTestClient(t, a)
-	s := mustSubscribe(t, client, SubscribeOptions{Topics: []string{"t"}})
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := s.Next(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("Next: got %v, want that of the context", err)
-	}
-	for range s.All(ctx) {
-		t.Error("All yielded after the context's end")
-	}
-	if err := client.Publish(t.Context(), "t", 1); err != nil {
-		t.Fatal(err)
-	}
-	losses := 0
-	next(t, s, &losses)
-	s.Close()
-	if _, err := s.Next(t.Context()); !errors.Is(err, core.ErrClosed) {
-		t.Errorf("Next after Close: got %v, want ErrClosed", err)
-	}
-	c.await("stream closed at the node", func() bool { return c.node("a").broker.Stats().Streams == 0 })
 }

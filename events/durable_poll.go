@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
@@ -52,7 +53,7 @@ type poll struct {
 // batchOfEvents is the answer to a poll.
 type batchOfEvents struct {
 	events    []Event
-	notes     map[uint64]note
+	notes     map[uint64]protocol.Note
 	contended bool
 }
 
@@ -96,7 +97,7 @@ func (s *DurableSubscription) nextPoll(conn *subscribed) poll {
 			for i := range s.buffer {
 				numbers[i] = s.buffer[i].Number
 			}
-			p.buffered, p.received, s.acked = rangesOf(numbers), slices.Clone(s.received), nil
+			p.buffered, p.received, s.acked = protocol.RangesOf(numbers), slices.Clone(s.received), nil
 			s.mu.Unlock()
 			return p
 		}
@@ -148,21 +149,21 @@ func (s *DurableSubscription) ask(conn *subscribed, p poll) (*batchOfEvents, err
 	defer call.Free()
 	call.Args.String(conn.key)
 	call.Args.Int(p.most)
-	call.Args.Bytes(appendRanges(nil, p.buffered))
+	call.Args.Bytes(protocol.AppendRanges(nil, p.buffered))
 	call.Args.Float64(wait.Seconds())
 	if conn.receipts {
-		call.Args.Bytes(appendRanges(nil, rangesOf(p.received)))
+		call.Args.Bytes(protocol.AppendRanges(nil, protocol.RangesOf(p.received)))
 	}
 	if err := conn.proxy.Invoke(ctx, call); err != nil {
 		return nil, meaningOf(s.topic, err)
 	}
-	r := varint.NewReader(call.Result.Bytes(), errMalformed)
-	if err := call.Result.Err(); err != nil || !r.More() || nextStatus(r.Byte()) != nextOpen {
+	r := varint.NewReader(call.Result.Bytes(), protocol.ErrMalformed)
+	if err := call.Result.Err(); err != nil || !r.More() || protocol.NextStatus(r.Byte()) != protocol.NextOpen {
 		return nil, err
 	}
 	var answer batchOfEvents
 	if conn.receipts {
-		answer.contended, answer.notes = parseNotes(r)
+		answer.contended, answer.notes = protocol.ParseNotes(r)
 	}
 	if err := r.Err(); err != nil {
 		return nil, err
@@ -184,7 +185,7 @@ func (s *DurableSubscription) add(p poll, answer *batchOfEvents) {
 	for i := range events {
 		e := &events[i]
 		n := answer.notes[e.Number]
-		if e.Lost, s.held[e.Number] = n.lost, (time.Time{}); n.confirm {
+		if e.Lost, s.held[e.Number] = n.Lost, (time.Time{}); n.Confirm {
 			s.confirm[e.Number] = true
 		}
 	}
@@ -197,6 +198,6 @@ func (s *DurableSubscription) add(p poll, answer *batchOfEvents) {
 // the events one more attempt at most.
 func (c *subscribed) sendReceipts(ctx context.Context, received []fsm.Range) {
 	if c.receipts && len(received) > 0 {
-		_ = c.proxy.Call(ctx, "confirm_receipt", nil, c.key, appendRanges(nil, received))
+		_ = c.proxy.Call(ctx, "confirm_receipt", nil, c.key, protocol.AppendRanges(nil, received))
 	}
 }

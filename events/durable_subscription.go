@@ -14,12 +14,14 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 const (
 	defaultPending = 1000
+	defaultAckWait = 30 * time.Second
 	// A node may keep a question for events for minAskWait, and the longer the quieter the topic
 	// is. It learns that a subscriber has died when it answers.
 	minAskWait    = time.Second
@@ -94,7 +96,7 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	if err := errors.Join(CheckTopic(topic), checkText("subscription", name)); err != nil {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: %w", err)}
 	}
-	o.AckWait = min(max(cmp.Or(o.AckWait, defaultAckWait), minAckWait), maxAckWait)
+	o.AckWait = min(max(cmp.Or(o.AckWait, defaultAckWait), protocol.MinAckWait), protocol.MaxAckWait)
 	if o.Pending = cmp.Or(o.Pending, defaultPending); o.Pending < 0 || o.Pending > defaultPending || o.Tries < 0 {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
@@ -186,9 +188,9 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 		Receipts    bool
 	}
 	held := s.numbers()
-	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, appendRanges(nil, rangesOf(held)))
+	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
 	if err == nil && answer.Key != "" {
-		kept, err := parseRanges(answer.Held)
+		kept, err := protocol.ParseRanges(answer.Held)
 		conn.key, conn.receipts = answer.Key, answer.Receipts
 		s.keep(conn, kept)
 		return conn, leader, err
@@ -211,7 +213,7 @@ func (s *DurableSubscription) numbers() []uint64 {
 func (s *DurableSubscription) keep(conn *subscribed, ranges []fsm.Range) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	gone := func(n uint64) bool { return !inRanges(ranges, n) }
+	gone := func(n uint64) bool { return !protocol.InRanges(ranges, n) }
 	maps.DeleteFunc(s.held, func(n uint64, _ time.Time) bool { return gone(n) })
 	s.buffer = slices.DeleteFunc(s.buffer, func(e Event) bool { return gone(e.Number) })
 	s.conn, s.received = conn, nil
@@ -230,7 +232,7 @@ func (s *DurableSubscription) read(conn *subscribed) {
 			// Whoever subscribes next is to get first what was left here.
 			ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
 			s.mu.Lock()
-			received := rangesOf(s.received)
+			received := protocol.RangesOf(s.received)
 			s.mu.Unlock()
 			conn.sendReceipts(ctx, received)
 			_ = conn.proxy.Call(ctx, "leave_subscription", nil, conn.key)
@@ -387,7 +389,7 @@ func (s *DurableSubscription) acknowledge() {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, ackLimit)
-		b.err = s.c.ask(ctx, s.c.writers, s.topic, "ack_events", nil, s.name, appendRanges(nil, rangesOf(b.numbers)))
+		b.err = s.c.ask(ctx, s.c.writers, s.topic, "ack_events", nil, s.name, protocol.AppendRanges(nil, protocol.RangesOf(b.numbers)))
 		cancel()
 		if b.err == nil {
 			s.forget(b.numbers)

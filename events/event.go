@@ -1,53 +1,27 @@
 package events
 
 import (
-	"encoding/binary"
-	"errors"
-	"fmt"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
-// ObjectID is the id and the name of the event server.
-const ObjectID = "Pyro.EventService"
+// ObjectID is the object id and the registered name of the event service, "Pyro.EventService".
+const ObjectID = protocol.ObjectID
 
-// MaxEventBytes bounds the encoded message of an event.
-const MaxEventBytes = 128 << 10
+// MaxEventBytes bounds the encoded message of a published event: 128 KiB.
+const MaxEventBytes = protocol.MaxEventBytes
 
-// batchBytes is how many bytes of events, and one event more, go into a message while there is more
-// to send than the other side takes. Core receives messages of up to 128 KiB without moving them.
-const batchBytes = 140 << 10
-
-// The bounds of one call that publishes.
+// The topics on which the cluster reports its own changes. Programs can subscribe to them, but not
+// publish.
 const (
-	maxPublishEvents = 1000
-	maxPublishBytes  = 256 << 10 // and one event more
+	// TopicName, "$cluster.name", has an event for each name that is registered, tagged or removed.
+	TopicName = protocol.TopicName
+	// TopicMember, "$cluster.member", has an event for each node that joins or is removed, and for each
+	// member of a group that joins, leaves or is suspected.
+	TopicMember = protocol.TopicMember
 )
-
-// publisherID identifies whoever numbered an event: a [Client], or a node on behalf of a publisher
-// that does not number its events.
-type publisherID [16]byte
-
-// clusterPublisher numbers the events of the cluster itself by the revisions of its state, each of
-// which has room for changesPerRevision.
-var clusterPublisher = publisherID{'c', 'l', 'u', 's', 't', 'e', 'r'}
-
-const changesPerRevision = 1 << 16
-
-// topicPublisher numbers the events that a durable topic has. Created tells topics of the same name
-// apart.
-func topicPublisher(created uint64) publisherID {
-	id := publisherID{'t', 'o', 'p', 'i', 'c'}
-	binary.BigEndian.PutUint64(id[8:], created)
-	return id
-}
-
-// isOwn reports whether an id is one that nodes have in common.
-func (id publisherID) isOwn() bool {
-	return id == clusterPublisher || id == topicPublisher(binary.BigEndian.Uint64(id[8:]))
-}
 
 // Event is what a subscriber gets.
 type Event struct {
@@ -68,8 +42,7 @@ type Event struct {
 	// subscription had handled them. The next event that it delivers to any subscriber has the count.
 	Lost uint64
 
-	publisher  publisherID
-	sequence   uint64 // of the publisher's events
+	_          [8]byte // see the size above
 	serializer uint8
 	payload    []byte // the message, encoded; shared with other events, never changed
 }
@@ -88,32 +61,6 @@ func (e *Event) Decode(out any) error {
 		return err
 	}
 	return python.Convert(out, v)
-}
-
-// Message returns the message as the value that core decodes: int64, string, map[string]any and so
-// on.
-func (e *Event) Message() (any, error) {
-	s, ok := python.SerializerByID(e.serializer)
-	if !ok {
-		return nil, fmt.Errorf("events: message in unknown serializer %d", e.serializer)
-	}
-	v, err := s.ParseValue(e.payload)
-	if err != nil {
-		return nil, fmt.Errorf("events: message of topic %q: %w", e.Topic, err)
-	}
-	return v, nil
-}
-
-// The serializers' numbers on the wire.
-const msgpackID = 4
-
-// serializerID returns the number of a serializer by its name.
-func serializerID(name string) (uint8, python.Serializer, bool) {
-	s, ok := python.SerializerByName(name)
-	if !ok {
-		return 0, nil, false
-	}
-	return s.ID(), s, true
 }
 
 // msgpackBin returns the bytes of a msgpack value that is nothing but bytes.
@@ -138,66 +85,12 @@ func msgpackBin(b []byte) ([]byte, bool) {
 	return nil, false
 }
 
-// An event on the wire, between clients and nodes and among nodes:
-//
-//	16 bytes  publisher
-//	uvarint   sequence
-//	varint    time, nanoseconds since 1970
-//	string    topic: uvarint length, bytes
-//	1 byte    serializer of the message
-//	bytes     message: uvarint length, bytes
-func (e *Event) append(b []byte) []byte {
-	return varint.AppendBytes(e.appendHead(b), e.payload)
+// Message returns the message as the value that core decodes: int64, string, map[string]any and so
+// on.
+func (e *Event) Message() (any, error) {
+	wire := protocol.Event{Topic: e.Topic, Serializer: e.serializer, Payload: e.payload}
+	return wire.Message()
 }
 
-// appendHead is append up to the message.
-func (e *Event) appendHead(b []byte) []byte {
-	b = append(b, e.publisher[:]...)
-	b = binary.AppendUvarint(b, e.sequence)
-	b = binary.AppendVarint(b, e.Time.UnixNano())
-	return append(varint.AppendBytes(b, e.Topic), e.serializer)
-}
-
-// appendBin appends p as a message of msgpack, with its length, without the way through the
-// serializer.
-func appendBin(b, p []byte) []byte {
-	var head [5]byte
-	h := head[:0]
-	switch n := len(p); {
-	case n <= 0xff:
-		h = append(h, 0xc4, byte(n))
-	case n <= 0xffff:
-		h = binary.BigEndian.AppendUint16(append(h, 0xc5), uint16(n))
-	default:
-		h = binary.BigEndian.AppendUint32(append(h, 0xc6), uint32(n))
-	}
-	b = binary.AppendUvarint(b, uint64(len(h)+len(p)))
-	return append(append(b, h...), p...)
-}
-
-// putUvarint fills b with n, which has room in it. The last bytes are zero if n needs fewer.
-func putUvarint(b []byte, n uint64) {
-	for i := range b {
-		b[i] = byte(n) | 0x80
-		n >>= 7
-	}
-	b[len(b)-1] &^= 0x80
-}
-
-// errMalformed is bytes that are no event, or no batch.
-var errMalformed = errors.New("events: malformed message")
-
-func readPublisher(r *varint.Reader) (id publisherID) {
-	copy(id[:], r.Take(len(id)))
-	return id
-}
-
-// readEvent reads what append wrote; the payload is a part of what is read.
-func readEvent(r *varint.Reader) Event {
-	e := Event{publisher: readPublisher(r), sequence: r.Uint()}
-	e.Time = time.Unix(0, r.Int())
-	e.Topic = r.Text(maxTopicBytes)
-	e.serializer = r.Byte()
-	e.payload = r.BytesMax(MaxEventBytes)
-	return e
-}
+// The serializers' numbers on the wire.
+const msgpackID = 4

@@ -2,35 +2,29 @@ package events
 
 import (
 	"context"
-	"errors"
-	"io"
-	"net"
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/fakenet"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// fakeNet is a network in memory, for tests in virtual time, with event servers whose answers the
-// test makes.
+// fakeNet is an in-memory network with event servers whose replies the test scripts.
 type fakeNet struct {
-	t      testing.TB
-	broker *Broker // the real one, if there is one
-	daemon core.DaemonOptions
-
-	mu    sync.Mutex // guards nodes
-	nodes map[string]*fakeNode
+	*fakenet.Net
+	t testing.TB
 }
 
-func newFakeNet(t testing.TB) *fakeNet { return &fakeNet{t: t, nodes: map[string]*fakeNode{}} }
+func newFakeNet(t testing.TB) *fakeNet { return &fakeNet{fakenet.New(t), t} }
 
 // client returns one that reaches these nodes, whether they are there or not.
 func (f *fakeNet) client(nodes ...string) *Client {
 	f.t.Helper()
-	c, err := NewClient(nodes, ClientOptions{Proxy: core.ProxyOptions{Dial: f.dial}})
+	c, err := NewClient(nodes, ClientOptions{Proxy: core.ProxyOptions{Dial: f.Dial}})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -38,89 +32,18 @@ func (f *fakeNet) client(nodes ...string) *Client {
 	return c
 }
 
-func (f *fakeNet) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	f.mu.Lock()
-	n := f.nodes[address]
-	f.mu.Unlock()
-	if n == nil {
-		return nil, errors.New("connection refused")
-	}
-	client, server := net.Pipe()
-	select {
-	case n.conns <- server:
-		return client, nil
-	case <-n.closed:
-		return nil, errors.New("connection refused")
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
-
 // fakeMethods are what an event server does; those that are nil succeed and do nothing.
 type fakeMethods struct {
-	publish func(ctx context.Context, first int64, events []submission) error
+	publish func(ctx context.Context, first int64, events []protocol.Submission) error
 	open    func(ctx context.Context) (id string, err error)
 	read    func(ctx context.Context, id string) []byte
 	close   func(id string)
 	topics  func(ctx context.Context) (any, error)
 }
 
-// fakeNode listens to one address.
-type fakeNode struct {
-	address string
-	conns   chan net.Conn
-	closed  chan struct{}
-	once    sync.Once
-	daemon  *core.Daemon
-	cut     func() // ends it and its connections; methods that run go on until they see that
-}
-
-func (n *fakeNode) Accept() (net.Conn, error) {
-	select {
-	case conn := <-n.conns:
-		return conn, nil
-	case <-n.closed:
-		return nil, io.EOF
-	}
-}
-
-func (n *fakeNode) Close() error {
-	n.once.Do(func() { close(n.closed) })
-	return nil
-}
-
-func (n *fakeNode) Addr() net.Addr { return n }
-
-func (n *fakeNode) Network() string { return "tcp" }
-
-func (n *fakeNode) String() string { return n.address }
-
 // serve starts an event server at host:port.
-func (f *fakeNet) serve(address string, m fakeMethods) *fakeNode {
-	return f.serveObject(address, m.servant())
-}
-
-func (f *fakeNet) serveObject(address string, s *expose.Servant) *fakeNode {
-	f.t.Helper()
-	n := &fakeNode{address: address, conns: make(chan net.Conn), closed: make(chan struct{})}
-	d, err := core.NewDaemon(n, f.daemon)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	if _, err := d.Register(ObjectID, s, expose.Options{}); err != nil {
-		f.t.Fatal(err)
-	}
-	f.mu.Lock()
-	f.nodes[address] = n
-	f.mu.Unlock()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		d.Serve(context.WithoutCancel(f.t.Context()))
-	}()
-	n.daemon, n.cut = d, func() { d.Close() }
-	f.t.Cleanup(func() { d.Close(); <-done })
-	return n
+func (f *fakeNet) serve(address string, m fakeMethods) *fakenet.Node {
+	return f.Serve(address, m.servant())
 }
 
 func (m fakeMethods) servant() *expose.Servant {
@@ -136,9 +59,9 @@ func (m fakeMethods) servant() *expose.Servant {
 		if m.publish == nil {
 			return nil, nil
 		}
-		events, err := parseSubmissions(slices.Clone(args[2].([]byte)))
+		events, err := protocol.ParseSubmissions(slices.Clone(args[2].([]byte)))
 		if err != nil {
-			return nil, valueError(err)
+			return nil, python.ValueError.New("%v", err)
 		}
 		return nil, m.publish(ctx, args[1].(int64), events)
 	})
@@ -151,7 +74,7 @@ func (m fakeMethods) servant() *expose.Servant {
 	add("read_stream", []string{"stream", "wait"}, func(ctx context.Context, args []any) (any, error) {
 		if m.read == nil {
 			deadline.Sleep(ctx, readWait)
-			return appendBatchHeader(nil, streamOpen, 0, ""), nil
+			return protocol.AppendBatchHeader(nil, protocol.StreamOpen, 0, ""), nil
 		}
 		return m.read(ctx, args[0].(string)), nil
 	})
@@ -168,4 +91,9 @@ func (m fakeMethods) servant() *expose.Servant {
 		return m.topics(ctx)
 	})
 	return s
+}
+
+// errNotRunning is the reply of a node that is starting or stopping.
+func errNotRunning() error {
+	return python.ConnectionClosedError.New("the event server of this node does not run")
 }

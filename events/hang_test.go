@@ -109,7 +109,7 @@ func TestPublishOnForgottenConnection(t *testing.T) {
 		f.serve("a:9090", fakeMethods{})
 		var first atomic.Pointer[forgettableConn]
 		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := f.dial(ctx, network, address)
+			conn, err := f.Dial(ctx, network, address)
 			if err != nil {
 				return nil, err
 			}

@@ -22,6 +22,3 @@ func foldTopic(name string) string { return topic.Fold(name) }
 func quoted(name string) string    { return topic.Quote(name) }
 
 func checkText(what, text string) error { return topic.CheckText(what, text) }
-
-// maxTopicBytes bounds a topic, and the text of a pattern.
-const maxTopicBytes = topic.MaxBytes

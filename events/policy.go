@@ -1,9 +1,6 @@
 package events
 
-import (
-	"fmt"
-	"strings"
-)
+import "github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 
 // Policy says which events are dropped, or who waits, when a subscriber's queue is full. Whatever
 // the policy, a slow subscriber keeps no events from another one.
@@ -24,31 +21,17 @@ const (
 	Disconnect Policy = "disconnect"
 )
 
-// The bounds of a subscriber's queue.
+// The capacity of a subscriber's queue, in events.
 const (
-	DefaultQueue  = 1000    // events, as in Pyro3
-	MaxQueue      = 100_000 // events
-	maxQueueBytes = 16 << 20
+	DefaultQueue = protocol.DefaultQueue // 1,000, as in Pyro3
+	MaxQueue     = protocol.MaxQueue     // 100,000
 )
 
-// ParsePolicy returns the policy of that name; the empty one is [DropOldest].
-func ParsePolicy(s string) (Policy, error) {
-	switch p := Policy(strings.ToLower(s)); p {
-	case "":
-		return DropOldest, nil
-	case DropOldest, DropNew, Block, Disconnect:
-		return p, nil
-	}
-	return "", fmt.Errorf("policy %q: want drop-oldest, drop-new, block or disconnect", s)
-}
+// BlockTimeout, 5 s, is the longest that a publisher waits for a subscriber with the policy [Block].
+const BlockTimeout = protocol.BlockTimeout
 
-// checkQueue returns the capacity to use; zero means DefaultQueue.
-func checkQueue(n int) (int, error) {
-	switch {
-	case n == 0:
-		return DefaultQueue, nil
-	case n < 0 || n > MaxQueue:
-		return 0, fmt.Errorf("queue of %d events: want 1 to %d", n, MaxQueue)
-	}
-	return n, nil
+// ParsePolicy returns the policy of that name, in any case. The empty name is [DropOldest].
+func ParsePolicy(s string) (Policy, error) {
+	p, err := protocol.ParsePolicy(s)
+	return Policy(p), err
 }

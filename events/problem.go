@@ -1,21 +1,26 @@
 package events
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"maps"
-	"slices"
-	"sync"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
-// ProblemKind says why a durable subscription is stuck, or that it has lost events.
-type ProblemKind string
+// Problem is a condition of a durable subscription that needs an operator. A subscription has at
+// most one of each kind. The broker reports the same type, whose fields are:
+//
+//	Topic        string
+//	Subscription string
+//	Kind         ProblemKind
+//	Detail       string // cause and remedy
+//
+// Its String method returns one line for a log.
+type Problem = protocol.Problem
+
+// ProblemKind is a string that says why a durable subscription is stuck, or that it has lost events.
+type ProblemKind = protocol.ProblemKind
 
 // The kinds of problems. A subscription whose subscribers are only slow or absent has none: its lag
 // shows that.
@@ -37,32 +42,8 @@ const (
 	ProblemUnreadable ProblemKind = "unreadable"
 )
 
-// ProblemKinds are all kinds of problems.
-var ProblemKinds = [...]ProblemKind{ProblemLost, ProblemFull, ProblemUnreachable, ProblemDenied, ProblemOverdue, ProblemDeadLetter, ProblemUnreadable}
-
-const (
-	problemDelay  = 30 * time.Second // for which a failure lasts until it is a problem
-	lossMemory    = 15 * time.Minute // for which a loss stays one
-	lossLogPeriod = time.Minute
-	longCall      = 15 * time.Minute
-)
-
-// Problem is a condition of a durable subscription that needs an operator. A subscription has at
-// most one of each kind.
-type Problem struct {
-	Topic        string      `pyro:"topic"`
-	Subscription string      `pyro:"subscription"`
-	Kind         ProblemKind `pyro:"kind"`
-	Detail       string      `pyro:"detail"` // cause and remedy
-}
-
-func (p Problem) String() string {
-	return fmt.Sprintf("subscription %s of topic %s: %s", quoted(p.Subscription), quoted(p.Topic), p.Detail)
-}
-
-// Problems returns those of all durable subscriptions if this node leads, and otherwise nil. They
-// are up to half a second old. It does no I/O.
-func (b *Broker) Problems() []Problem { return b.cursors.localProblems() }
+// ProblemKinds lists all kinds of problems.
+var ProblemKinds = protocol.ProblemKinds
 
 // Problems returns those of the durable subscriptions whose topics the caller may subscribe to. A
 // node of a release that does not check subscriptions reports none.
@@ -73,196 +54,4 @@ func (c *Client) Problems(ctx context.Context) (list []Problem, err error) {
 		return nil, nil
 	}
 	return list, err
-}
-
-// failure is the state of an operation that is retried.
-type failure struct {
-	err   error // of the latest attempt
-	since time.Time
-}
-
-func (f *failure) note(err error) {
-	if f.err == nil {
-		f.since = time.Now()
-	}
-	f.err = err
-}
-
-func (f *failure) lasts(now time.Time) bool { return f.err != nil && now.Sub(f.since) >= problemDelay }
-
-// health is what went wrong with a subscription while this node led.
-type health struct {
-	read, bury failure
-	full       failure
-	lost       uint64 // events, since the last pause of lossMemory
-	lostAt     time.Time
-	unlogged   uint64 // part of lost
-	loggedAt   time.Time
-}
-
-func (h *health) noteLoss(n uint64, now time.Time) {
-	if now.Sub(h.lostAt) > lossMemory {
-		h.lost = 0
-	}
-	h.lost, h.unlogged, h.lostAt = h.lost+n, h.unlogged+n, now
-}
-
-var errFull = errors.New("too many unacknowledged events")
-
-// check finds the problems of all subscriptions besides those of their callbacks, and logs the new
-// ones.
-func (cs *cursors) check(problems []Problem) {
-	if !cs.isRunning() || !cs.cluster.IsLeader() {
-		return
-	}
-	for t := range cs.cluster.LocalView().Topics("") {
-		for x := range t.Cursors() {
-			if x.Next < t.First { // a subscription without subscribers loses events, too
-				_, _ = cs.of(cursorID{t.Name, x.Name})
-			}
-		}
-	}
-	cs.mu.Lock()
-	all := slices.Collect(maps.Values(cs.all))
-	cs.mu.Unlock()
-	for _, c := range all {
-		problems = append(problems, c.check(time.Now())...)
-	}
-	order := func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Subscription, b.Subscription), cmp.Compare(a.Kind, b.Kind))
-	}
-	slices.SortFunc(problems, order)
-	before := cs.localProblems()
-	cs.problems.Store(&problems)
-	for _, p := range problems {
-		if _, known := slices.BinarySearchFunc(before, p, order); !known && p.Kind != ProblemLost {
-			cs.log.Warn("events: subscription is stuck", "topic", p.Topic, "subscription", p.Subscription, "kind", p.Kind, "detail", p.Detail)
-		}
-	}
-}
-
-// check returns the problems of a subscription, and logs its losses.
-func (c *cursor) check(now time.Time) (problems []Problem) {
-	h, pending, deadTopic := c.examine(now)
-	report := func(kind ProblemKind, format string, args ...any) {
-		problems = append(problems, Problem{c.id.topic, c.id.name, kind, fmt.Sprintf(format, args...)})
-	}
-	if h.unlogged > 0 {
-		c.log.Warn("events: topic dropped events before they were handled", "topic", c.id.topic, "subscription", c.id.name, "lost", h.unlogged)
-	}
-	if h.lost > 0 && now.Sub(h.lostAt) <= lossMemory {
-		report(ProblemLost, "%d events were dropped by retention or a purge before they were handled; raise the limits of the topic, add subscribers, or remove the subscription", h.lost)
-	}
-	if !pending {
-		return problems
-	}
-	if h.full.lasts(now) {
-		report(ProblemFull, "%d events are unacknowledged, so no new ones are delivered; fix the subscribers, or limit the delivery attempts", maxHandouts)
-	}
-	if h.bury.lasts(now) {
-		report(ProblemDeadLetter, "events cannot be moved to the dead-letter topic %s: %v", quoted(deadTopic), h.bury.err)
-	}
-	if h.read.lasts(now) {
-		report(ProblemUnreadable, "the next event cannot be read: %v", h.read.err)
-	}
-	return problems
-}
-
-// examine returns the present health. Its unlogged losses are for the caller to log.
-func (c *cursor) examine(now time.Time) (h health, pending bool, deadTopic string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	wasFull := c.handouts.isFull()
-	if !c.learnLocked(c.cluster.LocalView()) {
-		return health{}, false, ""
-	}
-	if c.handouts.isFull() {
-		c.health.full.note(errFull)
-	} else if c.health.full.note(nil); wasFull {
-		c.freed.Wake() // a purge has made room, or an acknowledgement at another node
-	}
-	if pending = c.handouts.next() <= c.handouts.last; !pending {
-		c.health.read, c.health.bury = failure{}, failure{}
-	}
-	if h = c.health; now.Sub(h.loggedAt) < lossLogPeriod {
-		h.unlogged = 0
-	} else if h.unlogged > 0 {
-		c.health.unlogged, c.health.loggedAt = 0, now
-	}
-	return h, pending, c.handouts.cursor.Dead
-}
-
-func (cs *cursors) localProblems() []Problem {
-	if list := cs.problems.Load(); list != nil {
-		return slices.Clone(*list)
-	}
-	return nil
-}
-
-// problemsVersion is the whole message that asks the leader for the problems. It stands where other
-// messages have [peerVersion].
-const problemsVersion = 0xcd
-
-// answerProblems handles such a message.
-func (cs *cursors) answerProblems() ([]byte, error) {
-	if !cs.isRunning() || !cs.cluster.IsLeader() {
-		return nil, errElsewhere
-	}
-	return json.Marshal(cs.localProblems())
-}
-
-// leaderProblems asks all other nodes, of which only the leader answers.
-func (cs *cursors) leaderProblems(ctx context.Context) (list []Problem, err error) {
-	if cs.cluster.IsLeader() {
-		return cs.localProblems(), nil
-	}
-	view, err := cs.cluster.View(ctx)
-	if err != nil {
-		return nil, unavailable(err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
-	defer cancel()
-	answer := make(chan []byte, 1)
-	var asking sync.WaitGroup
-	for _, node := range view.Nodes() {
-		if node.ID == cs.self {
-			continue
-		}
-		asking.Go(func() {
-			if body, err := cs.cluster.Send(ctx, node.ID, []byte{problemsVersion}); err == nil {
-				select {
-				case answer <- body:
-					cancel()
-				default:
-				}
-			}
-		})
-	}
-	if asking.Wait(); len(answer) == 0 {
-		return nil, python.PyroError.New("the leader does not report on subscriptions: it has just changed, or runs an earlier release")
-	}
-	err = json.Unmarshal(<-answer, &list)
-	return list, err
-}
-
-// callProblems lists what [Problem] describes.
-func (cs *cursors) callProblems(ctx context.Context, _ []any) (any, error) {
-	allowed, err := cs.rights.Allowed(ctx, subscribeAction)
-	if err != nil {
-		return nil, err
-	}
-	if !cs.isRunning() {
-		return nil, errNotRunning()
-	}
-	problems, err := cs.leaderProblems(ctx)
-	if err != nil {
-		return nil, err
-	}
-	list := []any{}
-	for _, p := range problems {
-		if allowed(p.Topic) {
-			list = append(list, map[string]any{"topic": p.Topic, "subscription": p.Subscription, "kind": string(p.Kind), "detail": p.Detail})
-		}
-	}
-	return list, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
@@ -26,7 +27,7 @@ const (
 // publisher gathers events while a call is under way, and sends them with the next: one call at a
 // time, so that they stay in order.
 type publisher struct {
-	id       publisherID
+	id       protocol.PublisherID
 	encoder  python.Serializer
 	sequence uint64        // of the last event sent; only the sender's
 	work     chan struct{} // has a token when there is something to send
@@ -63,12 +64,12 @@ func (b *outgoingBatch) outcome(topic string) error {
 }
 
 // note takes what a node says about single topics.
-func (b *outgoingBatch) note(results []kept) {
+func (b *outgoingBatch) note(results []protocol.AppendResult) {
 	for _, k := range results {
 		if b.kept == nil {
 			b.kept = map[string]error{}
 		}
-		if b.kept[k.Topic] = meaningOf(k.Topic, k.err()); k.Unsure {
+		if b.kept[k.Topic] = meaningOf(k.Topic, k.Err()); k.Unsure {
 			b.kept[k.Topic] = errUnsure
 		}
 	}
@@ -83,7 +84,7 @@ var batchMemory = sync.Pool{New: func() any { return new([]byte) }}
 type span struct{ from, to int }
 
 func (p *publisher) init() {
-	p.encoder, _ = python.SerializerByName(defaultMessage)
+	p.encoder, _ = python.SerializerByName(protocol.DefaultSerializer)
 	p.work = make(chan struct{}, 1)
 }
 
@@ -182,7 +183,7 @@ func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error)
 	if b == nil {
 		b = &outgoingBatch{events: *batchMemory.Get().(*[]byte), done: make(chan struct{})}
 	}
-	encoded, err := appendSubmission(b.events, topic, p.encoder, message)
+	encoded, err := protocol.AppendSubmission(b.events, topic, p.encoder, message)
 	if err != nil {
 		return nil, span{}, &core.LocalError{Err: err}
 	}
@@ -193,7 +194,7 @@ func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error)
 	b.events = encoded
 	b.count++
 	p.last = b
-	if b.count == maxPublishEvents || len(b.events) >= batchBytes {
+	if b.count == protocol.MaxPublishEvents || len(b.events) >= protocol.BatchBytes {
 		p.waiting = append(p.waiting, b)
 		p.filling = nil
 	}
@@ -202,32 +203,6 @@ func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error)
 	default:
 	}
 	return b, event, nil
-}
-
-// messageLengthBytes is how many bytes the length of a message has whose length is not known before
-// it is encoded. It is a uvarint, whose last bytes are zero if it has more than it needs.
-const messageLengthBytes = 3
-
-// appendSubmission encodes an event whose publisher, number and time the node fills in; nothing on
-// error.
-func appendSubmission(b []byte, topic string, s python.Serializer, message any) ([]byte, error) {
-	e := Event{Topic: topic, serializer: s.ID(), Time: time.Unix(0, 0)}
-	if payload, ok := message.([]byte); ok && len(payload)+5 <= MaxEventBytes { // by far the cheapest
-		return appendBin(e.appendHead(b), payload), nil
-	}
-	head := e.appendHead(b)
-	start := len(head) + messageLengthBytes
-	encoded, err := s.AppendValue(append(head, make([]byte, messageLengthBytes)...), message)
-	if err != nil {
-		return b, fmt.Errorf("events: message for topic %q: %w", topic, err)
-	}
-	n := len(encoded) - start
-	if n > MaxEventBytes {
-		return b, fmt.Errorf("events: message of %d bytes for topic %q: want at most %d (Append takes %d, for durable topics)",
-			n, topic, MaxEventBytes, MaxDurableBytes)
-	}
-	putUvarint(encoded[len(head):start], uint64(n))
-	return encoded, nil
 }
 
 // remove takes an event back because its publisher gave up. The error tells whether it may have
@@ -304,7 +279,7 @@ func (p *publisher) finish(b *outgoingBatch, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.finishLocked(b, err)
-	if cap(b.events) <= 2*batchBytes {
+	if cap(b.events) <= 2*protocol.BatchBytes {
 		memory := b.events[:0]
 		batchMemory.Put(&memory)
 	}
@@ -357,7 +332,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 	p := &c.publisher
 	first := p.sequence + 1
 	p.sequence += uint64(b.count)
-	var results []kept
+	var results []protocol.AppendResult
 	var events []byte
 	err := nodes.Do(c.ctx, "publish_events", expose.Plain, func(ctx context.Context, _ python.URI, node failover.Conn) error {
 		events = p.begin(b)
@@ -375,7 +350,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 		return err
 	})
 	b.note(results)
-	unsure := slices.ContainsFunc(results, func(k kept) bool { return k.Unsure })
+	unsure := slices.ContainsFunc(results, func(k protocol.AppendResult) bool { return k.Unsure })
 	if unsure || core.OutcomeOf(err) == core.CallUnknown {
 		return c.confirm(nodes, b, first, events, err)
 	}
@@ -387,7 +362,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 func (c *Client) confirm(nodes *failover.Proxy, b *outgoingBatch, first uint64, events []byte, cause error) error {
 	ctx, cancel := context.WithTimeout(c.ctx, confirmPatience)
 	defer cancel()
-	var results []kept
+	var results []protocol.AppendResult
 	err := nodes.Do(ctx, "confirm_events", expose.Idempotent, func(ctx context.Context, _ python.URI, node failover.Conn) error {
 		return node.Call(ctx, "confirm_events", &results, c.publisher.id[:], int64(first), events)
 	})

@@ -15,6 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/fakenet"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
 // published are the calls that event servers took, as "first:messages".
@@ -25,11 +27,11 @@ type published struct {
 }
 
 // take notes a call. Calls come one at a time: that of a second one is noted as a mistake.
-func (p *published) take(first int64, events []submission) (done func()) {
+func (p *published) take(first int64, events []protocol.Submission) (done func()) {
 	call := fmt.Sprint(first) + ":"
 	for _, e := range events {
-		s, _ := python.SerializerByID(e.serializer)
-		v, err := s.ParseValue(e.payload)
+		s, _ := python.SerializerByID(e.Serializer)
+		v, err := s.ParseValue(e.Payload)
 		if err != nil {
 			v = err
 		}
@@ -61,7 +63,7 @@ func (p *published) want(t *testing.T, want ...string) {
 // gated is an event server that answers when it is told to.
 func gated(p *published) (m fakeMethods, answer chan error) {
 	answer = make(chan error)
-	return fakeMethods{publish: func(ctx context.Context, first int64, events []submission) error {
+	return fakeMethods{publish: func(ctx context.Context, first int64, events []protocol.Submission) error {
 		defer p.take(first, events)()
 		select {
 		case err := <-answer:
@@ -73,7 +75,7 @@ func gated(p *published) (m fakeMethods, answer chan error) {
 }
 
 func taking(p *published) fakeMethods {
-	return fakeMethods{publish: func(_ context.Context, first int64, events []submission) error {
+	return fakeMethods{publish: func(_ context.Context, first int64, events []protocol.Submission) error {
 		p.take(first, events)()
 		return nil
 	}}
@@ -110,7 +112,7 @@ func TestPublishGathers(t *testing.T) {
 		f := newFakeNet(t)
 		var sizes, firsts []int64
 		gate := make(chan struct{})
-		f.serve("a:9090", fakeMethods{publish: func(_ context.Context, first int64, events []submission) error {
+		f.serve("a:9090", fakeMethods{publish: func(_ context.Context, first int64, events []protocol.Submission) error {
 			<-gate
 			sizes, firsts = append(sizes, int64(len(events))), append(firsts, first)
 			return nil
@@ -152,7 +154,7 @@ func TestPublishBuffer(t *testing.T) {
 			err = c.PublishAsync(ctx, "t", message)
 		}
 		checkOutcome(t, "no room", err, core.CallNotExecuted, context.DeadlineExceeded)
-		if bytes, least := sent*1000, (maxWaitingBatches-1)*batchBytes; bytes < least || bytes > 2*least {
+		if bytes, least := sent*1000, (maxWaitingBatches-1)*protocol.BatchBytes; bytes < least || bytes > 2*least {
 			t.Errorf("%d bytes were taken, want %d to %d", bytes, least, 2*least)
 		}
 		published := async(func() error { return c.PublishAsync(t.Context(), "t", 1) })
@@ -232,7 +234,7 @@ func TestPublishNothing(t *testing.T) {
 // What a node surely did not publish goes to the next one, once.
 func TestPublishGoesOn(t *testing.T) {
 	t.Parallel()
-	refuses := fakeMethods{publish: func(context.Context, int64, []submission) error { return errNotRunning() }}
+	refuses := fakeMethods{publish: func(context.Context, int64, []protocol.Submission) error { return errNotRunning() }}
 	for _, row := range []struct {
 		name  string
 		nodes []string // a takes events
@@ -269,12 +271,12 @@ func TestPublishUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeNet(t)
 		var p published
-		nodes := map[string]*fakeNode{}
+		nodes := map[string]*fakenet.Node{}
 		for _, address := range []string{"a:9090", "b:9090"} {
-			nodes[address] = f.serve(address, fakeMethods{publish: func(ctx context.Context, first int64, events []submission) error {
+			nodes[address] = f.serve(address, fakeMethods{publish: func(ctx context.Context, first int64, events []protocol.Submission) error {
 				p.take(first, events)()
 				if first == 1 {
-					nodes[address].cut() // before the answer
+					nodes[address].Cut() // before the answer
 					<-ctx.Done()
 				}
 				return nil
@@ -300,7 +302,7 @@ func TestPublishRefused(t *testing.T) {
 		f := newFakeNet(t)
 		var p published
 		for _, address := range []string{"a:9090", "b:9090"} {
-			f.serve(address, fakeMethods{publish: func(_ context.Context, first int64, events []submission) error {
+			f.serve(address, fakeMethods{publish: func(_ context.Context, first int64, events []protocol.Submission) error {
 				p.take(first, events)()
 				return python.ValueError.New("no")
 			}})
@@ -356,7 +358,7 @@ func TestCloseWhilePublishing(t *testing.T) {
 				results = append(results, async(func() error { return c.Publish(t.Context(), "t", m) }))
 				synctest.Wait()
 			}
-			for range maxPublishEvents * (maxWaitingBatches + 1) {
+			for range protocol.MaxPublishEvents * (maxWaitingBatches + 1) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				if c.PublishAsync(ctx, "t", "filled up") != nil {
 					cancel()
@@ -375,35 +377,6 @@ func TestCloseWhilePublishing(t *testing.T) {
 			checkOutcome(t, "after Close", c.Publish(t.Context(), "t", "x"), core.CallNotExecuted, core.ErrClosed)
 			p.want(t, "1: sent")
 		})
-	}
-}
-
-// A message arrives as it is, whatever its length.
-func TestSubmissionLengths(t *testing.T) {
-	t.Parallel()
-	s, _ := python.SerializerByName(defaultMessage)
-	for _, n := range []int{0, 1, 31, 32, 100, 125, 126, 127, 128, 250, 255, 256, 257, 16_380, 16_384, 65_530, 65_536, MaxEventBytes - 5, MaxEventBytes - 4, MaxEventBytes} {
-		for _, message := range []any{strings.Repeat("x", n), make([]byte, n)} {
-			before := []byte("before")
-			b, err := appendSubmission(before, "topic", s, message)
-			if tooLong := n > MaxEventBytes-5; tooLong != (err != nil) || !strings.HasPrefix(string(b), "before") {
-				t.Errorf("%T of %d: got %d bytes, %v", message, n, len(b), err)
-				continue
-			} else if tooLong {
-				if len(b) != len(before) {
-					t.Errorf("%T of %d: %d bytes of it were left", message, n, len(b)-len(before))
-				}
-				continue
-			}
-			events, err := parseSubmissions(b[len(before):])
-			if err != nil || len(events) != 1 || events[0].topic != "topic" {
-				t.Errorf("%T of %d: got %d events, %v", message, n, len(events), err)
-				continue
-			}
-			if v, err := s.ParseValue(events[0].payload); err != nil || !reflect.DeepEqual(v, message) {
-				t.Errorf("%T of %d: comes back as %.80v, %v", message, n, v, err)
-			}
-		}
 	}
 }
 

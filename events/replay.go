@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
 // Replay returns the events that a durable topic has at the time of the call, from the given number
@@ -18,11 +18,11 @@ func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq
 	return func(yield func(Event, error) bool) {
 		status, err := c.TopicStatus(ctx, topic)
 		if err == nil {
-			err = meaningOf(topic, checkOffset(status.Topic, from, status.Last))
+			err = meaningOf(topic, protocol.CheckOffset(status.Topic, from, status.Last))
 		}
 		for err == nil && from <= status.Last {
 			var events []Event
-			events, err = c.readOnce(ctx, topic, from, answerBytes, 0)
+			events, err = c.readOnce(ctx, topic, from, protocol.MaxReplyBytes, 0)
 			if err == nil && len(events) == 0 {
 				return // purged meanwhile
 			}
@@ -61,34 +61,4 @@ func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
 func (c *Client) NumberAt(ctx context.Context, topic string, at time.Time) (number uint64, err error) {
 	err = c.ask(ctx, c.readers, topic, "event_at", &number, at.UnixNano())
 	return number, err
-}
-
-// numberAt looks into the one segment that has the event.
-func (d *durable) numberAt(ctx context.Context, topic string, at int64) (uint64, error) {
-	view, err := d.cluster.View(ctx)
-	if err != nil {
-		return 0, unavailable(err)
-	}
-	t, ok := view.Topic(topic)
-	if !ok {
-		return 0, refusal(topic, fsm.Result{Code: fsm.UnknownTopic})
-	}
-	for s := range t.Segments(t.First) {
-		if s.Ended < at {
-			continue
-		}
-		for n := max(s.First, t.First); n <= s.Last; {
-			events, err := d.cluster.ReadEvents(ctx, topic, n, answerBytes)
-			if err != nil || len(events) == 0 {
-				return 0, unavailable(cmp.Or(err, errGone))
-			}
-			for _, e := range events {
-				if e.Time >= at {
-					return e.Number, nil
-				}
-			}
-			n = events[len(events)-1].Number + 1
-		}
-	}
-	return t.Last + 1, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
@@ -48,11 +49,11 @@ func (o *SubscribeOptions) check() (map[string]any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("events: %w", err)
 	}
-	queue, err := checkQueue(o.Queue)
+	queue, err := protocol.CheckQueue(o.Queue)
 	if err != nil {
 		return nil, fmt.Errorf("events: %w", err)
 	}
-	return map[string]any{"topics": texts(o.Topics), "expressions": texts(o.Expressions), "policy": string(policy), "queue": queue}, nil
+	return map[string]any{"topics": protocol.List(o.Topics), "expressions": protocol.List(o.Expressions), "policy": string(policy), "queue": queue}, nil
 }
 
 // Subscription is a stream of events. Next and All are for one goroutine at a time; Close may be
@@ -68,13 +69,14 @@ type Subscription struct {
 
 	// Of the goroutine that calls Next.
 	current  handed
-	newest   publisherSet
+	head     Event // what the events of the current run have in common
+	newest   protocol.PublisherSet
 	terminal error
 }
 
 // handed is what the reader gives to Next: a batch, or why there is a gap, or the end.
 type handed struct {
-	batch batch
+	batch protocol.Batch
 	lost  *LostError
 	end   error
 }
@@ -195,26 +197,26 @@ func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 		if err != nil {
 			return err, nil
 		}
-		if b.status == streamOpen {
+		if b.Status == protocol.StreamOpen {
 			conn.answered = true
 		}
-		if !b.isEmpty() || b.lost > 0 || b.reason != "" && b.status == streamOpen {
+		if !b.IsEmpty() || b.Lost > 0 || b.Reason != "" && b.Status == protocol.StreamOpen {
 			if !s.hand(handed{batch: b}) {
 				return nil, nil
 			}
 		}
-		switch b.status {
-		case streamGone:
+		switch b.Status {
+		case protocol.StreamGone:
 			conn.id = "" // there is nothing to close
-			return errors.New(b.reason), nil
-		case streamCut:
-			return nil, &EndedError{b.reason, nil}
+			return errors.New(b.Reason), nil
+		case protocol.StreamCut:
+			return nil, &EndedError{b.Reason, nil}
 		}
 	}
 }
 
 // ask reads a batch. The error does not name the node.
-func (s *Subscription) ask(conn *streamConn) (batch, error) {
+func (s *Subscription) ask(conn *streamConn) (protocol.Batch, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, askLimit)
 	defer cancel()
 	call := core.NewInvocation("read_stream")
@@ -223,19 +225,19 @@ func (s *Subscription) ask(conn *streamConn) (batch, error) {
 	call.Args.Float64(readWait.Seconds())
 	err := conn.proxy.Invoke(ctx, call)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return batch{}, fmt.Errorf("no answer in %v", askLimit)
+		return protocol.Batch{}, fmt.Errorf("no answer in %v", askLimit)
 	}
 	if e, ok := errors.AsType[*core.TransportError](err); ok {
-		return batch{}, e.Err
+		return protocol.Batch{}, e.Err
 	}
 	if err != nil {
-		return batch{}, err
+		return protocol.Batch{}, err
 	}
 	raw := call.Result.Bytes()
 	if err := call.Result.Err(); err != nil {
-		return batch{}, err
+		return protocol.Batch{}, err
 	}
-	return parseBatch(raw)
+	return protocol.ParseBatch(raw)
 }
 
 // hand waits until Next takes something; false if the subscription has ended.
@@ -273,8 +275,12 @@ func (s *Subscription) leaveBehind(conn *streamConn) {
 // subscription, or the program may not subscribe any more. While no node answers, Next waits.
 func (s *Subscription) Next(ctx context.Context) (e Event, err error) {
 	// Most events are the next one of a run that was looked at before.
-	if b := &s.current.batch; b.left > 0 && !s.closed.Load() && !s.c.closed.Load() && b.nextOfRun(&e) {
-		return e, nil
+	if b := &s.current.batch; b.Left > 0 && !s.closed.Load() && !s.c.closed.Load() {
+		if message := b.NextMessage(); message != nil {
+			e = s.head
+			e.payload = message
+			return e, nil
+		}
 	}
 	return s.await(ctx)
 }
@@ -292,7 +298,7 @@ func (s *Subscription) await(ctx context.Context) (Event, error) {
 		}
 		select {
 		case h := <-s.handed:
-			h.batch.like.Topic = s.current.batch.like.Topic // the next run mostly has the same
+			h.batch.Head.Topic = s.current.batch.Head.Topic // the next run mostly has the same
 			s.current, s.terminal = h, h.end
 		case <-s.ctx.Done():
 		case <-ctx.Done():
@@ -308,17 +314,20 @@ func (s *Subscription) fromBatch() (e Event, ok bool, err error) {
 		return Event{}, false, lost
 	}
 	b := &s.current.batch
-	if b.lost > 0 || b.reason != "" && b.status == streamOpen {
-		lost := &LostError{Count: b.lost, Reason: b.reason}
-		if b.lost, b.reason = 0, ""; lost.Reason == "" {
+	if b.Lost > 0 || b.Reason != "" && b.Status == protocol.StreamOpen {
+		lost := &LostError{Count: b.Lost, Reason: b.Reason}
+		if b.Lost, b.Reason = 0, ""; lost.Reason == "" {
 			lost.Reason = "queue full"
 		}
 		return Event{}, false, lost
 	}
-	for !b.isEmpty() {
-		if b.left == 0 {
+	for !b.IsEmpty() {
+		var next protocol.Event
+		if b.Left == 0 {
 			err = s.nextRun()
-		} else if e, err = b.next(); err == nil {
+		} else if next, err = b.Next(); err == nil {
+			e = s.head
+			e.payload = next.Payload
 			return e, true, nil
 		}
 		if err != nil {
@@ -332,12 +341,13 @@ func (s *Subscription) fromBatch() (e Event, ok bool, err error) {
 // from which the subscription, or their publisher, has moved.
 func (s *Subscription) nextRun() error {
 	b := &s.current.batch
-	if err := b.nextRun(); err != nil {
+	if err := b.NextRun(); err != nil {
 		return err
 	}
-	late, _ := s.newest.advanceVia(b.like.publisher, b.like.sequence, int(b.left), "")
+	s.head = Event{Topic: b.Head.Topic, Time: b.Head.Time, serializer: b.Head.Serializer}
+	late, _ := s.newest.Advance(b.Head.Publisher, b.Head.Sequence, int(b.Left), "")
 	for range late {
-		if _, err := b.next(); err != nil {
+		if _, err := b.Next(); err != nil {
 			return err
 		}
 	}

@@ -14,16 +14,20 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/fakenet"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // numbered is a batch of events of one publisher, whose messages are their numbers.
-func numbered(status batchStatus, lost uint64, reason string, sequences ...int) []byte {
-	b := appendBatchHeader(nil, status, lost, reason)
+func numbered(status protocol.BatchStatus, lost uint64, reason string, sequences ...int) []byte {
+	b := protocol.AppendBatchHeader(nil, status, lost, reason)
 	for _, n := range sequences {
-		e := testEvent(n).Event
-		e.publisher = publisherID{7}
-		b = appendRuns(b, []*routed{newRouted(e)})
+		s, _ := python.SerializerByName(protocol.DefaultSerializer)
+		payload, _ := s.AppendValue(nil, int64(n))
+		head := protocol.Event{Topic: "t", Time: time.Unix(1, 0), Publisher: protocol.PublisherID{7}, Sequence: uint64(n), Serializer: s.ID()}
+		b = varint.AppendBytes(varint.AppendUint(head.AppendHead(b), 1), payload) // a run of one event
 	}
 	return b
 }
@@ -35,7 +39,7 @@ func scripted(batches ...[]byte) fakeMethods {
 	return fakeMethods{read: func(ctx context.Context, _ string) []byte {
 		if at == len(batches) {
 			deadline.Sleep(ctx, readWait)
-			return numbered(streamOpen, 0, "")
+			return numbered(protocol.StreamOpen, 0, "")
 		}
 		at++
 		return batches[at-1]
@@ -82,7 +86,7 @@ func TestSubscriptionReadsAhead(t *testing.T) {
 		reads := 0
 		f.serve("a:9090", fakeMethods{read: func(context.Context, string) []byte {
 			reads++
-			return numbered(streamOpen, 0, "", 2*reads, 2*reads+1)
+			return numbered(protocol.StreamOpen, 0, "", 2*reads, 2*reads+1)
 		}})
 		s := mustSubscribe(t, f.client("a"), anything)
 		for i := range 20 {
@@ -110,8 +114,8 @@ func TestSubscriptionMoves(t *testing.T) {
 		want  []string    // before the events of the other one
 		gap   string
 	}{
-		{"it stops", scripted(numbered(streamOpen, 0, "", 1, 2), numbered(streamGone, 0, "node is stopping", 3)), []string{"1", "2", "3"}, "node is stopping"},
-		{"it was started anew", scripted(numbered(streamOpen, 2, "", 1), numbered(streamGone, 0, "unknown stream")),
+		{"it stops", scripted(numbered(protocol.StreamOpen, 0, "", 1, 2), numbered(protocol.StreamGone, 0, "node is stopping", 3)), []string{"1", "2", "3"}, "node is stopping"},
+		{"it was started anew", scripted(numbered(protocol.StreamOpen, 2, "", 1), numbered(protocol.StreamGone, 0, "unknown stream")),
 			[]string{"events: 2 lost: queue full", "1"}, "unknown stream"},
 		{"it hangs", fakeMethods{read: func(ctx context.Context, _ string) []byte { return late(ctx) }}, nil, "no answer"},
 		{"it is cut off", fakeMethods{}, nil, "EOF"},
@@ -122,10 +126,10 @@ func TestSubscriptionMoves(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeNet(t)
-				other := scripted(numbered(streamOpen, 0, "", 1, 2), numbered(streamOpen, 0, "", 3, 4, 5))
+				other := scripted(numbered(protocol.StreamOpen, 0, "", 1, 2), numbered(protocol.StreamOpen, 0, "", 3, 4, 5))
 				var mu sync.Mutex
 				var asked []string
-				nodes := map[string]*fakeNode{}
+				nodes := map[string]*fakenet.Node{}
 				for _, address := range []string{"a:9090", "b:9090"} {
 					methods := fakeMethods{read: func(ctx context.Context, id string) []byte { // the one that is asked first is the first
 						mu.Lock()
@@ -138,7 +142,7 @@ func TestSubscriptionMoves(t *testing.T) {
 						case !first:
 							return other.read(ctx, id)
 						case row.first.read == nil:
-							nodes[address].cut()
+							nodes[address].Cut()
 							return nil
 						}
 						return row.first.read(ctx, id)
@@ -186,10 +190,10 @@ func TestSubscriptionBacksOff(t *testing.T) {
 					open: func(context.Context) (string, error) { opened++; return "id", nil },
 					read: func(context.Context, string) []byte {
 						if answered == opened*row.answers {
-							return numbered(streamGone, 0, "unknown stream")
+							return numbered(protocol.StreamGone, 0, "unknown stream")
 						}
 						answered++
-						return numbered(streamOpen, 0, "")
+						return numbered(protocol.StreamOpen, 0, "")
 					},
 				})
 				s := mustSubscribe(t, f.client("a"), anything)
@@ -212,16 +216,16 @@ func TestSubscriptionWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeNet(t)
-		a := f.serve("a:9090", scripted(numbered(streamOpen, 0, "", 1)))
+		a := f.serve("a:9090", scripted(numbered(protocol.StreamOpen, 0, "", 1)))
 		s := mustSubscribe(t, f.client("a", "b"), anything)
 		checkHeard(t, messages(t, s, "1"), "1")
-		a.cut()
+		a.Cut()
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
 		if e, err := s.Next(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("got %v, %v, want to wait", e, err)
 		}
-		f.serve("b:9090", scripted(numbered(streamOpen, 0, "", 2)))
+		f.serve("b:9090", scripted(numbered(protocol.StreamOpen, 0, "", 2)))
 		start := time.Now()
 		if got := messages(t, s, "2"); len(got) != 2 || !strings.HasSuffix(got[0], "; now at b:9090") || time.Since(start) > 2*maxPause {
 			t.Errorf("got %q after %v, want the gap and the event soon", got, time.Since(start))
@@ -245,7 +249,7 @@ func TestSubscriptionLeaves(t *testing.T) {
 					return []byte("rubbish")
 				}
 				deadline.Sleep(ctx, readWait)
-				return numbered(streamOpen, 0, "")
+				return numbered(protocol.StreamOpen, 0, "")
 			},
 			close: func(id string) { mu.Lock(); left = append(left, id); mu.Unlock() },
 		})
@@ -269,7 +273,7 @@ func TestSubscriptionEnds(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeNet(t)
 			n := 0
-			f.serve("a:9090", fakeMethods{read: func(context.Context, string) []byte { n += 2; return numbered(streamOpen, 0, "", n, n+1) }})
+			f.serve("a:9090", fakeMethods{read: func(context.Context, string) []byte { n += 2; return numbered(protocol.StreamOpen, 0, "", n, n+1) }})
 			c := f.client("a")
 			s := mustSubscribe(t, c, anything)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -362,8 +366,8 @@ func TestTopics(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeNet(t)
 			f.serve("a:9090", fakeMethods{topics: func(ctx context.Context) (any, error) { <-ctx.Done(); return nil, ctx.Err() }})
-			var b *fakeNode
-			b = f.serve("b:9090", fakeMethods{topics: func(ctx context.Context) (any, error) { b.cut(); <-ctx.Done(); return nil, nil }})
+			var b *fakenet.Node
+			b = f.serve("b:9090", fakeMethods{topics: func(ctx context.Context) (any, error) { b.Cut(); <-ctx.Done(); return nil, nil }})
 			f.serve("c:9090", fakeMethods{topics: func(context.Context) (any, error) {
 				return []any{map[string]any{"pattern": "news", "kind": "topic", "streams": 1, "published": 3}}, nil
 			}})

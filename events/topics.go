@@ -8,23 +8,23 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// The bounds of what durable topics take.
+// The limits of durable topics.
 const (
-	// MaxDurableBytes bounds the encoded message of an event of a durable topic: 1 MiB, and what
-	// the serializer adds.
-	MaxDurableBytes = 1<<20 + 1<<10
-	// MaxAppendBytes bounds the events of one [Client.Append], with 40 bytes more for each.
-	MaxAppendBytes = MaxDurableBytes + 32<<10
-
-	maxIDBytes       = 255 // of an event's ID, and of its Key
-	maxSettingsBytes = 64 << 10
-	keptHeadBytes    = 40 // at most, that an event has in the log besides ID, Key and message
+	// MaxDurableBytes bounds the encoded message of an event: 1 MiB, and 1 KiB for the serializer.
+	MaxDurableBytes = protocol.MaxDurableBytes
+	// MaxAppendBytes bounds the events of one [Client.Append], with 40 bytes of overhead for each. It
+	// is 32 KiB more than MaxDurableBytes.
+	MaxAppendBytes = protocol.MaxAppendBytes
 )
+
+// ObjectLog as the Settings of a topic marks it as an internal log, such as that of a replicated
+// object. Only [Client.Read] and durable subscriptions get its events; [Client.Subscribe] does not.
+const ObjectLog = protocol.ObjectLog
 
 // ErrUnknownTopic means that a topic was not created, or is removed.
 var ErrUnknownTopic = errors.New("events: unknown topic")
@@ -61,10 +61,6 @@ type TopicOptions struct {
 	MaxEvents int64
 	Settings  string // what the program wants to find again, at most 64 KiB
 }
-
-// ObjectLog as the Settings of a topic says that it has the calls of an object, or the like. Nobody
-// gets its events without asking for the topic by [Client.Read] or a durable subscription.
-const ObjectLog = "log of an object"
 
 // TopicStatus is what the cluster knows of a durable topic.
 type TopicStatus struct {
@@ -178,7 +174,7 @@ func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, er
 // Nothing is remembered of readers. To read on, ask for the number after that of the last event.
 func (c *Client) Read(ctx context.Context, topic string, from uint64) ([]Event, error) {
 	for {
-		events, err := c.readOnce(ctx, topic, from, answerBytes, readWait)
+		events, err := c.readOnce(ctx, topic, from, protocol.MaxReplyBytes, readWait)
 		if err != nil || len(events) > 0 {
 			return events, err
 		}
@@ -237,11 +233,11 @@ func meaningOf(topic string, err error) error {
 	if e.Is(python.PermissionError) {
 		return &refusedError{python.PermissionError, e}
 	}
-	code, _ := e.Attributes[codeAttribute].(int64)
-	if code == otherCluster {
+	code, _ := e.Attributes[protocol.CodeAttribute].(int64)
+	if code == protocol.CodeOtherCluster {
 		return ErrOtherCluster
 	}
-	if code == outOfRange {
+	if code == protocol.CodeOutOfRange {
 		return &refusedError{ErrOffsetOutOfRange, e}
 	}
 	switch fsm.Code(code) {
@@ -252,7 +248,7 @@ func meaningOf(topic string, err error) error {
 	case fsm.DiskFull:
 		return &refusedError{ErrDiskFull, e}
 	case fsm.ConditionFailed:
-		last, _ := e.Attributes[numberAttribute].(int64)
+		last, _ := e.Attributes[protocol.NumberAttribute].(int64)
 		return &ConflictError{topic, uint64(last)}
 	}
 	return err
@@ -270,71 +266,19 @@ func (e *refusedError) Unwrap() []error { return []error{e.is, e.Exception} }
 // CallOutcome is what [core.OutcomeOf] returns for the error.
 func (e *refusedError) CallOutcome() core.CallOutcome { return core.CallNotExecuted }
 
-// Events on their way into the log, each of them:
-//
-//	string   ID: uvarint length, bytes
-//	string   Key
-//	bytes    serializer of the message and the message, as the log has it
+// appendNewEvents encodes the events of one Append.
 func appendNewEvents(b []byte, events []NewEvent) ([]byte, error) {
-	if len(events) == 0 || len(events) > maxPublishEvents {
-		return nil, fmt.Errorf("%d events: want 1 to %d", len(events), maxPublishEvents)
+	if len(events) == 0 || len(events) > protocol.MaxPublishEvents {
+		return nil, fmt.Errorf("%d events: want 1 to %d", len(events), protocol.MaxPublishEvents)
 	}
-	s, _ := python.SerializerByName(defaultMessage)
+	s, _ := python.SerializerByName(protocol.DefaultSerializer)
 	for i := range events {
-		e := &events[i]
-		if len(e.ID) > maxIDBytes || len(e.Key) > maxIDBytes {
-			return nil, fmt.Errorf("ID of %d bytes, Key of %d bytes: want at most %d", len(e.ID), len(e.Key), maxIDBytes)
-		}
-		b = varint.AppendBytes(varint.AppendBytes(b, e.ID), e.Key)
-		data, err := appendData(nil, s, e.Message)
-		if err != nil {
+		var err error
+		if b, err = protocol.AppendNewEvent(b, events[i].ID, events[i].Key, s, events[i].Message); err != nil {
 			return nil, err
 		}
-		b = varint.AppendBytes(b, data)
 	}
-	return b, checkAppend(events, len(b))
-}
-
-func checkAppend[T any](events []T, size int) error {
-	if size += keptHeadBytes * len(events); size > MaxAppendBytes {
-		return fmt.Errorf("%d events of %d bytes: want at most %d together", len(events), size, MaxAppendBytes)
-	}
-	return nil
-}
-
-// appendData encodes a message as the log has it.
-func appendData(b []byte, s python.Serializer, message any) ([]byte, error) {
-	start := len(b)
-	b, err := s.AppendValue(append(b, s.ID()), message)
-	if err != nil {
-		return nil, fmt.Errorf("message: %w", err)
-	}
-	if n := len(b) - start - 1; n > MaxDurableBytes {
-		return nil, fmt.Errorf("message of %d bytes: want at most %d", n, MaxDurableBytes)
-	}
-	return b, nil
-}
-
-// parseNewEvents reads what appendNewEvents wrote. The data are parts of b.
-func parseNewEvents(b []byte) (events []fsm.NewEvent, err error) {
-	r := varint.NewReader(b, errMalformed)
-	for r.More() {
-		events = append(events, fsm.NewEvent{ID: r.Text(maxIDBytes), Key: r.Text(maxIDBytes), Data: r.BytesMax(MaxDurableBytes + 1)})
-	}
-	switch {
-	case r.Err() != nil:
-		return nil, r.Err()
-	case len(events) == 0 || len(events) > maxPublishEvents:
-		return nil, fmt.Errorf("%d events: want 1 to %d", len(events), maxPublishEvents)
-	}
-	for i := range events {
-		if d := events[i].Data; len(d) == 0 {
-			return nil, errMalformed
-		} else if _, ok := python.SerializerByID(d[0]); !ok {
-			return nil, fmt.Errorf("message in unknown serializer %d", d[0])
-		}
-	}
-	return events, checkAppend(events, len(b))
+	return b, protocol.CheckAppend(events, len(b))
 }
 
 // parseEvents reads events as the log has them.
@@ -342,7 +286,7 @@ func parseEvents(topic string, b []byte) (events []Event, err error) {
 	for len(b) > 0 {
 		e, n, err := fsm.ParseEvent(b)
 		if err == nil && (n == 0 || len(e.Data) == 0) {
-			err = errMalformed
+			err = protocol.ErrMalformed
 		}
 		if err != nil {
 			return nil, fmt.Errorf("events: topic %s: %w", quoted(topic), err)

@@ -1,0 +1,77 @@
+package broker
+
+import (
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+)
+
+// arrivals wakes those who wait for events of durable topics. The zero value is ready.
+type arrivals struct {
+	mu     sync.Mutex
+	topics map[string]*arrival // that somebody waits for
+}
+
+type arrival struct {
+	waiting int
+	last    uint64           // number of the topic's last event, as far as was heard
+	more    notify.Broadcast // woken at the next one, and when the topic is gone
+}
+
+// expect begins to wait for events of a topic. Call leave when done.
+func (a *arrivals) expect(topic string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.topics == nil {
+		a.topics = map[string]*arrival{}
+	}
+	if a.topics[topic] == nil {
+		a.topics[topic] = &arrival{}
+	}
+	a.topics[topic].waiting++
+}
+
+func (a *arrivals) leave(topic string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if x := a.topics[topic]; x.waiting > 1 {
+		x.waiting--
+	} else {
+		delete(a.topics, topic)
+	}
+}
+
+// next returns a channel that is closed at the next event of a topic that is expected. Take it
+// before you look for events.
+func (a *arrivals) next(topic string) <-chan struct{} {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.topics[topic].more.Channel()
+}
+
+// note takes what an entry of the log changed; view returns the state with it.
+func (a *arrivals) note(changes []fsm.Change, view func() *fsm.View) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.topics) == 0 {
+		return
+	}
+	for _, c := range changes {
+		switch c.Kind {
+		case fsm.ChangeRestored:
+			for _, x := range a.topics {
+				x.more.Wake()
+			}
+		case fsm.ChangeTopic:
+			x := a.topics[c.Name]
+			if x == nil {
+				continue
+			}
+			if t, ok := view().Topic(c.Name); !ok || t.Last != x.last {
+				x.last = t.Last
+				x.more.Wake()
+			}
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const (
+	handOverTimeout = 2 * time.Second
+	reassignPeriod  = 100 * time.Millisecond
+	maxAssignments  = 1000 // of one command
+)
+
+// reassign gives the callbacks of nodes that do not answer to others, while this node leads.
+func (c *callbacks) reassign() {
+	for deadline.WaitTick(c.ctx, c.peers.pace(reassignPeriod)) {
+		if c.cluster.IsLeader() {
+			c.assign(c.ctx, c.orphans(time.Now()), "its node does not answer")
+		}
+	}
+}
+
+// subscribers returns all callback subscribers.
+func (c *callbacks) subscribers() (subs []fsm.Subscriber) {
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	for _, cb := range c.all {
+		subs = append(subs, cb.sub)
+	}
+	return subs
+}
+
+// orphans returns the callbacks whose nodes are dead or gone.
+func (c *callbacks) orphans(now time.Time) []fsm.Subscriber {
+	return slices.DeleteFunc(c.subscribers(), func(sub fsm.Subscriber) bool {
+		return sub.Owner == c.self || c.peers.isAlive(sub.Owner, now)
+	})
+}
+
+// assign gives callbacks to the nodes that have the fewest.
+func (c *callbacks) assign(ctx context.Context, subs []fsm.Subscriber, reason string) {
+	load := c.load()
+	if len(subs) == 0 || len(load) == 0 {
+		return
+	}
+	slices.SortFunc(subs, func(a, b fsm.Subscriber) int { return cmp.Compare(a.URI, b.URI) })
+	nodes := slices.Sorted(maps.Keys(load))
+	for part := range slices.Chunk(subs, maxAssignments) {
+		assignments := make([]fsm.Assignment, len(part))
+		for i, sub := range part {
+			to := slices.MinFunc(nodes, func(a, b string) int { return load[a] - load[b] })
+			load[to]++
+			assignments[i] = fsm.Assignment{Subscriber: sub.URI, Assigned: sub.Assigned, Owner: to}
+		}
+		applyCtx, cancel := context.WithTimeout(ctx, viewTimeout)
+		_, err := c.cluster.Apply(applyCtx, fsm.Command{Kind: fsm.KindAssign, Assignments: assignments, Actor: c.self, Reason: reason})
+		cancel()
+		if err != nil {
+			c.log.Warn("events: move callbacks", "count", len(assignments), "error", err)
+			return
+		}
+		c.log.Info("events: callbacks moved", "count", len(assignments), "reason", reason)
+	}
+}
+
+// load returns how many callbacks each node has that could take more.
+func (c *callbacks) load() map[string]int {
+	load := map[string]int{}
+	if !c.draining.Load() {
+		load[c.self] = 0
+	}
+	for _, node := range c.peers.answering() {
+		load[node] = 0
+	}
+	for _, sub := range c.subscribers() {
+		if _, ok := load[sub.Owner]; ok {
+			load[sub.Owner]++
+		}
+	}
+	return load
+}
+
+// ownerFor returns which node is to deliver to a callback that subscribes here and has had an
+// owner, or none: the same one if it can go on, otherwise this node, unless it stops.
+func (c *callbacks) ownerFor(old string) string {
+	load := c.load()
+	if _, ok := load[old]; ok {
+		return old
+	}
+	if c.draining.Load() {
+		for node := range load {
+			return node
+		}
+	}
+	return c.self
+}
+
+// drain gives the callbacks of this node to others, and waits until what it still has for them is
+// delivered, or its lease has ended.
+func (c *callbacks) drain(ctx context.Context) {
+	c.draining.Store(true)
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	subs := slices.DeleteFunc(c.subscribers(), func(sub fsm.Subscriber) bool { return sub.Owner != c.self })
+	if len(subs) == 0 {
+		return
+	}
+	workers := c.workers()
+	// What is still in the queues can be delivered after the others have taken over, as long as the
+	// lease lasts that is renewed here.
+	start := time.Now()
+	if view, err := c.cluster.View(ctx); err == nil {
+		for _, w := range workers {
+			if sub, ok := view.Subscriber(w.uri.String()); ok && sub.Owner == c.self {
+				w.lease(start)
+			}
+		}
+	}
+	c.assign(ctx, subs, "its node stops")
+	for _, w := range workers {
+		w.drained(ctx)
+	}
+}
+
+func (c *callbacks) workers() (workers []*worker) {
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	for _, cb := range c.all {
+		if cb.worker != nil {
+			workers = append(workers, cb.worker)
+		}
+	}
+	return workers
+}

@@ -1,0 +1,124 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"log/slog"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// ObjectID, "Pyro.EventService", is the id under which a daemon registers [Broker.Servant].
+const ObjectID = protocol.ObjectID
+
+// Options set up a [Broker]; the zero value is useful.
+type Options struct {
+	// Proxy is for the calls of callbacks; Serializer, Resolver and the bounds of connections are
+	// not used.
+	Proxy core.ProxyOptions
+	// Guard says who may publish and subscribe to what; nil allows everything.
+	Guard Guard
+	// Logger gets changes of subscriptions, and what goes wrong with callbacks; nil discards them.
+	Logger *slog.Logger
+}
+
+// Broker is the event server of one node. Its methods are safe for concurrent use.
+//
+// Its router gives events to subscribers, of which there are three kinds: streams, callbacks, and
+// other nodes, the peers.
+type Broker struct {
+	*host
+	router    *router
+	peers     *peers
+	streams   *streams
+	callbacks *callbacks
+	changes   *clusterChanges
+	feed      *feed
+	durable   *durable
+	cursors   *cursors
+}
+
+// New returns a broker whose servant refuses calls until [Broker.Run] is called.
+func New(opts Options) *Broker {
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	h := &host{log: opts.Logger, rights: newRights(opts.Guard), started: make(chan struct{})}
+	rand.Read(h.id[:])
+	r := newRouter(h)
+	p := newPeers(r)
+	d := &durable{host: h}
+	return &Broker{host: h, router: r, peers: p, streams: newStreams(r, p), callbacks: newCallbacks(r, p, opts.Proxy), changes: newClusterChanges(r), feed: newFeed(r), durable: d, cursors: &cursors{durable: d}}
+}
+
+// Run connects the broker with its cluster and works until ctx ends; then it returns ctx's cause,
+// and no goroutine of it is left. It can be called once.
+func (b *Broker) Run(ctx context.Context, c Cluster) error {
+	inner, cancel := context.WithCancelCause(ctx)
+	b.ctx, b.cluster, b.self = inner, c, c.ID()
+	b.wg.Go(func() { b.callbacks.follow(b.feed.begin) })
+	b.wg.Go(b.callbacks.reassign)
+	b.wg.Go(b.changes.follow)
+	b.wg.Go(b.feed.follow)
+	b.wg.Go(func() { b.cursors.follow(b.callbacks.proxy) })
+	b.wg.Go(b.streams.reap)
+	<-ctx.Done()
+	b.streams.end()
+	cancel(context.Cause(ctx))
+	b.wg.Wait()
+	return context.Cause(ctx)
+}
+
+// Running reports whether the broker does what it is asked for: it knows all subscribers, and has
+// not ended.
+func (b *Broker) Running() bool { return b.isRunning() }
+
+// Changes takes what an entry of the log changed. It does not wait: raft calls it.
+func (b *Broker) Changes(changes []fsm.Change) {
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind != fsm.ChangeNameSet }) {
+		select {
+		case b.callbacks.changed <- struct{}{}:
+		default:
+		}
+	}
+	b.rights.note(changes)
+	b.changes.add(changes)
+	b.feed.add(changes)
+	b.durable.arrivals.note(changes, func() *fsm.View { return b.cluster.LocalView() })
+}
+
+// Message handles what the broker of another node sends, and returns the answer to it.
+func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte, error) {
+	if len(body) == 1 && body[0] == catchUpVersion {
+		return nil, b.durable.catchUp(ctx)
+	}
+	if len(body) == 1 && body[0] == problemsVersion {
+		return b.cursors.answerProblems()
+	}
+	return b.peers.receive(from, body)
+}
+
+// Drain prepares the end of the node: streams are told to go elsewhere once they have what waits
+// for them, and other nodes take over the callbacks. It returns when that is done or ctx ends.
+func (b *Broker) Drain(ctx context.Context) {
+	if !b.isRunning() {
+		return
+	}
+	b.streams.drain()
+	b.callbacks.drain(ctx)
+}
+
+// Stats returns what the broker counted, and has.
+func (b *Broker) Stats() Stats {
+	s := b.counters.stats()
+	b.streams.addTo(&s)
+	for _, w := range b.callbacks.workers() {
+		s.Callbacks++
+		s.Queued += w.queue.waiting()
+	}
+	s.Peers = b.peers.count()
+	return s
+}

@@ -1,0 +1,220 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+// callback is a callback subscriber of the cluster, as this node knows it. The router's lock guards
+// it.
+type callback struct {
+	sub      fsm.Subscriber
+	patterns []topic.Pattern
+	worker   *worker // nil unless this node delivers
+	owner    *peer   // the node that does, otherwise
+}
+
+// put implements [subscriber].
+func (cb *callback) put(e *routed) wait {
+	switch {
+	case e.revision > 0:
+		// Each node has these events itself. Another node delivered those up to the assignment.
+		if cb.worker == nil || e.revision <= cb.sub.Assigned {
+			return nil
+		}
+		return cb.worker.queue.putAndWait(e)
+	case cb.worker != nil:
+		return cb.worker.queue.putAndWait(e)
+	case cb.owner != nil:
+		return cb.owner.send(e, cb.sub.URI, cb.sub.Policy == string(protocol.Block))
+	}
+	return nil
+}
+
+func (cb *callback) miss(l loss) {
+	if cb.worker != nil {
+		cb.worker.queue.miss(l)
+	}
+}
+
+func (cb *callback) isFull() bool { return cb.worker != nil && cb.worker.queue.isFull() }
+
+// release lets the worker of a callback deliver what it has, while its lease lasts, and take
+// nothing more.
+func (cb *callback) release() {
+	if cb.worker != nil {
+		cb.worker.queue.end("")
+		cb.worker = nil
+	}
+}
+
+// callbacks are the callback subscribers of the cluster, which the replicated state has. One node
+// delivers to each of them.
+type callbacks struct {
+	*router
+	peers    *peers
+	proxy    core.ProxyOptions // for the calls
+	changed  chan struct{}     // has a token when the replicated state may have changed
+	draining atomic.Bool       // this node takes no more of them
+
+	all map[string]*callback // by URI; the router's lock guards it
+}
+
+func newCallbacks(r *router, p *peers, proxy core.ProxyOptions) *callbacks {
+	return &callbacks{router: r, peers: p, proxy: proxy, changed: make(chan struct{}, 1), all: map[string]*callback{}}
+}
+
+// follow keeps the callbacks, and the links to other nodes, as the replicated state has them. It
+// calls begin when it knows them, before the node has other subscribers.
+func (c *callbacks) follow(begin func()) {
+	// A node that was restarted reads its log first: what it finds in it is no news.
+	for {
+		ctx, cancel := context.WithTimeout(c.ctx, viewTimeout)
+		_, err := c.cluster.View(ctx)
+		cancel()
+		c.peers.follow()
+		if err == nil {
+			break
+		}
+		if !deadline.Sleep(c.ctx, callbackRetry) {
+			return
+		}
+	}
+	c.refresh(true)
+	begin()
+	close(c.started)
+	for {
+		c.peers.follow()
+		c.refresh(false)
+		select {
+		case <-c.changed:
+		case <-c.ctx.Done():
+			c.end()
+			return
+		}
+	}
+}
+
+// end has all workers take nothing more.
+func (c *callbacks) end() {
+	c.router.mu.Lock()
+	defer c.router.mu.Unlock()
+	for _, cb := range c.all {
+		if cb.worker != nil {
+			cb.worker.queue.end("")
+		}
+	}
+}
+
+// refresh takes over changes of the replicated state. First says that the node has just started.
+func (c *callbacks) refresh(first bool) {
+	view := c.cluster.LocalView()
+	version := view.SubscribersVersion()
+	c.peers.mu.Lock()
+	defer c.peers.mu.Unlock()
+	if version == c.peers.refreshed {
+		return
+	}
+	c.router.mu.Lock()
+	seen := make(map[string]bool, len(c.all))
+	for sub := range view.Subscribers() {
+		seen[sub.URI] = true
+		c.update(sub, first)
+	}
+	for uri, cb := range c.all {
+		if !seen[uri] {
+			cb.release()
+			c.assigned.RemoveValue(cb)
+			delete(c.all, uri)
+			delete(c.router.callbacks, uri)
+		}
+	}
+	c.router.mu.Unlock()
+	c.peers.refreshed, c.peers.callbacks = version, len(seen) > 0
+	for _, p := range c.peers.nodes {
+		p.signal() // its link may have been idle
+	}
+	c.peers.moved.Wake()
+}
+
+// update takes over one subscriber. The locks of the peers and the router are held.
+func (c *callbacks) update(sub fsm.Subscriber, first bool) {
+	cb := c.all[sub.URI]
+	if cb == nil {
+		cb = &callback{}
+		c.all[sub.URI], c.router.callbacks[sub.URI] = cb, cb
+	}
+	if cb.sub.Modified == sub.Modified && cb.sub.Assigned == sub.Assigned && slices.Equal(cb.sub.Patterns, sub.Patterns) {
+		return
+	}
+	moved := cb.sub.Assigned != sub.Assigned
+	cb.sub = sub
+	c.assigned.RemoveValue(cb)
+	cb.patterns = cb.patterns[:0:0]
+	for _, text := range sub.Patterns {
+		p, err := topic.FromString(text)
+		if err != nil { // written by a newer version, or by hand
+			c.log.Error("events: pattern in the state", "subscriber", sub.URI, "error", err)
+			continue
+		}
+		cb.patterns = append(cb.patterns, p)
+		c.assigned.Add(p, cb)
+	}
+	if moved {
+		cb.release()
+	}
+	cb.owner = nil
+	switch {
+	case sub.Owner != c.self:
+		cb.owner = c.peers.of(sub.Owner)
+	case cb.worker == nil:
+		c.takeOver(cb, moved, first)
+	default:
+		cb.worker.by.Store(new(sub.By))
+		cb.worker.queue.configure(policyOf(sub), sub.Queue)
+	}
+}
+
+// policyOf returns the policy of a subscriber; one that a newer version wrote counts as the
+// default.
+func policyOf(sub fsm.Subscriber) protocol.Policy {
+	p, err := protocol.ParsePolicy(sub.Policy)
+	if err != nil {
+		return protocol.DropOldest
+	}
+	return p
+}
+
+// takeOver begins to deliver to a callback.
+func (c *callbacks) takeOver(cb *callback, moved, first bool) {
+	uri, err := python.ParseURI(cb.sub.URI)
+	if err != nil {
+		c.log.Error("events: subscriber in the state", "uri", cb.sub.URI, "error", err)
+		return
+	}
+	opts := c.proxy
+	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = cb.sub.Serializer, true, callbackConnect, 0, 1
+	now := time.Now()
+	w := &worker{host: c.host, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), begin: now, modified: cb.sub.Modified}
+	w.by.Store(new(cb.sub.By))
+	opts.Dial, opts.Plain = w.fenced(opts.Dial), true // each call has a connection for itself, which can be fenced
+	w.proxy = core.NewProxy(uri, opts)
+	switch {
+	case first:
+		w.queue.miss(loss{gap: "its node was restarted"})
+	case moved && cb.sub.Previous != "":
+		w.begin = now.Add(ownerHold)
+		w.queue.miss(loss{gap: "its node " + cb.sub.Previous + " was lost"})
+	}
+	cb.worker = w
+	c.wg.Go(w.run)
+}

@@ -1,0 +1,319 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const (
+	courierPause  = 10 * time.Second // between two attempts to reach a callback, at most
+	courierEvents = 100              // that a courier reads ahead
+
+	// courierHold is the ackWait of a courier, in effect no limit: an event stays with a call until
+	// that ends.
+	courierHold = 100 * 365 * 24 * time.Hour
+
+	// maxOverdue bounds the calls of a callback that run beyond the timeout. Each occupies a thread
+	// of a Python daemon.
+	maxOverdue = 8
+
+	// courierAhead is how many handled events wait while others are being acknowledged. With those,
+	// and one more on each side, up to 20 come again when the leader dies.
+	courierAhead = 9
+
+	lastAck = time.Second // for acknowledgements when a courier has to stop
+
+	// A callback that failed gets the event again after firstPause. The pause doubles with each
+	// try, up to lastPause.
+	firstPause = time.Second
+	lastPause  = 5 * time.Minute
+)
+
+// courier calls one callback of a durable subscription, one event at a time, while this node leads.
+// The fence keeps the courier of an earlier leader, whose process may have been stopped, from
+// calling too.
+//
+// Python goes on with a call whose caller has hung up. So a courier that has to stop still waits for
+// its call, and acknowledges the event if the call returns.
+type courier struct {
+	*member
+	fence
+	topic   uint64 // [fsm.Topic].Created
+	proxy   *core.Proxy
+	stop    context.CancelFunc // makes no further call
+	abort   context.CancelFunc // hangs up as well
+	handled chan uint64        // events to acknowledge
+	slots   chan struct{}      // has a token for each running call
+	calls   sync.WaitGroup
+	done    chan struct{} // closed when it waits for no call any more, and a successor may begin
+
+	stateMu  sync.Mutex // guards what follows
+	consumer consumer
+	timeout  time.Duration
+	spare    bool                 // the subscription can do without the callback, see [couriers.look]
+	failure  failure              // of reaching the callback
+	running  map[uint64]time.Time // starts of the running calls, by offset
+}
+
+// run delivers events until ctx ends or the node does not lead. Calls last until life ends.
+func (c *courier) run(ctx, life context.Context) {
+	var acks sync.WaitGroup
+	acks.Go(func() { c.settle(life) })
+	c.work(ctx, life)
+	close(c.handled)
+	acks.Wait()
+}
+
+func (c *courier) work(ctx, life context.Context) {
+	reached := c.id.isOfBus() // a subscriber of the bus is judged only when it has an event
+	for retry := backoff.New(callbackRetry, courierPause); c.confirm(ctx); {
+		var err error
+		if !reached {
+			err = c.ping(ctx) // without an event, which other callbacks can have meanwhile
+		}
+		if err == nil {
+			err = c.deliverNext(ctx, life)
+		}
+		switch reached = err == nil; {
+		case reached:
+			retry.Reset()
+			continue
+		case errors.Is(err, errElsewhere) || ctx.Err() != nil:
+			return
+		case errors.Is(err, errFenced):
+			continue
+		}
+		if c.giveUp(ctx, err) || !retry.Wait(ctx) {
+			return
+		}
+	}
+}
+
+func (c *courier) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
+	defer cancel()
+	err := c.proxy.Ping(ctx)
+	c.stateMu.Lock()
+	defer c.stateMu.Unlock()
+	// An object that lacks the method answers pings, too.
+	if err == nil && !errors.Is(c.failure.err, python.AttributeError) {
+		c.failure.note(nil)
+	}
+	return err
+}
+
+// deliverNext waits for an event, and calls the callback with it. The error is errElsewhere if the
+// courier has to stop, or says why the callback did not get the event.
+func (c *courier) deliverNext(ctx, life context.Context) error {
+	select {
+	case c.slots <- struct{}{}:
+	case <-c.reign:
+		return errElsewhere
+	case <-ctx.Done():
+		return errElsewhere
+	}
+	events, err := c.take(ctx, c.member, 1, maxReadWait)
+	if len(events) > 0 && c.confirm(ctx) {
+		return c.deliver(life, &events[0])
+	}
+	<-c.slots
+	c.ahead.events = nil
+	switch {
+	case len(events) > 0:
+		c.giveBack(events[0].Number)
+		return errElsewhere
+	case errors.Is(err, errElsewhere) || isRefused(err):
+		return errElsewhere
+	case err != nil:
+		deadline.Sleep(ctx, callbackRetry)
+	}
+	return nil
+}
+
+// deliver waits for a call until the timeout of the subscription. After that the call goes on
+// beside later ones, and keeps its event.
+func (c *courier) deliver(ctx context.Context, e *delivery) error {
+	result, overdue := make(chan error), make(chan struct{})
+	c.calls.Go(func() {
+		defer func() { <-c.slots }()
+		err := c.invoke(ctx, e)
+		select {
+		case result <- err:
+		case <-overdue:
+			if c.conclude(e.Number, err) {
+				c.commit(ctx, []uint64{e.Number})
+			}
+		}
+	})
+	c.stateMu.Lock()
+	timeout := c.timeout
+	c.stateMu.Unlock()
+	var expired <-chan time.Time
+	if timeout > 0 {
+		expired = time.After(timeout)
+	}
+	select {
+	case <-expired:
+		close(overdue)
+		c.log.Warn("events: callback exceeds its timeout", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "timeout", timeout)
+	case err := <-result:
+		if c.conclude(e.Number, err) {
+			c.handled <- e.Number
+		} else if isUnreachable(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *courier) invoke(ctx context.Context, e *delivery) error {
+	method, args, err := c.message(e)
+	if err != nil {
+		return err
+	}
+	c.stateMu.Lock()
+	c.running[e.Number] = time.Now()
+	c.stateMu.Unlock()
+	err = c.call(ctx, c.proxy, method, args...)
+	c.stateMu.Lock()
+	defer c.stateMu.Unlock()
+	delete(c.running, e.Number)
+	if !isUnreachable(err) {
+		c.failure.note(nil)
+	}
+	return err
+}
+
+// conclude takes the result of a call, and reports whether the event is to be acknowledged.
+func (c *courier) conclude(number uint64, err error) (handled bool) {
+	switch {
+	case err == nil:
+		c.counters.callbacks.Add(1)
+		c.receive(fsm.Range{First: number, Last: number})
+	case isUnreachable(err):
+		c.giveBack(number)
+	default: // it failed, or nobody knows
+		c.log.Warn("events: callback failed", "topic", c.id.topic, "subscription", c.id.name, "event", number, "error", err)
+		c.retry(number)
+	}
+	return err == nil
+}
+
+// giveUp notes that the callback is unreachable, and removes it if that has lasted too long.
+func (c *courier) giveUp(ctx context.Context, cause error) bool {
+	c.stateMu.Lock()
+	first := c.failure.err == nil
+	c.failure.note(cause)
+	away, l, spare := time.Since(c.failure.since), c.consumer, c.spare
+	c.stateMu.Unlock()
+	log := c.log.With("topic", c.id.topic, "subscription", c.id.name, "uri", l.uri, "error", cause)
+	switch {
+	case first:
+		log.Warn("events: callback is unreachable")
+	case c.id.isOfBus() && away > callbackPatience:
+		log.Warn("events: subscriber of the message bus is gone")
+		_, err := c.cursors.run(ctx, removal(c.id))
+		return err == nil
+	case spare:
+		log.Warn("events: removing an unreachable callback")
+		return c.removeConsumer(ctx, l) == nil
+	}
+	return false
+}
+
+// isRefused reports whether an error says that there is no such topic or subscription any more.
+func isRefused(err error) bool {
+	e, ok := errors.AsType[*python.Exception](err)
+	return ok && e.Attributes[protocol.CodeAttribute] != nil
+}
+
+// message returns the call for an event.
+func (c *courier) message(e *delivery) (method string, args []any, err error) {
+	if len(e.Data) == 0 {
+		return "", nil, protocol.ErrMalformed
+	}
+	if c.id.isOfBus() {
+		message, err := busMessage(c.topic, &e.Event)
+		return "incoming_message", []any{c.id.topic, message}, err
+	}
+	event, err := callbackEvent(c.id.topic, e)
+	return "event", []any{event}, err
+}
+
+// callbackEvent returns an event as callbacks get it.
+func callbackEvent(topic string, e *delivery) (map[string]any, error) {
+	kept := keptEvent(topic, &e.Event)
+	event, err := eventDict(&kept)
+	if err != nil {
+		return nil, err
+	}
+	event["number"] = e.Number
+	if e.ID != "" {
+		event["id"] = e.ID
+	}
+	if e.Key != "" {
+		event["key"] = e.Key
+	}
+	if e.lost > 0 {
+		event["lost"] = e.lost
+	}
+	return event, nil
+}
+
+// confirm makes sure that this node leads.
+func (c *courier) confirm(ctx context.Context) bool {
+	for !c.leased() {
+		start := time.Now()
+		if _, err := c.cluster.LeaseView(ctx); err != nil {
+			if !deadline.Sleep(ctx, callbackRetry) {
+				return false
+			}
+			continue
+		}
+		if !c.cluster.IsLeader() {
+			return false
+		}
+		c.lease(start)
+	}
+	return ctx.Err() == nil
+}
+
+// settle acknowledges the events that the callback has handled, while it handles others.
+func (c *courier) settle(ctx context.Context) {
+	for number := range c.handled {
+		numbers := []uint64{number}
+		for len(c.handled) > 0 {
+			numbers = append(numbers, <-c.handled)
+		}
+		c.commit(ctx, numbers)
+	}
+}
+
+// commit acknowledges events, and retries until that is done or ctx ends.
+func (c *courier) commit(ctx context.Context, numbers []uint64) {
+	for {
+		if t, _ := c.cluster.LocalView().Topic(c.id.topic); t.Created != c.topic {
+			return // the offsets are those of a topic that is gone
+		}
+		err := c.acknowledge(ctx, c.id, protocol.RangesOf(numbers))
+		if err == nil || isRefused(err) {
+			return
+		}
+		if !deadline.Sleep(ctx, callbackRetry) {
+			// Another node leads by now, perhaps. It need not deliver them again.
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastAck)
+			defer cancel()
+			_ = c.acknowledge(last, c.id, protocol.RangesOf(numbers))
+			return
+		}
+	}
+}

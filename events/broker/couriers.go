@@ -1,0 +1,224 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const (
+	courierPoll = 500 * time.Millisecond // how late a new callback gets its first event
+
+	// A program that restarts subscribes with a new URI. The old one is removed when it has been
+	// unreachable for consumerExpiry while another callback works, or at once if the subscription has
+	// more than manyConsumers. The latest callback always stays.
+	consumerExpiry = time.Hour
+	manyConsumers  = 256
+)
+
+// couriers are those of a node. One goroutine uses it.
+type couriers struct {
+	*cursors
+	proxy core.ProxyOptions
+	all   map[courierID]*courier
+	begin time.Time // when they may begin to call; zero while this node does not lead
+}
+
+type courierID struct {
+	subscription uint64 // [fsm.Cursor].Created
+	uri          string
+}
+
+// look begins and ends couriers, so that there is one for each callback while this node leads. It
+// returns the problems of the callbacks.
+func (cs *couriers) look() (problems []Problem) {
+	if !cs.isRunning() || !cs.cluster.IsLeader() {
+		cs.begin = time.Time{}
+	} else if cs.begin.IsZero() {
+		cs.begin = time.Now().Add(ownerHold)
+	}
+	if cs.begin.IsZero() && len(cs.all) == 0 {
+		return nil
+	}
+	v, subscribed := cs.cluster.LocalView(), map[courierID]bool{}
+	for t := range v.Topics("") {
+		for x := range t.Cursors() {
+			consumers := consumersOf(v, &x)
+			for _, l := range consumers {
+				subscribed[courierID{x.Created, l.uri}] = true
+			}
+			if len(consumers) > 0 && !cs.begin.IsZero() {
+				problems = append(problems, cs.serve(&t, &x, consumers, timeoutOf(v, &x))...)
+			}
+		}
+	}
+	for id, c := range cs.all {
+		if !subscribed[id] {
+			c.abort()
+		} else if cs.begin.IsZero() {
+			c.stop()
+		}
+		if c.isDone() {
+			delete(cs.all, id)
+		}
+	}
+	return problems
+}
+
+func (c *courier) isDone() bool {
+	select {
+	case <-c.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// serve gives each permitted callback of a subscription a courier, and returns their problems.
+func (cs *couriers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer, timeout time.Duration) (problems []Problem) {
+	report := func(kind protocol.ProblemKind, format string, args ...any) {
+		problems = append(problems, Problem{Topic: t.Name, Subscription: x.Name, Kind: kind, Detail: fmt.Sprintf(format, args...)})
+	}
+	var active []*courier
+	denied := 0
+	for _, l := range consumers {
+		id := courierID{x.Created, l.uri}
+		c := cs.all[id]
+		may, err := cs.rights.mayGet(cs.ctx, t.Name, l.by)
+		if !may && err == nil {
+			denied++
+		}
+		if may && (c == nil || c.isDone()) {
+			c = cs.start(t, x, l, timeout)
+		}
+		switch {
+		case c == nil:
+		case !may || !c.configure(l, timeout):
+			c.stop()
+		default:
+			active = append(active, c)
+		}
+	}
+
+	now, working := time.Now(), 0
+	var latest *courierState // of the latest callback that is unreachable
+	var overdue *courierState
+	for _, c := range active {
+		s := c.state()
+		if s.failure.lasts(now) {
+			latest = &s
+		} else {
+			working++
+		}
+		if s.isOverdue(now, timeout) {
+			overdue = &s
+		}
+	}
+	for _, c := range active {
+		c.judge(now, working > 0, len(consumers) > manyConsumers)
+	}
+
+	if overdue != nil {
+		report(protocol.ProblemOverdue, "the call of %s for event %d has been running for %v; restart that program if it hangs",
+			overdue.uri, overdue.offset, now.Sub(overdue.calling).Round(time.Second))
+	}
+	switch pending, _ := t.Pending(x); {
+	case pending == 0 || working > 0:
+	case latest != nil:
+		report(protocol.ProblemUnreachable, "%d events wait, and no callback can be called (%s: %v); start a subscriber, or remove the subscription", pending, latest.uri, latest.failure.err)
+	case denied > 0:
+		report(protocol.ProblemDenied, "%d events wait, and the ACL denies subscribe:%s to those who subscribed the callbacks", pending, t.Name)
+	}
+	return problems
+}
+
+// configure passes the present settings to a courier; false if it takes a new courier.
+func (c *courier) configure(l consumer, timeout time.Duration) bool {
+	c.stateMu.Lock()
+	defer c.stateMu.Unlock()
+	if l.serializer != c.consumer.serializer {
+		return false
+	}
+	c.consumer, c.timeout = l, timeout
+	return true
+}
+
+// judge decides whether the callback is removed at its next failure.
+func (c *courier) judge(now time.Time, othersWork, crowded bool) {
+	c.stateMu.Lock()
+	defer c.stateMu.Unlock()
+	c.spare = c.consumer.document != "" && c.failure.lasts(now) && (crowded || othersWork && now.Sub(c.failure.since) > consumerExpiry)
+}
+
+// courierState is what a health check needs of a courier.
+type courierState struct {
+	uri     string
+	failure failure
+	offset  uint64    // event of the oldest running call
+	calling time.Time // start of that call; zero if there is none
+}
+
+func (c *courier) state() courierState {
+	c.stateMu.Lock()
+	defer c.stateMu.Unlock()
+	s := courierState{uri: c.consumer.uri, failure: c.failure}
+	for offset, since := range c.running {
+		if s.calling.IsZero() || since.Before(s.calling) {
+			s.offset, s.calling = offset, since
+		}
+	}
+	return s
+}
+
+func (s *courierState) isOverdue(now time.Time, timeout time.Duration) bool {
+	if timeout == 0 {
+		timeout = longCall
+	}
+	return !s.calling.IsZero() && now.Sub(s.calling) > timeout
+}
+
+// start begins to call a callback. It returns nil if it cannot.
+func (cs *couriers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout time.Duration) *courier {
+	uri, err := python.ParseURI(l.uri)
+	if err != nil {
+		cs.log.Error("events: callback in the state", "topic", t.Name, "subscription", x.Name, "error", err)
+		return nil
+	}
+	of, err := cs.of(cursorID{t.Name, x.Name})
+	if err != nil {
+		return nil
+	}
+	m, err := of.join(courierHold, true)
+	if err != nil {
+		return nil
+	}
+	m.ahead = &readAhead{subscription: x.Created}
+	c := &courier{member: m, topic: t.Created, consumer: l, timeout: timeout, running: map[uint64]time.Time{},
+		handled: make(chan uint64, courierAhead), slots: make(chan struct{}, maxOverdue), done: make(chan struct{})}
+	opts := cs.proxy
+	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = l.serializer, true, callbackConnect, 0, 1
+	opts.Dial, opts.Plain = c.fenced(opts.Dial), true
+	c.proxy = core.NewProxy(uri, opts)
+	life, abort := context.WithCancel(cs.ctx)
+	ctx, stop := context.WithCancel(life)
+	c.stop, c.abort = stop, abort
+	cs.all[courierID{x.Created, l.uri}] = c
+	begin := cs.begin
+	cs.wg.Go(func() {
+		defer abort()
+		defer c.proxy.Close()
+		defer c.Close()
+		if deadline.Sleep(ctx, time.Until(begin)) {
+			c.run(ctx, life)
+		}
+		close(c.done)
+		c.calls.Wait() // overdue calls keep their events
+	})
+	return c
+}

@@ -1,0 +1,450 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+)
+
+const (
+	leadPoll  = 100 * time.Millisecond // how late a node learns that it does not lead any more
+	sweepPoll = 10 * time.Second       // how late it forgets subscriptions that were removed
+
+	maxTries  = 1_000_000
+	buryPause = 10 * time.Second // between two attempts to write to a dead-letter topic
+)
+
+// cursors are the durable subscriptions that this node serves while it leads. Which subscriber has
+// which event is known to the leader alone. What is acknowledged is in the replicated state, so the
+// next leader hands out nothing that was.
+type cursors struct {
+	*durable
+	problems atomic.Pointer[[]Problem] // result of the latest check; nil while this node does not lead
+
+	mu      sync.Mutex
+	all     map[cursorID]*cursor
+	members map[string]*member // by id
+	reigns  chan struct{}      // closed when this node does not lead any more; nil while it does not
+}
+
+type cursorID struct{ topic, name string }
+
+// cursor hands out the events of a durable subscription.
+type cursor struct {
+	*cursors
+	id    cursorID
+	reign chan struct{} // closed when the node does not lead any more
+
+	mu       sync.Mutex // guards what follows
+	handouts handouts
+	freed    notify.Broadcast // woken when an event can be had before its time is over
+	idle     int              // subscribers that wait for events
+	health   health
+}
+
+// member is a subscriber of a durable subscription.
+type member struct {
+	*cursor
+	key      string        // in cursors.members
+	ackWait  time.Duration // how long it may keep an event
+	receipts bool          // it reports which events its program has received; clients of earlier releases do not
+	grant    *grant
+	gone     bool       // cursor.mu guards it
+	ahead    *readAhead // nil for a subscriber that takes events in batches
+}
+
+// Close lets others have what the subscriber has, and gives it nothing more. It is called when its
+// connection has ended.
+func (m *member) Close() error {
+	m.cursors.mu.Lock()
+	delete(m.members, m.key)
+	m.cursors.mu.Unlock()
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	m.gone = true
+	m.learnLocked(m.cluster.LocalView()) // its last acknowledgements may have come through another node
+	m.handouts.release(m, time.Now())
+	m.freed.Wake()
+	return nil
+}
+
+// join adds a subscriber to a subscription.
+func (c *cursor) join(ackWait time.Duration, receipts bool) (*member, error) {
+	var random [16]byte
+	rand.Read(random[:])
+	m := &member{cursor: c, key: hex.EncodeToString(random[:]), ackWait: ackWait, receipts: receipts, grant: &grant{topics: []string{c.id.topic}}}
+	c.cursors.mu.Lock()
+	defer c.cursors.mu.Unlock()
+	switch {
+	case c.reigns != c.reign:
+		return nil, errElsewhere
+	case len(c.members) >= maxStreams:
+		return nil, python.PyroError.New("this node has %d durable subscribers already, which is the most", maxStreams)
+	}
+	c.members[m.key] = m
+	return m, nil
+}
+
+// member returns the subscriber with that key, or nil.
+func (cs *cursors) member(key string) *member {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.members[key]
+}
+
+// errElsewhere means that another node leads.
+var errElsewhere = errors.New("events: this node does not lead")
+
+// follow forgets who has which event when this node does not lead any more, and has couriers call
+// the callbacks while it does.
+func (cs *cursors) follow(proxy core.ProxyOptions) {
+	callbacks := &couriers{cursors: cs, proxy: proxy, all: map[courierID]*courier{}}
+	defer cs.resign()
+	for looked, swept := (time.Time{}), (time.Time{}); ; {
+		period := leadPoll
+		if !cs.cluster.LocalView().HasTopics() {
+			period = courierPoll
+		}
+		if !deadline.WaitTick(cs.ctx, period) {
+			return
+		}
+		if !cs.cluster.IsLeader() {
+			cs.resign()
+		}
+		if time.Since(looked) > courierPoll-leadPoll/2 {
+			cs.check(callbacks.look())
+			looked = time.Now()
+		}
+		if time.Since(swept) >= sweepPoll {
+			cs.sweep()
+			cs.sweepDocuments()
+			swept = time.Now()
+		}
+	}
+}
+
+func (cs *cursors) resign() {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.reigns != nil {
+		close(cs.reigns)
+		cs.reigns, cs.all, cs.members = nil, nil, nil
+		cs.problems.Store(nil)
+	}
+}
+
+// sweep drops the subscriptions that are not there any more.
+func (cs *cursors) sweep() {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	v := cs.cluster.LocalView() // has every subscription in cs.all, unless it was removed
+	maps.DeleteFunc(cs.all, func(id cursorID, _ *cursor) bool {
+		t, _ := v.Topic(id.topic)
+		_, ok := t.Cursor(id.name)
+		return !ok
+	})
+}
+
+// of returns a durable subscription that this node serves. The error is errElsewhere if another one
+// does.
+func (cs *cursors) of(id cursorID) (*cursor, error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if !cs.isRunning() || !cs.cluster.IsLeader() {
+		return nil, errElsewhere
+	}
+	if cs.reigns == nil {
+		cs.reigns, cs.all, cs.members = make(chan struct{}), map[cursorID]*cursor{}, map[string]*member{}
+	}
+	c := cs.all[id]
+	if c == nil {
+		c = &cursor{cursors: cs, id: id, reign: cs.reigns}
+		cs.all[id] = c
+	}
+	return c, nil
+}
+
+// learnLocked takes over a view of the state, and counts the losses that it shows; false if the
+// subscription is gone.
+func (c *cursor) learnLocked(v *fsm.View) bool {
+	created, lost := c.handouts.cursor.Created, c.handouts.lost
+	known := c.handouts.learn(v, c.id.topic, c.id.name)
+	if c.handouts.cursor.Created != created {
+		c.health, lost = health{}, 0
+	}
+	if n := c.handouts.lost - lost; n > 0 {
+		c.counters.lost.Add(n)
+		c.health.noteLoss(n, time.Now())
+	}
+	return known
+}
+
+// resume lets a subscriber keep events that it had from another leader, as far as nobody else has
+// them.
+func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm.Range, error) {
+	view, err := c.cluster.LeaseView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.learnLocked(view)
+	now := time.Now()
+	var kept []uint64
+	looked := 0
+	for _, r := range held {
+		for n := max(r.First, c.handouts.next()); n <= min(r.Last, c.handouts.last) && looked < protocol.MaxInFlight; n++ {
+			if looked++; c.handouts.claim(n, m, now, now.Add(m.ackWait)) != nil {
+				kept = append(kept, n)
+			}
+		}
+	}
+	return protocol.RangesOf(kept), nil
+}
+
+// delivery is an event on its way to a subscriber.
+type delivery struct {
+	fsm.Event
+	lost    uint64 // events lost before it
+	confirm bool   // the subscriber sends the receipt before its program gets the event
+}
+
+// take hands up to most events, at least one, to a subscriber. If there are none it waits, and then
+// returns none.
+func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Duration) ([]delivery, error) {
+	c.arrivals.expect(c.id.topic)
+	defer c.arrivals.leave(c.id.topic)
+	over := time.NewTimer(wait)
+	defer over.Stop()
+	for {
+		more := c.arrivals.next(c.id.topic)
+		view, err := c.cluster.LeaseView(ctx)
+		if err != nil {
+			return nil, unavailable(err)
+		}
+		events, again, err := c.hand(ctx, view, m, most)
+		if err != nil || len(events) > 0 {
+			return events, err
+		}
+		c.addIdle(1)
+		done := false
+		select {
+		case <-more:
+		case <-again.freed:
+		case <-again.later:
+		case <-over.C:
+			done = true
+		case <-c.reign:
+			err = errElsewhere
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if c.addIdle(-1); done || err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (c *cursor) addIdle(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.idle += n
+}
+
+// occasion is when a subscriber should ask again.
+type occasion struct {
+	freed <-chan struct{}
+	later <-chan time.Time
+}
+
+// hand hands over what there is at the moment.
+func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (events []delivery, again occasion, err error) {
+	c.mu.Lock()
+	known := c.learnLocked(v) && (m.ahead == nil || m.ahead.subscription == c.handouts.cursor.Created)
+	from, later := c.handouts.available(time.Now())
+	size := c.handouts.bytes(most)
+	if m.ahead != nil {
+		size = c.handouts.bytes(courierEvents)
+	}
+	again.freed = c.freed.Channel()
+	gone := m.gone
+	c.mu.Unlock()
+	switch {
+	case gone || !c.cluster.IsLeader():
+		return nil, again, errElsewhere
+	case !known:
+		return nil, again, protocol.Refusal(c.id.topic, fsm.Result{Code: fsm.UnknownCursor})
+	case from == 0:
+		if !later.IsZero() {
+			again.later = time.After(time.Until(later))
+		}
+		return nil, again, nil
+	}
+	found, err := m.read(ctx, from, size)
+	if err != nil {
+		return nil, again, unavailable(err)
+	}
+	events, dead := c.claim(found, m, most)
+	for i := range dead {
+		c.bury(ctx, &dead[i])
+	}
+	if len(events) == 0 { // others were faster, or there is something behind the dead
+		now := make(chan struct{})
+		close(now)
+		again.freed = now
+	}
+	return events, again, nil
+}
+
+// readAhead is events that were read for a subscriber that takes one at a time. They are not handed
+// out yet, so other subscribers can have them.
+type readAhead struct {
+	subscription uint64 // [fsm.Cursor].Created
+	events       []fsm.Event
+}
+
+// read returns about size bytes of events, from an offset on.
+func (m *member) read(ctx context.Context, from uint64, size int) ([]fsm.Event, error) {
+	if a := m.ahead; a != nil && len(a.events) > 0 {
+		if first := a.events[0].Number; from >= first && from-first < uint64(len(a.events)) {
+			return a.events[from-first:], nil
+		}
+	}
+	found, err := m.cluster.ReadEvents(ctx, m.id.topic, from, size)
+	if m.ahead != nil {
+		m.ahead.events = found
+	}
+	if ctx.Err() == nil {
+		m.cursor.mu.Lock()
+		defer m.cursor.mu.Unlock()
+		m.health.read.note(err)
+	}
+	return found, err
+}
+
+// claim gives a subscriber those events that nobody else has. Dead are those that have used up
+// their attempts.
+func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []fsm.Event) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h, now := &c.handouts, time.Now()
+	limit := h.cursor.Tries
+	for _, e := range found {
+		if len(events) == most || m.gone {
+			break
+		}
+		switch x := h.claim(e.Number, m, now, now.Add(m.ackWait)); {
+		case x == nil:
+		case limit > 0 && x.tries >= limit:
+			x.free(now.Add(buryPause))
+			dead = append(dead, e)
+		default:
+			if x.received {
+				c.counters.redelivered.Add(1)
+			}
+			x.received, x.lost, h.unreported = false, x.lost+h.unreported, 0
+			events = append(events, delivery{Event: e, lost: x.lost, confirm: limit > 0 && x.orphaned})
+		}
+	}
+	return events, dead
+}
+
+// bury moves an event that nobody could handle to the topic that the subscription has for them. If
+// that fails, it is tried again after buryPause.
+func (c *cursor) bury(ctx context.Context, e *fsm.Event) {
+	c.mu.Lock()
+	x := c.handouts.cursor
+	c.mu.Unlock()
+	// The event has an id, in case that the leader ends before the next step.
+	dead := fsm.NewEvent{ID: fmt.Sprintf("%d/%d", x.Created, e.Number), Key: e.Key, Data: e.Data}
+	_, err := c.run(ctx, fsm.Command{Kind: fsm.KindAppend, Name: x.Dead, Events: []fsm.NewEvent{dead}})
+	if err == nil {
+		err = c.acknowledge(ctx, c.id, []fsm.Range{{First: e.Number, Last: e.Number}})
+	}
+	if err == nil {
+		c.counters.dead.Add(1)
+	}
+	c.log.Warn("events: nobody could handle an event", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "moved to", x.Dead, "error", err)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.health.bury.note(err)
+}
+
+// receive notes that the subscriber's program has received events.
+func (m *member) receive(ranges ...fsm.Range) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.handouts.heldBy(m, ranges...) {
+		x.receive()
+	}
+}
+
+// reconcile is [handouts.reconcile]. It reports whether another subscriber waits for events.
+func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	if m.handouts.reconcile(m, buffered, time.Now()) {
+		m.freed.Wake()
+	}
+	return m.idle > 0
+}
+
+// retry counts a failed attempt. Any subscriber can have the event again after a pause, which grows
+// with each attempt.
+func (m *member) retry(number uint64) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.handouts.heldBy(m, fsm.Range{First: number, Last: number}) {
+		x.receive()
+		x.free(time.Now())
+		if most := m.handouts.cursor.Tries; most == 0 || x.tries < most {
+			x.until = x.until.Add(min(firstPause<<min(x.tries-1, 20), lastPause))
+		}
+	}
+	m.freed.Wake()
+}
+
+// giveBack frees an event that did not reach the subscriber's program, which is no attempt.
+func (m *member) giveBack(number uint64) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.handouts.heldBy(m, fsm.Range{First: number, Last: number}) {
+		x.free(time.Now())
+	}
+	m.freed.Wake()
+}
+
+// acknowledge notes that events need not be handed out again. When it returns without an error, no
+// leader will. Any node can do it.
+func (cs *cursors) acknowledge(ctx context.Context, id cursorID, ranges []fsm.Range) error {
+	if _, err := cs.run(ctx, fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Acked: ranges}}); err != nil {
+		return err
+	}
+	cs.mu.Lock()
+	c := cs.all[id]
+	cs.mu.Unlock()
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	wasFull := c.handouts.isFull()
+	c.learnLocked(c.cluster.LocalView())
+	if wasFull {
+		c.freed.Wake()
+	}
+	return nil
+}

@@ -1,0 +1,314 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+const maxNext = 1000 // events of one answer
+
+// methods are those of the event server that are about durable subscriptions.
+func (cs *cursors) methods() []expose.Method {
+	params := func(names ...string) (list []expose.Param) {
+		for _, n := range names {
+			list = append(list, expose.Param{Name: n})
+		}
+		return list
+	}
+	optional := func(name string, value any) expose.Param {
+		return expose.Param{Name: name, Optional: true, Default: value}
+	}
+	return []expose.Method{
+		{Name: "subscribe_durable", Params: append(params("topic", "name", "subscriber"), optional("start", "new"), optional("tries", int64(0)), optional("dead", ""), optional("timeout", nil)),
+			Contract: expose.Idempotent, Func: cs.callSubscribe},
+		{Name: "open_subscription", Params: params("topic", "name", "options", "held"), Func: cs.callOpen},
+		{Name: "next_events", Params: append(params("subscriber", "most", "kept", "wait"), optional("received", []byte{})), Direct: cs.callNext},
+		{Name: "confirm_receipt", Params: params("subscriber", "received"), Contract: expose.Idempotent, Func: cs.callReceipt},
+		{Name: "subscription_problems", Contract: expose.ReadOnly, Func: cs.callProblems},
+		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
+		{Name: "ack_events", Params: params("topic", "name", "events"), Contract: expose.Idempotent, Func: cs.callAck},
+		{Name: "remove_subscription", Params: params("topic", "name"), Contract: expose.Idempotent, Func: cs.callRemove},
+	}
+}
+
+// idFor returns the id of a durable subscription, if the caller may subscribe to the topic.
+func (cs *cursors) idFor(ctx context.Context, topic, name any) (id cursorID, err error) {
+	if id.topic, err = cs.rights.topicFor(ctx, subscribeAction, topic); err != nil {
+		return id, err
+	}
+	text, ok := name.(string)
+	if !ok {
+		return id, python.TypeError.New("name: want a string")
+	}
+	if err := checkText("subscription", text); err != nil {
+		return id, valueError(err)
+	}
+	id.name = text
+	return id, nil
+}
+
+// callSubscribe adds a callback to the subscription with that name. Start says where a new
+// subscription begins: "new", "first", "last" or an offset.
+func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
+	id, err := cs.idFor(ctx, args[0], args[1])
+	if err != nil {
+		return nil, err
+	}
+	sub, err := subscriberOf(args[2])
+	if err != nil {
+		return nil, err
+	}
+	if info := core.CallInfoFrom(ctx); info != nil && sub.Serializer == "" {
+		sub.Serializer = info.Serializer // the one that its program speaks
+	}
+	want, _, err := settingsOf(map[string]any{"from": int64(0), "tries": args[4], "dead": args[5], "ack_wait": int64(0)})
+	if err != nil {
+		return nil, err
+	}
+	var timeout *time.Duration // nil leaves what the subscription has
+	if args[6] != nil {
+		d, err := secondsOf("timeout", args[6])
+		if err != nil {
+			return nil, err
+		}
+		timeout = &d
+	}
+	want.Callback, want.Serializer = sub.URI, sub.Serializer
+	if !cs.isRunning() {
+		return nil, errNotRunning()
+	}
+	switch start := args[3].(type) {
+	case int64:
+		if start < 0 {
+			return nil, python.ValueError.New("start: got %d, want new, first, last or an offset from 1", start)
+		}
+		want.from = uint64(max(start, 1))
+	case string:
+		t, _ := cs.cluster.LocalView().Topic(id.topic)
+		from, ok := map[string]uint64{"new": 0, "first": 1, "last": max(t.Last, 1)}[start]
+		if !ok {
+			return nil, python.ValueError.New("start: got %q, want new, first, last or a number", start)
+		}
+		want.from = from
+	default:
+		return nil, python.TypeError.New("start: want new, first, last or a number")
+	}
+	if err := cs.ensure(ctx, id, want); err != nil {
+		return nil, err
+	}
+	return nil, cs.addConsumer(ctx, id, sub, timeout)
+}
+
+// callOpen makes the caller a subscriber until its connection ends. Held are events that it has
+// from another leader. The answer has those that it can keep, and the subscriber's key. Or it has
+// where the leader is, which may be unknown.
+func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
+	id, err := cs.idFor(ctx, args[0], args[1])
+	if err != nil {
+		return nil, err
+	}
+	options, ok := args[2].(map[string]any)
+	encoded, ok2 := args[3].([]byte)
+	if !ok || !ok2 {
+		return nil, python.TypeError.New("want a dict of options and the bytes of ranges")
+	}
+	held, err := protocol.ParseRanges(encoded)
+	if err != nil {
+		return nil, valueError(err)
+	}
+	want, ackWait, err := settingsOf(options)
+	if err != nil {
+		return nil, err
+	}
+	if !cs.isRunning() {
+		return nil, errNotRunning()
+	}
+	elsewhere := map[string]any{"leader": cs.cluster.LeaderAddress()}
+	if !cs.cluster.IsLeader() {
+		return elsewhere, nil
+	}
+	if err := cs.ensure(ctx, id, want); err != nil {
+		return nil, err
+	}
+	c, err := cs.of(id)
+	if err != nil {
+		return elsewhere, nil
+	}
+	if key, _ := options["left"].(string); key != "" {
+		cs.leave(ctx, key) // or else it would still have the events
+	}
+	receipts, _ := options["receipts"].(bool)
+	m, err := c.join(ackWait, receipts)
+	if err != nil {
+		if errors.Is(err, errElsewhere) {
+			return elsewhere, nil
+		}
+		return nil, err
+	}
+	if err := core.Track(ctx, m); err != nil {
+		return nil, unavailable(err)
+	}
+	kept, err := c.resume(ctx, m, held)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, kept), "receipts": receipts}, nil
+}
+
+// settingsOf reads what a subscriber wants.
+func settingsOf(options map[string]any) (want deliverySettings, ackWait time.Duration, err error) {
+	if want.from, err = countOf("from", options["from"]); err != nil {
+		return want, 0, err
+	}
+	tries, err := countOf("tries", options["tries"])
+	if err != nil || tries > maxTries {
+		return want, 0, python.ValueError.New("tries: got %v, want at most %d", options["tries"], maxTries)
+	}
+	want.Tries = int(tries)
+	want.again, _ = options["again"].(bool)
+	if want.Dead, _ = options["dead"].(string); want.Dead != "" {
+		if want.Dead, err = topicOf(want.Dead); err != nil {
+			return want, 0, err
+		}
+	}
+	ackWait, err = secondsOf("ack_wait", options["ack_wait"])
+	return want, min(max(ackWait, protocol.MinAckWait), protocol.MaxAckWait), err
+}
+
+// callNext returns events for a subscriber, after its status. Kept are ranges of events that it
+// has prefetched, and received those that its program has got since the last call.
+func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+	key, most, encoded, seconds := args.String(), args.Int(), args.Bytes(), args.Float64()
+	var receipts []byte
+	if args.More() {
+		receipts = args.Bytes()
+	}
+	if err := args.Err(); err != nil {
+		return err
+	}
+	kept, err := protocol.ParseRanges(encoded)
+	received, err2 := protocol.ParseRanges(receipts)
+	if err := errors.Join(err, err2); err != nil {
+		return valueError(err)
+	}
+	wait, err := secondsOf("wait", seconds)
+	if err != nil {
+		return err
+	}
+	m := cs.member(key)
+	if m == nil {
+		result.Bytes([]byte{byte(protocol.NextGone)})
+		return nil
+	}
+	m.receive(received...)
+	contended := m.reconcile(kept)
+	var events []delivery
+	if most > 0 {
+		events, err = m.take(ctx, m, min(most, maxNext), min(wait, maxReadWait))
+	}
+	if errors.Is(err, errElsewhere) {
+		result.Bytes([]byte{byte(protocol.NextGone)})
+		return nil
+	}
+	if err == nil {
+		err = cs.rights.renew(ctx, m.grant)
+	}
+	if err != nil {
+		return err
+	}
+	answer := []byte{byte(protocol.NextOpen)}
+	if m.receipts {
+		answer = protocol.AppendNotes(answer, contended, notesOf(events))
+	}
+	plain := make([]fsm.Event, len(events))
+	for i := range events {
+		plain[i] = events[i].Event
+	}
+	result.Bytes(appendKept(answer, plain))
+	return nil
+}
+
+// callReceipt takes receipts that cannot wait for the subscriber's next poll.
+func (cs *cursors) callReceipt(_ context.Context, args []any) (any, error) {
+	key, _ := args[0].(string)
+	encoded, _ := args[1].([]byte)
+	received, err := protocol.ParseRanges(encoded)
+	if err != nil {
+		return nil, valueError(err)
+	}
+	if m := cs.member(key); m != nil {
+		m.receive(received...)
+	}
+	return nil, nil
+}
+
+// callLeave ends a subscriber before its connection has ended.
+func (cs *cursors) callLeave(ctx context.Context, args []any) (any, error) {
+	key, _ := args[0].(string)
+	cs.leave(ctx, key)
+	return nil, nil
+}
+
+func (cs *cursors) leave(ctx context.Context, key string) {
+	if m := cs.member(key); m != nil {
+		core.Untrack(ctx, m)
+		m.Close()
+	}
+}
+
+func (cs *cursors) callAck(ctx context.Context, args []any) (any, error) {
+	id, err := cs.idFor(ctx, args[0], args[1])
+	if err != nil {
+		return nil, err
+	}
+	encoded, ok := args[2].([]byte)
+	if !ok {
+		return nil, python.TypeError.New("events: want the bytes of ranges")
+	}
+	ranges, err := protocol.ParseRanges(encoded)
+	if err != nil {
+		return nil, valueError(err)
+	}
+	if !cs.isRunning() {
+		return nil, errNotRunning()
+	}
+	var last uint64
+	for _, r := range ranges {
+		last = max(last, r.Last)
+	}
+	if err := cs.checkBounds(ctx, id.topic, last, false); err != nil {
+		return nil, err
+	}
+	return nil, cs.acknowledge(ctx, id, ranges)
+}
+
+func (cs *cursors) callRemove(ctx context.Context, args []any) (any, error) {
+	id, err := cs.idFor(ctx, args[0], args[1])
+	if err != nil {
+		return nil, err
+	}
+	r, err := cs.apply(ctx, removal(id))
+	return r.Count > 0, err
+}
+
+// removal is the command that removes a subscription.
+func removal(id cursorID) fsm.Command {
+	return fsm.Command{Kind: fsm.KindRemoveCursor, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name}}
+}
+
+// notesOf returns the notes of those deliveries that need one.
+func notesOf(events []delivery) (notes []protocol.Note) {
+	for i := range events {
+		if e := &events[i]; e.lost > 0 || e.confirm {
+			notes = append(notes, protocol.Note{Offset: e.Number, Lost: e.lost, Confirm: e.confirm})
+		}
+	}
+	return notes
+}

@@ -1,0 +1,96 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// deliverySettings are what a subscriber wants of a durable subscription.
+type deliverySettings struct {
+	from  uint64 // the first event of a new one; 0 means the next that comes
+	again bool   // the subscription was there before: do not make it anew if it was removed
+	fsm.Delivery
+}
+
+// ensure makes a durable subscription, or changes it. Zero values leave what it has.
+func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySettings) error {
+	view, err := cs.cluster.View(ctx)
+	if err != nil {
+		return unavailable(err)
+	}
+	t, ok := view.Topic(id.topic)
+	if !ok {
+		return protocol.Refusal(id.topic, fsm.Result{Code: fsm.UnknownTopic})
+	}
+	old, known := t.Cursor(id.name)
+	if !known && want.again {
+		return protocol.Refusal(id.topic, fsm.Result{Code: fsm.UnknownCursor})
+	}
+	if known && (old.Callback == "") != (want.Callback == "") {
+		return python.ValueError.New("subscription %s of topic %s: it has a callback, or its subscribers ask for events, and cannot have both", quoted(id.name), quoted(id.topic))
+	}
+	if !known {
+		if err := protocol.CheckOffset(id.topic, want.from, t.Last); err != nil {
+			return err
+		}
+		if want.from > 0 {
+			want.from = max(want.from, t.First) // events that were gone before are not its loss
+		}
+	}
+	d := want.Delivery
+	d.Tries, d.Dead = cmp.Or(d.Tries, old.Tries), cmp.Or(d.Dead, old.Dead)
+	if d.Tries > 0 {
+		d.Dead = foldTopic(cmp.Or(d.Dead, deadTopic(id)))
+		if err := checkTopic(d.Dead); err != nil {
+			return python.ValueError.New("topic for dead events: %v", err)
+		}
+		if d.Dead == id.topic && d.Dead != old.Dead {
+			return python.ValueError.New("dead-letter topic %s: want another one than the topic of the subscription", quoted(d.Dead))
+		}
+		_, exists := view.Topic(d.Dead)
+		if err := cs.permitDead(ctx, id, d.Dead, exists || d.Dead == old.Dead); err != nil {
+			return err
+		}
+		if !exists {
+			if err := cs.create(ctx, d.Dead, fsm.Limits{}, ""); err != nil {
+				return err
+			}
+		}
+	}
+	by := "" // those who ask for events have to show their rights each time
+	if d.Callback != "" {
+		by = cs.rights.Who(ctx)
+	}
+	if known && d == old.Delivery && by == old.By {
+		return nil
+	}
+	if old.Callback != d.Callback {
+		if err := cs.keepConsumer(ctx, view, &old); err != nil {
+			return err
+		}
+	}
+	_, err = cs.run(ctx, fsm.Command{Kind: fsm.KindPutCursor, Actor: by, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Next: want.from, Delivery: d}})
+	return err
+}
+
+// permitDead returns nil if the caller may have the events go to a topic that nobody could handle.
+// That of the subscription itself needs no right.
+func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exists bool) error {
+	if dead == foldTopic(deadTopic(id)) {
+		return nil
+	}
+	if !exists {
+		if err := cs.rights.Check(ctx, registerAction, dead); err != nil {
+			return err
+		}
+	}
+	return cs.rights.Check(ctx, publishAction, dead)
+}
+
+// deadTopic is where the events go that no subscriber could handle, unless the subscription says
+// otherwise.
+func deadTopic(id cursorID) string { return "dead." + id.topic + "." + id.name }

@@ -1,0 +1,236 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// maxSettingsBytes bounds the settings of a topic.
+const maxSettingsBytes = 64 << 10
+
+// methods are those of the event server that are about durable topics. Every change is numbered by
+// [Client], so that it can be sent again.
+func (d *durable) methods() []expose.Method {
+	topic := expose.Param{Name: "topic"}
+	zero := func(name string, value any) expose.Param {
+		return expose.Param{Name: name, Optional: true, Default: value}
+	}
+	return []expose.Method{
+		{Name: "create_topic", Params: []expose.Param{topic, zero("keep", 0.0), zero("max_bytes", int64(0)), zero("max_events", int64(0)), zero("settings", "")},
+			Contract: expose.Idempotent, Func: d.callCreate},
+		{Name: "remove_topic", Params: []expose.Param{topic}, Contract: expose.Idempotent, Func: d.callRemove},
+		{Name: "purge_topic", Params: []expose.Param{topic, {Name: "before"}}, Contract: expose.Idempotent, Func: d.callPurge},
+		{Name: "topic_status", Params: []expose.Param{topic}, Contract: expose.ReadOnly, Func: d.callStatus},
+		{Name: "event_at", Params: []expose.Param{topic, {Name: "nanoseconds"}}, Contract: expose.ReadOnly, Func: d.callNumberAt},
+		{Name: "append_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}}, Contract: expose.Idempotent, Direct: d.callAppend},
+		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", ""), zero("max_bytes", int64(protocol.MaxReplyBytes))}, Contract: expose.ReadOnly, Direct: d.callRead},
+	}
+}
+
+// topicOf returns the name that the state has for a topic.
+func topicOf(arg any) (string, error) {
+	topic, ok := arg.(string)
+	if !ok {
+		return "", python.TypeError.New("topic: want a string")
+	}
+	if err := checkTopic(topic); err != nil {
+		return "", valueError(err)
+	}
+	return foldTopic(topic), nil
+}
+
+// countOf returns a number that is not negative.
+func countOf(name string, arg any) (uint64, error) {
+	n, ok := arg.(int64)
+	if !ok || n < 0 {
+		return 0, python.ValueError.New("%s: got %v, want a number from 0", name, arg)
+	}
+	return uint64(n), nil
+}
+
+// secondsOf returns a time that is given in seconds.
+func secondsOf(name string, arg any) (time.Duration, error) {
+	s, ok := arg.(float64)
+	if n, isInt := arg.(int64); isInt {
+		s, ok = float64(n), true
+	}
+	if !ok || !(s >= 0 && s < float64(math.MaxInt64)/1e9) {
+		return 0, python.ValueError.New("%s: got %v, want seconds", name, arg)
+	}
+	return time.Duration(s * 1e9), nil
+}
+
+func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
+	topic, err := d.rights.topicFor(ctx, registerAction, args[0])
+	if err != nil {
+		return nil, err
+	}
+	var limits fsm.Limits
+	if limits.Age, err = secondsOf("keep", args[1]); err != nil {
+		return nil, err
+	}
+	if limits.Bytes, err = countOf("max_bytes", args[2]); err != nil {
+		return nil, err
+	}
+	if limits.Events, err = countOf("max_events", args[3]); err != nil {
+		return nil, err
+	}
+	settings, ok := args[4].(string)
+	if !ok || len(settings) > maxSettingsBytes {
+		return nil, python.ValueError.New("settings: want a string of at most %d bytes", maxSettingsBytes)
+	}
+	return nil, d.create(ctx, topic, limits, settings)
+}
+
+func (d *durable) callRemove(ctx context.Context, args []any) (any, error) {
+	topic, err := d.rights.topicFor(ctx, removeAction, args[0])
+	if err != nil {
+		return nil, err
+	}
+	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{topic}})
+	return r.Count > 0, err
+}
+
+func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
+	topic, err := d.rights.topicFor(ctx, removeAction, args[0])
+	if err != nil {
+		return nil, err
+	}
+	before, err := countOf("before", args[1])
+	if err != nil {
+		return nil, err
+	}
+	if err := d.checkBounds(ctx, topic, before, true); err != nil {
+		return nil, err
+	}
+	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topic, Number: before})
+	return r.Count, err
+}
+
+// callStatus returns what [TopicStatus] describes.
+func (d *durable) callStatus(ctx context.Context, args []any) (any, error) {
+	topic, err := d.rights.topicFor(ctx, subscribeAction, args[0])
+	if err != nil {
+		return nil, err
+	}
+	if !d.isRunning() {
+		return nil, errNotRunning()
+	}
+	view, err := d.cluster.View(ctx)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	t, ok := view.Topic(topic)
+	if !ok {
+		return nil, protocol.Refusal(topic, fsm.Result{Code: fsm.UnknownTopic})
+	}
+	subscriptions := []any{}
+	for c := range t.Cursors() {
+		pending, _ := t.Pending(&c)
+		subscriptions = append(subscriptions, map[string]any{"name": c.Name, "next": c.Next, "pending": pending, "callback": c.Callback, "tries": c.Tries, "dead": c.Dead,
+			"callbacks": len(consumersOf(view, &c)), "timeout": timeoutOf(view, &c).Seconds()})
+	}
+	return map[string]any{
+		"topic": t.Name, "keep": t.Limits.Age.Seconds(), "max_bytes": t.Limits.Bytes, "max_events": t.Limits.Events, "settings": t.Settings,
+		"first": t.First, "last": t.Last, "bytes": t.Bytes, "subscriptions": subscriptions, "cluster": view.ClusterID(),
+	}, nil
+}
+
+func (d *durable) callNumberAt(ctx context.Context, args []any) (any, error) {
+	topic, err := d.rights.topicFor(ctx, subscribeAction, args[0])
+	if err != nil {
+		return nil, err
+	}
+	at, ok := args[1].(int64)
+	if !ok {
+		return nil, python.TypeError.New("nanoseconds: want a number")
+	}
+	if !d.isRunning() {
+		return nil, errNotRunning()
+	}
+	return d.numberAt(ctx, topic, at)
+}
+
+func (d *durable) callAppend(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+	name, next, encoded := args.String(), args.Uint64(), args.Bytes()
+	if err := args.Err(); err != nil {
+		return err
+	}
+	topic, err := d.rights.topicFor(ctx, publishAction, name)
+	if err != nil {
+		return err
+	}
+	events, err := protocol.ParseNewEvents(encoded)
+	if err != nil {
+		return valueError(err)
+	}
+	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindAppend, Name: topic, Events: events, Expect: next})
+	if err != nil {
+		return err
+	}
+	result.Uint64(r.Number)
+	return nil
+}
+
+func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+	name, from, seconds, cluster, maxBytes := args.String(), args.Uint64(), args.Float64(), "", uint64(protocol.MaxReplyBytes)
+	if args.More() {
+		cluster = args.String()
+	}
+	if args.More() {
+		maxBytes = args.Uint64()
+	}
+	if err := args.Err(); err != nil {
+		return err
+	}
+	topic, err := topicOf(name)
+	if err != nil {
+		return err
+	}
+	wait, err := secondsOf("wait", seconds)
+	if err != nil {
+		return err
+	}
+	reading := &grant{topics: []string{topic}}
+	if err := d.rights.renew(ctx, reading); err != nil {
+		return err
+	}
+	if err := d.checkCluster(cluster); err != nil {
+		return err
+	}
+	if err := d.checkBounds(ctx, topic, from, true); err != nil {
+		return cmp.Or(d.checkCluster(cluster), err) // another cluster explains it
+	}
+	events, err := d.read(ctx, topic, from, int(min(maxBytes, protocol.MaxReplyBytes)), min(wait, maxReadWait))
+	if err == nil {
+		err = d.rights.renew(ctx, reading) // it may have waited for long
+	}
+	if err == nil {
+		err = d.checkCluster(cluster) // the node may not have known before
+	}
+	if err != nil {
+		return err
+	}
+	result.Bytes(events)
+	return nil
+}
+
+// appendKept encodes events as segments have them.
+func appendKept(b []byte, events []fsm.Event) []byte {
+	size := len(b)
+	for i := range events {
+		size += protocol.EventOverhead + len(events[i].ID) + len(events[i].Key) + len(events[i].Data)
+	}
+	b = append(make([]byte, 0, size), b...)
+	for i := range events {
+		b = fsm.AppendEvent(b, &events[i])
+	}
+	return b
+}

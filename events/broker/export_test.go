@@ -1,0 +1,40 @@
+package broker
+
+// Tests that use the client are in package broker_test, because package events imports this one.
+// They see the following, and [FakeCluster].
+
+const (
+	ConsumerExpiry = consumerExpiry
+	LossMemory     = lossMemory
+	MaxNext        = maxNext
+	MsgpackID      = 4 // on the wire
+	ProblemDelay   = problemDelay
+)
+
+// Started returns a channel that is closed once the broker serves calls.
+func (b *Broker) Started() <-chan struct{} { return b.started }
+
+// Resign drops the delivery state, as a loss of leadership does.
+func (b *Broker) Resign() { b.cursors.resign() }
+
+// Subscriptions returns the number of durable subscriptions in the leader's memory.
+func (b *Broker) Subscriptions() int {
+	b.cursors.mu.Lock()
+	defer b.cursors.mu.Unlock()
+	return len(b.cursors.all)
+}
+
+// Subscribers returns the number of their subscribers.
+func (b *Broker) Subscribers() int {
+	b.cursors.mu.Lock()
+	defer b.cursors.mu.Unlock()
+	return len(b.cursors.members)
+}
+
+// HasReader reports whether a read waits for events of a topic.
+func (b *Broker) HasReader(topic string) bool {
+	a := &b.durable.arrivals
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.topics[topic] != nil
+}

@@ -1,0 +1,193 @@
+package broker
+
+import (
+	"encoding/binary"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// feed gives the events of durable topics to the subscribers of this node who do not keep a place
+// in them. It takes them from the log that every node has.
+type feed struct {
+	*router
+	begun atomic.Bool
+	queue chan growth
+	known map[string]growth // the latest of each topic; begin and follow use it
+}
+
+// growth is what an entry of the log added to a topic. The zero value says that some were missed.
+type growth struct {
+	topic                   string
+	created, last, revision uint64
+}
+
+func newFeed(r *router) *feed { return &feed{router: r, queue: make(chan growth, 1024)} }
+
+// begin is called when the node knows its callbacks, and before it has other subscribers. What the
+// topics have by then is no news: the node may have read it from its log once more.
+func (f *feed) begin() {
+	f.begun.Store(true)
+	f.look()
+}
+
+// add takes what an entry of the log changed, and does not wait.
+func (f *feed) add(changes []fsm.Change) {
+	if !f.begun.Load() {
+		return
+	}
+	for _, c := range changes {
+		var g growth
+		switch c.Kind {
+		case fsm.ChangeRestored:
+		case fsm.ChangeTopic:
+			t, _ := f.cluster.LocalView().Topic(c.Name)                      // with the entry, and no later one
+			if t.Settings == protocol.ObjectLog || topic.IsCluster(c.Name) { // whose events are no messages
+				continue
+			}
+			g = growth{c.Name, t.Created, t.Last, c.Revision}
+		default:
+			continue
+		}
+		select {
+		case f.queue <- g:
+		default:
+			f.overflow()
+		}
+	}
+}
+
+// overflow makes room for the news that something was missed.
+func (f *feed) overflow() {
+	select {
+	case <-f.queue:
+	default:
+	}
+	select {
+	case f.queue <- growth{}:
+	default:
+	}
+}
+
+// follow delivers from begin on.
+func (f *feed) follow() {
+	select {
+	case <-f.started:
+	case <-f.ctx.Done():
+		return
+	}
+	for {
+		select {
+		case g := <-f.queue:
+			if g.topic == "" {
+				f.missed()
+				continue
+			}
+			f.deliver(g)
+		case <-f.ctx.Done():
+			return
+		}
+	}
+}
+
+// look learns which events the topics have.
+func (f *feed) look() {
+	f.known = map[string]growth{}
+	for t := range f.cluster.LocalView().Topics("") {
+		f.known[t.Name] = growth{topic: t.Name, created: t.Created, last: t.Last}
+	}
+}
+
+func (f *feed) missed() {
+	f.look()
+	for topic := range f.known {
+		f.miss(topic, loss{gap: "this node could not follow the log"})
+	}
+}
+
+// miss tells those who subscribe to a topic.
+func (f *feed) miss(topic string, l loss) {
+	f.router.mu.Lock()
+	defer f.router.mu.Unlock()
+	f.missTopicLocked(topic, l)
+}
+
+// deliver gives the events that are new in a topic to who hears it.
+func (f *feed) deliver(g growth) {
+	from := uint64(1)
+	if old := f.known[g.topic]; old.created == g.created {
+		from = old.last + 1
+	}
+	switch {
+	case g.created == 0:
+		delete(f.known, g.topic)
+		return
+	case g.last < from:
+		f.known[g.topic] = g
+		return
+	}
+	f.known[g.topic] = g
+	for from <= g.last && f.isHeard(g.topic) {
+		events, err := f.cluster.ReadEvents(f.ctx, g.topic, from, protocol.BatchBytes)
+		if err != nil || len(events) == 0 || events[0].Number != from {
+			f.miss(g.topic, loss{gap: fmt.Sprintf("events of topic %s could not be read any more", quoted(g.topic))})
+			return
+		}
+		f.route(g, events)
+		from = events[len(events)-1].Number + 1
+	}
+}
+
+// isHeard reports whether a subscriber of this node gets the events of a topic.
+func (f *feed) isHeard(topic string) (heard bool) {
+	f.router.mu.Lock()
+	defer f.router.mu.Unlock()
+	f.streams.Match(topic, func(subscriber) { heard = true })
+	f.assigned.Match(topic, func(s subscriber) {
+		cb, ok := s.(*callback)
+		heard = heard || ok && cb.worker != nil
+	})
+	return heard
+}
+
+// route gives events up to the last one of g to their subscribers, in runs.
+func (f *feed) route(g growth, events []fsm.Event) {
+	f.router.mu.Lock()
+	defer f.router.mu.Unlock()
+	var run eventRun
+	end := func() {
+		if e := run.end(); e != nil {
+			e.revision = g.revision
+			f.routeLocked(e, nil) // nobody waits for subscribers with the policy Block
+		}
+	}
+	for i := range events {
+		kept := &events[i]
+		if kept.Number > g.last {
+			break
+		}
+		if n := len(kept.Data); n == 0 || n > protocol.MaxEventBytes {
+			end()
+			f.missTopicLocked(g.topic, loss{lost: 1})
+			continue
+		}
+		e := protocol.Event{Topic: g.topic, Time: time.Unix(0, kept.Time), Publisher: topicPublisher(g.created), Sequence: kept.Number, Serializer: kept.Data[0], Payload: kept.Data[1:]}
+		if !run.takes(&e) {
+			end()
+		}
+		run.add(e)
+	}
+	end()
+}
+
+// topicPublisher numbers the events that a durable topic has. Created tells topics of the same name
+// apart.
+func topicPublisher(created uint64) protocol.PublisherID {
+	id := protocol.PublisherID{'t', 'o', 'p', 'i', 'c'}
+	binary.BigEndian.PutUint64(id[8:], created)
+	return id
+}

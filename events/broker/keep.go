@@ -1,0 +1,96 @@
+package broker
+
+import (
+	"context"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+// part is events of a call that follow each other.
+type part struct {
+	first  int // place of the first one in the call
+	events []protocol.Submission
+}
+
+// divide returns a command for each durable topic that v has among those of the events, and the
+// other events. It leaves out those for topics in denied. The Sequence of a command is the place of
+// its first event.
+func divide(v *fsm.View, events []protocol.Submission, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
+	if !v.HasTopics() && len(denied) == 0 {
+		return nil, []part{{0, events}}
+	}
+	const other, left = -1, -2
+	places := map[string]int{} // in commands, by topic; other for one that is not durable, left for one that is left out
+	for i := range denied {
+		places[denied[i].Topic] = left
+	}
+	place := func(i int) int {
+		topic := foldTopic(events[i].Topic)
+		p, known := places[topic]
+		if !known {
+			p = other
+			if _, ok := v.Topic(topic); ok {
+				p = len(commands)
+				commands = append(commands, fsm.Command{Kind: fsm.KindAppend, Name: topic, Sequence: uint64(i)})
+			}
+			places[topic] = p
+		}
+		return p
+	}
+	for i, p := 0, other; i < len(events); i++ {
+		e := &events[i]
+		if i == 0 || e.Topic != events[i-1].Topic {
+			p = place(i)
+		}
+		if p >= 0 {
+			data := append([]byte{e.Serializer}, e.Payload...)
+			commands[p].Events = append(commands[p].Events, fsm.NewEvent{Data: data})
+			continue
+		}
+		if p == left {
+			continue
+		}
+		if n := len(others); n > 0 && others[n-1].end() == i {
+			others[n-1].events = events[others[n-1].first : i+1]
+			continue
+		}
+		others = append(others, part{i, events[i : i+1]})
+	}
+	return commands, others
+}
+
+func (p *part) end() int { return p.first + len(p.events) }
+
+// keep runs commands that append events, and tells what became of them.
+func (d *durable) keep(ctx context.Context, commands []fsm.Command) []protocol.AppendResult {
+	if len(commands) == 0 {
+		return nil
+	}
+	ctx, cancel := deadline.After(ctx, applyTimeout)
+	defer cancel()
+	results := make([]protocol.AppendResult, len(commands))
+	run := func(i int) {
+		c := &commands[i]
+		r, err := d.cluster.Apply(ctx, *c)
+		results[i] = protocol.AppendResult{Topic: c.Name, Count: len(c.Events), Code: r.Code, Text: r.Text, Unsure: err != nil}
+	}
+	var running sync.WaitGroup
+	for i := range commands[1:] {
+		running.Go(func() { run(i + 1) })
+	}
+	run(0) // mostly there is no other
+	running.Wait()
+	return results
+}
+
+// keptList is what a publisher reads as a []kept.
+func keptList(results []protocol.AppendResult) any {
+	list := make([]any, len(results))
+	for i, k := range results {
+		list[i] = map[string]any{"topic": k.Topic, "count": k.Count, "code": int64(k.Code), "text": k.Text, "unsure": k.Unsure, "denied": k.Denied}
+	}
+	return list
+}

@@ -1,0 +1,12 @@
+package broker
+
+import "github.com/pyro-cluster/pyro-cluster/events/topic"
+
+// These have names of their own because most of their callers have a variable topic.
+
+func foldTopic(name string) string { return topic.Fold(name) }
+func quoted(name string) string    { return topic.Quote(name) }
+
+func checkText(what, text string) error { return topic.CheckText(what, text) }
+
+func checkTopic(name string) error { return topic.Check(name) }

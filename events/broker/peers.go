@@ -1,0 +1,370 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+)
+
+const (
+	suspectAfter = 300 * time.Millisecond // of failing: subscribing does not wait for the node
+	silentAfter  = time.Second            // of failing: what waits for the node is dropped, and its interest forgotten
+	deadAfter    = 500 * time.Millisecond // of failing: other nodes take over the callbacks of the node
+	toldTimeout  = time.Second
+	idlePeriod   = time.Second // of all looks at other nodes while nobody here subscribes
+)
+
+// peers are the other nodes. Each of them learns which topics the streams of this node want, and
+// how much of the replicated subscribers this node knows.
+//
+// The lock of peers is taken before that of the router.
+type peers struct {
+	*router
+
+	mu        sync.Mutex // guards what follows, and the peers but for their outboxes
+	nodes     map[string]*peer
+	interest  interest
+	refreshed uint64           // version of the replicated subscribers that this node knows
+	callbacks bool             // there are such subscribers
+	moved     notify.Broadcast // woken when another node learned something, or refreshed changed
+}
+
+func newPeers(r *router) *peers {
+	return &peers{router: r, nodes: map[string]*peer{}}
+}
+
+// peer is another node: the subscriber on behalf of its streams.
+type peer struct {
+	all  *peers
+	node string
+	outbox
+	waits []topic.Pattern // of its streams with the policy Block; the router's lock guards it
+
+	// Toward the other node.
+	stop    context.CancelFunc // of the link; nil without one
+	acked   uint64             // the other node has the events up to this number of outbox.queued
+	answers bool
+	failing time.Time       // since when it does not answer; zero if it does, or was never asked
+	suspect bool            // it does not answer for a moment: nobody waits for it
+	told    uint64          // version of our interest that it holds
+	blocked []topic.Pattern // of its subscribers for which publishers have to wait
+
+	// Events that somebody here wanted may have been published there before that node knew.
+	ignorant  bool
+	refreshed uint64 // version of the replicated subscribers that it knows
+
+	// From the other node.
+	run      protocol.PublisherID // its incarnation
+	batch    uint64               // number of its last batch
+	late     bool                 // its last event came after a later one of the same publisher
+	holds    uint64               // version of its interest that the router has
+	patterns []topic.Pattern      // that interest
+}
+
+// put implements [subscriber] for the streams of the node.
+func (p *peer) put(e *routed) wait {
+	if e.revision > 0 {
+		return nil // it has the event itself
+	}
+	matches := func(x topic.Pattern) bool { return x.Match(e.folded) }
+	return p.send(e, "", slices.ContainsFunc(p.waits, matches))
+}
+
+func (p *peer) miss(loss)    {}
+func (p *peer) isFull() bool { return false }
+
+// send gives events to the streams of the node, or to one of its callbacks.
+func (p *peer) send(e *routed, target string, blocks bool) wait {
+	if !p.outbox.put(e, target) || !blocks {
+		return nil
+	}
+	number := p.queued
+	return func(ctx context.Context) {
+		p.all.waitUntil(ctx, func() bool { return !p.answers || p.acked >= number && !p.isBlocked(e.folded) })
+	}
+}
+
+func (p *peer) isBlocked(folded string) bool {
+	return slices.ContainsFunc(p.blocked, func(x topic.Pattern) bool { return x.Match(folded) })
+}
+
+// of returns the peer of that node, which may be one that the state does not tell of yet.
+func (ps *peers) of(node string) *peer {
+	p := ps.nodes[node]
+	if p == nil {
+		p = &peer{all: ps, node: node, outbox: newOutbox()}
+		ps.nodes[node] = p
+	}
+	return p
+}
+
+// follow begins and ends links so that there is one to each other node of the cluster.
+func (ps *peers) follow() {
+	known := map[string]bool{}
+	for _, n := range ps.cluster.LocalView().Nodes() {
+		if n.ID != ps.self {
+			known[n.ID] = true
+		}
+	}
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for node := range known {
+		if p := ps.of(node); p.stop == nil {
+			ctx, cancel := context.WithCancel(ps.ctx)
+			p.stop, p.failing, p.suspect = cancel, time.Time{}, false
+			ps.open(p, true)
+			ps.wg.Go(func() { (&link{peer: p}).run(ctx) })
+		}
+	}
+	for node, p := range ps.nodes {
+		if p.stop != nil && !known[node] { // callbacks may refer to it, so it stays
+			p.stop()
+			p.stop, p.answers = nil, false
+			ps.open(p, false)
+			ps.forget(p)
+		}
+	}
+}
+
+func (ps *peers) open(p *peer, open bool) {
+	ps.router.mu.Lock()
+	defer ps.router.mu.Unlock()
+	p.open = open
+}
+
+// want changes what the streams of this node want: there is one stream more with these patterns, or
+// one less. It returns the new version of the interest.
+func (ps *peers) want(patterns []topic.Pattern, blocking bool, by int) uint64 {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range patterns {
+		ps.interest.change(p, blocking, by)
+	}
+	for _, p := range ps.nodes {
+		p.signal()
+	}
+	return ps.interest.version
+}
+
+// pace returns period, or idlePeriod if no subscriber could miss another node.
+func (ps *peers) pace(period time.Duration) time.Duration {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if len(ps.interest.patterns) == 0 && !ps.callbacks {
+		return idlePeriod
+	}
+	return period
+}
+
+// answering returns the nodes that answer.
+func (ps *peers) answering() (nodes []string) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for node, p := range ps.nodes {
+		if p.answers && p.failing.IsZero() {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// count returns how many nodes answer, or did so a moment ago.
+func (ps *peers) count() (n int) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.nodes {
+		if p.answers {
+			n++
+		}
+	}
+	return n
+}
+
+// isAlive reports whether a node of the cluster has answered within deadAfter, or was never asked.
+func (ps *peers) isAlive(node string, now time.Time) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p := ps.nodes[node]
+	return p != nil && p.stop != nil && (p.failing.IsZero() || now.Sub(p.failing) < deadAfter)
+}
+
+// waitUntil returns when done reports true, which is called with the lock held, or ctx ends.
+func (ps *peers) waitUntil(ctx context.Context, done func() bool) {
+	for {
+		ps.mu.Lock()
+		ok, moved := done(), ps.moved.Channel()
+		ps.mu.Unlock()
+		if ok {
+			return
+		}
+		select {
+		case <-moved:
+		case <-ctx.Done():
+			return
+		case <-ps.ctx.Done():
+			return
+		}
+	}
+}
+
+// waitTold returns once every node that answers knows these versions of interest and subscribers,
+// or after toldTimeout. Events that another node publishes before it knows are lost, and
+// subscribers are told so.
+func (ps *peers) waitTold(ctx context.Context, interest, subscribers uint64) {
+	ctx, cancel := context.WithTimeout(ctx, toldTimeout)
+	defer cancel()
+	knows := func(p *peer) bool { return p.stop == nil || p.told >= interest && p.refreshed >= subscribers }
+	ps.waitUntil(ctx, func() bool {
+		if ps.refreshed < subscribers {
+			return false
+		}
+		for _, p := range ps.nodes {
+			if !p.suspect && !knows(p) {
+				return false
+			}
+		}
+		return true
+	})
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, p := range ps.nodes {
+		p.ignorant = p.ignorant || !knows(p)
+	}
+}
+
+// failed notes that a node does not answer, and reports whether that has lasted so long that
+// nothing is kept for it.
+func (ps *peers) failed(p *peer, err error) (lost bool) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if p.failing.IsZero() {
+		p.failing = time.Now()
+		ps.log.Debug("events: node does not answer", "node", p.node, "error", err)
+	}
+	since := time.Since(p.failing)
+	if since > suspectAfter && !p.suspect {
+		p.suspect = true
+		ps.moved.Wake()
+	}
+	lost = since > silentAfter
+	if lost && p.answers {
+		ps.log.Info("events: node lost", "node", p.node, "error", err)
+		p.answers = false
+		ps.miss(loss{gap: fmt.Sprintf("node %s was lost, perhaps with some", p.node)})
+	}
+	if lost {
+		ps.forget(p)
+	}
+	return lost
+}
+
+// forget drops what waits for a node, and what it wants.
+func (ps *peers) forget(p *peer) {
+	ps.router.mu.Lock()
+	ps.drop(dropLink, p.outbox.clear())
+	p.acked = p.queued
+	ps.setInterest(p, toldInterest{})
+	ps.router.mu.Unlock()
+	p.blocked = nil
+	ps.moved.Wake()
+}
+
+// setInterest makes the router give the node what it wants. Both locks are held.
+func (ps *peers) setInterest(p *peer, i toldInterest) {
+	ps.assigned.RemoveValue(p)
+	for _, x := range i.patterns {
+		if !topic.IsCluster(x.Text()) { // each node makes the events of the cluster itself
+			ps.assigned.Add(x, p)
+		}
+	}
+	p.holds, p.patterns, p.waits = i.version, i.patterns, i.waits
+}
+
+// acknowledged notes the answer to a batch that had events, up to a number of the outbox.
+func (ps *peers) acknowledged(p *peer, a peerAnswer, events int, upTo uint64) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p.answers, p.suspect, p.failing = true, false, time.Time{}
+	p.acked = max(p.acked, upTo)
+	p.ignorant = p.ignorant || a.interest < p.told // since it was started anew
+	p.told, p.refreshed, p.blocked = a.interest, a.subscribers, a.blocked
+	if p.ignorant && p.told == ps.interest.version && p.refreshed >= ps.refreshed {
+		p.ignorant = false
+		ps.miss(loss{gap: p.ignorance()})
+	}
+	ps.forwarded.Add(uint64(events))
+	ps.moved.Wake()
+}
+
+// receive handles what the broker of another node sends, and returns the answer to it.
+func (ps *peers) receive(from string, body []byte) ([]byte, error) {
+	if !ps.isRunning() {
+		return nil, errors.New("events: not running yet")
+	}
+	in, err := parsePeerBatch(body)
+	if err != nil {
+		return nil, fmt.Errorf("events: batch of node %s: %w", from, err)
+	}
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p := ps.of(from)
+	ps.router.mu.Lock()
+	if p.run != in.run {
+		if p.run != (protocol.PublisherID{}) {
+			ps.missLocked(loss{gap: fmt.Sprintf("node %s was started anew", p.node)})
+		}
+		p.run, p.batch = in.run, 0
+		ps.setInterest(p, toldInterest{})
+	}
+	if in.number > p.batch {
+		p.batch = in.number
+		ps.handle(p, in)
+	}
+	ps.router.mu.Unlock()
+	answer := peerAnswer{interest: p.holds, subscribers: ps.refreshed, blocked: ps.full(maxBlocked)}
+	return answer.append(nil), nil
+}
+
+// handle takes over a batch. Both locks are held.
+func (ps *peers) handle(p *peer, in *peerBatch) {
+	if in.interest.kind != interestSame {
+		ps.setInterest(p, in.interest)
+	}
+	if in.lost > 0 {
+		ps.missLocked(loss{gap: fmt.Sprintf("node %s could not keep all events for this one", p.node)})
+	}
+	if p.ignorant && len(in.items) > 0 {
+		ps.missLocked(loss{gap: p.ignorance()}) // before its events, even if it learned only now
+	}
+	for _, item := range in.items {
+		ps.deliver(p, item)
+	}
+}
+
+// deliver gives events of another node to subscribers of this one. Both locks are held.
+func (ps *peers) deliver(p *peer, item peerItem) {
+	e := item.event
+	if !item.continued {
+		late, gap := ps.publishers.Advance(e.Publisher, e.Sequence, e.count, p.node)
+		if gap {
+			ps.missLocked(loss{gap: publisherMoved})
+		}
+		if late > 0 && late < e.count {
+			ps.deliverLocked(e.first(late), true, item.streams, item.targets)
+			e, late = e.from(late), 0
+		}
+		p.late = late > 0
+	}
+	ps.deliverLocked(e, p.late, item.streams, item.targets)
+}
+
+func (p *peer) ignorance() string {
+	return fmt.Sprintf("node %s did not know of all subscribers", p.node)
+}

@@ -1,0 +1,169 @@
+package broker
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// Guard says who may do what with topics. Package acl has one, and explains the actions. A broker
+// asks again about those who read, when a document of the cluster has changed: the rules may be
+// one.
+type Guard interface {
+	// Check returns nil if the caller of ctx may do something to a topic, and otherwise an error
+	// for the caller, which is a [python.PermissionError]. The topic is in lower case, and a star
+	// in it stands for any text.
+	Check(ctx context.Context, action, topic string) error
+	// Allowed returns to which topics the caller of ctx may do something, for lists that leave out
+	// the others. The error is for the caller: it is not known yet who may do what.
+	Allowed(ctx context.Context, action string) (func(name string) bool, error)
+	// Who returns a text that names the caller of ctx, and As a context with that caller, also at
+	// another node.  The broker remembers who has subscribed a callback.
+	Who(ctx context.Context) string
+	As(ctx context.Context, who string) context.Context
+}
+
+// The actions that a [Guard] is asked about.
+const (
+	registerAction  = "register"  // create a durable topic, or change its limits
+	removeAction    = "remove"    // remove a durable topic, or some of its events
+	publishAction   = "publish"   // publish to a topic
+	subscribeAction = "subscribe" // get events, and everything else that a subscriber does
+)
+
+// openGuard allows everything.
+type openGuard struct{}
+
+func (openGuard) Check(context.Context, string, string) error { return nil }
+func (openGuard) Allowed(context.Context, string) (func(string) bool, error) {
+	return func(string) bool { return true }, nil
+}
+func (openGuard) Who(context.Context) string { return "" }
+func (openGuard) As(ctx context.Context, _ string) context.Context {
+	return ctx
+}
+
+// rights asks a guard about what callers want.
+type rights struct {
+	Guard
+	version atomic.Uint64 // grows when the answers of the guard may have changed
+}
+
+func newRights(g Guard) *rights {
+	if g == nil {
+		g = openGuard{}
+	}
+	r := &rights{Guard: g}
+	r.version.Store(1) // no grant has it yet
+	return r
+}
+
+// note takes what an entry of the log changed.
+func (r *rights) note(changes []fsm.Change) {
+	for i := range changes {
+		if k := changes[i].Kind; k == fsm.ChangeDocument && !isSubscriptionDocument(changes[i].Name) || k == fsm.ChangeRestored {
+			r.version.Add(1)
+			return
+		}
+	}
+}
+
+// topicFor returns the name that the state has for a topic, if the caller may do that to it.
+func (r *rights) topicFor(ctx context.Context, action string, arg any) (string, error) {
+	name, err := topicOf(arg)
+	if err != nil {
+		return "", err
+	}
+	return name, r.Check(ctx, action, name)
+}
+
+// grant remembers that somebody may subscribe to some topics, so that the guard is asked again only
+// when its answer may be another one.
+type grant struct {
+	topics  []string // with stars
+	version atomic.Uint64
+}
+
+func newGrant(patterns ...topic.Pattern) *grant {
+	g := &grant{}
+	for _, p := range patterns {
+		g.topics = append(g.topics, p.Glob())
+	}
+	return g
+}
+
+// renew returns an error if the caller may not subscribe to the topics, or not any more.
+func (r *rights) renew(ctx context.Context, g *grant) error {
+	version := r.version.Load() // before the guard is asked, which may know of a later one
+	if g.version.Load() == version {
+		return nil
+	}
+	for _, topic := range g.topics {
+		if err := r.Check(ctx, subscribeAction, topic); err != nil {
+			return err
+		}
+	}
+	g.version.Store(version)
+	return nil
+}
+
+// mayGet reports whether a callback still gets the events of a topic: one of those who have
+// subscribed it has to have the right.
+func (r *rights) mayGet(ctx context.Context, topic string, by ...string) (bool, error) {
+	for _, who := range by {
+		if who == "" {
+			return true, nil
+		}
+		if allowed, err := r.Allowed(r.As(ctx, who), subscribeAction); err != nil || allowed(topic) {
+			return err == nil, err
+		}
+	}
+	return len(by) == 0, nil
+}
+
+// denied returns the topics to which the caller may not publish, with the number of their events.
+func (r *rights) denied(ctx context.Context, events []protocol.Submission) (list []protocol.AppendResult, err error) {
+	if allowed, err := r.Allowed(ctx, publishAction); err != nil || allowed("*") {
+		return nil, err
+	}
+	places := map[string]int{} // in list, by topic; -1 for one that is allowed
+	place := func(topic string) int {
+		p, known := places[topic]
+		if !known {
+			p = -1
+			if err := r.Check(ctx, publishAction, topic); err != nil {
+				p = len(list)
+				list = append(list, protocol.AppendResult{Topic: topic, Denied: python.ExceptionOf(err).Text()})
+			}
+			places[topic] = p
+		}
+		return p
+	}
+	for i, p := 0, -1; i < len(events); i++ {
+		if i == 0 || events[i].Topic != events[i-1].Topic {
+			p = place(foldTopic(events[i].Topic))
+		}
+		if p >= 0 {
+			list[p].Count++
+		}
+	}
+	return list, nil
+}
+
+// seen returns which patterns the caller finds in lists: those of topics that it may publish or
+// subscribe to.
+func (r *rights) seen(ctx context.Context) (func(topic.Pattern) bool, error) {
+	maySubscribe, err := r.Allowed(ctx, subscribeAction)
+	if err != nil {
+		return nil, err
+	}
+	mayPublish, err := r.Allowed(ctx, publishAction)
+	if err != nil {
+		return nil, err
+	}
+	return func(p topic.Pattern) bool { return maySubscribe(p.Glob()) || mayPublish(p.Glob()) }, nil
+}

@@ -1,0 +1,232 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const (
+	maxStreams    = 20_000           // of a node
+	maxSilence    = 30 * time.Second // until a stream that nobody reads ends
+	maxReadWait   = 10 * time.Second
+	maxReadEvents = 4096
+	readBytes     = 32 << 10 // of events, after which no further run is added to a batch
+	reapInterval  = time.Second
+)
+
+// stream is a subscriber that asks for its events.
+type stream struct {
+	id       string
+	patterns []topic.Pattern
+	grant    *grant
+	queue    *queue
+
+	reading  int       // calls under way; streams.mu guards it and lastRead
+	lastRead time.Time // when the last one ended
+}
+
+func (s *stream) put(e *routed) wait { return s.queue.putAndWait(e) }
+func (s *stream) miss(l loss)        { s.queue.miss(l) }
+func (s *stream) isFull() bool       { return s.queue.isFull() }
+
+// Close is called when the connection that opened the stream has ended. The stream stays, since the
+// client may read on over another one.
+func (s *stream) Close() error {
+	s.queue.setAbsent(true)
+	return nil
+}
+
+// streams are those of a node, by their ids.
+type streams struct {
+	*router
+	peers *peers
+
+	mu       sync.Mutex // guards what follows
+	all      map[string]*stream
+	draining bool
+}
+
+func newStreams(r *router, p *peers) *streams {
+	return &streams{router: r, peers: p, all: map[string]*stream{}}
+}
+
+// open returns the id of a new stream once the other nodes know what it wants.
+func (s *streams) open(ctx context.Context, patterns []topic.Pattern, policy protocol.Policy, capacity int) (string, error) {
+	var random [16]byte
+	rand.Read(random[:])
+	st := &stream{id: hex.EncodeToString(random[:]), patterns: patterns, grant: newGrant(patterns...), queue: newQueue(policy, capacity, s.drop), lastRead: time.Now()}
+	if err := s.rights.renew(ctx, st.grant); err != nil {
+		return "", err
+	}
+	if err := s.add(st); err != nil {
+		return "", err
+	}
+	if policy == protocol.Block && core.CallInfoFrom(ctx) != nil {
+		_ = core.Track(ctx, st) // if the connection has ended already, it calls Close
+	}
+	s.router.mu.Lock()
+	for _, p := range patterns {
+		s.router.streams.Add(p, st)
+	}
+	s.router.mu.Unlock()
+	s.peers.waitTold(ctx, s.peers.want(patterns, policy == protocol.Block, 1), 0)
+	return st.id, nil
+}
+
+func (s *streams) add(st *stream) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case !s.isRunning() || s.draining:
+		return errNotRunning()
+	case len(s.all) >= maxStreams:
+		return python.PyroError.New("this node has %d event streams already, which is the most: use another node", maxStreams)
+	}
+	s.all[st.id] = st
+	return nil
+}
+
+// read returns a batch of a stream's events, after at most wait. The caller must not change it. The
+// stream ends if the caller may not have its events any more.
+func (s *streams) read(ctx context.Context, id string, wait time.Duration) ([]byte, error) {
+	s.mu.Lock()
+	st := s.all[id]
+	if st == nil {
+		s.mu.Unlock()
+		return protocol.AppendBatchHeader(nil, protocol.StreamGone, 0, "unknown stream"), nil
+	}
+	st.reading++
+	s.mu.Unlock()
+	st.queue.setAbsent(false)
+	scratch := takenEvents.Get().(*[]*routed)
+	t := st.take(ctx, *scratch, min(max(wait, 0), maxReadWait))
+	err := s.rights.renew(ctx, st.grant) // after the wait, which may have been long
+	for _, e := range t.events {
+		s.counters.streams.Add(uint64(e.count))
+	}
+	reply := t.batch()
+	clear(t.events)
+	*scratch = t.events
+	takenEvents.Put(scratch)
+	s.mu.Lock()
+	st.reading--
+	st.lastRead = time.Now()
+	s.mu.Unlock()
+	if t.ended || err != nil {
+		s.close(id)
+	}
+	return reply, err
+}
+
+// takenEvents are slices for events on their way from a queue into a batch.
+var takenEvents = sync.Pool{New: func() any { return new([]*routed) }}
+
+var errDraining = errors.New("node is stopping")
+
+// take returns what the stream's queue has, once that is something, or after wait.
+func (s *stream) take(ctx context.Context, into []*routed, wait time.Duration) taken {
+	t := s.queue.take(into, maxReadEvents, readBytes)
+	if !t.isEmpty() {
+		return t
+	}
+	for end := time.Now().Add(wait); t.isEmpty() && ctx.Err() == nil; {
+		left := time.Until(end)
+		if left <= 0 {
+			break
+		}
+		s.queue.wait(ctx, left)
+		t = s.queue.take(into, maxReadEvents, readBytes)
+	}
+	return t
+}
+
+// batch encodes what a client gets. All streams share the bytes of a run that comes alone, which it
+// does when there are many events.
+func (t *taken) batch() []byte {
+	switch {
+	case t.ended && t.reason != "":
+		return appendRuns(protocol.AppendBatchHeader(nil, protocol.StreamCut, t.lost, t.reason), t.events)
+	case t.ended:
+		return appendRuns(protocol.AppendBatchHeader(nil, protocol.StreamGone, t.lost, errDraining.Error()), t.events)
+	case t.loss == (loss{}) && len(t.events) == 1 && t.events[0].batch != nil:
+		return t.events[0].batch
+	}
+	n := protocol.MaxEndReason + 16
+	for _, e := range t.events {
+		n += len(e.messages) + e.headBytes()
+	}
+	return appendRuns(protocol.AppendBatchHeader(make([]byte, 0, n), protocol.StreamOpen, t.lost, t.gap), t.events)
+}
+
+// close forgets a stream; an unknown one is no error.
+func (s *streams) close(id string) {
+	s.mu.Lock()
+	st := s.all[id]
+	delete(s.all, id)
+	s.mu.Unlock()
+	if st == nil {
+		return
+	}
+	s.router.mu.Lock()
+	s.router.streams.RemoveValue(st)
+	s.router.mu.Unlock()
+	s.peers.want(st.patterns, st.queue.blocks(), -1)
+	st.queue.discard(dropGone)
+}
+
+// drain ends all streams once they have what waits for them. Their clients go to other nodes.
+func (s *streams) drain() {
+	s.mu.Lock()
+	s.draining = true
+	s.mu.Unlock()
+	s.end()
+}
+
+// end has all streams take nothing more.
+func (s *streams) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, st := range s.all {
+		st.queue.end("")
+	}
+}
+
+// reap ends streams that nobody reads any more.
+func (s *streams) reap() {
+	for deadline.WaitTick(s.ctx, reapInterval) {
+		for _, id := range s.silent(time.Now()) {
+			s.close(id)
+		}
+	}
+}
+
+func (s *streams) silent(now time.Time) (ids []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for id, st := range s.all {
+		if st.reading == 0 && now.Sub(st.lastRead) > maxSilence {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// addTo adds the streams, and what waits for them, to s.
+func (s *streams) addTo(stats *Stats) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stats.Streams = len(s.all)
+	for _, st := range s.all {
+		stats.Queued += st.queue.waiting()
+	}
+}

@@ -1,0 +1,232 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const (
+	callbackTimeout  = 10 * time.Second       // for a ping
+	callbackConnect  = 2 * time.Second        // for a connection
+	callbackPatience = 30 * time.Second       // of failing until a callback's subscription ends
+	callbackRetry    = 100 * time.Millisecond // between two attempts; grows to a second
+	viewTimeout      = 2 * time.Second
+)
+
+// worker calls a callback, one event at a time.
+type worker struct {
+	*host
+	fence
+	uri      python.URI
+	queue    *queue
+	proxy    *core.Proxy
+	begin    time.Time   // not before
+	calling  atomic.Bool // an event has left the queue, and may not have been delivered
+	modified uint64      // sign of life of the subscriber that is known
+	trying   time.Time   // since when calls fail; zero if the last one did not
+	retired  bool        // another node calls now
+
+	by atomic.Pointer[[]string] // who subscribed the callback
+}
+
+// run calls the callback with one event after the other until the queue has ended.
+func (w *worker) run() {
+	defer w.calling.Store(false)
+	defer w.queue.discard(dropGone)
+	defer w.proxy.Close()
+	if !deadline.Sleep(w.ctx, time.Until(w.begin)) {
+		return
+	}
+	var one [1]*routed
+	var missed loss
+	for w.ctx.Err() == nil {
+		w.calling.Store(true)
+		t := w.queue.take(one[:0], 1, protocol.BatchBytes)
+		w.calling.Store(len(t.events) > 0)
+		missed.add(t.loss)
+		switch {
+		case len(t.events) == 1:
+			if w.deliver(t.events[0], missed) {
+				missed = loss{}
+			} else {
+				missed.lost++
+			}
+			if w.retired {
+				w.queue.discard(dropMoved)
+				return
+			}
+		case t.ended:
+			if t.reason != "" { // by its policy
+				w.end(t.reason)
+			}
+			return
+		default:
+			w.queue.wait(w.ctx, heartbeat)
+		}
+	}
+}
+
+// eventDict returns an event as callbacks get it.
+func eventDict(e *protocol.Event) (map[string]any, error) {
+	message, err := e.Message()
+	if err != nil {
+		return nil, err
+	}
+	return map[string]any{"msg": message, "subject": e.Topic, "time": float64(e.Time.UnixNano()) / 1e9}, nil
+}
+
+// deliver calls the callback with an event, trying again while it surely did not get it; false if
+// it may not have.
+func (w *worker) deliver(e *routed, missed loss) bool {
+	may, err := w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+	for err != nil && deadline.Sleep(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
+		may, err = w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+	}
+	if !may {
+		w.drop(dropDenied, 1)
+		return false
+	}
+	event, err := eventDict(&e.Event)
+	if err != nil {
+		w.log.Warn("events: event cannot be decoded", "error", err)
+		w.drop(dropFailed, 1)
+		return false
+	}
+	switch {
+	case missed.gap != "":
+		event["lost"] = -1
+	case missed.lost > 0:
+		event["lost"] = missed.lost
+	}
+	if w.trying.IsZero() {
+		w.trying = time.Now()
+	}
+	retry := backoff.New(callbackRetry, time.Second)
+	for first := true; ; first = false {
+		if !first {
+			ctx, cancel := context.WithTimeout(w.ctx, callbackTimeout)
+			if w.proxy.Ping(ctx) == nil { // connects, for which the lease may be too short; the call tells if it did not
+				w.queue.setAbsent(false)
+			}
+			cancel()
+		}
+		if !w.confirm() {
+			w.drop(dropMoved, 1)
+			return false
+		}
+		// The call has no deadline: Python would go on with it, beside the next one.
+		hangs := time.AfterFunc(callbackPatience, func() { w.queue.setAbsent(true) })
+		err := w.call(w.ctx, w.proxy, "event", event)
+		hangs.Stop()
+		if !errors.Is(err, errFenced) {
+			w.queue.setAbsent(isUnreachable(err))
+		}
+		again, delivered := w.judge(err)
+		if !again {
+			return delivered
+		}
+		if !retry.Wait(w.ctx) {
+			return false
+		}
+	}
+}
+
+// isUnreachable reports whether a call failed because of the callback as a whole, and not because of
+// the event: its program or its object is gone, or has no such method.
+func isUnreachable(err error) bool {
+	if _, local := errors.AsType[*core.LocalError](err); local {
+		return errors.Is(err, python.AttributeError)
+	}
+	return core.OutcomeOf(err) == core.CallNotExecuted && !errors.Is(err, python.SerializeError)
+}
+
+// judge says what the outcome of a call means.
+func (w *worker) judge(err error) (again, delivered bool) {
+	switch core.OutcomeOf(err) {
+	case core.CallOK:
+		w.trying = time.Time{}
+		w.counters.callbacks.Add(1)
+		return false, true
+	case core.CallException: // it got the event; what it makes of it is its own affair
+		w.trying = time.Time{}
+		w.counters.callbacks.Add(1)
+		w.log.Warn("events: callback raised an exception", "uri", w.uri.String(), "error", err)
+		return false, true
+	case core.CallUnknown:
+		w.drop(dropFailed, 1)
+		w.giveUp(err)
+		return false, false
+	}
+	if local, ok := errors.AsType[*core.LocalError](err); ok { // it has no such method, or the message cannot be sent to it
+		w.log.Warn("events: callback cannot be called", "uri", w.uri.String(), "error", local)
+		w.drop(dropFailed, 1)
+		w.giveUp(err)
+		return false, false
+	}
+	return !w.giveUp(err), false
+}
+
+// confirm makes sure that this node is still the one to call; it waits while no majority answers.
+func (w *worker) confirm() bool {
+	for !w.leased() {
+		start := time.Now()
+		ctx, cancel := context.WithTimeout(w.ctx, viewTimeout)
+		view, err := w.cluster.View(ctx)
+		cancel()
+		if err != nil {
+			if !deadline.Sleep(w.ctx, callbackRetry) {
+				return false
+			}
+			continue
+		}
+		sub, ok := view.Subscriber(w.uri.String())
+		if !ok || sub.Owner != w.self {
+			w.retired = true
+			return false
+		}
+		if sub.Modified != w.modified { // it has subscribed again
+			w.modified, w.trying = sub.Modified, time.Now()
+		}
+		w.lease(start)
+	}
+	return w.ctx.Err() == nil
+}
+
+// drained returns when nothing is left to deliver, or ctx ends.
+func (w *worker) drained(ctx context.Context) {
+	for w.queue.waiting() > 0 || w.calling.Load() {
+		if !deadline.Sleep(ctx, 5*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// giveUp ends the subscription if the callback has failed for too long, and reports whether it did.
+func (w *worker) giveUp(cause error) bool {
+	if time.Since(w.trying) < callbackPatience {
+		return false
+	}
+	return w.end("callback fails: " + cause.Error())
+}
+
+// end ends the subscription, unless its program has subscribed again.
+func (w *worker) end(reason string) bool {
+	w.log.Warn("events: subscription ended", "uri", w.uri.String(), "reason", reason)
+	ctx, cancel := context.WithTimeout(w.ctx, viewTimeout)
+	defer cancel()
+	_, err := w.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindUnsubscribe, Name: w.uri.String(), IfModified: w.modified,
+		Actor: w.self, Reason: reason})
+	if err != nil {
+		w.log.Warn("events: end a subscription", "uri", w.uri.String(), "error", err)
+	}
+	return err == nil
+}

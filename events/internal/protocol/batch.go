@@ -1,0 +1,141 @@
+package protocol
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+)
+
+// A batch is what a client reads from its stream:
+//
+//	1 byte   batchVersion
+//	1 byte   batchStatus
+//	uvarint  events lost before these, as far as the node knows
+//	string   why the stream ended, empty while it goes on
+//	         runs
+//
+// A run is events that have all in common but their messages, and whose numbers follow each other,
+// as those of one call mostly do:
+//
+//	16 bytes publisher
+//	uvarint  sequence of the first
+//	varint   time, nanoseconds since 1970
+//	string   topic: uvarint length, bytes
+//	1 byte   serializer of the messages
+//	uvarint  count of messages, at least 1
+//	         messages, each of them: uvarint length, bytes
+const batchVersion = 1
+
+// batchStatus says how a stream goes on.
+type BatchStatus uint8
+
+const (
+	StreamOpen   BatchStatus = 0
+	StreamGone   BatchStatus = 1 // the node does not have it, or ends: subscribe anew, elsewhere
+	StreamCut    BatchStatus = 2 // ended by the policy Disconnect
+	MaxEndReason             = 200
+)
+
+func AppendBatchHeader(b []byte, status BatchStatus, lost uint64, reason string) []byte {
+	b = append(b, batchVersion, byte(status))
+	b = binary.AppendUvarint(b, lost)
+	return varint.AppendBytes(b, reason[:min(len(reason), MaxEndReason)])
+}
+
+// batch is a batch whose events are still to be read.
+type Batch struct {
+	Status BatchStatus
+	Lost   uint64
+	Reason string
+
+	runs []byte
+	at   int    // where in runs the next message or run begins
+	Left uint64 // messages of the current run that are still to be read
+	Head Event  // the next event of the current run, without its message
+}
+
+func ParseBatch(b []byte) (Batch, error) {
+	r := varint.NewReader(b, ErrMalformed)
+	if v := r.Byte(); v != batchVersion && r.Err() == nil {
+		return Batch{}, fmt.Errorf("%w: version %d", ErrMalformed, v)
+	}
+	out := Batch{Status: BatchStatus(r.Byte()), Lost: r.Uint(), Reason: r.Text(MaxEndReason)}
+	out.runs = r.Rest()
+	return out, r.Err()
+}
+
+// isEmpty reports whether all events of the batch have been read.
+func (b *Batch) IsEmpty() bool { return b.at == len(b.runs) }
+
+// next returns the next event. Its payload is a part of the bytes that were parsed. After an error
+// the batch is empty.
+func (b *Batch) Next() (e Event, err error) {
+	if b.Left == 0 {
+		if err := b.NextRun(); err != nil {
+			return Event{}, err
+		}
+	}
+	e = b.Head
+	if e.Payload = b.NextMessage(); e.Payload == nil {
+		return Event{}, b.malformed()
+	}
+	return e, nil
+}
+
+// NextMessage returns the next message of the current run, or nil if it is truncated. Left must not
+// be zero.
+func (b *Batch) NextMessage() []byte {
+	message, end := CutMessage(b.runs, b.at)
+	if message == nil || b.Left > 1 && end == len(b.runs) {
+		return nil
+	}
+	b.Head.Sequence++
+	b.Left--
+	b.at = end
+	return message
+}
+
+// cutMessage returns the message that begins, with its length, at b[at], and where it ends; nil if
+// it is not whole or too long.
+func CutMessage(b []byte, at int) (message []byte, end int) {
+	var n uint64
+	var width int
+	if head := b[at:]; len(head) >= 2 && head[0] >= 0x80 && head[1] < 0x80 { // up to 16 KiB, without a loop
+		n, width = uint64(head[0]&0x7f)|uint64(head[1])<<7, 2
+	} else {
+		n, width = binary.Uvarint(head)
+	}
+	start := at + width
+	if width <= 0 || n > MaxEventBytes || n > uint64(len(b)-start) {
+		return nil, at
+	}
+	end = start + int(n)
+	return b[start:end:end], end
+}
+
+// nextRun reads the head of the next run.
+func (b *Batch) NextRun() error {
+	r := varint.NewReader(b.runs[b.at:], ErrMalformed)
+	e := Event{Publisher: ReadPublisher(r), Sequence: r.Uint()}
+	e.Time = time.Unix(0, r.Int())
+	if raw := r.BytesMax(topic.MaxBytes); string(raw) == b.Head.Topic { // saves the memory of a copy
+		e.Topic = b.Head.Topic
+	} else {
+		e.Topic = string(raw)
+	}
+	e.Serializer = r.Byte()
+	b.Left = r.Uint()
+	if r.Err() != nil || b.Left == 0 || b.Left > uint64(r.Len()) {
+		return b.malformed()
+	}
+	b.Head, b.at = e, len(b.runs)-r.Len()
+	return nil
+}
+
+func (b *Batch) malformed() error {
+	b.at, b.Left = len(b.runs), 0
+	return ErrMalformed
+}

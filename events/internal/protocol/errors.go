@@ -1,0 +1,59 @@
+package protocol
+
+import (
+	"fmt"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// codeAttribute and numberAttribute of an exception have the code and the number of the
+// [fsm.Result] that it stands for.
+const (
+	CodeAttribute   = "code"
+	NumberAttribute = "number"
+
+	CodeOtherCluster = -1 // a code for [ErrOtherCluster], which no command gets
+	CodeOutOfRange   = -2 // the same for [ErrOffsetOutOfRange]
+)
+
+// refusal returns the exception for a command about a topic that did not run, or nil.
+func Refusal(name string, r fsm.Result) error {
+	var text string
+	switch r.Code {
+	case fsm.OK:
+		return nil
+	case fsm.UnknownTopic:
+		text = fmt.Sprintf("topic %s: it was not created, or is removed", topic.Quote(name))
+	case fsm.ConditionFailed:
+		text = fmt.Sprintf("topic %s: its last event has the number %d", topic.Quote(name), r.Number)
+	case fsm.DiskFull:
+		text = fmt.Sprintf("topic %s: the disk of node %s is full: free some of it, or purge topics", topic.Quote(name), r.Text)
+	case fsm.UnknownCursor:
+		text = fmt.Sprintf("topic %s: unknown subscription", topic.Quote(name))
+	case fsm.Forgotten:
+		text = fmt.Sprintf("topic %s: the call was answered before, and the answer is forgotten", topic.Quote(name))
+	case fsm.FormatNeeded:
+		text = "durable topics need the present version on all nodes: update them"
+	default:
+		text = fmt.Sprintf("topic %s: refused with code %d", topic.Quote(name), r.Code)
+	}
+	e := python.ValueError.New("%s", text)
+	e.Attributes = map[string]any{CodeAttribute: int64(r.Code), NumberAttribute: int64(r.Number)}
+	return e
+}
+
+// checkOffset refuses a higher offset than that of a topic's next event.
+func CheckOffset(name string, offset, last uint64) error {
+	if offset <= last+1 {
+		return nil
+	}
+	return BeyondEnd(name, offset, last)
+}
+
+func BeyondEnd(name string, offset, last uint64) error {
+	e := python.ValueError.New("topic %s: offset %d is beyond the end: the next event will have %d", topic.Quote(name), offset, last+1)
+	e.Attributes = map[string]any{CodeAttribute: int64(CodeOutOfRange), NumberAttribute: int64(last)}
+	return e
+}

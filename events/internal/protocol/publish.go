@@ -1,0 +1,132 @@
+package protocol
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+)
+
+// submission is an event as a publisher gives it.
+type Submission struct {
+	Topic      string
+	Serializer uint8
+	Payload    []byte
+}
+
+// messageLengthBytes is how many bytes the length of a message has whose length is not known before
+// it is encoded. It is a uvarint, whose last bytes are zero if it has more than it needs.
+const messageLengthBytes = 3
+
+// appendSubmission encodes an event whose publisher, number and time the node fills in; nothing on
+// error.
+func AppendSubmission(b []byte, topic string, s python.Serializer, message any) ([]byte, error) {
+	e := Event{Topic: topic, Serializer: s.ID(), Time: time.Unix(0, 0)}
+	if payload, ok := message.([]byte); ok && len(payload)+5 <= MaxEventBytes { // by far the cheapest
+		return appendBin(e.AppendHead(b), payload), nil
+	}
+	head := e.AppendHead(b)
+	start := len(head) + messageLengthBytes
+	encoded, err := s.AppendValue(append(head, make([]byte, messageLengthBytes)...), message)
+	if err != nil {
+		return b, fmt.Errorf("events: message for topic %q: %w", topic, err)
+	}
+	n := len(encoded) - start
+	if n > MaxEventBytes {
+		return b, fmt.Errorf("events: message of %d bytes for topic %q: want at most %d (Append takes %d, for durable topics)",
+			n, topic, MaxEventBytes, MaxDurableBytes)
+	}
+	PutUvarint(encoded[len(head):start], uint64(n))
+	return encoded, nil
+}
+
+// appendBin appends p as a message of msgpack, with its length, without the way through the
+// serializer.
+func appendBin(b, p []byte) []byte {
+	var head [5]byte
+	h := head[:0]
+	switch n := len(p); {
+	case n <= 0xff:
+		h = append(h, 0xc4, byte(n))
+	case n <= 0xffff:
+		h = binary.BigEndian.AppendUint16(append(h, 0xc5), uint16(n))
+	default:
+		h = binary.BigEndian.AppendUint32(append(h, 0xc6), uint32(n))
+	}
+	b = binary.AppendUvarint(b, uint64(len(h)+len(p)))
+	return append(append(b, h...), p...)
+}
+
+// parseSubmissions takes apart what appendSubmission wrote. The payloads are parts of encoded.
+func ParseSubmissions(encoded []byte) (events []Submission, err error) {
+	r := varint.NewReader(encoded, ErrMalformed)
+	var e Submission
+	var head []byte // of e; most events have the same as the one before
+	for r.More() {
+		if len(events) == MaxPublishEvents {
+			return nil, python.ValueError.New("more than %d events", MaxPublishEvents)
+		}
+		if start := encoded[len(encoded)-r.Len():]; head != nil && bytes.HasPrefix(start, head) {
+			r.Take(len(head))
+		} else if e, err = parseSubmissionHead(r); err != nil {
+			return nil, err
+		} else {
+			head = start[:len(start)-r.Len()]
+		}
+		payload := r.BytesMax(MaxEventBytes)
+		if r.Err() != nil {
+			return nil, r.Err()
+		}
+		if events == nil {
+			events = make([]Submission, 0, min(len(encoded)/(len(encoded)-r.Len())+1, MaxPublishEvents))
+		}
+		events = append(events, Submission{e.Topic, e.Serializer, payload})
+	}
+	return events, nil
+}
+
+// parseSubmissionHead reads what stands before the message of an event.
+func parseSubmissionHead(r *varint.Reader) (Submission, error) {
+	ReadPublisher(r)
+	r.Uint()
+	r.Int()
+	e := Submission{Topic: r.Text(topic.MaxBytes), Serializer: r.Byte()}
+	if r.Err() != nil {
+		return e, r.Err()
+	}
+	if _, ok := python.SerializerByID(e.Serializer); !ok {
+		return e, python.ValueError.New("message in unknown serializer %d", e.Serializer)
+	}
+	return e, topic.Check(e.Topic)
+}
+
+// kept is what became of the events that a call published to a durable topic, or to one that was
+// denied.
+type AppendResult struct {
+	Topic string `pyro:"topic"` // as the state has it
+	Count int    `pyro:"count"` // events
+	// Code and Text are those of the [fsm.Result]: zero if the topic has the events.
+	Code fsm.Code `pyro:"code"`
+	Text string   `pyro:"text"`
+	// Unsure says that the node does not know. The publisher can ask any node again.
+	Unsure bool `pyro:"unsure"`
+	// Denied says why the publisher may not publish to the topic, which need not be a durable one
+	// then.
+	Denied string `pyro:"denied"`
+}
+
+// err returns why the topic did not take the events, or nil.
+func (k *AppendResult) Err() error {
+	if k.Denied != "" {
+		return python.PermissionError.New("%s", k.Denied)
+	}
+	return Refusal(k.Topic, fsm.Result{Code: k.Code, Text: k.Text})
+}
+
+// isFine reports whether the topic has the events.
+func (k *AppendResult) OK() bool { return k.Code == fsm.OK && !k.Unsure && k.Denied == "" }
