@@ -8,10 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	agentscmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/agents"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/authn"
 )
 
 func newAgent(g *globals) *cobra.Command {

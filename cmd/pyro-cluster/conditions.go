@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/monitor"
+	"github.com/pyro-cluster/pyro-cluster/internal/monitor"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )
 

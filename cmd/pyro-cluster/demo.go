@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
 )
 
 // demoGroup is the object group that dev serves.
@@ -31,7 +31,7 @@ func (j *jokes) Joke(name string) string {
 func (j *jokes) Who() string { return j.replica }
 
 // newReplica returns a daemon that serves the demo object on a free port of this machine.
-func newReplica(id string, t *traces.Traces) (*core.Daemon, python.URI, error) {
+func newReplica(id string, t *otlp.Traces) (*core.Daemon, python.URI, error) {
 	d, err := core.Listen("localhost:0", core.DaemonOptions{Advertise: "localhost"})
 	if err != nil {
 		return nil, python.URI{}, err

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
 )
 
 func newDescribe(g *globals) *cobra.Command {
@@ -130,7 +131,7 @@ func (g *globals) describeGroup(ctx context.Context, target failover.Group, f *c
 	err = errors.New("it has no members")
 	for _, m := range members {
 		d := &described{name: target.Name, members: len(members), uri: m.URI}
-		if err = d.ask(ctx, opts); err == nil {
+		if d.meta, d.details, err = introspect.Object(ctx, d.uri, opts); err == nil {
 			return d, nil
 		}
 	}
@@ -144,27 +145,6 @@ func rank(m failover.Member) int {
 		return 0
 	}
 	return 1
-}
-
-func (d *described) ask(ctx context.Context, opts core.ProxyOptions) (err error) {
-	object := core.NewProxy(d.uri, opts)
-	defer object.Close()
-	if d.meta, err = object.Metadata(ctx); err != nil {
-		return err
-	}
-	uri := d.uri
-	uri.Object = "Pyro.Daemon"
-	daemon := core.NewProxy(uri, opts)
-	defer daemon.Close()
-	var answer struct {
-		Details *expose.Details `pyro:"details"`
-	}
-	err = daemon.Call(ctx, "get_metadata", &answer, d.uri.Object, python.Kwargs{"details": true})
-	if _, refused := errors.AsType[*python.Exception](err); err == nil || refused { // as stock daemons do
-		d.details = answer.Details
-		return nil
-	}
-	return err
 }
 
 // methodRow is a method as it is printed.

@@ -16,10 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
+	supportcmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -106,7 +107,7 @@ func (d *dev) addresses() []string {
 
 // bind binds the sockets of all nodes before anything is written.
 func (d *dev) bind(cmd *cobra.Command) ([]*node, error) {
-	about := support.NewNode(cmd.Flags(), origin)
+	about := &support.Node{Log: new(support.Tail), Settings: supportcmd.Settings(cmd.Flags(), origin)}
 	log := newLogger(cmd.ErrOrStderr(), d.log, d.format, about.Log)
 	spans := d.g.traces.LogTo(log)
 	peers := make([]string, devNodes)

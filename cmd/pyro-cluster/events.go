@@ -12,12 +12,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
 )
 
 func newEvents(g *globals) *cobra.Command {
 	return newGroup("events", "Publish events and subscribe to them", topics.Long, topics.Commands(topics.Program{
 		Connect: g.withEvents, Context: g.context, Print: g.print, Row: row, IsJSON: func() bool { return g.output == "json" },
-		Value: jsonValue, JSON: jsonable, Text: printableText, Usage: usageError, Exactly: exactly,
+		Value: jsonValue, JSON: introspect.JSON, Text: printableText, Usage: usageError, Exactly: exactly,
 		WithoutOutput: func(cmd *cobra.Command) *cobra.Command { return without(cmd, "output") },
 		Choice:        func(value *string, allowed ...string) pflag.Value { return &enum{value, allowed} },
 	})...)

@@ -16,8 +16,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
 	"github.com/pyro-cluster/pyro-cluster/internal/memory"
+	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -73,7 +73,7 @@ type globals struct {
 	reason      string        // for the history of what a command changes
 	otlp        string        // the collector for spans
 
-	traces *traces.Traces // nil without --otlp
+	traces *otlp.Traces // nil without --otlp
 
 	contextNodes []string // those of the context in use; nil if there is none
 

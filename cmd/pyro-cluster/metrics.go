@@ -5,9 +5,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/monitor"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/page"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/monitor"
+	"github.com/pyro-cluster/pyro-cluster/internal/webui"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -20,12 +20,12 @@ type watch struct {
 	served   *monitor.Refusals
 	routed   *metrics.Failover // calls that the node passes on
 	node     *metricsnode.Metrics
-	traffic  *page.Traffic    // served and routed, for the page
+	traffic  *webui.Traffic   // served and routed, for the page
 	monitor  *monitor.Monitor // set by openMonitor
 }
 
 func newWatch(ready func() bool, broker *events.Broker, objects *conductor.Service) (*watch, error) {
-	w := &watch{registry: prometheus.NewRegistry(), traffic: page.NewTraffic()}
+	w := &watch{registry: prometheus.NewRegistry(), traffic: webui.NewTraffic()}
 	w.served = new(monitor.Refusals)
 	var err error
 	if w.served.Observer, err = metrics.NewServer(w.traffic.And(w.registry), metrics.Options{}); err != nil {

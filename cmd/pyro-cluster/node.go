@@ -21,15 +21,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/audit"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
-	gatewaycmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/notify"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/page"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/rights"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/web"
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -38,9 +29,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/audit"
+	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/authz"
+	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/memory"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
+	"github.com/pyro-cluster/pyro-cluster/internal/sdnotify"
+	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/webauth"
+	"github.com/pyro-cluster/pyro-cluster/internal/webui"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -89,10 +90,10 @@ type nodeConfig struct {
 	backupEvery                       time.Duration
 	backupKeep                        int
 	backupNoEvents                    bool
-	traces                            *traces.Traces // nil makes no spans
-	support                           *support.Node  // what it tells those who help with it
+	traces                            *otlp.Traces  // nil makes no spans
+	support                           *support.Node // what it tells those who help with it
 	log                               *slog.Logger
-	service                           notify.Service // which systemd may have started
+	service                           sdnotify.Service // which systemd may have started
 
 	onServe func(python.URI) // called when clients are served; may be nil
 	onReady func()           // called when the node is ready for the first time; may be nil
@@ -106,13 +107,13 @@ type node struct {
 	uri       python.URI     // of the name server, advertised
 	udp       net.PacketConn // nil if off
 	http      net.Listener   // nil if off
-	door      *web.Door      // of http
+	door      *webauth.Door  // of http
 	watch     *watch
-	page      *page.Page
-	spans     *traces.Node // nil if there are none
+	page      *webui.Page
+	spans     *nodetrace.Node // nil if there are none
 	events    *events.Broker
 	conductor *conductor.Service
-	known     rights.Known     // whether the node knows the rules
+	known     authz.Known      // whether the node knows the rules
 	guard     *acl.Guard       // says who may do what
 	audit     *audit.Log       // nil if there is none; set before anything is served
 	names     *naming.Server   // nil until clients are served
@@ -184,14 +185,14 @@ func (n *node) bind() error {
 	if !n.cfg.noRouter {
 		opts.Forward = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) { return n.router.Forward(ctx, v) }
 	}
-	n.spans = n.cfg.traces.Node(n.cfg.host, ln.Addr().(*net.TCPAddr).Port)
+	n.spans = nodetrace.New(n.cfg.traces.Provider(), n.cfg.host, ln.Addr().(*net.TCPAddr).Port)
 	opts.Forward = n.spans.Forward(n.guard.Forward(n.cfg.authn.Forward(n.conductor.Forward(opts.Forward))))
 	if n.daemon, err = core.NewDaemon(files.Listener(ln, openfiles.Client, n.cfg.log), opts); err != nil {
 		return err
 	}
 	n.uri = n.daemon.URI(naming.ObjectID)
-	n.door = web.New(web.Options{TLS: n.cfg.clients.TLS, Policy: n.cfg.authn, Refused: n.auditUnauthenticated, Port: n.cfg.httpPort, Logger: n.cfg.log})
-	if n.page, err = page.New(n.pageOptions()); err != nil {
+	n.door = webauth.New(webauth.Options{TLS: n.cfg.clients.TLS, Policy: n.cfg.authn, Refused: n.auditUnauthenticated, Port: n.cfg.httpPort, Logger: n.cfg.log})
+	if n.page, err = webui.New(n.pageOptions()); err != nil {
 		return err
 	}
 	if n.cfg.udpPort != 0 {
@@ -208,15 +209,13 @@ func (n *node) bind() error {
 	return nil
 }
 
-func (n *node) pageOptions() page.Options {
-	opts := page.Options{
+func (n *node) pageOptions() webui.Options {
+	opts := webui.Options{
 		Events: n.events.Servant(), Objects: n.conductor.Servant(), Traffic: n.watch.traffic, Certificates: n.cfg.certificates,
 		Ask: func(ctx context.Context, uri python.URI) (core.Metadata, *expose.Details, error) {
-			d := described{uri: uri}
-			err := d.ask(ctx, n.cfg.others)
-			return d.meta, d.details, err
+			return introspect.Object(ctx, uri, n.cfg.others)
 		},
-		Value: jsonable, Stage: &n.stage, Logger: n.cfg.log,
+		Value: introspect.JSON, Stage: &n.stage, Logger: n.cfg.log,
 		Console: console.Options{Who: n.door.Who, SignIn: n.door.SignIn, SignOut: n.door.SignOut, Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients},
 	}
 	opts.Console.Conditions = n.watch.monitor.Local
@@ -529,8 +528,8 @@ func (n *node) openGateway(observer failover.Observer) error {
 	}
 	opts := n.pagesOptions()
 	opts.Proxy, opts.Observer = n.cfg.others, observer
-	opts.Proxy.Intercept = n.cfg.traces.Call()
-	opts.Authorize, opts.Allowed = gatewaycmd.Authorize(n.guard), gatewaycmd.Allowed(n.guard)
+	opts.Proxy.Intercept = n.spans.Call()
+	opts.Authorize, opts.Allowed = authz.Authorize(n.guard), authz.Allowed(n.guard)
 	g, err := gateway.New(n.names.Groups(), opts)
 	n.gateway.Store(g)
 	return err

@@ -5,21 +5,17 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
 	"iter"
-	"math"
-	"reflect"
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"time"
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -144,67 +140,7 @@ func (g *globals) printResult(ctx context.Context, w io.Writer, v any) error {
 		_, err := fmt.Fprintln(w, s)
 		return err
 	}
-	return printJSON(w, jsonable(v))
-}
-
-// jsonable returns v with everything replaced that JSON does not have: tuples and sets become
-// lists, keys of dicts their text, bytes base64, and the rest the text that people know it by.
-func jsonable(v any) any {
-	switch v := v.(type) {
-	case float64:
-		return jsonFloat(v)
-	case complex128:
-		return fmt.Sprint(v)
-	case []byte:
-		return base64.StdEncoding.EncodeToString(v)
-	case python.Dict:
-		m := make(map[string]any, len(v))
-		for _, p := range v {
-			m[fmt.Sprint(jsonable(p.Key))] = jsonable(p.Value)
-		}
-		return m
-	case python.ClassDict:
-		return withClass(v.Class, v.Attrs)
-	case python.Date:
-		return fmt.Sprintf("%04d-%02d-%02d", v.Year, v.Month, v.Day)
-	case time.Time:
-		return v.Format(time.RFC3339Nano)
-	case python.URI:
-		return v.String()
-	case python.ProxyState:
-		return v.URI.String()
-	case *python.Exception:
-		return withClass(string(v.Class), map[string]any{"args": v.Args})
-	case map[string]any:
-		m := make(map[string]any, len(v))
-		for key, value := range v {
-			m[key] = jsonable(value)
-		}
-		return m
-	}
-	if r := reflect.ValueOf(v); r.Kind() == reflect.Slice { // []any, Tuple, Set, FrozenSet
-		list := make([]any, r.Len())
-		for i := range list {
-			list[i] = jsonable(r.Index(i).Interface())
-		}
-		return list
-	}
-	return v
-}
-
-func withClass(class string, attrs map[string]any) any {
-	m := map[string]any{"__class__": class}
-	for key, value := range attrs {
-		m[key] = jsonable(value)
-	}
-	return m
-}
-
-func jsonFloat(f float64) any {
-	if math.IsNaN(f) || math.IsInf(f, 0) {
-		return fmt.Sprint(f)
-	}
-	return f
+	return printJSON(w, introspect.JSON(v))
 }
 
 // tagList is how tags are printed: sorted, by commas.

@@ -9,14 +9,14 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/web"
+	"github.com/pyro-cluster/pyro-cluster/internal/webauth"
 )
 
 // routes returns everything that the HTTP port serves.  A route requires authentication unless it
 // is marked public.  TestAccess fails for a route that its table lacks.
-func (n *node) routes() []web.Route {
+func (n *node) routes() []webauth.Route {
 	page := http.HandlerFunc(n.servePage)
-	routes := []web.Route{
+	routes := []webauth.Route{
 		// Probes and scrapes have no credentials.
 		{Pattern: "GET /livez", Public: true, Handler: http.HandlerFunc(serveLiveness)},
 		{Pattern: "GET /readyz", Public: true, Handler: http.HandlerFunc(n.serveReadiness)},
@@ -32,8 +32,8 @@ func (n *node) routes() []web.Route {
 	if n.cfg.gateway != nil {
 		gateway := http.HandlerFunc(n.serveGateway)
 		routes = append(routes,
-			web.Route{Pattern: "OPTIONS /pyro/", Public: true, Handler: gateway}, // a CORS preflight has no credentials
-			web.Route{Pattern: "/pyro/", Handler: gateway})
+			webauth.Route{Pattern: "OPTIONS /pyro/", Public: true, Handler: gateway}, // a CORS preflight has no credentials
+			webauth.Route{Pattern: "/pyro/", Handler: gateway})
 	}
 	if n.cfg.pprof {
 		for pattern, handler := range map[string]http.HandlerFunc{
@@ -43,7 +43,7 @@ func (n *node) routes() []web.Route {
 			"GET /debug/pprof/symbol":  pprof.Symbol,
 			"GET /debug/pprof/trace":   pprof.Trace,
 		} {
-			routes = append(routes, web.Route{Pattern: pattern, Handler: n.authorizeProfile(handler)})
+			routes = append(routes, webauth.Route{Pattern: pattern, Handler: n.authorizeProfile(handler)})
 		}
 	}
 	return routes

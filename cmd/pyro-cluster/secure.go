@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )

@@ -21,14 +21,15 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	gatewaycmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/notify"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
+	supportcmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/sdnotify"
+	"github.com/pyro-cluster/pyro-cluster/internal/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -103,7 +104,7 @@ It prints "URI = ..." when clients are served and "ready" when it has caught up 
 				_, err := fmt.Fprintln(cmd.OutOrStdout(), "a node can start with these settings")
 				return err
 			}
-			cfg.service = notify.Service(g.env.variables["NOTIFY_SOCKET"])
+			cfg.service = sdnotify.Service(g.env.variables["NOTIFY_SOCKET"])
 			cfg.traces = g.traces.LogTo(cfg.log)
 			return runServer(cmd, cfg)
 		},
@@ -197,7 +198,7 @@ func (f *serverFlags) config(cmd *cobra.Command) (nodeConfig, error) {
 		return cfg, usageError(fmt.Errorf("--max-memory-per-client is %q", f.maxMemory), "write it as 500MB or 2GiB")
 	}
 	cfg.clients.MaxMemoryPerClient = int(memory)
-	cfg.support = support.NewNode(cmd.Flags(), origin)
+	cfg.support = &support.Node{Log: new(support.Tail), Settings: supportcmd.Settings(cmd.Flags(), origin)}
 	cfg.log = newLogger(cmd.ErrOrStderr(), f.logLevel, f.logFormat, cfg.support.Log)
 	if err := f.configSecurity(&cfg); err != nil {
 		return cfg, err

@@ -16,10 +16,10 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/traces"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
 )
 
 // collector is an OpenTelemetry collector that keeps all spans.
@@ -89,7 +89,7 @@ func TestOneTrace(t *testing.T) {
 	node.line("ready")
 	ns := join(uri.Host, uri.Port)
 
-	spans, err := traces.Start(t.Context(), traces.Options{Endpoint: c.URL, Report: func(err error) { t.Error(err) }})
+	spans, err := otlp.Start(t.Context(), otlp.Options{Endpoint: c.URL, Report: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}

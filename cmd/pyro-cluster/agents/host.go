@@ -16,11 +16,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/agents"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/authn"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/authn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

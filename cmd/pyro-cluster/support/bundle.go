@@ -1,5 +1,5 @@
-// Package support has the command "support", which gathers what somebody needs who helps with a
-// cluster, and the object by which nodes tell it.
+// Package support has the command "support bundle", which collects the logs, state, metrics and
+// profiles of a cluster in one file.
 package support
 
 import (
@@ -26,6 +26,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -121,10 +122,10 @@ const maxFileBytes = 16 << 20
 
 // bundle is what was gathered so far.
 type bundle struct {
-	timeout func() (context.Context, context.CancelFunc) // for each part
-	clean   *cleaner
-	asking  sync.WaitGroup
-	silence error // why no node told anything about the cluster
+	timeout  func() (context.Context, context.CancelFunc) // for each part
+	redactor *support.Redactor
+	asking   sync.WaitGroup
+	silence  error // why no node told anything about the cluster
 
 	mu      sync.Mutex // guards what follows
 	files   []file
@@ -159,16 +160,6 @@ func (b *bundle) addJSON(name, about string, get func(ctx context.Context) (any,
 	})
 }
 
-// nodeParts are the files that each node has.
-var nodeParts = []struct{ name, about string }{
-	{"log.txt", "the end of the node's log"},
-	{"config.json", "its settings, and where each comes from"},
-	{"metrics.txt", "its metrics, as Prometheus reads them"},
-	{"goroutines.txt", "what it was doing: all goroutines"},
-	{"heap.pprof", `what its memory is used for, for "go tool pprof"`},
-	{"runtime.json", "its version of Go, memory and processors"},
-}
-
 // gather asks everybody, for about twice --timeout at most.
 func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, error) {
 	if _, cancel, err := p.Context(cmd); err != nil {
@@ -186,15 +177,15 @@ func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, 
 	}
 	defer names.Close()
 	secret, _ := proxy.Handshake.(string)
-	b := &bundle{missing: []string{}, clean: newCleaner([]string{secret}), timeout: func() (context.Context, context.CancelFunc) {
+	b := &bundle{missing: []string{}, redactor: support.NewRedactor([]string{secret}), timeout: func() (context.Context, context.CancelFunc) {
 		ctx, cancel, _ := p.Context(cmd) // its error is that of a flag, which was looked at above
 		return ctx, cancel
 	}}
 	for _, path := range logs {
-		b.add("logs/"+strings.ReplaceAll(strings.Trim(filepath.ToSlash(path), "/"), "/", "_"), "the end of "+path, func(context.Context) ([]byte, error) { return endOf(path) })
+		b.add("logs/"+strings.ReplaceAll(strings.Trim(filepath.ToSlash(path), "/"), "/", "_"), "the end of "+path, func(context.Context) ([]byte, error) { return support.TailFile(path) })
 	}
 	b.addJSON("command.json", "this command: its version and settings", func(context.Context) (any, error) {
-		return map[string]any{"version": p.Version, "settings": settingsOf(cmd.Flags(), p.Origin)}, nil
+		return map[string]any{"version": p.Version, "settings": Settings(cmd.Flags(), p.Origin)}, nil
 	})
 	nodes := p.addState(b, names)
 	p.addNodes(b, nodes, proxy)
@@ -261,16 +252,16 @@ func (p Program) addNodes(b *bundle, nodes []diagnosis.Node, proxy core.ProxyOpt
 			b.mu.Unlock()
 			continue
 		}
-		for _, part := range nodeParts {
-			b.add("nodes/"+name+"/"+part.name, part.about, func(ctx context.Context) ([]byte, error) {
-				uri, err := python.ParseURI("PYRO:" + ObjectID + "@" + n.PyroAddress)
+		for _, part := range support.Parts {
+			b.add("nodes/"+name+"/"+part.Name, part.About, func(ctx context.Context) ([]byte, error) {
+				uri, err := python.ParseURI("PYRO:" + support.ObjectID + "@" + n.PyroAddress)
 				if err != nil {
 					return nil, err
 				}
 				node := core.NewProxy(uri, proxy)
 				defer node.Close()
 				var data []byte
-				return data, node.Call(ctx, "read", &data, part.name)
+				return data, node.Call(ctx, "read", &data, part.Name)
 			})
 		}
 	}
@@ -313,26 +304,8 @@ func (b *bundle) hideNames(names *naming.Client, withEvents func(ctx context.Con
 		return err
 	})
 	slices.Sort(all)
-	b.clean.hide(slices.Compact(all))
+	b.redactor.HideNames(slices.Compact(all))
 	return err
-}
-
-// endOf returns the last lines of a file.
-func endOf(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err != nil {
-		return nil, err
-	} else if !info.Mode().IsRegular() {
-		return nil, errors.New("is no ordinary file")
-	} else if _, err := f.Seek(max(0, info.Size()-tailBytes-1), io.SeekStart); err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(io.LimitReader(f, tailBytes+1))
-	return latest(text), err
 }
 
 // write writes the bundle, whose files are below a directory.
@@ -340,13 +313,13 @@ func (b *bundle) write(w io.Writer, directory string, at time.Time) error {
 	slices.SortFunc(b.files, func(a, b file) int { return cmp.Compare(a.name, b.name) })
 	slices.Sort(b.missing)
 	for i, line := range b.missing {
-		b.missing[i] = b.clean.clean(line)
+		b.missing[i] = b.redactor.Redact(line)
 	}
 	zipped := gzip.NewWriter(w)
 	archive := tar.NewWriter(zipped)
 	for _, f := range append([]file{{name: "README.txt", data: b.readme(at)}}, b.files...) {
 		if !strings.HasSuffix(f.name, ".pprof") { // has names of functions alone
-			f.data = []byte(b.clean.clean(string(f.data)))
+			f.data = []byte(b.redactor.Redact(string(f.data)))
 		}
 		f.data = f.data[:min(len(f.data), maxFileBytes)]
 		if err := archive.WriteHeader(&tar.Header{Name: directory + "/" + f.name, Mode: 0o600, Size: int64(len(f.data)), ModTime: at}); err != nil {
@@ -362,7 +335,7 @@ func (b *bundle) write(w io.Writer, directory string, at time.Time) error {
 // readme says what each file is, and what is missing.
 func (b *bundle) readme(at time.Time) []byte {
 	var text bytes.Buffer
-	fmt.Fprintf(&text, "What \"pyro-cluster support bundle\" found out about a cluster, %s.\nPasswords, tokens, handshakes and private keys are replaced by %s.\n\n", at.Format(time.RFC3339), removed)
+	fmt.Fprintf(&text, "What \"pyro-cluster support bundle\" found out about a cluster, %s.\nPasswords, tokens, handshakes and private keys are replaced by %s.\n\n", at.Format(time.RFC3339), support.Removed)
 	for _, f := range b.files {
 		fmt.Fprintf(&text, "%-40s %s\n", f.name, f.about)
 	}
@@ -373,4 +346,15 @@ func (b *bundle) readme(at time.Time) []byte {
 		}
 	}
 	return text.Bytes()
+}
+
+// Settings lists the flags for a bundle.  origin says where the value of a flag comes from.
+func Settings(flags *pflag.FlagSet, origin func(*pflag.Flag) string) []support.Setting {
+	var all []support.Setting
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Name != "help" && f.Name != "show-config" {
+			all = append(all, support.Setting{Flag: f.Name, Value: f.Value.String(), From: origin(f)})
+		}
+	})
+	return all
 }

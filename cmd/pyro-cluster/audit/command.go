@@ -1,0 +1,59 @@
+// Package audit has the command "audit", which verifies the hash chain of an audit log.
+package audit
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/audit"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+// Program is what the command needs of the program that it is part of.
+type Program struct {
+	Print   func(w io.Writer, value any, table func(w io.Writer)) error
+	Usage   func(err error, hint string) error
+	Damaged func(err error) error // makes the program exit with the code for damaged data
+	Offline func(cmd *cobra.Command) *cobra.Command
+}
+
+// Command returns "audit".
+func Command(p Program) *cobra.Command {
+	return p.Offline(&cobra.Command{
+		Use:   "audit FILE...",
+		Short: "Check that no line of an audit log is missing or was changed",
+		Long: `audit reads the files that a node has written with --audit-log, the oldest first, and checks that each line follows the one before.
+
+Lines that are missing at the very end do not show.  Keep what audit prints, and compare it with what it prints later.`,
+		Example: "  pyro-cluster audit /var/lib/pyro-cluster/audit.jsonl.1 /var/lib/pyro-cluster/audit.jsonl",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return p.Usage(errors.New("got 0 arguments, want at least one FILE"), "name the files that a node wrote with --audit-log")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := audit.Verify(args...)
+			if _, ok := errors.AsType[*fs.PathError](err); ok {
+				return p.Usage(err, "name the files that a node wrote with --audit-log")
+			}
+			if errors.Is(err, versions.ErrNewer) {
+				return err
+			}
+			if err != nil {
+				return p.Damaged(err)
+			}
+			return p.Print(cmd.OutOrStdout(), s, func(w io.Writer) {
+				if s.Lines == 0 {
+					fmt.Fprintln(w, "no lines")
+					return
+				}
+				fmt.Fprintf(w, "%d lines, numbers %d to %d, none missing in between\nchain %s\n", s.Lines, s.First, s.Last, s.Chain)
+			})
+		},
+	})
+}

@@ -1,0 +1,188 @@
+// Package otlp sends the spans of the program's calls to an OpenTelemetry collector, for the flag
+// --otlp.
+package otlp
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
+	"go.opentelemetry.io/otel/sdk/resource"
+	sdk "go.opentelemetry.io/otel/sdk/trace"
+	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
+
+	"go.opentelemetry.io/otel/trace"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/tracing"
+)
+
+// Options say where spans go.
+type Options struct {
+	Endpoint  string            // of the collector: host:port or a URL; empty means that there are no spans
+	Variables map[string]string // the program's environment
+	Version   string            // of the program
+	Report    func(error)       // is told why spans were lost
+}
+
+// Traces are the spans of a program.  Nil is a program without any; all methods do nothing then.
+type Traces struct {
+	client   *client
+	exporter *exporter
+	provider *sdk.TracerProvider
+	tracer   *tracing.Tracer
+}
+
+// exporter reports errors itself.  The SDK would give them to a function that belongs to the whole
+// process.
+type exporter struct {
+	sdk.SpanExporter
+	queue *queue
+
+	mu     sync.Mutex // guards report, and is held while it runs
+	report func(error)
+}
+
+// ExportSpans implements sdk.SpanExporter.
+func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
+	e.queue.waiting.Add(-int64(len(spans)))
+	e.tell(e.SpanExporter.ExportSpans(ctx, spans))
+	e.tell(e.queue.takeLoss())
+	return nil
+}
+
+// tell reports err, unless it is nil.
+func (e *exporter) tell(err error) {
+	if err == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.report(err)
+}
+
+// tellTo has further errors reported to somebody else.
+func (e *exporter) tellTo(report func(error)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.report = report
+}
+
+// Start returns what sends spans until Stop.  It connects to nobody: a collector that is away loses
+// spans, and stops nothing.
+//
+// OpenTelemetry's variables count: OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES,
+// OTEL_TRACES_SAMPLER, OTEL_BSP_..., and OTEL_EXPORTER_OTLP_HEADERS.
+func Start(ctx context.Context, opts Options) (*Traces, error) {
+	if opts.Endpoint == "" {
+		return nil, nil
+	}
+	c, err := newClient(opts.Endpoint, cmp.Or(opts.Variables["OTEL_EXPORTER_OTLP_TRACES_HEADERS"], opts.Variables["OTEL_EXPORTER_OTLP_HEADERS"]))
+	if err != nil {
+		return nil, err
+	}
+	encoder, err := otlptrace.New(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	about, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithHost(),
+		resource.WithAttributes(semconv.ServiceName("pyro-cluster"), semconv.ServiceVersion(opts.Version)), resource.WithFromEnv())
+	if err != nil {
+		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
+	}
+	e := &exporter{SpanExporter: encoder, report: opts.Report}
+	q := newQueue(e, opts.Variables["OTEL_BSP_MAX_QUEUE_SIZE"])
+	p := sdk.NewTracerProvider(sdk.WithSpanProcessor(q), sdk.WithResource(about))
+	return &Traces{c, e, p, tracing.New(p)}, nil
+}
+
+// LogTo has spans that were lost reported to log, and returns t.
+func (t *Traces) LogTo(log *slog.Logger) *Traces {
+	if t != nil {
+		t.exporter.tellTo(func(err error) { log.Warn("spans were lost", "error", err) })
+	}
+	return t
+}
+
+// goodbye is how long the last spans may take.
+const goodbye = 3 * time.Second
+
+// Stop sends the last spans.  Afterwards nothing is reported any more.
+func (t *Traces) Stop() {
+	if t == nil {
+		return
+	}
+	defer t.client.quit()
+	defer t.exporter.tellTo(func(error) {})
+	ctx, cancel := context.WithTimeout(context.Background(), goodbye)
+	defer cancel()
+	if err := t.provider.Shutdown(ctx); err != nil {
+		if why := t.client.failed.Load(); why != nil && ctx.Err() != nil {
+			err = *why // the SDK says only that the time is over
+		}
+		t.exporter.tell(err)
+	}
+	t.exporter.tell(t.exporter.queue.takeLoss())
+}
+
+// Call makes spans of calls; it is for [core.ProxyOptions].Intercept.  Calls that belong to no
+// command, such as questions for changes, have none.
+func (t *Traces) Call() func(ctx context.Context, to python.URI, method string, run func(ctx context.Context) error) error {
+	if t == nil {
+		return nil
+	}
+	return t.tracer.Joining().Call
+}
+
+// Group is the same for groups.
+func (t *Traces) Group() func(ctx context.Context, group, method string, run func(ctx context.Context) error) error {
+	if t == nil {
+		return nil
+	}
+	return t.tracer.Joining().Group
+}
+
+// Serve makes spans of the methods of an object, for Intercept of expose.Options.
+func (t *Traces) Serve() Intercept {
+	if t == nil {
+		return nil
+	}
+	return t.tracer.Serve
+}
+
+// Intercept is what expose.Options has.
+type Intercept = func(ctx context.Context, member string, run func(ctx context.Context) error) error
+
+// untraced are the commands that get no span of their own: servers, where each served call is a
+// trace, and load tests, whose calls would form one trace with millions of spans.
+var untraced = []string{"server", "dev", "keeper", "loadtest serve", "loadtest run"}
+
+// Command runs a command, such as "pyro-cluster ns list", in a span of its own.  If TRACEPARENT is
+// set, the command's calls join that trace, even if t is nil.
+func (t *Traces) Command(ctx context.Context, path string, variables map[string]string, run func(ctx context.Context) error) error {
+	if _, command, _ := strings.Cut(path, " "); slices.Contains(untraced, command) {
+		return run(ctx)
+	}
+	if parent := variables["TRACEPARENT"]; parent != "" {
+		ctx = core.WithTraceContext(ctx, core.TraceContext{Parent: parent, State: variables["TRACESTATE"]})
+	}
+	if t == nil {
+		return run(ctx)
+	}
+	return t.tracer.Run(ctx, path, run)
+}
+
+// Provider returns the source of t's tracers, or nil if t is nil.
+func (t *Traces) Provider() trace.TracerProvider {
+	if t == nil {
+		return nil
+	}
+	return t.provider
+}

@@ -1,0 +1,40 @@
+// Package sdnotify tells systemd how a service of Type=notify is.  It speaks the protocol of
+// sd_notify(3): a datagram with lines of NAME=VALUE to the socket that systemd names in the
+// variable NOTIFY_SOCKET.
+package sdnotify
+
+import (
+	"fmt"
+	"net"
+	"strings"
+)
+
+// Service is the path of systemd's socket.  A name that begins with @ is in the abstract namespace.
+// The empty Service stands for a program that systemd did not start, and tells nobody.
+type Service string
+
+// Ready says that the service has started, so that "systemctl start" returns, and sets the status.
+func (s Service) Ready(status string) error { return s.send("READY=1\n" + statusLine(status)) }
+
+// Stopping says that the service is about to end.
+func (s Service) Stopping() error { return s.send("STOPPING=1") }
+
+// Status sets the line that "systemctl status" shows.
+func (s Service) Status(text string) error { return s.send(statusLine(text)) }
+
+func statusLine(text string) string { return "STATUS=" + strings.ReplaceAll(text, "\n", "; ") }
+
+func (s Service) send(state string) error {
+	if s == "" {
+		return nil
+	}
+	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: string(s), Net: "unixgram"})
+	if err != nil {
+		return fmt.Errorf("tell systemd: %w", err)
+	}
+	defer conn.Close()
+	if _, err := conn.Write([]byte(state)); err != nil {
+		return fmt.Errorf("tell systemd: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,165 @@
+// Package support is the node's end of "pyro-cluster support bundle": the object that serves its
+// log, settings, metrics and profiles, and the redaction of secrets that both ends apply.
+package support
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"runtime"
+	"runtime/pprof"
+	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/common/expfmt"
+
+	"errors"
+	"io"
+	"os"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// ObjectID is the object by which a node tells about itself to those who may administer the
+// cluster.
+const ObjectID = "Pyro.Support"
+
+// Parts lists the files that each node contributes to a bundle.
+var Parts = []struct{ Name, About string }{
+	{"log.txt", "the end of the node's log"},
+	{"config.json", "its settings, and where each comes from"},
+	{"metrics.txt", "its metrics, as Prometheus reads them"},
+	{"goroutines.txt", "what it was doing: all goroutines"},
+	{"heap.pprof", `what its memory is used for, for "go tool pprof"`},
+	{"runtime.json", "its version of Go, memory and processors"},
+}
+
+// Node is what a node knows for a bundle.
+type Node struct {
+	Log      *Tail // the end of the node's log
+	Settings []Setting
+}
+
+// Setting is a flag, its value, and where that comes from.
+type Setting struct {
+	Flag  string `json:"flag"`
+	Value string `json:"value"`
+	From  string `json:"from"`
+}
+
+// Servant returns the object for bundles.  Authorize refuses those who may not administer the
+// cluster.
+func (n *Node) Servant(metrics prometheus.Gatherer, authorize func(ctx context.Context) error) *expose.Servant {
+	parts := map[string]func() ([]byte, error){
+		"log.txt":        func() ([]byte, error) { return n.Log.Bytes(), nil },
+		"config.json":    func() ([]byte, error) { return json.MarshalIndent(n.Settings, "", "  ") },
+		"metrics.txt":    func() ([]byte, error) { return metricsText(metrics) },
+		"goroutines.txt": func() ([]byte, error) { return profile("goroutine", 1) },
+		"heap.pprof":     func() ([]byte, error) { return profile("heap", 0) },
+		"runtime.json":   runtimeState,
+	}
+	return &expose.Servant{Class: "Support", Doc: "Tells administrators about this node, for pyro-cluster support bundle.", Methods: []expose.Method{{
+		Name: "read", Params: []expose.Param{{Name: "part"}}, Contract: expose.ReadOnly,
+		Func: func(ctx context.Context, args []any) (any, error) {
+			if err := authorize(ctx); err != nil {
+				return nil, err
+			}
+			name, _ := args[0].(string)
+			part := parts[name]
+			if part == nil {
+				return nil, python.ValueError.New("there is no part %q", name)
+			}
+			text, err := part()
+			if err == nil && !strings.HasSuffix(name, ".pprof") {
+				text = []byte(NewRedactor(nil).Redact(string(text))) // what need not travel stays here
+			}
+			return text, err
+		},
+	}}}
+}
+
+func metricsText(g prometheus.Gatherer) ([]byte, error) {
+	families, err := g.Gather()
+	var b bytes.Buffer
+	for _, f := range families { // what can be read, even if something else cannot
+		if _, err := expfmt.MetricFamilyToText(&b, f); err != nil {
+			return nil, err
+		}
+	}
+	if b.Len() == 0 {
+		return nil, err
+	}
+	return b.Bytes(), nil
+}
+
+func profile(name string, debug int) ([]byte, error) {
+	var b bytes.Buffer
+	err := pprof.Lookup(name).WriteTo(&b, debug)
+	return b.Bytes(), err
+}
+
+func runtimeState() ([]byte, error) {
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return json.MarshalIndent(map[string]any{
+		"go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH, "processors": runtime.NumCPU(), "gomaxprocs": runtime.GOMAXPROCS(0),
+		"goroutines": runtime.NumGoroutine(), "heap_bytes": m.HeapAlloc, "system_bytes": m.Sys, "collections": m.NumGC,
+		"last_pause": fmt.Sprint(m.PauseNs[(m.NumGC+255)%256], "ns"),
+	}, "", "  ")
+}
+
+// tailBytes is the least that a node keeps when it trims the log that it remembers.
+const tailBytes = 1 << 20
+
+// Tail keeps the latest lines that are written to it.  It is safe for concurrent use.
+type Tail struct {
+	mu   sync.Mutex // guards text
+	text []byte
+}
+
+// Write implements io.Writer.
+func (t *Tail) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.text = append(t.text, p...); len(t.text) > 2*tailBytes {
+		t.text = append([]byte(nil), latest(t.text)...)
+	}
+	return len(p), nil
+}
+
+// Bytes returns a copy of the latest lines.
+func (t *Tail) Bytes() []byte {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return bytes.Clone(latest(t.text))
+}
+
+// latest returns the last lines of a text, tailBytes at most.
+func latest(text []byte) []byte {
+	if len(text) <= tailBytes {
+		return text
+	}
+	text = text[len(text)-tailBytes:]
+	return text[bytes.IndexByte(text, '\n')+1:] // a whole line
+}
+
+// TailFile returns the last lines of a file.
+func TailFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if info, err := f.Stat(); err != nil {
+		return nil, err
+	} else if !info.Mode().IsRegular() {
+		return nil, errors.New("is no ordinary file")
+	} else if _, err := f.Seek(max(0, info.Size()-tailBytes-1), io.SeekStart); err != nil {
+		return nil, err
+	}
+	text, err := io.ReadAll(io.LimitReader(f, tailBytes+1))
+	return latest(text), err
+}

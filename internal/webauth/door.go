@@ -1,0 +1,230 @@
+// Package webauth is the door of a node's HTTP port: it takes plain connections and TLS on one port,
+// finds out who makes a request, and lets people sign in.
+package webauth
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+)
+
+// Options set up a [Door].
+type Options struct {
+	// TLS is that of the port for Pyro's clients; nil takes plain connections alone.  A client may
+	// show a certificate and need not, since probes and browsers have none.
+	TLS *tls.Config
+	// Policy authenticates callers, as on the Pyro port.  Those who lack a credential that it
+	// requires are strangers ([acl.Caller]).
+	Policy authn.Policy
+	// Refused is called for each request that [Door.Handler] refuses for lack of credentials.  It
+	// may be nil.
+	Refused func(r *http.Request)
+	Port    int          // tells the cookies of several nodes on one host apart
+	Logger  *slog.Logger // gets successful and failed sign-ins
+}
+
+// Door says who makes requests.  It is safe for concurrent use.
+type Door struct {
+	opts     Options
+	sessions *sessions
+}
+
+// New returns a door.
+func New(opts Options) *Door {
+	return &Door{opts: opts, sessions: newSessions()}
+}
+
+// Closed reports whether callers must present credentials.
+func (d *Door) Closed() bool { return d.opts.Policy.Closed() }
+
+// Guard puts the [acl.Caller] of each request into its context.  Whoever shows wrong credentials
+// gets status 401.
+func (d *Door) Guard(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c, err := d.caller(r)
+		if err != nil {
+			d.opts.Logger.Info("HTTP client refused", "peer", r.RemoteAddr, "error", err)
+			if r.Header.Get("Authorization") != "" {
+				w.Header().Set("WWW-Authenticate", `Basic realm="pyro-cluster"`)
+			}
+			http.Error(w, err.Error(), http.StatusUnauthorized)
+			return
+		}
+		ctx, cancel := untilRevoked(acl.WithCaller(r.Context(), c.Caller), c.identity)
+		defer cancel()
+		next.ServeHTTP(w, r.WithContext(ctx))
+	})
+}
+
+// recheckInterval is how long a streaming response may outlive the secret of its request.
+const recheckInterval = 5 * time.Second
+
+// untilRevoked returns a context that ends when the secret of id is removed.
+func untilRevoked(ctx context.Context, id authn.Identity) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	var recheck func()
+	recheck = func() {
+		if ctx.Err() != nil || id.Revoked() {
+			cancel()
+			return
+		}
+		time.AfterFunc(recheckInterval, recheck)
+	}
+	first := time.AfterFunc(recheckInterval, recheck)
+	return ctx, func() {
+		first.Stop()
+		cancel()
+	}
+}
+
+var (
+	errPlain  = errors.New("secrets are taken by https only")
+	errDenied = errors.New("access denied")
+)
+
+// caller is who makes a request, with the identity whose revocation ends that.
+type caller struct {
+	acl.Caller
+	identity authn.Identity
+}
+
+// caller finds out who makes a request: by its session cookie, or by its Authorization header and
+// certificate.
+func (d *Door) caller(r *http.Request) (caller, error) {
+	secret, given := credentials(r)
+	if !given && !mayBeForged(r) {
+		if c, ok := d.sessions.find(d.cookie(r)); ok {
+			c.Address = r.RemoteAddr
+			return c, nil
+		}
+	}
+	c, err := d.authenticate(r, secret, given)
+	if errors.Is(err, authn.ErrNoCertificate) || errors.Is(err, authn.ErrNoSecret) {
+		return caller{Caller: acl.Caller{Address: r.RemoteAddr, Stranger: true}}, nil // public routes still answer
+	}
+	return c, err
+}
+
+// mayBeForged reports whether a request of a browser may call an object for a page of somebody
+// else.  A GET does that, too, and pages of other hosts in the same domain send the cookie along.
+// Browsers say where a request comes from if they reach the node by TLS or as localhost.
+func mayBeForged(r *http.Request) bool {
+	if !isGateway(r) {
+		return false // no GET changes anything there
+	}
+	site := r.Header.Get("Sec-Fetch-Site")
+	return site != "same-origin" && site != "none"
+}
+
+// credentials returns the secret in a request: a bearer token, or name and password as the name in
+// front of a secret.
+func credentials(r *http.Request) (secret string, given bool) {
+	if user, password, ok := r.BasicAuth(); ok {
+		if user == "" {
+			return password, true
+		}
+		return user + ":" + password, true
+	}
+	if secret, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
+		return secret, true
+	}
+	return "", false
+}
+
+// authenticate applies the policy to the certificate of a request, and to a secret if one is given.
+func (d *Door) authenticate(r *http.Request, secret string, given bool) (caller, error) {
+	switch {
+	case given && d.opts.TLS != nil && r.TLS == nil && !isLoopback(r.RemoteAddr):
+		return caller{}, errPlain
+	case given && d.opts.Policy.Secret == nil:
+		return caller{}, errDenied
+	}
+	presented := authn.Credentials{Secret: secret}
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		presented.Certificate = r.TLS.PeerCertificates[0]
+	}
+	id, err := d.opts.Policy.Authenticate(r.Context(), presented)
+	return caller{acl.Caller{Name: id.Name, Address: r.RemoteAddr}, id}, err
+}
+
+func isLoopback(address string) bool {
+	a, err := netip.ParseAddrPort(address)
+	return err == nil && a.Addr().Unmap().IsLoopback()
+}
+
+// Who returns the name of the signed-in user, or "".
+func (d *Door) Who(r *http.Request) string {
+	c, _ := acl.CallerFrom(r.Context())
+	if c.Local {
+		return cmp.Or(c.Name, "an administrator of this machine")
+	}
+	return c.Name
+}
+
+// SignIn remembers who makes the request, by a cookie.  Secret is that of a client, or a ticket of
+// [Door.Ticket].  The session ends when the client's secret is removed.
+func (d *Door) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
+	c, ok := d.sessions.useTicket(secret)
+	if !ok {
+		var err error
+		if c, err = d.authenticate(r, secret, true); err != nil {
+			d.opts.Logger.Info("sign-in refused", "peer", r.RemoteAddr, "error", err)
+			if errors.Is(err, authn.ErrNoCertificate) {
+				return errors.New(`this node requires a client certificate, too: use the link that "pyro-cluster cluster page" prints`)
+			}
+			return err
+		}
+		if c.Name == "" {
+			return errors.New("this secret has no name in front, so nobody can tell who you are")
+		}
+	}
+	d.opts.Logger.Info("signed in", "peer", r.RemoteAddr, "name", c.Name)
+	d.setCookie(w, r, d.sessions.begin(c), sessionTime)
+	return nil
+}
+
+// SignOut forgets who makes the request.
+func (d *Door) SignOut(w http.ResponseWriter, r *http.Request) {
+	d.sessions.end(d.cookie(r))
+	d.setCookie(w, r, "", -time.Second)
+}
+
+// Ticket returns a text with which a browser can sign in once, within two minutes, as the caller of
+// ctx.
+func (d *Door) Ticket(ctx context.Context) (string, error) {
+	c, ok := acl.CallerFrom(ctx)
+	if !ok {
+		return "", errors.New("nobody asks")
+	}
+	if c.Local = c.IsLocal(); c.Name == "" && !c.Local { // a session would change nothing but end that of somebody else
+		return "", errors.New("nobody knows who you are: run this on the node's own machine, or show a secret or a certificate")
+	}
+	return d.sessions.issue(caller{c, authn.FromContext(ctx)}), nil
+}
+
+func (d *Door) cookieName() string { return fmt.Sprintf("pyro-cluster-%d", d.opts.Port) }
+
+func (d *Door) cookie(r *http.Request) string {
+	c, err := r.Cookie(d.cookieName())
+	if err != nil {
+		return ""
+	}
+	return c.Value
+}
+
+func (d *Door) setCookie(w http.ResponseWriter, r *http.Request, value string, lasts time.Duration) {
+	http.SetCookie(w, &http.Cookie{
+		Name: d.cookieName(), Value: value, Path: "/", MaxAge: int(lasts.Seconds()),
+		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
+	})
+}

@@ -1,0 +1,183 @@
+package webauth
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	firstByteTime = 5 * time.Second // for a client to send something
+	maxSilent     = 1000            // connections that have not sent anything
+	acceptPause   = 50 * time.Millisecond
+	tlsHandshake  = 0x16 // the first byte of a connection by TLS
+)
+
+// Listen returns a listener that takes plain connections and those by TLS from l.  Those by TLS are
+// a *tls.Conn, which is what an http.Server looks for.
+func (d *Door) Listen(l net.Listener) net.Listener {
+	if d.opts.TLS == nil {
+		return l
+	}
+	both := &bothListener{Listener: l, config: optionalCertificates(d.opts.TLS), decided: make(chan net.Conn), closed: make(chan struct{}), silent: map[net.Conn]bool{}}
+	both.running.Go(both.run)
+	return both
+}
+
+// optionalCertificates returns a configuration that asks clients for a certificate and goes
+// without.
+func optionalCertificates(c *tls.Config) *tls.Config {
+	next := c.Clone()
+	if next.ClientAuth == tls.RequireAndVerifyClientCert {
+		next.ClientAuth = tls.VerifyClientCertIfGiven
+	}
+	if choose := c.GetConfigForClient; choose != nil {
+		next.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			c, err := choose(hello)
+			if err != nil || c == nil {
+				return c, err
+			}
+			return optionalCertificates(c), nil
+		}
+	}
+	return next
+}
+
+// bothListener finds out by the first byte what a connection speaks.
+type bothListener struct {
+	net.Listener
+	config  *tls.Config
+	decided chan net.Conn
+	closed  chan struct{}
+	err     error // of accepting; set before closed is closed
+	once    sync.Once
+	running sync.WaitGroup
+
+	mu     sync.Mutex        // guards silent
+	silent map[net.Conn]bool // connections that have not sent anything
+}
+
+func (b *bothListener) run() {
+	for {
+		conn, err := b.Listener.Accept()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			b.end(err)
+			return
+		case err != nil: // such as too many open files
+			if !b.pause() {
+				return
+			}
+			continue
+		}
+		b.add(conn)
+		b.running.Go(func() { b.look(conn) })
+	}
+}
+
+// add remembers a connection that has not sent anything.  If there are too many it closes one of
+// them, taken at random: a client sends something at once, so those who only hold connections lose
+// theirs.
+func (b *bothListener) add(conn net.Conn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.silent) >= maxSilent {
+		for other := range b.silent {
+			other.Close()
+			delete(b.silent, other)
+			break
+		}
+	}
+	b.silent[conn] = true
+}
+
+func (b *bothListener) remove(conn net.Conn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.silent, conn)
+}
+
+// pause returns false if the listener was closed meanwhile.
+func (b *bothListener) pause() bool {
+	select {
+	case <-time.After(acceptPause):
+		return true
+	case <-b.closed:
+		return false
+	}
+}
+
+// look waits for the first byte of a connection, and hands the connection on.
+func (b *bothListener) look(conn net.Conn) {
+	first := make([]byte, 1)
+	conn.SetReadDeadline(time.Now().Add(firstByteTime))
+	stop := make(chan struct{})
+	var closing sync.WaitGroup
+	closing.Go(func() {
+		select {
+		case <-b.closed:
+			conn.SetReadDeadline(time.Unix(1, 0))
+		case <-stop:
+		}
+	})
+	n, err := conn.Read(first)
+	b.remove(conn)
+	close(stop)
+	closing.Wait()
+	if n == 0 || err != nil || conn.SetReadDeadline(time.Time{}) != nil {
+		conn.Close()
+		return
+	}
+	conn = &readAgain{Conn: conn, first: first}
+	if first[0] == tlsHandshake {
+		conn = tls.Server(conn, b.config)
+	}
+	select {
+	case b.decided <- conn:
+	case <-b.closed:
+		conn.Close()
+	}
+}
+
+// Accept implements net.Listener.
+func (b *bothListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-b.decided:
+		return conn, nil
+	case <-b.closed:
+		return nil, b.err
+	}
+}
+
+func (b *bothListener) end(err error) {
+	b.once.Do(func() {
+		b.err = err
+		close(b.closed)
+	})
+}
+
+// Close implements net.Listener.
+func (b *bothListener) Close() error {
+	err := b.Listener.Close()
+	b.end(net.ErrClosed)
+	b.running.Wait()
+	return err
+}
+
+// readAgain is a connection whose first byte was read already.
+type readAgain struct {
+	net.Conn
+	first []byte
+}
+
+// Read implements net.Conn.
+func (r *readAgain) Read(p []byte) (int, error) {
+	if len(r.first) > 0 && len(p) > 0 {
+		n := copy(p, r.first)
+		r.first = r.first[n:]
+		return n, nil
+	}
+	return r.Conn.Read(p)
+}

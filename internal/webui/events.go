@@ -1,0 +1,214 @@
+package webui
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	pyroevents "github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+// events is the node's event server, as an ordinary client of events sees it, and its service for
+// replicated objects.  The clients reach them within the process, so they need neither a port nor a
+// secret.  The node has them do what the person may do who looks at the page.
+type events struct {
+	daemon *core.Daemon
+	wire   *wire
+	value  func(any) any
+	log    *slog.Logger
+}
+
+func newEvents(server, objects *expose.Servant, value func(any) any, log *slog.Logger) (*events, error) {
+	e := &events{wire: &wire{conns: make(chan net.Conn), closed: make(chan struct{})}, value: value, log: log}
+	var err error
+	if e.daemon, err = core.NewDaemon(e.wire, core.DaemonOptions{Logger: log}); err != nil {
+		return nil, err
+	}
+	as := func(ctx context.Context, _ string, run func(context.Context) error) error {
+		if peer, ok := core.CallInfoFrom(ctx).Peer.(person); ok {
+			ctx = acl.WithCaller(ctx, peer.Caller)
+		}
+		return run(ctx)
+	}
+	for id, servant := range map[string]*expose.Servant{pyroevents.ObjectID: server, conductor.ObjectID: objects} {
+		if _, err := e.daemon.Register(id, servant, expose.Options{Intercept: as}); err != nil {
+			return nil, err
+		}
+	}
+	return e, nil
+}
+
+// replicas asks how the members of a replicated object are, which the node that leads knows.
+func (e *events) replicas(ctx context.Context, name string) ([]console.Replica, error) {
+	p := core.NewProxy(e.daemon.URI(conductor.ObjectID), core.ProxyOptions{Dial: e.wire.dialFor(ctx)})
+	defer p.Close()
+	var text string
+	if err := p.Call(ctx, "status", &text, name); err != nil {
+		return nil, err
+	}
+	var status conductor.Status
+	if err := json.Unmarshal([]byte(text), &status); err != nil {
+		return nil, err
+	}
+	list := make([]console.Replica, len(status.Members))
+	for i, m := range status.Members {
+		list[i] = console.Replica{Address: m.URI, InStep: m.InStep, Primary: m.Primary, Behind: m.Behind, Trouble: m.Trouble}
+	}
+	return list, nil
+}
+
+// serve returns when ctx has ended, and all calls.
+func (e *events) serve(ctx context.Context) { e.daemon.Serve(ctx) } // its error is that ctx ended
+
+// client returns a client for the person whose request ctx belongs to.
+func (e *events) client(ctx context.Context) (*pyroevents.Client, error) {
+	return pyroevents.NewClient([]string{wireAddress}, pyroevents.ClientOptions{Proxy: core.ProxyOptions{Dial: e.wire.dialFor(ctx)}, Logger: e.log})
+}
+
+// Topics implements console.Events.
+func (e *events) Topics(ctx context.Context) ([]console.Topic, error) {
+	c, err := e.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	infos, err := c.Topics(ctx)
+	var topics []console.Topic
+	for _, i := range infos {
+		if i.Kind != "durable" { // the registry knows more about those
+			topics = append(topics, console.Topic{Name: i.Pattern, Subscribers: i.Streams + i.Callbacks, Published: i.Published})
+		}
+	}
+	return topics, err
+}
+
+// Latest implements console.Events.
+func (e *events) Latest(ctx context.Context, topic string, n int) ([]console.Event, error) {
+	c, err := e.client(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	status, err := c.TopicStatus(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	from := status.First
+	if last := status.Last + 1; last-from > uint64(n) {
+		from = last - uint64(n)
+	}
+	var list []console.Event
+	for event, err := range c.Replay(ctx, topic, from) {
+		if err != nil {
+			return list, err
+		}
+		list = append([]console.Event{e.forPeople(&event)}, list...)
+	}
+	return list[:min(len(list), n)], nil
+}
+
+// Listen implements console.Events.
+func (e *events) Listen(ctx context.Context, topic string, heard func(console.Event)) error {
+	c, err := e.client(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	s, err := c.Subscribe(ctx, pyroevents.SubscribeOptions{Topics: []string{topic}})
+	switch {
+	case ctx.Err() != nil:
+		return nil // as later: nobody listens any more
+	case err != nil:
+		return err
+	}
+	defer s.Close()
+	for event, err := range s.All(ctx) {
+		if err != nil {
+			return err
+		}
+		heard(e.forPeople(&event))
+	}
+	return nil
+}
+
+func (e *events) forPeople(event *pyroevents.Event) console.Event {
+	x := console.Event{Number: event.Number, Time: event.Time, Topic: event.Topic, Key: event.Key}
+	message, err := event.Message()
+	if err != nil {
+		x.Text = err.Error()
+		return x
+	}
+	x.Text = textOf(message, e.value)
+	return x
+}
+
+// wire connects the client and the server within the process.  It is a net.Listener.
+type wire struct {
+	conns  chan net.Conn // without room: a connection is accepted or was not made
+	closed chan struct{}
+	once   sync.Once
+}
+
+const wireAddress = "memory:1"
+
+type wireAddr struct{}
+
+func (wireAddr) Network() string { return "tcp" }
+func (wireAddr) String() string  { return wireAddress }
+
+func (w *wire) Addr() net.Addr { return wireAddr{} }
+
+func (w *wire) Close() error {
+	w.once.Do(func() { close(w.closed) })
+	return nil
+}
+
+func (w *wire) Accept() (net.Conn, error) {
+	select {
+	case c := <-w.conns:
+		return c, nil
+	case <-w.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// person is the address that a connection comes from: whoever looks at the page.
+type person struct {
+	wireAddr
+	acl.Caller
+}
+
+func (p person) String() string { return p.Caller.String() }
+
+// personalConn is the server's end of a connection.
+type personalConn struct {
+	net.Conn
+	from person
+}
+
+func (c personalConn) RemoteAddr() net.Addr { return c.from }
+
+// dialFor returns what makes connections for the person whose request ctx belongs to.
+func (w *wire) dialFor(ctx context.Context) func(context.Context, string, string) (net.Conn, error) {
+	caller, _ := acl.CallerFrom(ctx)
+	return func(ctx context.Context, _, _ string) (net.Conn, error) { return w.dial(ctx, person{Caller: caller}) }
+}
+
+func (w *wire) dial(ctx context.Context, from person) (net.Conn, error) {
+	client, server := net.Pipe()
+	select {
+	case w.conns <- personalConn{server, from}:
+		return client, nil
+	case <-w.closed:
+		return nil, net.ErrClosed
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}

@@ -1,0 +1,204 @@
+// Package webui gives a node its page (package console), and the page what it shows of the node.
+package webui
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/metrics/node"
+)
+
+// Options set up a [Page].
+type Options struct {
+	// Events is the event server of the node, and Objects its service for replicated objects.
+	Events, Objects *expose.Servant
+	// Traffic counts the node's calls.
+	Traffic *Traffic
+	// Certificates are those of the node; nil means none.
+	Certificates func() []node.Certificate
+	// BackupEvery is how often the node saves a backup, and Backup returns when the latest one was
+	// made, in Unix time.  Nil means that it saves none.
+	BackupEvery time.Duration
+	Backup      func() int64
+	// Ask asks a server what its object offers.  The details are nil if it does not tell.
+	Ask func(ctx context.Context, uri python.URI) (core.Metadata, *expose.Details, error)
+	// Value makes a message fit for JSON.
+	Value func(any) any
+	// Stage says why the node is not ready, if that is not the cluster's doing.
+	Stage *atomic.Pointer[string]
+	// Console has who may do what.  The page completes it.
+	Console console.Options
+	Logger  *slog.Logger
+}
+
+// Node is what the page needs of its node.
+type Node interface {
+	console.Node
+	Stats() cluster.Stats
+}
+
+// Page is the page of a node.
+type Page struct {
+	*console.Page
+	opts    Options
+	started time.Time
+	node    atomic.Pointer[Node] // nil until Run
+	events  *events
+
+	mu    sync.Mutex // guards what follows
+	facts console.Facts
+	asked time.Time // when facts were gathered
+}
+
+// New returns the page of a node, which says that the node is starting until Run is called.
+func New(opts Options) (*Page, error) {
+	p := &Page{opts: opts, started: time.Now()}
+	var err error
+	if p.events, err = newEvents(opts.Events, opts.Objects, opts.Value, opts.Logger); err != nil {
+		return nil, err
+	}
+	c := opts.Console
+	c.Facts, c.Traffic, c.Events, c.Replicas, c.Logger = p.tell, opts.Traffic.total, p.events, p.events.replicas, opts.Logger
+	c.Load = &load{stage: opts.Stage}
+	if opts.Ask != nil {
+		c.Describe = p.describe
+	}
+	p.Page = console.New(c)
+	return p, nil
+}
+
+// Run keeps the page up to date until ctx ends.
+func (p *Page) Run(ctx context.Context, n Node) {
+	p.node.Store(&n)
+	var running sync.WaitGroup
+	running.Go(func() { p.events.serve(ctx) })
+	p.Page.Run(ctx, n)
+	running.Wait()
+}
+
+// factsKept is how long facts are told without a new look: some need a walk through the directory.
+const factsKept = 2 * time.Second
+
+func (p *Page) tell() console.Facts {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.asked) < factsKept {
+		return p.facts
+	}
+	f := console.Facts{Started: p.started}
+	if n := p.node.Load(); n != nil {
+		s := (*n).Stats()
+		f.Disk, f.Free, f.Data, f.WritesWait, f.LostEvents = s.DiskBytes, s.DiskFreeBytes, s.DataBytes, s.WritesWaiting, s.SegmentsLost
+	}
+	if p.opts.Certificates != nil {
+		f.Certificates = certificates(p.opts.Certificates())
+	}
+	if p.opts.Backup != nil {
+		f.Backup = &console.Backup{Every: p.opts.BackupEvery}
+		if at := p.opts.Backup(); at > 0 {
+			f.Backup.Latest = time.Unix(at, 0)
+		}
+	}
+	p.facts, p.asked = f, time.Now()
+	return f
+}
+
+// maxCertificates is how many a node tells of: a directory may have all authorities of an operating
+// system.
+const maxCertificates = 10
+
+func certificates(all []node.Certificate) []console.Certificate {
+	list := make([]console.Certificate, 0, len(all))
+	for _, c := range all {
+		list = append(list, console.Certificate{
+			Flag: c.Flag, Subject: c.Subject, Expires: c.Expires, Authority: c.Flag != "node-cert" && c.Flag != "tls-cert",
+		})
+	}
+	slices.SortFunc(list, func(a, b console.Certificate) int { return a.Expires.Compare(b.Expires) })
+	return list[:min(len(list), maxCertificates)]
+}
+
+// describe asks the server of an object what that offers.
+func (p *Page) describe(ctx context.Context, address string) (*console.Object, error) {
+	uri, err := python.ParseURI(address)
+	if err != nil {
+		return nil, err
+	}
+	meta, details, err := p.opts.Ask(ctx, uri)
+	if err != nil {
+		return nil, err
+	}
+	o := &console.Object{Attributes: meta.Attrs}
+	if details == nil {
+		details = new(expose.Details)
+	}
+	o.Class, o.Doc = details.Class, details.Doc
+	for _, name := range meta.Methods {
+		m := console.Method{Name: name, Signature: details.Methods[name], Doc: details.Docs[name]}
+		if contract := meta.Contracts[name].String(); contract != "plain" {
+			m.Contract = contract
+		}
+		o.Methods = append(o.Methods, m)
+	}
+	return o, nil
+}
+
+// load takes the node out of the load by the stage that it is in.
+type load struct {
+	stage *atomic.Pointer[string]
+	out   atomic.Pointer[string] // the stage that Drain made
+}
+
+// Out implements console.Load.
+func (l *load) Out() string {
+	if out := l.out.Load(); out != nil && l.stage.Load() == out {
+		return *out
+	}
+	return ""
+}
+
+// Drain implements console.Load.
+func (l *load) Drain(reason string) error {
+	now := l.stage.Load()
+	if *now != "" {
+		return errors.New("the node is not ready anyway: " + *now)
+	}
+	l.out.Store(&reason)
+	if !l.stage.CompareAndSwap(now, &reason) {
+		return errors.New("the node is not ready anyway: " + cmp.Or(*l.stage.Load(), "it has just started"))
+	}
+	return nil
+}
+
+// Resume implements console.Load.  A node that stops meanwhile goes on to stop.
+func (l *load) Resume() { l.stage.CompareAndSwap(l.out.Load(), new(string)) }
+
+// textOf returns a message for people, cut if it is long.
+func textOf(v any, value func(any) any) string {
+	text, ok := v.(string)
+	if !ok {
+		b, err := json.Marshal(value(v))
+		if err != nil {
+			return err.Error()
+		}
+		text = string(b)
+	}
+	if len(text) > maxText {
+		text = text[:maxText] + "…"
+	}
+	return text
+}
+
+const maxText = 2000
