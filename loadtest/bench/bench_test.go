@@ -407,6 +407,32 @@ func TestRawServerBadRequests(t *testing.T) {
 	}
 }
 
+// The tables lead with the default way of calling, beside grpc-go, and compare all others with it.
+func TestTablesLeadWithDefaults(t *testing.T) {
+	t.Parallel()
+	s, err := parse([]string{"-work", "W1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	printTable(&out, s, "W1", []cell{
+		{Peer: "pyro-cluster", Work: "W1", Result: &peer.Result{Rate: 800}},
+		{Peer: "grpc-go", Work: "W1", Result: &peer.Result{Rate: 100}},
+		{Peer: "pyro-default", Work: "W1", Result: &peer.Result{Rate: 400}},
+	})
+	lines := strings.Split(strings.TrimSpace(out.String()), "\n")[1:] // after the title
+	for i, want := range []string{
+		"rate/s min max pyro-default is",
+		"pyro-default 400 400 400 1.00x",
+		"grpc-go 100 100 100 4.00x",
+		"pyro-cluster 800 800 800 0.50x",
+	} {
+		if got := strings.Join(strings.Fields(lines[i]), " "); !strings.HasPrefix(got, want) {
+			t.Errorf("line %d: got %q, want it to begin with %q", i, got, want)
+		}
+	}
+}
+
 func TestTables(t *testing.T) {
 	t.Parallel()
 	s, err := parse([]string{"-work", "W1,W5", "-peers", "pyro-cluster,rawtcp,netrpc"})

@@ -1,8 +1,11 @@
-// Command bench compares calls through this project's object layer with the same calls through
-// other systems on the same machine: bare TCP, net/rpc and grpc-go.  It measures them in turn, a
-// server process and a client process at a time, and prints rates and their ratios.
+// Command bench compares this project's calls with those of grpc-go, net/rpc and bare TCP on the
+// same machine.  It measures them in turn, with one server process and one client process at a
+// time, and prints rates and their ratios.
 //
-//	go run ./loadtest/bench [-rounds 3] [-duration 1s] [-warmup 300ms] [-work W1,W2] [-peers pyro-cluster,rawtcp] [-json FILE]
+// The project appears twice: as pyro-default, used as the README shows and with default options,
+// and as pyro-cluster, tuned for speed.
+//
+//	go run ./loadtest/bench [-rounds 3] [-duration 1s] [-warmup 300ms] [-work W1,W2] [-peers pyro-default,grpc-go] [-json FILE]
 //
 // Package [github.com/pyro-cluster/pyro-cluster/loadtest/peer] says what the works are and how they
 // are measured.  The processes are this program again, as "bench peer NAME server|client".
@@ -45,15 +48,19 @@ type system struct {
 	note string // what it is, for readers of the table
 }
 
-// ours is the system that the others are compared with.
-const ours = "pyro-cluster"
+// The names of this project's two systems.
+const (
+	oursDefault = "pyro-default"
+	oursTuned   = "pyro-cluster"
+)
 
 func systems() []system {
 	return []system{
-		{ours, peer.Pyro(), "core.Daemon and core.Proxy with generated code, msgpack, callers share a connection; W5: one-way calls, written together"},
+		{oursDefault, peer.PyroDefault(), "as in the README: a group proxy calls an ordinary Go value by name, default options, callers share a connection; W5: one-way calls"},
+		{"grpc-go", grpcGo(), "google.golang.org/grpc without TLS, callers share a connection; W5: a client stream"},
+		{oursTuned, peer.Pyro(), "tuned: core.Daemon and core.Proxy with generated code and busy polling, callers share a connection; W5: one-way calls, written together"},
 		{"rawtcp", rawTCP(), "bare TCP, as many bytes each way as a call of pyro-cluster, a connection for each caller; W5: a write each"},
 		{"netrpc", netRPC(), "net/rpc of the standard library with gob, callers share a connection; W5: asynchronous calls, 1,024 under way"},
-		{"grpc-go", grpcGo(), "google.golang.org/grpc without TLS, callers share a connection; W5: a client stream"},
 	}
 }
 
@@ -84,7 +91,7 @@ func runPeer(ctx context.Context, args []string, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
 	}
-	if s[0].name == ours {
+	if s[0].name == oursTuned {
 		memory.SpareCollector() // as the program pyro-cluster does
 	}
 	return peer.Main(ctx, s[0].peer, args[1:], stdout)
@@ -101,9 +108,18 @@ type settings struct {
 	program          string // that the children are
 }
 
+// reference returns the name of the system that the tables compare the others with.
+func (s settings) reference() string {
+	if slices.ContainsFunc(s.systems, func(sys system) bool { return sys.name == oursDefault }) {
+		return oursDefault
+	}
+	return oursTuned
+}
+
 const usage = `Usage: bench [flags]
 
 Compares calls through pyro-cluster with other systems on this machine.  Works: see "bench peer pyro-cluster -h".
+pyro-default calls as the README does, with default options; pyro-cluster is tuned for speed.
 
 `
 

@@ -86,12 +86,12 @@ func printTable(w io.Writer, s settings, work string, cells []cell) {
 	columns := slices.DeleteFunc(slices.Clone(figures), func(f figure) bool { return f.works != "" && !strings.Contains(f.works, work) })
 	fmt.Fprintf(w, "\n%s  %s\n", work, titles[work])
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprint(t, "  \trate/s\tmin\tmax\t"+ours+" is\t")
+	fmt.Fprint(t, "  \trate/s\tmin\tmax\t"+s.reference()+" is\t")
 	for _, f := range columns {
 		fmt.Fprint(t, f.head+"\t")
 	}
 	fmt.Fprintln(t)
-	our := median(valuesOf(cells, work, ours, rate))
+	our := median(valuesOf(cells, work, s.reference(), rate))
 	for _, sys := range s.systems {
 		fmt.Fprintf(t, "%s\t", sys.name)
 		rates := valuesOf(cells, work, sys.name, rate)

@@ -12,7 +12,7 @@
 // server's.  ctl is an address that answers each line with the number of heap objects that the
 // server has allocated.
 //
-// [Pyro] is the peer that this project's own object layer and event server are.
+// [PyroDefault] and [Pyro] are this project's own peers, with default options and tuned.
 package peer
 
 import (

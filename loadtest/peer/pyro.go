@@ -8,6 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
 // PyroObject is the id of the object that the server of [Pyro] serves.
@@ -16,11 +17,17 @@ const PyroObject = "bench"
 // pollTime is how long both ends poll before they sleep, as nodes do by default.
 const pollTime = 50 * time.Microsecond
 
-// Pyro is this project's object layer: package core at both ends with a generated proxy and
-// skeleton, msgpack, many calls at once on one connection; or, as its Dynamic, calls by name of an
-// object that reflection describes, or, as its Plain, the protocol of Python's programs.  Its event
-// server is that of one node which keeps its state in memory: events do not pass through the log of
-// a cluster.
+// PyroDefault is this project as the README uses it: a group proxy (package failover) calls an
+// ordinary Go value by name, and both ends have their default options.  The group has one member.
+func PyroDefault() Peer {
+	return Peer{Mux: true, Serve: serveDefault, Dial: dialGroup}
+}
+
+// Pyro is this project tuned for speed: package core at both ends, with a generated proxy and
+// skeleton, and busy polling.  Calls are multiplexed on one connection.  Its Dynamic calls an
+// ordinary Go value by name instead, and its Plain speaks the protocol of stock Pyro5.
+//
+// Its event broker is a single in-memory node, so events do not pass through a Raft log.
 func Pyro() Peer {
 	typed := Peer{Mux: true, Serve: serveTyped, Dial: dialTyped, ServeBroker: serveEvents, DialBroker: dialEvents}
 	dynamic := typed
@@ -32,18 +39,27 @@ func Pyro() Peer {
 }
 
 func serveTyped(ctx context.Context, ln net.Listener, s *Service) error {
-	return servePyro(ctx, ln, benchServant(object{s}), expose.Options{})
+	return servePyro(ctx, ln, core.DaemonOptions{PollTime: pollTime}, benchServant(object{s}), expose.Options{})
 }
 
 func serveDynamic(ctx context.Context, ln net.Listener, s *Service) error {
-	return servePyro(ctx, ln, object{s}, expose.Options{
-		Names:  map[string]string{"EchoString": "text", "EchoBytes": "blob"},
-		Oneway: []string{"note"},
-	})
+	return servePyro(ctx, ln, core.DaemonOptions{PollTime: pollTime}, object{s}, objectOptions())
 }
 
-func servePyro(ctx context.Context, ln net.Listener, obj any, opts expose.Options) error {
-	d, err := core.NewDaemon(ln, core.DaemonOptions{PollTime: pollTime})
+func serveDefault(ctx context.Context, ln net.Listener, s *Service) error {
+	return servePyro(ctx, ln, core.DaemonOptions{}, object{s}, objectOptions())
+}
+
+// objectOptions expose an object under the same names as the generated skeleton does.
+func objectOptions() expose.Options {
+	return expose.Options{
+		Names:  map[string]string{"EchoString": "text", "EchoBytes": "blob"},
+		Oneway: []string{"note"},
+	}
+}
+
+func servePyro(ctx context.Context, ln net.Listener, daemon core.DaemonOptions, obj any, opts expose.Options) error {
+	d, err := core.NewDaemon(ln, daemon)
 	if err != nil {
 		return err
 	}
@@ -54,8 +70,12 @@ func servePyro(ctx context.Context, ln net.Listener, obj any, opts expose.Option
 	return d.Serve(ctx)
 }
 
+func objectURI(address string) (python.URI, error) {
+	return python.ParseURI("PYRO:" + PyroObject + "@" + address)
+}
+
 func dialPyro(address string, plain bool) (*core.Proxy, error) {
-	uri, err := python.ParseURI("PYRO:" + PyroObject + "@" + address)
+	uri, err := objectURI(address)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +112,21 @@ func dialDynamic(_ context.Context, address string) (Conn, error) {
 	return dynamicConn{proxy}, nil
 }
 
-// dynamicConn calls by name.
-type dynamicConn struct{ proxy *core.Proxy }
+func dialGroup(_ context.Context, address string) (Conn, error) {
+	uri, err := objectURI(address)
+	if err != nil {
+		return nil, err
+	}
+	return dynamicConn{failover.New(PyroObject, failover.Static(uri), failover.Options{})}, nil
+}
+
+// dynamicConn calls by name, through a core.Proxy or a group proxy.
+type dynamicConn struct {
+	proxy interface {
+		core.Caller
+		CallOneway(ctx context.Context, method string, args ...any) error
+	}
+}
 
 func (c dynamicConn) Add(ctx context.Context, a, b int64) (sum int64, err error) {
 	err = c.proxy.Call(ctx, "add", &sum, a, b)
