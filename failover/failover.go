@@ -20,10 +20,9 @@ type Options struct {
 	// unless it is declared idempotent.
 	Contracts map[string]expose.Contract
 	// AttemptTimeout bounds one attempt at an idempotent or read-only call, so that a silent
-	// replica costs no more than this; zero or less means 750 ms.  An attempt may take a thirtieth
-	// more, since it shares a timer with others.  The time doubles each time that all members
-	// failed, so that a slow method ends at last.  Calls that must not be repeated wait for their
-	// context, unless the member falls silent.
+	// replica costs no more than this; zero or less means 750 ms.  The timeout doubles after each
+	// round in which all members failed, so that a slow method finishes in the end.  Calls that must
+	// not be retried wait for their context, unless the member stops answering pings.
 	AttemptTimeout time.Duration
 	// ConnectTimeout bounds connecting to one replica, in place of Proxy.ConnectTimeout; zero or
 	// less means 500 ms.  It doubles likewise, for members that take long to find out who is there.
@@ -38,7 +37,7 @@ type Options struct {
 	// call, which waits for its context there.
 	SilenceTimeout time.Duration
 	// CallTimeout bounds a whole call whose context has no deadline; zero means 10 s, negative no
-	// bound.  A call may take a thirtieth more, since it shares a timer with others.
+	// bound.
 	CallTimeout time.Duration
 	// KeepReceipt keeps the receipt of the last call for [Proxy.LastCall].  It costs each call some
 	// allocations.
@@ -117,17 +116,16 @@ func (o Options) withDefaults() Options {
 // An error is a *[CallError] if no replica answered, a *python.Exception if the method raised it,
 // core.ErrClosed after Close, and a *core.LocalError if it is a mistake of the caller.
 type Proxy struct {
-	group     string
-	resolver  Resolver
-	follower  Follower // the resolver, if it is one
-	opts      Options
-	dial      func(python.URI) endpoint
-	epoch     time.Time // times of replicas are nanoseconds since then
-	budget    *budget
-	numbers   Numbers // of calls whose methods are numbered
-	deadlines deadlines
-	id        keyHash       // of this client among others, see view.chooseNear
-	observer  GroupObserver // nil if nobody observes
+	group    string
+	resolver Resolver
+	follower Follower // the resolver, if it is one
+	opts     Options
+	dial     func(python.URI) endpoint
+	epoch    time.Time // times of replicas are nanoseconds since then
+	budget   *budget
+	numbers  Numbers       // of calls whose methods are numbered
+	id       keyHash       // of this client among others, see view.chooseNear
+	observer GroupObserver // nil if nobody observes
 
 	// life ends with Close.  It is kept because refreshing and probing serve all calls, so they
 	// belong to no call's context.

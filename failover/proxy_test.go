@@ -260,7 +260,7 @@ func TestSilentReplicaCostsOneAttemptTimeout(t *testing.T) {
 			})
 			longest, total = max(longest, d), total+d
 		}
-		if longest < opts.AttemptTimeout || longest > opts.AttemptTimeout+opts.AttemptTimeout/sharing || total != longest {
+		if longest != opts.AttemptTimeout || total != longest {
 			t.Errorf("longest call %v, all calls %v, want one attempt timeout, %v, in all", longest, total, opts.AttemptTimeout)
 		}
 		if got := a.count(&a.cancelled); got != 1 {
@@ -365,7 +365,7 @@ func TestContextEnd(t *testing.T) {
 		{"cancelled, nobody connects", withCause, refuse, "plain", []error{context.Canceled, shutdown}, core.CallNotExecuted, time.Second},
 		{"cancelled, written", withCause, hang, "plain", []error{context.Canceled, shutdown}, core.CallUnknown, time.Second},
 		{"no deadline", nil, refuse, "plain", []error{context.DeadlineExceeded}, core.CallNotExecuted, 3 * time.Second},
-		{"no deadline, written", nil, hang, "plain", []error{context.DeadlineExceeded}, core.CallUnknown, 3*time.Second + 3*time.Second/sharing},
+		{"no deadline, written", nil, hang, "plain", []error{context.DeadlineExceeded}, core.CallUnknown, 3*time.Second},
 		{"no deadline, read-only", nil, hang, "get", []error{context.DeadlineExceeded}, core.CallUnknown, 3 * time.Second},
 	}
 	for _, tt := range tests {

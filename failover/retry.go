@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // Pauses after all members failed: short enough that the end of an election is noticed soon.
@@ -203,20 +204,19 @@ func (c *call) pick(v *view, now int64) *replica {
 // begin sets the deadline and makes sure that members are known.
 func (c *call) begin(ctx context.Context, now int64) error {
 	p := c.p
-	deadline, bounded := ctx.Deadline()
-	if !bounded && p.opts.CallTimeout > 0 {
-		deadline = p.epoch.Add(time.Duration(now) + p.opts.CallTimeout)
+	c.begun = now
+	if c.deadline, c.bounded = ctx.Deadline(); !c.bounded && p.opts.CallTimeout > 0 {
+		c.deadline = p.epoch.Add(time.Duration(now) + p.opts.CallTimeout)
 	}
-	c.begun, c.deadline, c.bounded = now, deadline, bounded
 	p.budget.deposit()
 	if p.view.Load() != nil {
 		p.refresh(now)
 		p.watch(now)
 		return nil
 	}
-	if !deadline.IsZero() {
+	if !c.deadline.IsZero() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, deadline)
+		ctx, cancel = context.WithDeadline(ctx, c.deadline)
 		defer cancel()
 	}
 	if p.opts.ReachTimeout > 0 {
@@ -336,9 +336,12 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 	}
 	contract := c.contract(r)
 	c.within(contract.Deadline())
-	now, limit := c.p.epoch.Add(time.Duration(c.p.now())), c.deadline
-	if end := now.Add(c.patience(c.p.opts.AttemptTimeout)); isRepeatable(contract) && (limit.IsZero() || end.Before(limit)) {
-		limit = end
+	limit := c.deadline
+	if isRepeatable(contract) {
+		end := c.p.epoch.Add(time.Duration(c.p.now()) + c.patience(c.p.opts.AttemptTimeout))
+		if limit.IsZero() || end.Before(limit) {
+			limit = end
+		}
 	}
 	if contract.Repeat() == expose.Numbered && (c.req.kind == callMethod || c.req.kind == invoke) {
 		c.setNumber(ctx)
@@ -353,12 +356,7 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 	}
 	if own, ok := ctx.Deadline(); !limit.IsZero() && (!ok || limit.Before(own)) {
 		var cancel context.CancelFunc
-		isLast := !c.deadline.IsZero() && c.deadline.Sub(limit) <= limit.Sub(now)/sharing
-		if ctx.Done() != nil && (isLast || c.req.kind == doAttempt) {
-			ctx, cancel = context.WithDeadline(ctx, limit) // the call ends in time, and an Attempt sees its end
-		} else {
-			ctx, cancel = c.p.deadlines.bound(ctx, now, limit)
-		}
+		ctx, cancel = deadline.At(ctx, limit) // core waits for it without a timer per call
 		defer cancel()
 	}
 	err := c.req.send(ctx, r)
