@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -86,8 +86,8 @@ func (d *Decoder) Bool() bool {
 // String reads a str.
 func (d *Decoder) String() string {
 	if text, n := msgpack.ScanText(d.B); n > 0 && d.Failed == nil {
-		if !bounds.IsUTF8(text) {
-			d.fail(bounds.ErrNotUTF8)
+		if !limits.IsUTF8(text) {
+			d.fail(limits.ErrNotUTF8)
 			return ""
 		}
 		v := d.text(n, len(text))
@@ -201,7 +201,7 @@ func (d *Decoder) scalar(out any) bool {
 			return true
 		}
 	case *string:
-		if text, n := msgpack.ScanText(d.B); n > 0 && out != nil && bounds.IsUTF8(text) {
+		if text, n := msgpack.ScanText(d.B); n > 0 && out != nil && limits.IsUTF8(text) {
 			d.take(n)
 			*out = string(text)
 			return true

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -78,7 +78,7 @@ func (e *Encoder) Nil() {
 
 // String writes a str.  Text that is not UTF-8 is an error.
 func (e *Encoder) String(v string) {
-	if e.to != nil || !bounds.IsUTF8String(v) || uint64(len(v)) > math.MaxUint32 {
+	if e.to != nil || !limits.IsUTF8String(v) || uint64(len(v)) > math.MaxUint32 {
 		e.value(v)
 		return
 	}
@@ -99,7 +99,7 @@ func (e *Encoder) Bytes(v []byte) {
 		e.Large, e.Cut = v, len(e.B)
 		return
 	}
-	e.B = append(msgpack.AppendBinHeader(buffers.Grown(e.B, len(v)+5), len(v)), v...)
+	e.B = append(msgpack.AppendBinHeader(bufpool.Grown(e.B, len(v)+5), len(v)), v...)
 }
 
 // Value writes any value that serializers take.
@@ -138,7 +138,7 @@ func (e *Encoder) value(v any) {
 // Join copies the large value to where it belongs.
 func (e *Encoder) Join() {
 	if e.Large != nil {
-		e.B = slices.Insert(buffers.Grown(e.B, len(e.Large)), e.Cut, e.Large...)
+		e.B = slices.Insert(bufpool.Grown(e.B, len(e.Large)), e.Cut, e.Large...)
 		e.Large = nil
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // Convert stores a value that came from the wire in out, a non-nil pointer.  What fits by its type
@@ -161,8 +161,8 @@ var (
 
 // ConvertValue is [Convert] for a variable that reflect knows, inside of depth others.
 func ConvertValue(dst reflect.Value, value any, depth int) error {
-	if depth > 2*bounds.Depth { // pointers count as well
-		return bounds.ErrTooDeep
+	if depth > 2*limits.Depth { // pointers count as well
+		return limits.ErrTooDeep
 	}
 	if value == nil {
 		dst.SetZero()

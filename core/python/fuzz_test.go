@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
@@ -56,7 +56,7 @@ func fuzzValue(t *testing.T, s Serializer, v any) {
 		return // references to references in marshal
 	}
 	written, err := s.AppendValue(nil, v)
-	if errors.Is(err, bounds.ErrTooDeep) {
+	if errors.Is(err, limits.ErrTooDeep) {
 		return // serpent writes bytes as a dict, and an exception without arguments is written with empty ones
 	}
 	if err != nil {
@@ -73,7 +73,7 @@ func fuzzRequest(t *testing.T, s Serializer, r Request) {
 		return
 	}
 	written, err := s.AppendRequest(nil, r)
-	if errors.Is(err, bounds.ErrTooDeep) {
+	if errors.Is(err, limits.ErrTooDeep) {
 		return
 	}
 	if err != nil {
@@ -146,7 +146,7 @@ func hostileMessages() []hostileMessage {
 	}
 	many := func(s string, n int) []byte { return bytes.Repeat([]byte(s), n) }
 	join := func(b ...[]byte) []byte { return bytes.Join(b, nil) }
-	const tooDeep = bounds.Depth + 1
+	const tooDeep = limits.Depth + 1
 	m, p, j, s, k := Msgpack{}, Marshal{}, JSON{}, Serpent{}, PickleSerializers()[0]
 	return []hostileMessage{
 		{"text of 2 MiB", k, unhex("8002 5800002000 61"), "too early"},
@@ -180,7 +180,7 @@ func hostileMessages() []hostileMessage {
 		{"maps in maps", m, many("\x81\xa0", tooDeep), "deeper"},
 		{"maps as keys", m, join(many("\x81", tooDeep), many("\xc0", tooDeep+1)), "deeper"},
 		{"arrays that lie", m, join(many("\xdd\x00\x00\x00\x64", tooDeep), many("\xc0", 100)), "deeper"},
-		{"many values", m, join(unhex("dd01000001"), many("\xc0", bounds.Values+1)), "more than"},
+		{"many values", m, join(unhex("dd01000001"), many("\xc0", limits.Values+1)), "more than"},
 		{"nothing", m, nil, "too early"},
 		{"cut array", m, unhex("92c0"), "too early"},
 		{"two values", m, unhex("c0c0"), "after the value"},
@@ -210,8 +210,8 @@ func hostileMessages() []hostileMessage {
 		{"lists in lists", p, many("[\x01\x00\x00\x00", tooDeep), "deeper"},
 		{"dicts in dicts", p, many("{N", tooDeep), "deeper"},
 		{"small tuples in small tuples", p, many(")\x01", tooDeep), "deeper"},
-		{"lists that lie", p, many("[\x00\x10\x00\x00", bounds.Depth/2), "too early"},
-		{"many values", p, join(unhex("5b01000001"), many("N", bounds.Values+1)), "more than"},
+		{"lists that lie", p, many("[\x00\x10\x00\x00", limits.Depth/2), "too early"},
+		{"many values", p, join(unhex("5b01000001"), many("N", limits.Values+1)), "more than"},
 		{"code object", p, unhex("e3000000000000000000000000"), "unknown type 'c'"},
 		{"StopIteration", p, unhex("53"), "unknown type 'S'"},
 		{"slice", p, unhex("3a4ee9010000004e"), "a slice, which marshal has since Python 3.14"},
@@ -376,8 +376,8 @@ func TestMemoryOfDenseMessages(t *testing.T) {
 func TestTooManyValuesOfText(t *testing.T) {
 	t.Parallel()
 	r := newTextReader([]byte("[1]"), false)
-	r.count = bounds.Values - 1
-	if _, err := (serpentReader{r}).value(0); !errors.Is(err, bounds.ErrTooMany) {
-		t.Errorf("got %v, want %v", err, bounds.ErrTooMany)
+	r.count = limits.Values - 1
+	if _, err := (serpentReader{r}).value(0); !errors.Is(err, limits.ErrTooMany) {
+		t.Errorf("got %v, want %v", err, limits.ErrTooMany)
 	}
 }

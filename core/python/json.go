@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // JSON is JSON as Python's json module reads and writes it: with NaN, Infinity and -Infinity, and
@@ -35,7 +35,7 @@ func (s JSON) ParseRequest(data []byte) (Request, error) {
 	}
 	m, ok := TextItems(v)
 	if !ok {
-		return Request{}, fmt.Errorf("core: json: %w", bounds.ErrNoRequest)
+		return Request{}, fmt.Errorf("core: json: %w", limits.ErrNoRequest)
 	}
 	return newRequest("json", m["object"], m["method"], m["params"], m["kwargs"])
 }
@@ -84,7 +84,7 @@ func (jsonParts) text(w *writer, s string) {
 		return
 	}
 	if !utf8.ValidString(s) {
-		w.fail(bounds.ErrNotUTF8)
+		w.fail(limits.ErrNotUTF8)
 		return
 	}
 	w.buf = append(w.buf, '"')
@@ -151,7 +151,7 @@ func parseJSON(data []byte, ordered bool) (any, error) {
 	v, err := r.value(0)
 	if err == nil {
 		if r.blanks(); r.pos != len(data) {
-			err = bounds.ErrTrailing
+			err = limits.ErrTrailing
 		}
 	}
 	if err != nil {
@@ -200,8 +200,8 @@ func (r jsonReader) value(depth int) (any, error) {
 }
 
 func (r jsonReader) array(depth int) (any, error) {
-	if depth == bounds.Depth {
-		return nil, bounds.ErrTooDeep
+	if depth == limits.Depth {
+		return nil, limits.ErrTooDeep
 	}
 	r.pos++
 	if r.blanks(); r.accept(']') {
@@ -224,8 +224,8 @@ func (r jsonReader) array(depth int) (any, error) {
 }
 
 func (r jsonReader) object(depth int) (any, error) {
-	if depth == bounds.Depth {
-		return nil, bounds.ErrTooDeep
+	if depth == limits.Depth {
+		return nil, limits.ErrTooDeep
 	}
 	r.pos++
 	if r.blanks(); r.accept('}') {
@@ -315,7 +315,7 @@ func (r jsonReader) string() (string, error) {
 			r.pos++
 		}
 	}
-	return "", bounds.ErrTruncated
+	return "", limits.ErrTruncated
 }
 
 // unescape reads what follows a backslash.

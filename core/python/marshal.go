@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 )
 
@@ -137,7 +137,7 @@ func (marshalParts) text(w *writer, s string) {
 	case len(s) < 256 && onlyASCII(s):
 		w.buf = append(append(w.buf, marshalShort, byte(len(s))), s...)
 	case !validText(s):
-		w.fail(bounds.ErrNotUTF8)
+		w.fail(limits.ErrNotUTF8)
 	case len(s) > math.MaxInt32:
 		w.fail(errTooLong)
 	default:
@@ -205,7 +205,7 @@ func marshalSizeLimit(length int) int { return 16<<20 + 16*length }
 var marshalReaders = sync.Pool{New: func() any { return new(marshalReader) }}
 
 func (r *marshalReader) free() {
-	if len(r.data) > bounds.PooledBytes {
+	if len(r.data) > limits.PooledBytes {
 		return
 	}
 	clear(r.refs)
@@ -217,11 +217,11 @@ func (r *marshalReader) free() {
 func parseMarshal(data []byte, ordered bool) (any, error) {
 	r := marshalReaders.Get().(*marshalReader)
 	defer r.free()
-	*r = marshalReader{data: data, refs: r.refs, items: r.items, ordered: ordered, room: min(len(data), bounds.Values),
+	*r = marshalReader{data: data, refs: r.refs, items: r.items, ordered: ordered, room: min(len(data), limits.Values),
 		sizeLimit: marshalSizeLimit(len(data))}
 	v, err := r.value(0)
 	if err == nil && r.pos != len(data) {
-		err = bounds.ErrTrailing
+		err = limits.ErrTrailing
 	}
 	if err != nil {
 		return nil, fmt.Errorf("core: marshal: offset %d: %w", r.pos, err)
@@ -239,7 +239,7 @@ func (r *marshalReader) grow(n int) error {
 
 func (r *marshalReader) next(n int) ([]byte, error) {
 	if n > len(r.data)-r.pos {
-		return nil, bounds.ErrTruncated
+		return nil, limits.ErrTruncated
 	}
 	b := r.data[r.pos : r.pos+n]
 	r.pos += n
@@ -269,7 +269,7 @@ func (r *marshalReader) sized() ([]byte, error) {
 		return nil, err
 	}
 	if int64(n) > int64(len(r.data)-r.pos) {
-		return nil, bounds.ErrTruncated
+		return nil, limits.ErrTruncated
 	}
 	return r.next(int(n))
 }
@@ -337,8 +337,8 @@ func (r *marshalReader) reference(depth int) (any, error) {
 	if !o.done {
 		return nil, errors.New("reference to an object that contains it")
 	}
-	if depth+o.height > bounds.Depth {
-		return nil, bounds.ErrTooDeep
+	if depth+o.height > limits.Depth {
+		return nil, limits.ErrTooDeep
 	}
 	r.deepest = max(r.deepest, depth+o.height)
 	return o.value, r.grow(o.size)
@@ -398,7 +398,7 @@ func (r *marshalReader) text(b []byte, err error, code byte) (any, error) {
 	s := string(b)
 	unicode := code == marshalInterned || code == marshalUnicode
 	if unicode && !validText(s) || !unicode && !onlyASCII(s) {
-		return nil, bounds.ErrNotUTF8
+		return nil, limits.ErrNotUTF8
 	}
 	return s, r.grow(len(s))
 }
@@ -430,7 +430,7 @@ func (r *marshalReader) bigInt() (any, error) {
 		count = -count
 	}
 	if 2*count > int64(len(r.data)-r.pos) {
-		return nil, bounds.ErrTruncated
+		return nil, limits.ErrTruncated
 	}
 	digits, err := r.next(2 * int(count))
 	if err != nil {
@@ -474,8 +474,8 @@ func marshalDigits(digits []byte) (*big.Int, error) {
 }
 
 func (r *marshalReader) container(code byte, depth int) (any, error) {
-	if depth == bounds.Depth {
-		return nil, bounds.ErrTooDeep
+	if depth == limits.Depth {
+		return nil, limits.ErrTooDeep
 	}
 	depth++
 	r.deepest = max(r.deepest, depth)
@@ -501,7 +501,7 @@ func (r *marshalReader) members(c container, n uint32, err error, depth int) (an
 		return nil, err
 	}
 	if int64(n) > int64(len(r.data)-r.pos) {
-		return nil, bounds.ErrTruncated
+		return nil, limits.ErrTruncated
 	}
 	if err := r.reserve(int(n)); err != nil {
 		return nil, err
@@ -520,10 +520,10 @@ func (r *marshalReader) reserve(n int) error {
 	if r.room -= n; r.room >= 0 {
 		return nil
 	}
-	if len(r.data) > bounds.Values {
-		return bounds.ErrTooMany
+	if len(r.data) > limits.Values {
+		return limits.ErrTooMany
 	}
-	return bounds.ErrTruncated
+	return limits.ErrTruncated
 }
 
 func (r *marshalReader) dict(depth int) (any, error) {

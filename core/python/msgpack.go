@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/buffers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 )
 
@@ -97,8 +97,8 @@ func (msgpackParts) complex(w *writer, c complex128) {
 
 func (msgpackParts) text(w *writer, s string) {
 	switch {
-	case !bounds.IsUTF8String(s):
-		w.fail(bounds.ErrNotUTF8)
+	case !limits.IsUTF8String(s):
+		w.fail(limits.ErrNotUTF8)
 	case uint64(len(s)) > math.MaxUint32:
 		w.fail(errTooLong)
 	default:
@@ -138,7 +138,7 @@ func msgpackOwn(w *writer, v any) bool {
 type MsgpackWriter struct{ w *writer }
 
 // Grow makes room for n bytes, so that they are not copied later.
-func (m *MsgpackWriter) Grow(n int) { m.w.buf = buffers.Grown(m.w.buf, n) }
+func (m *MsgpackWriter) Grow(n int) { m.w.buf = bufpool.Grown(m.w.buf, n) }
 
 // Text writes a str. Text that is not UTF-8 is an error of the call.
 func (m *MsgpackWriter) Text(s string) { msgpackParts{}.text(m.w, s) }
@@ -208,7 +208,7 @@ func newMsgpackReader(data []byte, ordered bool) (*msgpackReader, error) {
 		return nil, fmt.Errorf("offset %d: %w", check.Pos, err)
 	}
 	if check.Pos != len(data) {
-		return nil, fmt.Errorf("offset %d: %w", check.Pos, bounds.ErrTrailing)
+		return nil, fmt.Errorf("offset %d: %w", check.Pos, limits.ErrTrailing)
 	}
 	r := msgpackReaders.Get().(*msgpackReader)
 	r.data, r.ordered = data, ordered
@@ -216,7 +216,7 @@ func newMsgpackReader(data []byte, ordered bool) (*msgpackReader, error) {
 }
 
 func (r *msgpackReader) free() {
-	if cap(r.items) > bounds.PooledBytes/64 {
+	if cap(r.items) > limits.PooledBytes/64 {
 		return
 	}
 	r.data = nil
@@ -241,7 +241,7 @@ func (r *msgpackReader) bytes(n uint64) []byte {
 
 func (r *msgpackReader) request() (req Request, err error) {
 	if kind, n := r.head(); kind != msgpack.IsArray || n != 4 {
-		return req, bounds.ErrNoRequest
+		return req, limits.ErrNoRequest
 	}
 	if req.Object, err = r.text(&r.object, "object id"); err != nil {
 		return req, err

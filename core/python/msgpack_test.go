@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 func TestMsgpackSpecVectors(t *testing.T) {
@@ -23,7 +23,7 @@ func TestMsgpackSpecVectors(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(back, req) {
 		t.Fatalf("ParseRequest = %#v, %v, want %#v", back, err, req)
 	}
-	for _, bad := range []string{"dd00000001", "", "94", "c1", strings.Repeat("91", bounds.Depth+1) + "c0", "81c0", "9280c101"} {
+	for _, bad := range []string{"dd00000001", "", "94", "c1", strings.Repeat("91", limits.Depth+1) + "c0", "81c0", "9280c101"} {
 		b, _ := hex.DecodeString(bad)
 		v, err := Msgpack{}.ParseValue(b)
 		if err == nil {

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // Python's dicts keep the order of their items; Go's maps have none.  A dict with text keys is a
@@ -21,7 +21,7 @@ type Ordered struct {
 
 // inner returns the value in o, and in that if it is an Ordered, too.
 func (o Ordered) inner() (any, error) {
-	for range bounds.Depth {
+	for range limits.Depth {
 		v := reflect.ValueOf(o.Value)
 		if !v.IsValid() || baseType(v.Type()) != orderedType {
 			return o.Value, nil
@@ -34,7 +34,7 @@ func (o Ordered) inner() (any, error) {
 		}
 		o = v.Interface().(Ordered)
 	}
-	return nil, bounds.ErrTooDeep
+	return nil, limits.ErrTooDeep
 }
 
 // InOrderFor returns s with the option Ordered if the type of out keeps the order of dicts, and

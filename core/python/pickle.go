@@ -11,7 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 )
 
@@ -95,7 +95,7 @@ const (
 	pickleNewestVersion = 5
 )
 
-// maxPickledValues is how many values a pickle may have.  It is less than bounds.Values, since one
+// maxPickledValues is how many values a pickle may have.  It is less than limits.Values, since one
 // that is being built takes more memory.
 const maxPickledValues = 1 << 20
 
@@ -189,7 +189,7 @@ var errPickleStack = errors.New("an operation lacks its operands")
 // next returns the next n bytes.
 func (r *pickleReader) next(n uint64) ([]byte, error) {
 	if n > uint64(len(r.data)-r.pos) {
-		return nil, bounds.ErrTruncated
+		return nil, limits.ErrTruncated
 	}
 	b := r.data[r.pos : r.pos+int(n)]
 	r.pos += int(n)
@@ -229,7 +229,7 @@ func (r *pickleReader) run() (any, error) {
 	}
 	switch {
 	case r.pos != len(r.data):
-		return nil, bounds.ErrTrailing
+		return nil, limits.ErrTrailing
 	case len(r.stack) != 1 || len(r.marks) != 0:
 		return nil, errPickleStack
 	}
@@ -373,7 +373,7 @@ func pickledText(b []byte, err error) (any, error) {
 	}
 	s := string(b)
 	if !validText(s) {
-		return nil, bounds.ErrNotUTF8
+		return nil, limits.ErrNotUTF8
 	}
 	return s, nil
 }
@@ -516,7 +516,7 @@ func (r *pickleReader) global(op byte) error {
 	} else {
 		lines := strings.SplitN(string(r.data[r.pos:min(len(r.data), r.pos+512)]), "\n", 3)
 		if len(lines) < 3 {
-			return bounds.ErrTruncated
+			return limits.ErrTruncated
 		}
 		r.pos += len(lines[0]) + len(lines[1]) + 2
 		name = lines[0] + "." + lines[1]
@@ -609,8 +609,8 @@ func (r *pickleReader) node(n *pickleNode, depth int) (any, error) {
 	switch {
 	case n.state == pickleResolving:
 		return nil, errors.New("a value contains itself")
-	case n.state == pickleResolved && depth+int(n.height) > bounds.Depth, depth >= bounds.Depth:
-		return nil, bounds.ErrTooDeep
+	case n.state == pickleResolved && depth+int(n.height) > limits.Depth, depth >= limits.Depth:
+		return nil, limits.ErrTooDeep
 	case n.state == pickleResolved:
 		return n.value, r.grow(n.size)
 	}
@@ -766,7 +766,7 @@ func (p pickleParts) complex(w *writer, c complex128) {
 func (pickleParts) text(w *writer, s string) {
 	switch {
 	case !validText(s):
-		w.fail(bounds.ErrNotUTF8)
+		w.fail(limits.ErrNotUTF8)
 	case uint64(len(s)) > math.MaxUint32:
 		w.fail(errTooLong)
 	default:

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // This file makes values of what was read, which is the same for every format. The parsers differ
@@ -96,7 +96,7 @@ func requestOf(format string, v any, err error) (Request, error) {
 	}
 	parts, ok := v.(Tuple)
 	if !ok || len(parts) != 4 {
-		return Request{}, fmt.Errorf("core: %s: %w", format, bounds.ErrNoRequest)
+		return Request{}, fmt.Errorf("core: %s: %w", format, limits.ErrNoRequest)
 	}
 	return newRequest(format, parts[0], parts[1], parts[2], parts[3])
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // reduce turns a Go value that no writer knows by its type into one that all do: nil, bool, int64,
@@ -40,7 +40,7 @@ func reduce(v any) (any, error) {
 	if text, ok, err := marshalText(rv); ok {
 		return text, err
 	}
-	for range bounds.Depth {
+	for range limits.Depth {
 		switch rv.Kind() {
 		case reflect.Pointer, reflect.Interface:
 			if rv.IsNil() {
@@ -54,12 +54,12 @@ func reduce(v any) (any, error) {
 			return reduceKind(rv)
 		}
 	}
-	return nil, bounds.ErrTooDeep
+	return nil, limits.ErrTooDeep
 }
 
 // marshalled returns the value that m is sent as, which may be another Marshaler's.
 func marshalled(m Marshaler) (any, error) {
-	for range bounds.Depth {
+	for range limits.Depth {
 		v, err := m.MarshalPython()
 		if err != nil {
 			return nil, err
@@ -70,7 +70,7 @@ func marshalled(m Marshaler) (any, error) {
 		}
 		m = next
 	}
-	return nil, bounds.ErrTooDeep
+	return nil, limits.ErrTooDeep
 }
 
 // marshalText returns the text of a value that has one by encoding.TextMarshaler, itself or its
@@ -325,8 +325,8 @@ func checkHashableAt(v any, depth int) error {
 	case []any, map[string]any, Dict, Set, ClassDict, *Exception, URI, ProxyState:
 		return fmt.Errorf("unhashable type: %s is the key of a dict or in a set", TypeName(v))
 	case Tuple:
-		if depth == bounds.Depth {
-			return bounds.ErrTooDeep
+		if depth == limits.Depth {
+			return limits.ErrTooDeep
 		}
 		for _, x := range v {
 			x, err := reduceScalar(x)

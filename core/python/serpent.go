@@ -13,7 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // Serpent is https://github.com/irmen/Serpent: the text of a Python literal.  It writes what
@@ -127,7 +127,7 @@ func (serpentParts) text(w *writer, s string) {
 		return
 	}
 	if !validText(s) {
-		w.fail(bounds.ErrNotUTF8)
+		w.fail(limits.ErrNotUTF8)
 		return
 	}
 	if quote == '"' && hasByte(s, '"') {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // serpentReader reads Python literals (The Python Language Reference, chapters 2 "Lexical analysis"
@@ -25,7 +25,7 @@ func parseSerpent(data []byte, ordered bool) (any, error) {
 	v, err := r.value(0)
 	if err == nil {
 		if r.blanks(); r.pos != len(data) {
-			err = bounds.ErrTrailing
+			err = limits.ErrTrailing
 		}
 	}
 	if err != nil {
@@ -145,8 +145,8 @@ func (r serpentReader) atom(depth int) (any, error) {
 }
 
 func (r serpentReader) bracket(c byte, depth int) (any, error) {
-	if depth == bounds.Depth {
-		return nil, bounds.ErrTooDeep
+	if depth == limits.Depth {
+		return nil, limits.ErrTooDeep
 	}
 	r.pos++
 	switch c {
@@ -507,7 +507,7 @@ func (r serpentReader) content(quote []byte, raw, isBytes bool) error {
 			r.pos += n
 		}
 	}
-	return bounds.ErrTruncated
+	return limits.ErrTruncated
 }
 
 // plain returns how many bytes come up to the next, perhaps beyond this one, that may mean

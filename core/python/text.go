@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // What serpent and json, the formats made of text, have in common.
@@ -35,7 +35,7 @@ func newTextReader(data []byte, ordered bool) *textReader {
 }
 
 func (r *textReader) free() {
-	if len(r.data) > bounds.PooledBytes {
+	if len(r.data) > limits.PooledBytes {
 		return
 	}
 	clear(r.list)
@@ -63,8 +63,8 @@ func (r *textReader) accept(c byte) bool {
 
 // one counts a value.
 func (r *textReader) one() error {
-	if r.count++; r.count > bounds.Values {
-		return bounds.ErrTooMany
+	if r.count++; r.count > limits.Values {
+		return limits.ErrTooMany
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func (r *textReader) takeList(start int) []any {
 // checkText says why data cannot be read as text at all.
 func checkText(data []byte) error {
 	if !utf8.Valid(data) {
-		return bounds.ErrNotUTF8
+		return limits.ErrNotUTF8
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func excerpt(b []byte) string { return strconv.Quote(string(b[:min(len(b), 40)])
 // unexpected describes what is at the position of r.
 func (r *textReader) unexpected() error {
 	if r.pos >= len(r.data) {
-		return bounds.ErrTruncated
+		return limits.ErrTruncated
 	}
 	c, _ := utf8.DecodeRune(r.data[r.pos:])
 	return fmt.Errorf("unexpected %q", c)
@@ -119,7 +119,7 @@ func (r *textReader) atExponent() bool {
 // hex returns the number of n hexadecimal digits, which it skips.
 func (r *textReader) hex(n int) (rune, error) {
 	if len(r.data)-r.pos < n {
-		return 0, bounds.ErrTruncated
+		return 0, limits.ErrTruncated
 	}
 	v, err := strconv.ParseUint(string(r.data[r.pos:r.pos+n]), 16, 32)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // URI is Pyro's address of an object, a comparable value.  The wire forms are
@@ -58,7 +58,7 @@ func splitUsual(s string) (object, host string, port int) {
 	for unit := 1; colon > 0 && s[colon]-'0' <= 9 && unit <= 10000; colon, unit = colon-1, 10*unit {
 		port += int(s[colon]-'0') * unit
 	}
-	if !ok || at < 1 || colon <= at+1 || s[colon] != ':' || port > math.MaxUint16 || !bounds.IsGraphicASCII(s) {
+	if !ok || at < 1 || colon <= at+1 || s[colon] != ':' || port > math.MaxUint16 || !limits.IsGraphicASCII(s) {
 		return "", "", 0
 	}
 	if host = s[at+1 : colon]; host[0] == '[' || host[0] == '.' || strings.IndexByte(host, ':') >= 0 {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // This file has the walk over a value that writes it, which is the same for every format. The
@@ -254,11 +254,11 @@ func (w *writer) end(c container, n, start int) {
 // nest fails if there cannot be n items in a container here. That is how the walk over a value ends
 // that contains itself.
 func (w *writer) nest(n int) {
-	if w.depth >= bounds.Depth {
-		w.fail(bounds.ErrTooDeep)
+	if w.depth >= limits.Depth {
+		w.fail(limits.ErrTooDeep)
 	}
-	if n > bounds.Values {
-		w.fail(bounds.ErrTooMany)
+	if n > limits.Values {
+		w.fail(limits.ErrTooMany)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // XML writes a value as an element of its type; containers hold elements, those of a dict in pairs
@@ -89,7 +89,7 @@ func (xmlParts) text(w *writer, s string) {
 		return
 	}
 	if !validText(s) {
-		w.fail(bounds.ErrNotUTF8)
+		w.fail(limits.ErrNotUTF8)
 		return
 	}
 	w.raw(`<str encoding="base64">`)
@@ -165,7 +165,7 @@ func (r *xmlReader) document() (any, error) {
 		return nil, err
 	}
 	if start == nil {
-		return nil, bounds.ErrTruncated
+		return nil, limits.ErrTruncated
 	}
 	v, err := r.value(*start, 0)
 	if err != nil {
@@ -178,7 +178,7 @@ func (r *xmlReader) document() (any, error) {
 		case err != nil:
 			return nil, err
 		case !isXMLBlank(token):
-			return nil, bounds.ErrTrailing
+			return nil, limits.ErrTrailing
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (r *xmlReader) next() (*xml.StartElement, error) {
 func (r *xmlReader) token() (xml.Token, error) {
 	token, err := r.dec.Token()
 	if errors.Is(err, io.EOF) {
-		return nil, bounds.ErrTruncated
+		return nil, limits.ErrTruncated
 	}
 	switch token.(type) {
 	case xml.Directive:
@@ -229,16 +229,16 @@ func isXMLBlank(token xml.Token) bool {
 
 // value reads an element that began, and is inside of depth containers.
 func (r *xmlReader) value(start xml.StartElement, depth int) (any, error) {
-	if r.count++; r.count > bounds.Values {
-		return nil, bounds.ErrTooMany
+	if r.count++; r.count > limits.Values {
+		return nil, limits.ErrTooMany
 	}
 	encoded := len(start.Attr) == 1 && start.Name.Local == "str" && start.Attr[0] == xml.Attr{Name: xml.Name{Local: xmlEncoding}, Value: xmlBase64}
 	if start.Name.Space != "" || len(start.Attr) > 0 && !encoded {
 		return nil, fmt.Errorf("element %.40q has attributes or a name space", start.Name.Local)
 	}
 	if i := slices.Index(containerNames[:], start.Name.Local); i >= 0 {
-		if depth == bounds.Depth {
-			return nil, bounds.ErrTooDeep
+		if depth == limits.Depth {
+			return nil, limits.ErrTooDeep
 		}
 		return r.container(container(i), depth+1)
 	}
@@ -277,7 +277,7 @@ func xmlEncodedText(text string) (any, error) {
 		return nil, err
 	}
 	if !validText(string(b)) {
-		return nil, bounds.ErrNotUTF8
+		return nil, limits.ErrNotUTF8
 	}
 	return string(b), nil
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 func FuzzXML(f *testing.F) {
@@ -100,8 +100,8 @@ func TestXMLRefused(t *testing.T) {
 		{"no UTF-8 text", `<str encoding="base64">/w==</str>`, "UTF-8"}, {"no UTF-8", "<str>\xff</str>", "UTF-8"}, {"control", "<str>\x01</str>", "illegal character"},
 		{"year 0", "<datetime>0000-01-01T00:00:00Z</datetime>", "no time"}, {"no date", "<date>2024-02-30</date>", "no date"},
 		{"list as key", "<dict><list/><none/></dict>", "unhashable"}, {"list in a set", "<set><list/></set>", "unhashable"},
-		{"key without a value", "<dict><none/></dict>", "without a value"}, {"deep", strings.Repeat("<list>", bounds.Depth+1), "deeper"},
-		{"deep keys", strings.Repeat("<dict>", bounds.Depth+1), "deeper"}, {"unclosed text", "<str><str>", "has text"},
+		{"key without a value", "<dict><none/></dict>", "without a value"}, {"deep", strings.Repeat("<list>", limits.Depth+1), "deeper"},
+		{"deep keys", strings.Repeat("<dict>", limits.Depth+1), "deeper"}, {"unclosed text", "<str><str>", "has text"},
 		{"digits", "<int>" + strings.Repeat("9", maxIntDigits+1) + "</int>", "digits"}, {"no state", "<dict><str>__class__</str><str>Pyro5.core.URI</str></dict>", "tuple of 5"},
 	}
 	for _, tt := range tests {

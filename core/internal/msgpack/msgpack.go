@@ -10,7 +10,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // Values of one byte.
@@ -328,10 +328,10 @@ type Check struct {
 func (c *Check) Skip(n uint64, depth int) error {
 	// A value takes at least a byte; so a count that lies is found before it is walked.
 	if n > uint64(len(c.Data)-c.Pos) {
-		return bounds.ErrTruncated
+		return limits.ErrTruncated
 	}
-	if n > uint64(bounds.Values-c.count) {
-		return bounds.ErrTooMany
+	if n > uint64(limits.Values-c.count) {
+		return limits.ErrTooMany
 	}
 	c.count += int(n)
 	for range n {
@@ -346,7 +346,7 @@ func (c *Check) Skip(n uint64, depth int) error {
 
 func (c *Check) value(depth int) error {
 	if c.Pos == len(c.Data) {
-		return bounds.ErrTruncated
+		return limits.ErrTruncated
 	}
 	kind, n, size := ReadHead(c.Data[c.Pos:])
 	switch {
@@ -355,7 +355,7 @@ func (c *Check) value(depth int) error {
 		return fmt.Errorf("unknown code %#x", c.Data[c.Pos-1])
 	case size == 0:
 		c.Pos++
-		return bounds.ErrTruncated
+		return limits.ErrTruncated
 	}
 	c.Pos += size
 	switch kind {
@@ -371,19 +371,19 @@ func (c *Check) value(depth int) error {
 
 func (c *Check) bytes(n uint64, isUTF8 bool) error {
 	if n > uint64(len(c.Data)-c.Pos) {
-		return bounds.ErrTruncated
+		return limits.ErrTruncated
 	}
 	start := c.Pos
 	c.Pos += int(n)
-	if isUTF8 && !bounds.IsUTF8(c.Data[start:c.Pos]) {
-		return bounds.ErrNotUTF8
+	if isUTF8 && !limits.IsUTF8(c.Data[start:c.Pos]) {
+		return limits.ErrNotUTF8
 	}
 	return nil
 }
 
 func (c *Check) container(n uint64, depth int) error {
-	if depth == bounds.Depth {
-		return bounds.ErrTooDeep
+	if depth == limits.Depth {
+		return limits.ErrTooDeep
 	}
 	return c.Skip(n, depth+1)
 }

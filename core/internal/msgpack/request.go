@@ -3,7 +3,7 @@ package msgpack
 import (
 	"encoding/binary"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/bounds"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
 // AppendTarget appends the start of a request, which says what is called.
@@ -59,7 +59,7 @@ func skipPlain(b []byte, count uint64) (rest []byte, ok bool) {
 		b, ok = b[size:], true
 		switch kind {
 		case IsText:
-			b, ok = b[n:], bounds.IsUTF8(b[:n])
+			b, ok = b[n:], limits.IsUTF8(b[:n])
 		case IsBin:
 			b = b[n:]
 		case IsArray:
