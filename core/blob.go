@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -88,12 +87,12 @@ func (v *Invocation) blob() (*Blob, error) {
 }
 
 // blobFormat returns the serializer of a call with a blob, and the annotations that it needs.
-func (c *clientConn) blobFormat(v *Invocation, b *Blob, o *outgoing.Values) (python.Serializer, *outgoing.Values, error) {
+func (c *clientConn) blobFormat(v *Invocation, b *Blob, o *callMeta) (python.Serializer, *callMeta, error) {
 	target, err := python.Marshal{}.AppendValue(nil, python.Tuple{b.info, c.object, v.method})
 	if err != nil {
 		return nil, nil, &LocalError{Err: fmt.Errorf("core: %s: info of the blob: %w", v.method, err)}
 	}
-	o = o.With(wire.AnnotationBlob, target)
+	o = o.with(wire.AnnotationBlob, target)
 	if b.serializer == nil {
 		return c.serializer, o, nil
 	}

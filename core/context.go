@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/trace"
 )
 
 // Annotations are named byte strings that travel beside a payload, in both directions.  Ids have
@@ -128,8 +126,8 @@ func (c *servedCall) Value(key any) any {
 		return c
 	case callIDKey:
 		return c.conn.kept.Name(c.number)
-	case outgoing.Key:
-		return outgoing.From(c.Context).Serving(c.info.CorrelationID, trace.In(c.info.Annotations))
+	case callMetaKey:
+		return callMetaFrom(c.Context).serving(c.info.CorrelationID, traceFromMap(c.info.Annotations))
 	}
 	return c.Context.Value(key)
 }
@@ -206,7 +204,7 @@ func SetPrincipal(ctx context.Context, name string) {
 // characters or is one that core itself sends.
 func AnnotateReply(ctx context.Context, id string, data []byte) {
 	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
-	if !ok || !outgoing.IsFree(id) {
+	if !ok || !isUserAnnotation(id) {
 		return
 	}
 	call.mu.Lock()
@@ -223,17 +221,17 @@ func AnnotateReply(ctx context.Context, id string, data []byte) {
 // WithAnnotations returns a context whose calls carry a copy of the annotations, in addition to
 // those it had.
 func WithAnnotations(ctx context.Context, a Annotations) context.Context {
-	ctx, out := outgoing.Extend(ctx)
+	ctx, out := extendCallMeta(ctx)
 	for id, data := range a {
-		out.Annotate(id, data)
+		out.annotate(id, data)
 	}
 	return ctx
 }
 
 // WithAnnotation is [WithAnnotations] for a single annotation, and costs less.
 func WithAnnotation(ctx context.Context, id string, data []byte) context.Context {
-	ctx, out := outgoing.Extend(ctx)
-	out.Annotate(id, data)
+	ctx, out := extendCallMeta(ctx)
+	out.annotate(id, data)
 	return ctx
 }
 
@@ -241,14 +239,14 @@ func WithAnnotation(ctx context.Context, id string, data []byte) context.Context
 // one call after the other, as each overwrites what the one before left.  A call without a reply
 // leaves a as it was.
 func WithReplyAnnotations(ctx context.Context, a *Annotations) context.Context {
-	ctx, out := outgoing.Extend(ctx)
-	out.Reply = (*map[string][]byte)(a)
+	ctx, out := extendCallMeta(ctx)
+	out.reply = (*map[string][]byte)(a)
 	return ctx
 }
 
 // WantsReplyAnnotations reports whether calls with ctx store the annotations of their replies.
 // Such calls have to be made one after the other.
-func WantsReplyAnnotations(ctx context.Context) bool { return outgoing.From(ctx).Reply != nil }
+func WantsReplyAnnotations(ctx context.Context) bool { return callMetaFrom(ctx).reply != nil }
 
 type connectTimeoutKey struct{}
 
@@ -261,7 +259,7 @@ func WithConnectTimeout(ctx context.Context, d time.Duration) context.Context {
 // WithCorrelationID returns a context whose calls carry id.  Calls made by a method inherit the id
 // of the call it serves.
 func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
-	ctx, out := outgoing.Extend(ctx)
-	out.CorrelationID, out.HasID = id, true
+	ctx, out := extendCallMeta(ctx)
+	out.correlationID, out.hasID = id, true
 	return ctx
 }

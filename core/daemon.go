@@ -21,10 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/inside"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/itemstream"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/share"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
@@ -210,9 +207,9 @@ type Daemon struct {
 	ln      *listener.Closing
 	opts    DaemonOptions
 	clients *share.Table
-	base    python.URI     // of every object, but for its id
-	workers inside.Workers // its mark is around all functions of the program that the daemon runs
-	unknown CallObserver   // of calls of objects that are not here; nil without an Observer
+	base    python.URI   // of every object, but for its id
+	workers workerPool   // its mark is around all functions of the program that the daemon runs
+	unknown CallObserver // of calls of objects that are not here; nil without an Observer
 
 	objects  sync.Map                    // id to *object
 	version  atomic.Uint64               // of objects, changes with each change
@@ -223,9 +220,9 @@ type Daemon struct {
 	served   chan struct{}               // closed when Serve has returned
 	draining atomic.Bool
 	running  sync.WaitGroup // connections and oneway calls
-	watchdog watchdog.Watchdog
+	watchdog watchdog
 	latest   atomic.Pointer[serverConn] // that has made aloneCalls
-	streams  itemstream.Streams
+	streams  streamTable
 	answers  *answers.Store
 
 	plainHosts connect.PlainHosts // see observePlain
@@ -264,7 +261,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 		ln:      &listener.Closing{Listener: ln},
 		opts:    opts,
 		base:    base,
-		workers: inside.Workers{Mark: inside.New()},
+		workers: workerPool{mark: newStackMark()},
 		stopped: make(chan struct{}),
 		served:  make(chan struct{}),
 		conns:   make(map[*serverConn]struct{}),
@@ -276,7 +273,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	if d.answers, err = answers.NewStore(answers.Options{Dir: opts.Answers.Dir, MaxBytes: opts.Answers.MaxBytes}); err != nil {
 		return nil, errors.Join(fmt.Errorf("core: directory for answers: %w", err), ln.Close())
 	}
-	d.watchdog.Group = &d.running
+	d.watchdog.group = &d.running
 	makeStreams(d)
 	d.formats, d.formats4 = connect.Formats(d.replacer(), opts.AcceptXML, opts.AcceptPickle, opts.Formats)
 	serpent := python.Serpent{}.ID()
@@ -330,7 +327,7 @@ func (d *Daemon) Register(id string, obj any, opts expose.Options) (python.URI, 
 		d.pointers.LoadOrStore(o.pointer, id)
 	}
 	if o.idle != nil {
-		o.idle.Watch(opts.IdleTimeout, func() { d.reap(id, o) })
+		o.idle.start(opts.IdleTimeout, func() { d.reap(id, o) })
 	}
 	d.version.Add(1)
 	return d.URI(id), nil
@@ -358,7 +355,7 @@ func (d *Daemon) retireAll() {
 // retire is for what is not registered under that id any more.
 func (d *Daemon) retire(id string, o *object) {
 	if o.idle != nil {
-		o.idle.Stop()
+		o.idle.stop()
 	}
 	if o.pointer != nil && d.pointers.CompareAndDelete(o.pointer, id) {
 		for other, v := range d.objects.Range { // it may have another id, too
@@ -368,7 +365,7 @@ func (d *Daemon) retire(id string, o *object) {
 		}
 	}
 	if o.instances != nil {
-		o.instances.single.End(d.dispose)
+		o.instances.single.close(d.dispose)
 	}
 }
 
@@ -412,7 +409,7 @@ func (d *Daemon) Serve(ctx context.Context) (err error) {
 }
 
 // inside runs f, which runs functions of the program.
-func (d *Daemon) inside(f func()) { d.workers.Mark.Run(f) }
+func (d *Daemon) inside(f func()) { d.workers.mark.run(f) }
 
 func (d *Daemon) serve(ctx context.Context) error {
 	d.mu.Lock()
@@ -448,7 +445,7 @@ func (d *Daemon) serve(ctx context.Context) error {
 	d.mu.Unlock()
 	d.running.Wait()
 	d.clients.Close()
-	d.streams.Shut()
+	d.streams.close()
 	d.retireAll()
 	d.answers.Close()
 	cancel(ErrClosed)
@@ -544,7 +541,7 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 		c.Trim()
 	}
 	c.share.Leave(c.In.Calls)
-	d.streams.Leave(&c.streams)
+	d.streams.leave(&c.streams)
 	d.latest.CompareAndSwap(c, nil)
 	c.session.end(d)
 	if c.kept != nil {
@@ -595,7 +592,7 @@ func (d *Daemon) Shutdown(ctx context.Context) error {
 	if idle {
 		return errors.Join(err, d.Close())
 	}
-	if ctx.Err() == nil && d.workers.Mark.IsAround() {
+	if ctx.Err() == nil && d.workers.mark.isOnStack() {
 		if deadline, ok := ctx.Deadline(); ok {
 			d.closeAt(deadline)
 		}
@@ -619,12 +616,24 @@ func (d *Daemon) closeAt(deadline time.Time) {
 	d.cutOff = time.AfterFunc(time.Until(deadline), func() { d.Close() })
 }
 
-// Client is what a client has of a [Daemon].  [DaemonOptions].MaxConnectionsPerClient says who
-// counts as one.
-type Client = share.Client
+// Client is one client's use of a [Daemon].  [DaemonOptions].MaxConnectionsPerClient says which
+// connections count as one client.
+type Client struct {
+	Name        string // principal, or common name of the certificate; empty if there is neither
+	Host        string // address of a client without a name; empty for a Unix socket
+	Connections int    // open connections
+	Calls       uint64 // calls served since the client last had no connection
+}
 
-// Clients returns those who are connected, in no order.
-func (d *Daemon) Clients() []Client { return d.clients.Clients() }
+// Clients returns the connected clients, in no order.
+func (d *Daemon) Clients() []Client {
+	usage := d.clients.Clients()
+	clients := make([]Client, len(usage))
+	for i, u := range usage {
+		clients[i] = Client(u)
+	}
+	return clients
+}
 
 // Close stops at once: connections are cut, the contexts of running methods end.  It does not wait
 // for them, Serve does.
@@ -635,7 +644,7 @@ func (d *Daemon) Close() error {
 		c.cut()
 	}
 	if !serving { // else Serve does when it returns
-		d.streams.Shut()
+		d.streams.close()
 		d.retireAll()
 		d.answers.Close()
 	}
@@ -651,7 +660,7 @@ func (d *Daemon) stop() (conns []*serverConn, serving bool) {
 	}
 	d.closed = true
 	close(d.stopped)
-	d.workers.Close()
+	d.workers.close()
 	return slices.Collect(maps.Keys(d.conns)), d.serving
 }
 
@@ -696,13 +705,13 @@ func (d *Daemon) servant() *expose.Servant {
 			id, _ := args[0].(string)
 			call, ok := ctx.Value(servedCallKey{}).(*servedCall)
 			if !ok {
-				return nil, itemstream.ErrEnded()
+				return nil, errStreamEnded()
 			}
 			return d.nextItem(call, id)
 		}},
 		{Name: "close_stream", Params: stream, Contract: expose.Idempotent, Func: func(_ context.Context, args []any) (any, error) {
 			id, _ := args[0].(string)
-			d.streams.Close(id)
+			d.streams.endByID(id)
 			return nil, nil
 		}},
 	}}

@@ -273,7 +273,7 @@ func TestConnectOK(t *testing.T) {
 				t.Errorf("handshake: got %v", reply["handshake"])
 			}
 			members, err := newMembers(reply["meta"], "account")
-			if err != nil || members.methods.Find("deposit") == nil || !members.methods.Find("ping").Oneway ||
+			if err != nil || members.methods.find("deposit") == nil || !members.methods.find("ping").oneway ||
 				!slices.Contains(members.Attrs, "credit_limit") || slices.Contains(members.Attrs, "secret") {
 				t.Errorf("metadata: %v, %+v", err, members)
 			}

@@ -5,8 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/trace"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -113,11 +111,11 @@ func (c *directCall) Value(key any) any {
 		return c.conn.kept.Name(c.number)
 	case annotatedKey:
 		return c
-	case outgoing.Key:
+	case callMetaKey:
 		if c.timing&callUnnamed != 0 {
 			return c.served().Value(key)
 		}
-		return outgoing.From(c.conn.ctx).Serving(c.correlationID, trace.Of(c.annotations))
+		return callMetaFrom(c.conn.ctx).serving(c.correlationID, traceFromWire(c.annotations))
 	}
 	return c.conn.ctx.Value(key)
 }

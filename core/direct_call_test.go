@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 )
 
 // serveDirect serves one method that is run without boxing, and returns proxies of both kinds for
@@ -111,7 +110,7 @@ func TestCorrelationIDOfOneway(t *testing.T) {
 		if infoFirst {
 			i.info = CallInfoFrom(ctx).CorrelationID
 		}
-		i.calls = outgoing.From(ctx).CorrelationID
+		i.calls = callMetaFrom(ctx).correlationID
 		i.info = CallInfoFrom(ctx).CorrelationID
 		infoFirst = !infoFirst
 		got <- i

@@ -12,7 +12,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -131,7 +130,7 @@ func (v *Visitor) Contracts() map[string]expose.Contract { return v.meta.Contrac
 // visitor returns a client whose CONNECT is m as a visitor, or nil if its calls may not be passed
 // on.
 func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any) *Visitor {
-	if m.HasAnnotation(outgoing.AnnotationForwarded) || c.d.opts.Forward == nil {
+	if m.HasAnnotation(annotationForwarded) || c.d.opts.Forward == nil {
 		return nil
 	}
 	return &Visitor{conn: c, serializer: s, handshake: handshake,
@@ -260,7 +259,7 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	}
 	request := *r.request
 	c.place.Call = 0
-	if m := c.members.methods.Find(r.Method()); m != nil && m.Kept && c.kept.Kept && !r.IsBound() && request.Flags&(wire.FlagOneway|wire.FlagBatch) == 0 {
+	if m := c.members.methods.find(r.Method()); m != nil && m.cached && c.kept.Kept && !r.IsBound() && request.Flags&(wire.FlagOneway|wire.FlagBatch) == 0 {
 		request.Annotations = append(wire.AppendCallID(nil, c.kept.Next(&c.place)), request.Annotations...)
 	}
 	out, err := request.Append(c.Out[:0], object)

@@ -8,7 +8,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 )
 
@@ -41,7 +40,7 @@ func (d *Daemon) callFailed(ctx context.Context, err error) {
 func (d *Daemon) annotated(ctx context.Context, own Annotations) (all Annotations) {
 	d.guard("ReplyAnnotations", func() {
 		for id, data := range d.opts.ReplyAnnotations(ctx) {
-			if !outgoing.IsFree(id) {
+			if !isUserAnnotation(id) {
 				continue
 			}
 			if all == nil {

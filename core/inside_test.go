@@ -192,15 +192,15 @@ func TestShutdownOfAnother(t *testing.T) {
 	}
 	first.inside(func() {
 		second.inside(func() {
-			if !first.workers.Mark.IsAround() || !second.workers.Mark.IsAround() || third.workers.Mark.IsAround() {
-				t.Errorf("got %v, %v, %v, want true, true, false", first.workers.Mark.IsAround(), second.workers.Mark.IsAround(), third.workers.Mark.IsAround())
+			if !first.workers.mark.isOnStack() || !second.workers.mark.isOnStack() || third.workers.mark.isOnStack() {
+				t.Errorf("got %v, %v, %v, want true, true, false", first.workers.mark.isOnStack(), second.workers.mark.isOnStack(), third.workers.mark.isOnStack())
 			}
 		})
-		if second.workers.Mark.IsAround() {
+		if second.workers.mark.isOnStack() {
 			t.Error("a function that has returned is still known")
 		}
 		done := make(chan bool)
-		go func() { done <- first.workers.Mark.IsAround() }()
+		go func() { done <- first.workers.mark.isOnStack() }()
 		if <-done {
 			t.Error("a goroutine of its own counts as called by the method")
 		}

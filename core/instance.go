@@ -9,34 +9,27 @@ import (
 	"reflect"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/lifetime"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
-
-// instance is an object that a factory has made.
-type instance = lifetime.Instance[*object]
-
-// instanceKeeper keeps instances by their factories.
-type instanceKeeper = lifetime.Keeper[*object, *object]
 
 // instances are those of a factory that is registered.
 type instances struct {
 	factory *expose.Factory
 	opts    expose.Options
-	single  instanceKeeper
+	single  instanceCache
 }
 
 // session is what belongs to a connection: instances, and what methods have tracked.
 type session struct {
-	instances instanceKeeper
-	tracked   lifetime.Closers
+	instances instanceCache
+	tracked   closerSet
 }
 
 // end closes all that belongs to the session.
 func (s *session) end(d *Daemon) {
-	s.instances.End(d.dispose)
-	s.tracked.End(d.dispose)
+	s.instances.close(d.dispose)
+	s.tracked.close(d.dispose)
 }
 
 // make makes an instance of o.
@@ -64,7 +57,7 @@ func (o *object) make(call *servedCall) (i *instance, err error) {
 			m.observer = known.observer
 		}
 	}
-	return lifetime.New(value, made), nil
+	return newInstance(value, made), nil
 }
 
 func closeInstance(value any) error {
@@ -85,19 +78,19 @@ func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func
 	case expose.InstancePerCall:
 		i, err = o.make(call)
 	case expose.InstanceSingle:
-		i, err = o.instances.single.Get(o, produce)
+		i, err = o.instances.single.get(o, produce)
 		switch {
-		case err != lifetime.ErrEnded:
+		case err != errCacheClosed:
 		case i == nil:
 			err = errUnknownObject()
 		default: // unregistered meanwhile: it serves this call alone
 			err = nil
 		}
 	default:
-		i, err = c.session.instances.Get(o, produce)
-		if err == lifetime.ErrEnded {
+		i, err = c.session.instances.get(o, produce)
+		if err == errCacheClosed {
 			if i != nil {
-				i.Release(c.d.dispose)
+				i.release(c.d.dispose)
 			}
 			err = python.ConnectionClosedError.New("the connection has ended")
 		}
@@ -105,7 +98,7 @@ func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func
 	if err != nil {
 		return nil, nil, err
 	}
-	return i.Known, func() { i.Release(c.d.dispose) }, nil
+	return i.object, func() { i.release(c.d.dispose) }, nil
 }
 
 // dispose closes what has served, if it can be closed.
@@ -135,7 +128,7 @@ func Track(ctx context.Context, c io.Closer) error {
 		return errors.Join(errors.New("core: track: this is no context of a served call"), c.Close())
 	case !reflect.ValueOf(c).Comparable():
 		return errors.Join(fmt.Errorf("core: track: values of %T cannot be told apart, track a pointer", c), c.Close())
-	case !call.conn.session.tracked.Add(c):
+	case !call.conn.session.tracked.add(c):
 		return errors.Join(errors.New("core: track: the connection has ended"), c.Close())
 	}
 	return nil
@@ -144,7 +137,7 @@ func Track(ctx context.Context, c io.Closer) error {
 // Untrack undoes Track; c stays open.
 func Untrack(ctx context.Context, c io.Closer) {
 	if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok && call.conn != nil && reflect.ValueOf(c).Comparable() {
-		call.conn.session.tracked.Remove(c)
+		call.conn.session.tracked.remove(c)
 	}
 }
 
@@ -154,13 +147,13 @@ func (c *serverConn) serving(call *servedCall, o *object) (*object, func(), erro
 	if idle == nil {
 		return c.instance(call, o)
 	}
-	idle.Begin()
+	idle.beginCall()
 	o, done, err := c.instance(call, o)
 	if err != nil {
-		idle.End()
+		idle.endCall()
 		return nil, nil, err
 	}
-	return o, func() { done(); idle.End() }, nil
+	return o, func() { done(); idle.endCall() }, nil
 }
 
 // hasSessions reports whether each connection gets an instance of its own.

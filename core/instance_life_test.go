@@ -105,7 +105,7 @@ func TestInstanceClosesAfterCalls(t *testing.T) {
 			if err := q.Call(t.Context(), "get_next_stream_item", &closed, id); err != nil || closed {
 				t.Errorf("got %t, %v, want an item of an instance that is not closed", closed, err)
 			}
-			d.streams.Close(id)
+			d.streams.endByID(id)
 			eventually(t, c.closed.Load)
 			p.Close()
 		})

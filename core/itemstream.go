@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/itemstream"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -15,31 +14,31 @@ import (
 // gets the id of a stream and asks for the items one by one, by calls of get_next_stream_item of
 // the daemon's own object (Pyro5 docs, "Item streaming").
 func makeStreams(d *Daemon) {
-	d.streams = itemstream.Streams{
-		Max:      d.opts.MaxStreams,
-		Lifetime: d.opts.StreamLifetime,
-		Linger:   d.opts.StreamLinger,
-		Inside:   d.inside,
-		Panicked: func(call context.Context, err error) { d.logPanic(call.(*servedCall), err) },
+	d.streams = streamTable{
+		limit:     d.opts.MaxStreams,
+		lifetime:  d.opts.StreamLifetime,
+		linger:    d.opts.StreamLinger,
+		runMarked: d.inside,
+		onPanic:   func(call context.Context, err error) { d.logPanic(call.(*servedCall), err) },
 	}
 }
 
 // nextItem returns the next item of a stream, which call asks for.  The errors, StopIteration after
 // the last item among them, end the stream.
 func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
-	stream := d.streams.Take(&call.conn.streams, id)
+	stream := d.streams.claim(&call.conn.streams, id)
 	if stream == nil {
-		return nil, itemstream.ErrEnded()
+		return nil, errStreamEnded()
 	}
 	if call.holdsReading() {
-		defer call.conn.noticeEnd(func() { d.streams.Leave(&call.conn.streams) })()
+		defer call.conn.noticeEnd(func() { d.streams.leave(&call.conn.streams) })()
 	}
-	item, err := stream.Next()
+	item, err := stream.nextItem()
 	if err != nil {
-		d.streams.End(stream)
-		d.logPanic(stream.Call.(*servedCall), err)
+		d.streams.end(stream)
+		d.logPanic(stream.call.(*servedCall), err)
 		if e, ok := errors.AsType[*python.Exception](err); !ok || e.Class != python.StopIteration {
-			d.callFailed(stream.Call, err)
+			d.callFailed(stream.call, err)
 		}
 	}
 	return item, err
@@ -81,7 +80,7 @@ func (c *turn) replyStream(call *servedCall, m wire.Message, s python.Serializer
 	if c.d.opts.NoStreams {
 		cancel()
 	} else {
-		id, err := c.d.streams.Begin(&c.streams, itemstream.Source{Call: call, Iterator: iterator, Serial: o.serial, Ended: cancel})
+		id, err := c.d.streams.open(&c.streams, streamSource{call: call, iterator: iterator, serial: o.serial, onEnd: cancel})
 		if err != nil {
 			return c.replyError(call, m, s, err, nil)
 		}

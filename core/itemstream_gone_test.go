@@ -172,7 +172,7 @@ func TestItemStreamOneway(t *testing.T) {
 		}
 		c.nc.Close()
 		<-time.After(2 * time.Minute) // virtual
-		if n := d.streams.Len(); n != 0 {
+		if n := d.streams.count(); n != 0 {
 			t.Errorf("%d streams left", n)
 		}
 	})
@@ -239,7 +239,7 @@ func TestStreamNextGivenUp(t *testing.T) {
 		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
 	within(t, w.ended)
-	eventually(t, func() bool { return d.streams.Len() == 0 })
+	eventually(t, func() bool { return d.streams.count() == 0 })
 	if err := s.Next(t.Context(), nil); err == nil {
 		t.Error("an item after that")
 	}
@@ -301,7 +301,7 @@ func TestStreamNotTaken(t *testing.T) {
 				t.Fatal(err)
 			}
 			v.Free()
-			eventually(t, func() bool { return d.streams.Len() == 0 })
+			eventually(t, func() bool { return d.streams.count() == 0 })
 			v = NewInvocation("events")
 			if err := p.Invoke(t.Context(), v); err != nil {
 				t.Fatal(err)
@@ -312,7 +312,7 @@ func TestStreamNotTaken(t *testing.T) {
 				t.Fatal(err)
 			}
 			v.Free()
-			if n := d.streams.Len(); n != 1 {
+			if n := d.streams.count(); n != 1 {
 				t.Errorf("%d streams, want the one that was taken", n)
 			}
 			if err := s.Close(t.Context()); err != nil {

@@ -8,14 +8,13 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // members is what an object offers, ready to be asked.
 type members struct {
 	Metadata
-	methods methods.Table
+	methods methodTable
 	limited bool // a method has a deadline
 }
 
@@ -26,7 +25,7 @@ func newMembers(v any, object string) (*members, error) {
 	if m.Methods, m.Oneway, m.Attrs, err = connect.ParseMetadata(v); err != nil {
 		return nil, err
 	}
-	m.methods.Set(object, m.Methods, m.Oneway)
+	m.methods.set(object, m.Methods, m.Oneway)
 	return m, nil
 }
 
@@ -34,8 +33,8 @@ func newMembers(v any, object string) (*members, error) {
 func (m *members) declare(contracts map[string]expose.Contract) {
 	m.Contracts = contracts
 	for name, c := range contracts {
-		if known := m.methods.Named(name); known != nil {
-			known.ReadOnly = c.Repeat() == expose.ReadOnly
+		if known := m.methods.named(name); known != nil {
+			known.readOnly = c.Repeat() == expose.ReadOnly
 		}
 		m.limited = m.limited || c.Deadline() > 0
 	}
@@ -82,7 +81,7 @@ func (m *members) check(v *Invocation, uri *python.URI) error {
 }
 
 func (m *members) checkMethod(name string, uri *python.URI) error {
-	if m.methods.Find(name) != nil {
+	if m.methods.find(name) != nil {
 		return nil
 	}
 	if _, ok := slices.BinarySearch(m.Attrs, name); ok {

@@ -16,10 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/interrupt"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -96,7 +93,7 @@ const (
 func newMuxConn(c *clientConn) *muxConn {
 	m := &muxConn{c: c, lead: make(chan struct{}, 1), closed: make(chan struct{})}
 	m.in = replyReader{ReplyReader: wire.NewReplyReader(c.Conn, &m.in, c.packs), m: m}
-	m.in.interrupt.Conn = c.Socket
+	m.in.interrupt.conn = c.Socket
 	m.scatters = wire.Scatters(c.Socket)
 	m.watch.init(m)
 	m.room.L = &m.mu
@@ -139,7 +136,7 @@ func (m *muxConn) fail(err error) {
 		close(m.closed)
 		m.c.proxy.leave(m)
 		m.c.Close()
-		m.in.interrupt.Close()
+		m.in.interrupt.close()
 		for _, s := range slots {
 			s.fail(m.c.fault(opRead, s.start < sent || !m.c.exact, err))
 		}
@@ -180,8 +177,8 @@ type request struct {
 
 	v        *Invocation
 	conn     *clientConn
-	method   *methods.Method // nil if v calls something else
-	out      *outgoing.Values
+	method   *remoteMethod // nil if v calls something else
+	out      *callMeta
 	flags    uint16
 	patience int64  // milliseconds that the caller waits; 0 is without end
 	callID   uint64 // if the server keeps the answer
@@ -203,13 +200,13 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 	if err != nil {
 		return err
 	}
-	r.v, r.conn, r.out = v, c, outgoing.From(ctx)
+	r.v, r.conn, r.out = v, c, callMetaFrom(ctx)
 	if deadline, ok := ctx.Deadline(); ok {
 		r.patience = max(time.Until(deadline).Milliseconds(), 1)
 	}
 	if r.method != nil {
-		r.repeatable = !r.isOneway() && (r.method.ReadOnly || r.out.Has(once.Annotation))
-		r.packed = c.packs && r.method.Number < wire.PackedOneway && v.fitsPacked() && r.out.FitsPacked()
+		r.repeatable = !r.isOneway() && (r.method.readOnly || r.out.has(once.Annotation))
+		r.packed = c.packs && r.method.number < wire.PackedOneway && v.fitsPacked() && r.out.fitsPacked()
 	}
 	if r.packed { // it is small, and both ends pack only without compression
 		return nil
@@ -238,7 +235,7 @@ func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut
 	if r.isOneway() {
 		seq = wire.PackedOneway
 	}
-	b, r.sent = pack.Call(b, seq, r.method.Number, r.v.Args.N, r.v.Args.B, r.out.Annotations, r.patience, r.callID)
+	b, r.sent = pack.Call(b, seq, r.method.number, r.v.Args.N, r.v.Args.B, r.out.annotations, r.patience, r.callID)
 	return b, 0, nil
 }
 
@@ -248,26 +245,26 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	if r.ready != nil {
 		b = append(b, r.ready...)
 		binary.BigEndian.PutUint16(b[start+10:], seq)
-		if r.method != nil && r.method.Kept {
+		if r.method != nil && r.method.cached {
 			wire.AppendCallID(b[:start+wire.HeaderBytes], r.callID)
 		}
 		r.sent = len(r.ready)
 		return b, 0, nil
 	}
 	b = append(b, requestHeader...)
-	if r.method != nil && r.method.Kept {
+	if r.method != nil && r.method.cached {
 		b = wire.AppendCallID(b, r.callID)
 	}
-	if r.out.Err != nil {
-		return b[:start], 0, r.v.unsent(r.out.Err)
+	if r.out.err != nil {
+		return b[:start], 0, r.v.unsent(r.out.err)
 	}
-	b = append(b, r.out.Annotations...)
+	b = append(b, r.out.annotations...)
 	if r.patience > 0 {
 		b = wire.AppendDeadline(b, r.patience)
 	}
 	annotations := len(b) - start - wire.HeaderBytes
 	if r.method != nil {
-		b = append(b, r.method.Target...)
+		b = append(b, r.method.prefix...)
 	} else {
 		b = msgpack.AppendTarget(b, cmp.Or(r.v.object, r.conn.object), r.v.method)
 	}
@@ -282,9 +279,9 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	h := b[start : start+wire.HeaderBytes]
 	binary.BigEndian.PutUint64(h[8:], uint64(r.flags)<<48|uint64(seq)<<32|uint64(body-annotations))
 	binary.BigEndian.PutUint32(h[16:], uint32(annotations))
-	if r.out.HasID {
+	if r.out.hasID {
 		h[9] |= wire.FlagCorrelationID
-		copy(h[20:], r.out.CorrelationID[:])
+		copy(h[20:], r.out.correlationID[:])
 	}
 	return b, cut, nil
 }
@@ -340,7 +337,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 			return nil, false, errFull
 		}
 		seq = s.seq
-		if r.method != nil && r.method.Kept {
+		if r.method != nil && r.method.cached {
 			r.callID = m.c.kept.Next(&s.kept)
 		}
 	}
@@ -401,7 +398,7 @@ func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	m.flushing.Store(true)
 	m.mu.Unlock()
 	parts := net.Buffers{out[:cut], large, out[cut:]}
-	n, err := interrupt.Write(ctx, m.c.Socket, &parts)
+	n, err := writeContext(ctx, m.c.Socket, &parts)
 	m.mu.Lock()
 	m.written += uint64(n)
 	if err != nil && ctx.Err() != nil && wire.IsTimeout(err) {
@@ -777,14 +774,14 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 }
 
 // take makes the payload of a reply the result of v, or returns the exception in it.
-func (m *muxConn) take(s *slot, v *Invocation, out *outgoing.Values) error {
+func (m *muxConn) take(s *slot, v *Invocation, out *callMeta) error {
 	var reply wire.Message
 	if err := m.message(s, &reply); err != nil {
 		return unreadable(err)
 	}
 	v.received += reply.Size
-	if out.Reply != nil {
-		*out.Reply = reply.AnnotationMap()
+	if out.reply != nil {
+		*out.reply = reply.AnnotationMap()
 	}
 	switch {
 	case reply.Type != wire.MsgResult:

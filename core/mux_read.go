@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/interrupt"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -17,7 +16,7 @@ type replyReader struct {
 	m        *muxConn
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
 
-	interrupt interrupt.Reads // for callers that lead
+	interrupt readInterrupter // for callers that lead
 	send      func()          // the method value r.push; nil if the connection has TLS or is polled
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
@@ -103,9 +102,9 @@ func (r *replyReader) push() {
 // writes the request first.
 func (r *replyReader) leadUntil(ctx context.Context, s *slot, send func()) {
 	defer r.handOver()
-	if interrupt.CanEnd(ctx) {
-		r.interrupt.Begin(ctx)
-		defer r.interrupt.End()
+	if isCancelable(ctx) {
+		r.interrupt.begin(ctx)
+		defer r.interrupt.end()
 	}
 	var err error
 	if send != nil {

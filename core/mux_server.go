@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -39,7 +38,7 @@ type muxServer struct {
 	packed  []byte   // the rest of the packed message that is being served; belongs to the leader
 	methods []target // by their numbers in packed messages; belongs to the leader
 
-	watchdog.Leader
+	leaderStatus
 	done    []byte        // replies of the leading goroutine that are to be written; set before running
 	current *method       // of the call; nil if that is not known; set before running
 	ended   chan struct{} // closed when nobody reads any more
@@ -49,7 +48,7 @@ type muxServer struct {
 func newMuxServer(c *serverConn) *muxServer {
 	s := &muxServer{serverConn: c, room: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.out.Init(c.Conn)
-	s.TakeOver = s.takeOver
+	s.onStall = s.takeOver
 	s.In.UseSocket()
 	return s
 }
@@ -58,7 +57,7 @@ func newMuxServer(c *serverConn) *muxServer {
 func (s *muxServer) serve() {
 	s.lead(s.newTurn(), 1)
 	<-s.ended
-	s.d.watchdog.Leave(&s.Leader) // from here on nobody takes the lead, so that calls only become fewer
+	s.d.watchdog.remove(&s.leaderStatus) // from here on nobody takes the lead, so that calls only become fewer
 	s.calls.Wait()
 }
 
@@ -67,7 +66,7 @@ func (s *muxServer) serve() {
 func (s *muxServer) end() {
 	s.once.Do(func() {
 		close(s.ended)
-		s.d.streams.Leave(&s.streams)
+		s.d.streams.leave(&s.streams)
 	})
 }
 
@@ -136,7 +135,7 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 			continue
 		}
 		served++
-		if r.method != nil && !r.method.pace.IsShort() {
+		if r.method != nil && !r.method.pace.isShort() {
 			if !s.start(&r) {
 				return number, true, false
 			}
@@ -151,7 +150,7 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 		s.begin(t, r.method, number)
 		goesOn := t.answer(s.ctx, &r)
 		fatal := !goesOn && len(t.out) == start // an exception ends nothing here, whatever its class
-		if !s.Running.CompareAndSwap(number, 0) {
+		if !s.running.CompareAndSwap(number, 0) {
 			t.cut -= start
 			s.finish(t, t.pack.Alone(t.out, start), fatal)
 			t.free()
@@ -191,9 +190,9 @@ func (s *muxServer) begin(t *turn, m *method, number uint64) {
 	if s.current != m {
 		s.current = m
 	}
-	s.Running.Store(number)
-	if !s.IsWatched() {
-		s.d.watchdog.Add(&s.Leader)
+	s.running.Store(number)
+	if !s.isWatched() {
+		s.d.watchdog.add(&s.leaderStatus)
 	}
 }
 
@@ -231,8 +230,8 @@ func (s *muxServer) pollsAfter(replies int) bool {
 
 // crowd tells the watchdog that calls may wait for each other.
 func (s *muxServer) crowd() {
-	if !s.Crowded.Load() {
-		s.Crowded.Store(true)
+	if !s.crowded.Load() {
+		s.crowded.Store(true)
 	}
 }
 
@@ -290,11 +289,11 @@ func (s *muxServer) giveSigns() (stop func()) {
 
 // takeOver has another goroutine lead while the one that led runs a call that takes long.
 func (s *muxServer) takeOver(number uint64) {
-	if !s.Running.CompareAndSwap(number, 0) {
+	if !s.running.CompareAndSwap(number, 0) {
 		return
 	}
 	if s.current != nil {
-		s.current.pace.TookLong()
+		s.current.pace.tookLong()
 	}
 	// The call may still read what it was sent: that memory is left to it.
 	s.In, s.Body = s.In.Split(), nil
@@ -349,9 +348,9 @@ func (s *muxServer) start(r *incoming) bool {
 		}
 	}
 	s.sample = s.sample*6364136223846793005 + 1442695040888963407 // Knuth, The Art of Computer Programming 2, 3.3.4
-	j.timed = s.sample>>32%watchdog.TimedCalls == 0
+	j.timed = s.sample>>32%timedCalls == 0
 	s.calls.Add(1)
-	s.d.workers.Go(j.work)
+	s.d.workers.start(j.work)
 	return true
 }
 
@@ -365,7 +364,7 @@ func (j *job) run() {
 	}
 	goesOn := j.answer(s.ctx, &j.request)
 	if j.timed {
-		j.request.method.pace.Took(time.Duration(wire.Now() - began))
+		j.request.method.pace.took(time.Duration(wire.Now() - began))
 	}
 	s.finish(&j.turn, j.pack.Alone(j.out, 0), !goesOn && len(j.out) == 0)
 }

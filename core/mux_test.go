@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
@@ -46,8 +45,8 @@ func TestMuxManyCallers(t *testing.T) {
 }
 
 // keepSlow makes a method count as one that takes long, until stop is called.
-func keepSlow(pace *watchdog.Pace) (stop func()) {
-	pace.TookLong()
+func keepSlow(pace *methodSpeed) (stop func()) {
+	pace.tookLong()
 	ended, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -56,7 +55,7 @@ func keepSlow(pace *watchdog.Pace) (stop func()) {
 		for {
 			select {
 			case <-tick.C:
-				pace.TookLong()
+				pace.tookLong()
 			case <-ended:
 				return
 			}
@@ -107,7 +106,7 @@ func TestMuxLongCall(t *testing.T) {
 	a, d, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})
 	pace := d.object("account").methods["block"].pace
 	for round := range 3 {
-		if got := pace.IsShort(); got != (round == 0) {
+		if got := pace.isShort(); got != (round == 0) {
 			t.Errorf("round %d: the method counts as short: %t", round, got)
 		}
 		blocked := make(chan error, 1)

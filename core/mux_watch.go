@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/trust"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -84,7 +83,7 @@ func (w *muxWatch) wakeLocked(ctx context.Context) error {
 	if w.awake || m.retired {
 		return nil
 	}
-	if m.inflight.Load() == 0 && time.Since(w.alive) > trust.IdleLimit {
+	if m.inflight.Load() == 0 && time.Since(w.alive) > maxUncheckedIdle {
 		if err := w.askLocked(ctx); err != nil {
 			return err
 		}

@@ -8,8 +8,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/lifetime"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/watchdog"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -36,7 +34,7 @@ type object struct {
 	writing      sync.Locker     // the same while one is set
 	observed     callKinds       // beside those of methods
 	instances    *instances      // of a factory; nil if the object serves all
-	idle         *lifetime.Idle  // nil if the object stays
+	idle         *idleTimer      // nil if the object stays
 	onIdle       func(id string) // called when it does not; nil if nobody wants to know
 	pointer      any             // what was registered, if that is a pointer that means it alone
 }
@@ -46,7 +44,7 @@ type method struct {
 	expose.Method
 	object   string       // id that the object is registered under
 	observer CallObserver // nil if nobody observes
-	pace     *watchdog.Pace
+	pace     *methodSpeed
 	numbered *once.Memory // of calls with numbers; nil if the contract is not [expose.Once]
 }
 
@@ -76,7 +74,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 	}
 	var numbered once.Memory
 	for _, m := range servant.Methods {
-		known := &method{Method: m, pace: watchdog.NewPace(m.Waits)}
+		known := &method{Method: m, pace: newMethodSpeed(m.Waits)}
 		o.methods[m.Name] = known
 		if m.Oneway {
 			o.meta.Oneway = append(o.meta.Oneway, m.Name)
@@ -102,7 +100,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 		o.reading = rw.RLocker()
 	}
 	if opts.IdleTimeout > 0 {
-		o.idle, o.onIdle = new(lifetime.Idle), opts.OnIdle
+		o.idle, o.onIdle = new(idleTimer), opts.OnIdle
 	}
 	return o
 }

@@ -15,10 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/trust"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -48,7 +45,7 @@ type clientConn struct {
 	singleUse  bool        // not to be used after a call, see ProxyOptions.IsolateCalls
 	called     bool        // a call has been sent
 	streaming  bool        // a Stream has it
-	trust      trust.Conn
+	trust      idleState
 	doubted    bool // it is to be asked before it is used
 	cut        func()
 
@@ -58,7 +55,7 @@ type clientConn struct {
 
 func newClientConn(p *Proxy, nc net.Conn, endpoint, object string, s python.Serializer) *clientConn {
 	c := &clientConn{proxy: p, endpoint: endpoint, object: object, serializer: s, quiet: wire.QuietCheck(nc), asker: wire.NewAsker(nc),
-		peerLimit: wire.MaxSendBytes, trust: trust.New()}
+		peerLimit: wire.MaxSendBytes, trust: newIdleState()}
 	c.Conn = wire.New(nc, p.opts.MaxMessageBytes)
 	_, isTLS := nc.(*tls.Conn) // may have sent a part of a record
 	c.exact = !isTLS
@@ -87,20 +84,20 @@ func (c *clientConn) isQuiet() bool { return c.In.Buffered() == 0 && (c.quiet ==
 // handshake sends CONNECT and takes the answer.  Whatever fails here, no method has run.
 func (c *clientConn) handshake(ctx context.Context, data any, validate func(any) error) error {
 	request := map[string]any{"handshake": data, "object": c.object}
-	a := *outgoing.From(ctx)
+	a := *callMetaFrom(ctx)
 	for id, data := range c.proxy.opts.ConnectAnnotations {
-		a.Annotate(id, data)
+		a.annotate(id, data)
 	}
-	a.Annotate(wire.AnnotationAbilities, wire.NoAbilities)
+	a.annotate(wire.AnnotationAbilities, wire.NoAbilities)
 	if c.offersMux() {
-		a.Annotate(wire.AnnotationAbilities, wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress))
+		a.annotate(wire.AnnotationAbilities, wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress))
 	}
 	if v := c.proxy.visitor; v != nil {
-		a.Annotate(outgoing.AnnotationForwarded, []byte(v.conn.peer.String()))
+		a.annotate(annotationForwarded, []byte(v.conn.peer.String()))
 	}
-	a.Annotate(wire.AnnotationKept, keepAnswersFor)
+	a.annotate(wire.AnnotationKept, keepAnswersFor)
 	if c.proxy.opts.IsolateCalls {
-		a.Annotate(wire.AnnotationNoSession, nil)
+		a.annotate(wire.AnnotationNoSession, nil)
 	}
 	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {
 		return c.serializer.AppendValue(dst, request)
@@ -179,7 +176,7 @@ func (c *clientConn) errNothingExposed() error {
 // ping sends PING and waits for its echo.
 func (c *clientConn) ping(ctx context.Context) error {
 	h := wire.Header{Type: wire.MsgPing, Serializer: wire.PingSerializer, Seq: c.seq}
-	err := c.encode(h, &outgoing.None, func(dst []byte) ([]byte, error) { return append(dst, "ping"...), nil })
+	err := c.encode(h, &noCallMeta, func(dst []byte) ([]byte, error) { return append(dst, "ping"...), nil })
 	if err != nil {
 		return err
 	}
@@ -195,11 +192,11 @@ func (c *clientConn) ping(ctx context.Context) error {
 
 // flags returns those of the message of a call, and what is known of its method. The error is that
 // the object has no such member, as Pyro5's proxy checks before it sends anything.
-func (c *clientConn) flags(v *Invocation) (uint16, *methods.Method, error) {
+func (c *clientConn) flags(v *Invocation) (uint16, *remoteMethod, error) {
 	if v.kind == isMethod {
-		if m := c.members.methods.Find(v.method); m != nil {
+		if m := c.members.methods.find(v.method); m != nil {
 			flags := v.flags
-			if m.Oneway && !c.proxy.opts.AwaitOneway {
+			if m.oneway && !c.proxy.opts.AwaitOneway {
 				flags |= wire.FlagOneway
 			}
 			return flags, m, c.checkKept(m, flags)
@@ -221,7 +218,7 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 		return err
 	}
 	c.place.Call = 0
-	if method != nil && method.Kept && flags&wire.FlagOneway == 0 {
+	if method != nil && method.cached && flags&wire.FlagOneway == 0 {
 		c.kept.Next(&c.place)
 	}
 	return c.invoke(ctx, v, flags)
@@ -229,7 +226,7 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 
 // invoke makes a call whose method is known to exist.
 func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) error {
-	s, o := c.serializer, outgoing.From(ctx)
+	s, o := c.serializer, callMetaFrom(ctx)
 	blob, err := v.blob()
 	if blob != nil {
 		flags |= wire.FlagKeepSerialized
@@ -239,7 +236,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 		return err
 	}
 	if c.place.Call != 0 {
-		o = o.With(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.place.Call))
+		o = o.with(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.place.Call))
 	}
 	c.seq++
 	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
@@ -269,8 +266,8 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	if err := c.checkReply(m, s); err != nil {
 		return err
 	}
-	if o.Reply != nil {
-		*o.Reply = m.AnnotationMap()
+	if o.reply != nil {
+		*o.reply = m.AnnotationMap()
 	}
 	return c.result(m, s, v)
 }
@@ -290,19 +287,19 @@ func (c *clientConn) checkReply(m wire.Message, s python.Serializer) error {
 
 // encode puts a message into c.out.  An error means that nothing will be sent; the connection is as
 // good as before.
-func (c *clientConn) encode(h wire.Header, o *outgoing.Values, payload func(dst []byte) ([]byte, error)) error {
+func (c *clientConn) encode(h wire.Header, o *callMeta, payload func(dst []byte) ([]byte, error)) error {
 	if h.Serializer == 0 {
 		h.Serializer = c.serializer.ID()
 	}
-	if o.HasID {
+	if o.hasID {
 		h.Flags |= wire.FlagCorrelationID
-		h.CorrelationID = o.CorrelationID
+		h.CorrelationID = o.correlationID
 	}
-	if o.Err != nil {
-		return o.Err
+	if o.err != nil {
+		return o.err
 	}
-	h.AnnotationsLen = uint32(len(o.Annotations))
-	out, err := payload(append(append(c.Out[:0], emptyHeader[:]...), o.Annotations...))
+	h.AnnotationsLen = uint32(len(o.annotations))
+	out, err := payload(append(append(c.Out[:0], emptyHeader[:]...), o.annotations...))
 	if err != nil {
 		return err
 	}
@@ -366,7 +363,7 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		return wire.Message{}, c.fault(opRead, true, c.cause(ctx, err))
 	}
 	c.received += m.Size
-	c.trust.Answered()
+	c.trust.sawReply()
 	return m, nil
 }
 
@@ -569,8 +566,8 @@ func (c *clientConn) readKept(m wire.Message) {
 	}
 	c.kept = answers.NewCaller(data)
 	for name, contract := range c.members.Contracts {
-		if known := c.members.methods.Named(name); known != nil && contract.Repeat() == expose.Once {
-			known.Kept = !known.Oneway
+		if known := c.members.methods.named(name); known != nil && contract.Repeat() == expose.Once {
+			known.cached = !known.oneway
 		}
 	}
 }
@@ -578,7 +575,7 @@ func (c *clientConn) readKept(m wire.Message) {
 // confirmKept tells the server of an idle connection that no answer is missing, so that it need not
 // keep them for minutes.  Programs that connect for each call would fill its table.
 func (c *clientConn) confirmKept() {
-	confirmation := outgoing.None.With(wire.AnnotationKept, nil)
+	confirmation := noCallMeta.with(wire.AnnotationKept, nil)
 	empty := func(dst []byte) ([]byte, error) { return dst, nil }
 	if c.kept.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, empty) == nil {
 		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
@@ -587,8 +584,8 @@ func (c *clientConn) confirmKept() {
 }
 
 // checkKept refuses a call whose answer the server should keep, but cannot.
-func (c *clientConn) checkKept(method *methods.Method, flags uint16) error {
-	if !method.Kept || c.kept.Kept || flags&wire.FlagOneway != 0 {
+func (c *clientConn) checkKept(method *remoteMethod, flags uint16) error {
+	if !method.cached || c.kept.Kept || flags&wire.FlagOneway != 0 {
 		return nil
 	}
 	e := errNoRoom()

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/trust"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -23,7 +22,7 @@ type pool struct {
 	closed bool
 	idle   []*clientConn          // the one used last is at the end
 	open   map[io.Closer]struct{} // connections, idle or not, and connects under way
-	trust  trust.Trust
+	trust  idleCheck
 }
 
 // takeSlot waits until a connection may be used.
@@ -84,7 +83,7 @@ func (p *pool) popIdle() (*clientConn, error) {
 	p.idle[n-1] = nil
 	p.idle = p.idle[:n-1]
 	if !p.only {
-		c.doubted = p.trust.Doubts(&c.trust)
+		c.doubted = p.trust.needsPing(&c.trust)
 	}
 	return c, nil
 }
@@ -100,7 +99,7 @@ func (p *pool) release(c *clientConn) {
 	}
 	c.Trim()
 	p.mu.Lock()
-	p.trust.Ended(&c.trust)
+	p.trust.callEnded(&c.trust)
 	keep := !c.broken && !spent && !p.closed && c.generation == p.generation.Load() && len(p.idle) < p.maxIdle
 	if keep {
 		p.idle = append(p.idle, c)
@@ -133,7 +132,7 @@ func (p *pool) untrack(c io.Closer) {
 	defer p.mu.Unlock()
 	delete(p.open, c)
 	if c, ok := c.(*clientConn); ok {
-		p.trust.Ended(&c.trust)
+		p.trust.callEnded(&c.trust)
 	}
 }
 

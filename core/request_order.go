@@ -3,7 +3,6 @@ package core
 import (
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -16,7 +15,7 @@ func (o *object) needsOrder(r *python.Request, flags uint16) bool {
 	case flags&wire.FlagBatch != 0:
 		return slices.ContainsFunc(r.Args, o.callNeedsOrder)
 	case r.Method == "__setattr__":
-		name, err := methods.AttributeName(r.Args, 2)
+		name, err := attributeName(r.Args, 2)
 		a := o.attributes[name]
 		return err == nil && a != nil && a.Ordered
 	}

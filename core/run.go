@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/methods"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
@@ -144,7 +143,7 @@ func (c *turn) startOneway(call *servedCall, o *object, r python.Request, done f
 	c.taken = 0
 	call.beside, call.observation = true, call.observation.detach()
 	d.running.Add(1)
-	d.workers.Go(func() {
+	d.workers.start(func() {
 		defer d.running.Done()
 		defer place.End()
 		defer client.GiveMemory(taken)
@@ -256,7 +255,7 @@ func (m *method) run(call *servedCall, args []any, kwargs map[string]any) (any, 
 }
 
 func (o *object) readAttribute(call *servedCall, args []any) (any, error) {
-	name, err := methods.AttributeName(args, 1)
+	name, err := attributeName(args, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -268,7 +267,7 @@ func (o *object) readAttribute(call *servedCall, args []any) (any, error) {
 }
 
 func (o *object) writeAttribute(call *servedCall, args []any) error {
-	name, err := methods.AttributeName(args, 2)
+	name, err := attributeName(args, 2)
 	if err != nil {
 		return err
 	}

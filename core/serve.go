@@ -16,7 +16,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/itemstream"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/share"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -39,7 +38,7 @@ type serverConn struct {
 	welcome    bool                                      // the handshake is done
 	ours       bool                                      // the client is a program of this project, as far as it said so
 	called     bool                                      // the client has made a call; not set if it makes many at once
-	streams    itemstream.Client                         // which the client reads
+	streams    streamOwner                               // which the client reads
 	wantsMux   bool                                      // the client makes many calls at once
 	wantsSigns bool                                      // and takes signs of life
 	packs      bool                                      // and packed messages

@@ -3,48 +3,105 @@ package core
 import (
 	"context"
 	"log/slog"
+	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/outgoing"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/trace"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+)
+
+const (
+	traceParentLen = 55  // of version 00
+	maxTraceParent = 256 // later versions may append to it
+	maxTraceState  = 4 << 10
+)
+
+// Annotations of a trace context: the two headers as they are, so that Python programs can read and
+// set them as well.
+const (
+	annotationTraceParent = "PCTP"
+	annotationTraceState  = "PCTS"
 )
 
 // TraceContext is the place of a call in a distributed trace (W3C Trace Context,
-// https://www.w3.org/TR/trace-context/), its headers traceparent and tracestate.  The zero value is
-// none.
-type TraceContext = trace.Context
+// https://www.w3.org/TR/trace-context/).  The zero value is none.
+type TraceContext struct {
+	Parent string // header traceparent
+	State  string // header tracestate; empty if there is none
+}
+
+// TraceID returns the id of the trace, 32 hexadecimal digits; "" if there is none.
+func (t TraceContext) TraceID() string {
+	if !t.Valid() {
+		return ""
+	}
+	return t.Parent[3:35]
+}
+
+// Valid reports whether Parent is a traceparent: version, trace id, parent id and flags, in
+// lower-case hexadecimal digits.
+func (t TraceContext) Valid() bool {
+	p := t.Parent
+	if len(p) < traceParentLen || len(p) > maxTraceParent || !wire.IsASCII(p) || p[2] != '-' || p[35] != '-' || p[52] != '-' {
+		return false
+	}
+	version, trace, parent, flags := p[:2], p[3:35], p[36:52], p[53:55]
+	for _, part := range []string{version, trace, parent, flags} {
+		if strings.Trim(part, "0123456789abcdef") != "" {
+			return false
+		}
+	}
+	switch {
+	case version == "ff" || strings.Trim(trace, "0") == "" || strings.Trim(parent, "0") == "":
+		return false
+	case len(p) > traceParentLen:
+		return version != "00" && p[traceParentLen] == '-'
+	}
+	return true
+}
+
+// Sendable returns t as it may travel: none if it is not valid, and without a State that is too
+// long or has other than ASCII characters.
+func (t TraceContext) Sendable() TraceContext {
+	if !t.Valid() {
+		return TraceContext{}
+	}
+	if len(t.State) > maxTraceState || !wire.IsASCII(t.State) {
+		t.State = ""
+	}
+	return t
+}
+
+// traceFromMap returns the trace context in annotations; zero if there is none, or none that is valid.
+func traceFromMap(annotations map[string][]byte) TraceContext {
+	return TraceContext{Parent: string(annotations[annotationTraceParent]), State: string(annotations[annotationTraceState])}.Sendable()
+}
+
+// traceFromWire is In for annotations as a message has them.
+func traceFromWire[T string | []byte](annotations T) TraceContext {
+	parent, _ := wire.FindAnnotation(annotations, annotationTraceParent)
+	state, _ := wire.FindAnnotation(annotations, annotationTraceState)
+	return TraceContext{Parent: string(parent), State: string(state)}.Sendable()
+}
 
 // WithTraceContext returns a context whose calls carry t, to servers of any kind: in annotations
 // PCTP and PCTS.  As the standard demands, a Parent that is no traceparent counts as none, and a
 // State without a Parent, of more than 4 KiB or with other than ASCII characters is left out.  With
 // the zero value calls carry none.
 func WithTraceContext(ctx context.Context, t TraceContext) context.Context {
-	ctx, out := outgoing.Extend(ctx)
-	out.SetTrace(t)
+	ctx, out := extendCallMeta(ctx)
+	out.setTrace(t)
 	return ctx
 }
 
 // TraceContextFrom returns what calls with ctx carry: what [WithTraceContext] set, or in a method
 // that of the call it serves; zero if there is none.
 func TraceContextFrom(ctx context.Context) TraceContext {
-	return trace.Of(outgoing.From(ctx).Annotations)
+	return traceFromWire(callMetaFrom(ctx).annotations)
 }
 
 // traceID is for logs; the zero Attr, which they leave out, if there is none.
 func (c *servedCall) traceID() slog.Attr {
-	if id := trace.In(c.info.Annotations).TraceID(); id != "" {
+	if id := traceFromMap(c.info.Annotations).TraceID(); id != "" {
 		return slog.String("trace_id", id)
 	}
 	return slog.Attr{}
-}
-
-// NewLogHandler returns a handler that adds to each record of h the id of the call that it was
-// logged in (the context has to be given to the logger) as "call_id", the correlation id that
-// travels with the call and with those that its method makes.
-func NewLogHandler(h slog.Handler) slog.Handler {
-	return trace.NewLogHandler(h, func(ctx context.Context) (id [16]byte, ok bool) {
-		if info := CallInfoFrom(ctx); info != nil {
-			return info.CorrelationID, true
-		}
-		return id, false
-	})
 }

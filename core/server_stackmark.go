@@ -1,5 +1,4 @@
-// Package inside tells a function whether another one has called it, however deep it is.
-package inside
+package core
 
 import (
 	"reflect"
@@ -16,17 +15,17 @@ import (
 // binary, which costs some 30 ns for each goroutine and nothing for a call. (The technique is that
 // of github.com/jtolds/gls.) A goroutine that a method starts has a stack of its own: it may wait.
 
-// Mark is the number of a daemon, which its functions run below.
-type Mark uint32
+// stackMark is the number of a daemon, which its functions run below.
+type stackMark uint32
 
-// last is the mark that was made last; they begin with 1.
-var last atomic.Uint32
+// lastStackMark is the mark that was made last; they begin with 1.
+var lastStackMark atomic.Uint32
 
-// New returns a mark that no other daemon of the process has.
-func New() Mark { return Mark(last.Add(1)) }
+// newStackMark returns a mark that no other daemon of the process has.
+func newStackMark() stackMark { return stackMark(lastStackMark.Add(1)) }
 
-// Run runs f, which runs functions of the program.
-func (m Mark) Run(f func()) { markNumber(uint32(m), f) }
+// run runs f, which runs functions of the program.
+func (m stackMark) run(f func()) { markNumber(uint32(m), f) }
 
 // The frames of a mark, from the outermost: markNumber, one of markZero and markOne for each bit
 // from the lowest on, and markEnd. They must not be inlined, or else the compiler could leave them
@@ -62,8 +61,8 @@ var (
 	entryEnd    = reflect.ValueOf(markEnd).Pointer()
 )
 
-// IsAround reports whether the caller was called by a function that Run runs.
-func (m Mark) IsAround() bool {
+// isOnStack reports whether the caller was called by a function that Run runs.
+func (m stackMark) isOnStack() bool {
 	pcs := make([]uintptr, 64)
 	for runtime.Callers(1, pcs) == len(pcs) {
 		pcs = make([]uintptr, 4*len(pcs))

@@ -1,6 +1,4 @@
-// Package lifetime ends what a daemon has for its clients when nobody uses it any more: objects
-// that factories have made, and objects that nobody calls.
-package lifetime
+package core
 
 import (
 	"sync"
@@ -10,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// Idle watches for how long an object has not been called.
-type Idle struct {
+// idleTimer watches for how long an object has not been called.
+type idleTimer struct {
 	timeout time.Duration
 	running atomic.Int64
 	last    atomic.Int64 // instant at which a call began or ended
@@ -21,22 +19,22 @@ type Idle struct {
 	stopped bool
 }
 
-// Watch begins to watch: it calls ended once when timeout has passed without a call, unless Stop is
+// start begins to watch: it calls ended once when timeout has passed without a call, unless Stop is
 // called before.
-func (w *Idle) Watch(timeout time.Duration, ended func()) {
+func (w *idleTimer) start(timeout time.Duration, ended func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.timeout = timeout
 	w.last.Store(int64(wire.Now()))
 	w.timer = time.AfterFunc(timeout, func() {
-		if w.look() {
+		if w.expire() {
 			ended()
 		}
 	})
 }
 
-// look reports whether the time is over, or else looks again later.
-func (w *Idle) look() bool {
+// expire reports whether the time is over, or else looks again later.
+func (w *idleTimer) expire() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	idle := time.Duration(int64(wire.Now()) - w.last.Load())
@@ -54,8 +52,8 @@ func (w *Idle) look() bool {
 	return true
 }
 
-// Stop ends watching.
-func (w *Idle) Stop() {
+// stop ends watching.
+func (w *idleTimer) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.stopped = true
@@ -64,14 +62,14 @@ func (w *Idle) Stop() {
 	}
 }
 
-// Begin and End enclose a call.
-func (w *Idle) Begin() {
+// beginCall and End enclose a call.
+func (w *idleTimer) beginCall() {
 	w.running.Add(1)
 	w.last.Store(int64(wire.Now()))
 }
 
-// End is called when a call has ended.
-func (w *Idle) End() {
+// endCall is called when a call has ended.
+func (w *idleTimer) endCall() {
 	w.last.Store(int64(wire.Now()))
 	w.running.Add(-1)
 }

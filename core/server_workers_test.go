@@ -1,4 +1,4 @@
-package inside
+package core
 
 import (
 	"sync"
@@ -10,12 +10,12 @@ import (
 // A goroutine that is left over makes the test fail, as in each bubble.
 func TestWorkers(t *testing.T) {
 	t.Parallel()
-	for name, end := range map[string]func(*Workers){
-		"idle":   func(*Workers) { time.Sleep(idleTime) },
-		"closed": (*Workers).Close,
+	for name, end := range map[string]func(*workerPool){
+		"idle":   func(*workerPool) { time.Sleep(workerIdleTime) },
+		"closed": (*workerPool).close,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := &Workers{Mark: New()}
+			w := &workerPool{mark: newStackMark()}
 			check := func(when string, want int) {
 				t.Helper()
 				synctest.Wait()
@@ -29,8 +29,8 @@ func TestWorkers(t *testing.T) {
 				var together sync.WaitGroup
 				together.Add(5)
 				for range 5 {
-					w.Go(func() {
-						if !w.Mark.IsAround() {
+					w.start(func() {
+						if !w.mark.isOnStack() {
 							t.Error("a function runs without the mark")
 						}
 						together.Done()
@@ -41,7 +41,7 @@ func TestWorkers(t *testing.T) {
 			}
 			end(w)
 			check("at the end", 0)
-			w.Go(w.Close)
+			w.start(w.close)
 			check("closed by one of its functions", 0)
 		})
 	}

@@ -1,4 +1,4 @@
-package interrupt
+package core
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func TestEndOfContext(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			conn := &fakeConn{}
-			r := Reads{Conn: conn}
+			r := readInterrupter{conn: conn}
 			check := func(when string, want bool) {
 				t.Helper()
 				if synctest.Wait(); conn.cut != want {
@@ -55,22 +55,22 @@ func TestEndOfContext(t *testing.T) {
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			for range test.before {
-				r.Begin(ctx)
+				r.begin(ctx)
 				check("in an earlier call", false)
-				r.End()
+				r.end()
 			}
 			if test.early {
 				cancel()
 				check("between calls", false)
 			}
-			r.Begin(ctx)
+			r.begin(ctx)
 			cancel()
 			check("in the call", true)
-			r.End()
+			r.end()
 			check("after the call", false)
-			r.Begin(t.Context())
+			r.begin(t.Context())
 			check("in the call of another caller", false)
-			r.End()
+			r.end()
 		})
 	}
 }
@@ -88,7 +88,7 @@ func TestLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		conn := &lastDeadline{}
-		r := Reads{Conn: conn}
+		r := readInterrupter{conn: conn}
 		check := func(when string, want time.Time) {
 			t.Helper()
 			if synctest.Wait(); conn.Load() != want {
@@ -101,20 +101,20 @@ func TestLimit(t *testing.T) {
 		for i := range 10 {
 			limit := time.Now().Add(time.Duration(i+1) * time.Second)
 			ctx, cancel := deadline.At(caller, limit)
-			r.Begin(ctx)
+			r.begin(ctx)
 			check("in a call", limit)
 			if i == 9 {
 				leave()
 				check("when the caller has left", wire.LongAgo)
 			}
-			r.End()
+			r.end()
 			check("after a call", time.Time{})
 			cancel()
 		}
 		if caller.begun != 2 {
 			t.Errorf("got %d watches for 10 calls, want 2", caller.begun)
 		}
-		if ctx, _ := deadline.After(context.Background(), time.Second); !CanEnd(ctx) || CanEnd(context.Background()) {
+		if ctx, _ := deadline.After(context.Background(), time.Second); !isCancelable(ctx) || isCancelable(context.Background()) {
 			t.Error("want that a context with a limit can end, and that Background cannot")
 		}
 	})
@@ -122,7 +122,7 @@ func TestLimit(t *testing.T) {
 
 func TestWatchStays(t *testing.T) {
 	t.Parallel()
-	r := Reads{Conn: &fakeConn{}}
+	r := readInterrupter{conn: &fakeConn{}}
 	ctx := &countedContext{Context: t.Context()}
 	check := func(when string, begun, watching int) {
 		t.Helper()
@@ -130,17 +130,17 @@ func TestWatchStays(t *testing.T) {
 			t.Errorf("%s: got %d watches, %d of them left, want %d and %d", when, ctx.begun, ctx.watching, begun, watching)
 		}
 	}
-	r.Begin(ctx)
-	r.End()
+	r.begin(ctx)
+	r.end()
 	check("after one call", 1, 0)
 	for range 100 {
-		r.Begin(ctx)
-		r.End()
+		r.begin(ctx)
+		r.end()
 	}
 	check("after many", 2, 1)
-	r.Close()
+	r.close()
 	check("after Close", 2, 0)
-	r.Begin(ctx)
-	r.End()
+	r.begin(ctx)
+	r.end()
 	check("after a call that came late", 3, 0)
 }

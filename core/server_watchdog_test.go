@@ -1,4 +1,4 @@
-package watchdog
+package core
 
 import (
 	"sync"
@@ -10,18 +10,18 @@ import (
 // A method that is not long any more is run by the goroutine that reads requests again.
 func TestPace(t *testing.T) {
 	t.Parallel()
-	p := NewPace(true)
-	if p.IsShort() || !NewPace(false).IsShort() {
+	p := newMethodSpeed(true)
+	if p.isShort() || !newMethodSpeed(false).isShort() {
 		t.Error("a new pace is not what it was told")
 	}
-	for n := 1; !p.IsShort(); n++ {
+	for n := 1; !p.isShort(); n++ {
 		if n > calmCalls {
 			t.Fatalf("not short after %d short calls", n)
 		}
-		p.Took(shortCall)
+		p.took(shortCall)
 	}
-	p.Took(shortCall + 1)
-	if p.IsShort() {
+	p.took(shortCall + 1)
+	if p.isShort() {
 		t.Error("short after a call that took long")
 	}
 }
@@ -30,24 +30,24 @@ func TestPace(t *testing.T) {
 func TestWatchdog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &Watchdog{Group: new(sync.WaitGroup)}
-		var l Leader
+		w := &watchdog{group: new(sync.WaitGroup)}
+		var l leaderStatus
 		var takenOver uint64
-		l.TakeOver = func(number uint64) {
+		l.onStall = func(number uint64) {
 			takenOver = number
-			l.Running.Store(0)
+			l.running.Store(0)
 		}
-		l.Running.Store(1)
-		w.Add(&l)
-		l.Running.Store(0)
+		l.running.Store(1)
+		w.add(&l)
+		l.running.Store(0)
 		start := time.Now()
-		w.Group.Wait()
-		if took, want := time.Since(start), watchInterval+calmInterval; took != want || takenOver != 0 || l.IsWatched() {
+		w.group.Wait()
+		if took, want := time.Since(start), watchInterval+calmInterval; took != want || takenOver != 0 || l.isWatched() {
 			t.Errorf("after a short call: it ran for %v and took over call %d, want %v and none", took, takenOver, want)
 		}
-		l.Running.Store(2)
-		w.Add(&l)
-		if w.Group.Wait(); takenOver != 2 {
+		l.running.Store(2)
+		w.add(&l)
+		if w.group.Wait(); takenOver != 2 {
 			t.Errorf("after a long call: it took over call %d, want 2", takenOver)
 		}
 	})

@@ -1,4 +1,4 @@
-package methods
+package core
 
 import "testing"
 
@@ -7,25 +7,25 @@ import "testing"
 func TestFind(t *testing.T) {
 	t.Parallel()
 	names := []string{"", "ab", "add", "cb", "ping"} // "ab" and "cb" have one place
-	if place("ab") != place("cb") {
+	if recentIndex("ab") != recentIndex("cb") {
 		t.Fatal("the test needs names that share a place")
 	}
-	var table Table
-	if m := table.Find("add"); m != nil {
+	var table methodTable
+	if m := table.find("add"); m != nil {
 		t.Errorf("an empty table has %v", m)
 	}
-	table.Set("object", names, []string{"ping"})
+	table.set("object", names, []string{"ping"})
 	for range 2 {
 		for number, name := range names {
-			if m := table.Find(name); m == nil || m.Name != name || m.Number != number || m.Oneway != (name == "ping") {
+			if m := table.find(name); m == nil || m.name != name || m.number != number || m.oneway != (name == "ping") {
 				t.Errorf("%q: got %+v, want number %d", name, m, number)
 			}
 		}
-		if m := table.Find("eb"); m != nil {
+		if m := table.find("eb"); m != nil {
 			t.Errorf("eb: got %+v, want none", m)
 		}
 	}
-	if got, want := string(table.Find("add").Target), "\x94\xa6object\xa3add"; got != want {
+	if got, want := string(table.find("add").prefix), "\x94\xa6object\xa3add"; got != want {
 		t.Errorf("target: got %q, want %q", got, want)
 	}
 }

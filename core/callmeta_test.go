@@ -1,4 +1,4 @@
-package outgoing
+package core
 
 import (
 	"bytes"
@@ -15,25 +15,25 @@ func TestAnnotate(t *testing.T) {
 	t.Parallel()
 	ids := []string{"AAAA", "BLBI", "PCRC", "PCSQ", "zzzz"}
 	random := rand.New(rand.NewPCG(1, 2))
-	var made []*Values
+	var made []*callMeta
 	var want []map[string][]byte
 	ctx, model := t.Context(), map[string][]byte{}
 	for range 200 {
-		var v *Values
-		ctx, v = Extend(ctx)
+		var v *callMeta
+		ctx, v = extendCallMeta(ctx)
 		id, data := ids[random.IntN(len(ids))], bytes.Repeat([]byte{'x'}, random.IntN(20))
 		if random.IntN(3) == 0 {
 			v.remove(id)
 			delete(model, id)
 		} else {
-			v.Annotate(id, data)
+			v.annotate(id, data)
 			model[id] = data
 		}
-		made, want = append(made, From(ctx)), append(want, maps.Clone(model))
+		made, want = append(made, callMetaFrom(ctx)), append(want, maps.Clone(model))
 	}
 	for i, v := range made {
-		if b, _ := wire.AppendAnnotations(nil, want[i]); !bytes.Equal(v.Annotations, b) || v.Err != nil {
-			t.Fatalf("step %d: got %q, %v, want %q", i, v.Annotations, v.Err, b)
+		if b, _ := wire.AppendAnnotations(nil, want[i]); !bytes.Equal(v.annotations, b) || v.err != nil {
+			t.Fatalf("step %d: got %q, %v, want %q", i, v.annotations, v.err, b)
 		}
 	}
 }
@@ -41,16 +41,16 @@ func TestAnnotate(t *testing.T) {
 func TestFitsPacked(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		v    *Values
+		v    *callMeta
 		want bool
 	}{
-		"none":           {&None, true},
-		"small":          {None.With("ABCD", []byte("x")), true},
-		"large":          {None.With("ABCD", make([]byte, wire.MaxPackedPart)), false},
-		"bad id":         {None.With("ABC", nil), false},
-		"correlation id": {&Values{HasID: true}, false},
+		"none":           {&noCallMeta, true},
+		"small":          {noCallMeta.with("ABCD", []byte("x")), true},
+		"large":          {noCallMeta.with("ABCD", make([]byte, wire.MaxPackedPart)), false},
+		"bad id":         {noCallMeta.with("ABC", nil), false},
+		"correlation id": {&callMeta{hasID: true}, false},
 	} {
-		if got := test.v.FitsPacked(); got != test.want {
+		if got := test.v.fitsPacked(); got != test.want {
 			t.Errorf("%s: got %t, want %t", name, got, test.want)
 		}
 	}

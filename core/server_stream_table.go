@@ -1,0 +1,242 @@
+package core
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// streamTable are the item streams of a daemon.  A stream ends with its iterator, with an error, by
+// Close, after Lifetime, and Linger after the client that used it last has gone.
+type streamTable struct {
+	limit    int
+	lifetime time.Duration // zero: without a bound
+	linger   time.Duration // negative: not at all
+
+	runMarked func(f func())                        // runs an iterator
+	onPanic   func(call context.Context, err error) // is told of an iterator that panics when it is stopped
+
+	mu     sync.Mutex // guards what follows
+	all    map[string]*servedStream
+	closed bool
+}
+
+// streamOwner is a connection whose client asks for items.
+type streamOwner struct{ gone atomic.Bool }
+
+// streamSource is where the items of a stream come from.
+type streamSource struct {
+	call     context.Context // of the method that returned the iterator
+	iterator any             // see package iterator
+	serial   *sync.Mutex     // held while the iterator runs; nil if that may be at any time
+	onEnd    func()          // called once, when the stream has ended
+}
+
+// servedStream is an item stream.  Its iterator runs only while an item is asked for.
+type servedStream struct {
+	streamSource
+	streams  *streamTable
+	id       string
+	lifetime *time.Timer // nil without a bound
+
+	running sync.Mutex // held while the iterator runs, and locked before Source.Serial
+	next    func() (any, error, bool)
+	stop    func()
+	closed  atomic.Bool
+
+	// Guarded by the mutex of all streams:
+	client *streamOwner // nil while the stream lingers
+	linger *time.Timer  // nil unless client is
+}
+
+// open makes a stream of an iterator, and returns its id.
+func (s *streamTable) open(c *streamOwner, source streamSource) (id string, err error) {
+	next, stop := iter.Pull2(func(yield func(any, error) bool) { // on a stack of its own
+		s.runMarked(func() { iterator.Of(source.iterator)(yield) })
+	})
+	stream := &servedStream{streamSource: source, streams: s, id: newStreamID(), next: next, stop: stop, client: c}
+	if err := s.add(stream); err != nil {
+		stream.closed.Store(true)
+		source.onEnd()
+		stop() // it has not begun to run
+		return "", err
+	}
+	return stream.id, nil
+}
+
+func (s *streamTable) add(stream *servedStream) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.closed || stream.client.gone.Load():
+		return python.ConnectionClosedError.New("server is shutting down")
+	case len(s.all) >= s.limit:
+		return python.PyroError.New("too many item streams (max=%d)", s.limit)
+	}
+	if s.all == nil {
+		s.all = make(map[string]*servedStream)
+	}
+	s.all[stream.id] = stream
+	if s.lifetime > 0 {
+		stream.lifetime = time.AfterFunc(s.lifetime, func() { s.end(stream) })
+	}
+	return nil
+}
+
+func newStreamID() string {
+	var b [16]byte
+	rand.Read(b[:])
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+// errStreamEnded is the answer to a client that asks for an item of a stream that is not there.
+func errStreamEnded() error { return python.PyroError.New("item stream terminated") }
+
+// claim finds a stream, which then belongs to c if it has lost its client; nil if there is none.
+func (s *streamTable) claim(c *streamOwner, id string) *servedStream {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stream := s.all[id]
+	if stream != nil && stream.client == nil && !c.gone.Load() {
+		stream.client = c
+		stream.linger.Stop()
+	}
+	return stream
+}
+
+// nextItem runs the iterator until it yields.  After an error, which is StopIteration behind the last
+// item, End has to follow.
+func (stream *servedStream) nextItem() (item any, err error) {
+	stream.running.Lock()
+	defer stream.release()
+	defer func() {
+		if p := recover(); p != nil {
+			item, err = nil, traceback.OfPanic(p)
+		}
+	}()
+	if stream.serial != nil {
+		stream.serial.Lock()
+		defer stream.serial.Unlock()
+	}
+	if stream.closed.Load() {
+		return nil, errStreamEnded()
+	}
+	item, err, ok := stream.next()
+	if !ok {
+		return nil, &python.Exception{Class: python.StopIteration}
+	}
+	return item, err
+}
+
+// release lets others run the iterator, or stops it if it was closed meanwhile.
+func (stream *servedStream) release() {
+	stream.running.Unlock()
+	if stream.closed.Load() {
+		stream.stopIfFree()
+	}
+}
+
+// stopIfFree stops the iterator unless somebody runs it, who does it then.
+func (stream *servedStream) stopIfFree() {
+	if !stream.running.TryLock() {
+		return
+	}
+	defer stream.running.Unlock()
+	defer func() {
+		if p := recover(); p != nil { // an iterator that goes on after the end of its loop
+			stream.streams.onPanic(stream.call, traceback.OfPanic(p))
+		}
+	}()
+	if stream.serial != nil {
+		stream.serial.Lock()
+		defer stream.serial.Unlock()
+	}
+	stream.stop()
+}
+
+// end ends a stream, now or as soon as its iterator has returned.
+func (s *streamTable) end(stream *servedStream) {
+	s.mu.Lock()
+	delete(s.all, stream.id)
+	if stream.lifetime != nil {
+		stream.lifetime.Stop()
+	}
+	if stream.linger != nil {
+		stream.linger.Stop()
+	}
+	s.mu.Unlock()
+	if !stream.closed.Swap(true) {
+		stream.onEnd()
+	}
+	stream.stopIfFree()
+}
+
+// endByID ends the stream of that id, if there is one.
+func (s *streamTable) endByID(id string) {
+	s.mu.Lock()
+	stream := s.all[id]
+	s.mu.Unlock()
+	if stream != nil {
+		s.end(stream)
+	}
+}
+
+// leave is called when a connection has ended, also while calls from it run: its streams end after
+// a while, unless another connection asks for their items.
+func (s *streamTable) leave(c *streamOwner) {
+	c.gone.Store(true)
+	var ended []*servedStream
+	s.mu.Lock()
+	for _, stream := range s.all {
+		switch {
+		case stream.client != c:
+		case s.linger < 0:
+			ended = append(ended, stream)
+		default:
+			stream.client = nil
+			stream.linger = time.AfterFunc(s.linger, func() { s.expire(stream) })
+		}
+	}
+	s.mu.Unlock()
+	for _, stream := range ended {
+		s.end(stream)
+	}
+}
+
+// expire ends a stream that has lingered long enough.
+func (s *streamTable) expire(stream *servedStream) {
+	s.mu.Lock()
+	lingers := stream.client == nil
+	s.mu.Unlock()
+	if lingers {
+		s.end(stream)
+	}
+}
+
+// close ends all streams, and those that may come.
+func (s *streamTable) close() {
+	s.mu.Lock()
+	s.closed = true
+	all := s.all
+	s.all = nil
+	s.mu.Unlock()
+	for _, stream := range all {
+		s.end(stream)
+	}
+}
+
+// count returns how many streams there are.
+func (s *streamTable) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.all)
+}
