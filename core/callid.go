@@ -3,7 +3,7 @@ package core
 import (
 	"context"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/answers"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 )
 
 // CallID names a call of a method with the contract [expose.Once], for [Proxy.Resolve].  It is text
@@ -14,7 +14,7 @@ type CallID string
 // ([AnswerOptions].Dir), all members of the group ([expose.Options].Outcome), or other routers if
 // the call went through one.
 func (id CallID) IsShared() bool {
-	_, _, routed := answers.SplitName(string(id))
+	_, _, routed := replycache.SplitName(string(id))
 	return routed || id.token().IsShared()
 }
 
@@ -24,11 +24,11 @@ func (id CallID) IsNoted() bool { return id.token().Noted }
 
 // WithoutNotes returns an id by which a server tells only what it has itself, or finds in its
 // directory.  It does not ask the object then, which would keep a call from taking effect.
-func (id CallID) WithoutNotes() CallID { return CallID(answers.WithoutNotes(string(id))) }
+func (id CallID) WithoutNotes() CallID { return CallID(replycache.WithoutNotes(string(id))) }
 
-func (id CallID) token() answers.Token {
-	text, _, _ := answers.SplitName(string(id))
-	parsed, _ := answers.ParseID(text) // zero if it is none
+func (id CallID) token() replycache.Token {
+	text, _, _ := replycache.SplitName(string(id))
+	parsed, _ := replycache.ParseID(text) // zero if it is none
 	return parsed.Token
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -52,7 +52,7 @@ func (e *TransportError) Is(target error) bool {
 	class := python.CommunicationError
 	switch {
 	case target == ErrNotAdmitted:
-		return (e.Op == opConnect || e.Op == opHandshake) && connect.IsFinal(e.Err)
+		return (e.Op == opConnect || e.Op == opHandshake) && dial.IsFinal(e.Err)
 	case e.Op == opResolve:
 		return false // the cause says it
 	case errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, errConnectTimeout):

@@ -18,7 +18,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/connect"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -139,7 +138,7 @@ func (c *Conn) handshake(data any) error {
 	for _, contract := range c.meta.Contracts {
 		c.keepsResults = c.keepsResults || contract.Repeat() == expose.Once
 	}
-	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = connect.ParseMetadata(dict["meta"])
+	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = dial.ParseMetadata(dict["meta"])
 	return err
 }
 

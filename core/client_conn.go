@@ -1,0 +1,598 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// clientConn is one connection of a proxy, used by one call at a time.
+type clientConn struct {
+	*wire.Conn
+	proxy      *Proxy
+	endpoint   string
+	object     string
+	serializer python.Serializer
+	members    *members
+	ours       bool              // the server is one of this project: it says itself what it did not run
+	mux        bool              // the server takes many calls at once
+	packs      bool              // and packed messages
+	peerLimit  int               // bytes behind the header of a message that the server takes
+	kept       replycache.Caller // of calls whose answers the server keeps
+	place      replycache.Place  // of the call under way, if the connection is not shared
+	seq        uint16
+	quiet      func() bool // nil if that cannot be told
+	asker      *wire.Asker // nil if there can be none; looks itself whether the connection is good
+	reused     bool        // a call gave it back before
+	exact      bool        // a failed write tells exactly what was written
+	bounded    bool        // a deadline is set
+	broken     bool        // not to be used again
+	generation int64       // of the proxy's when it was made
+	singleUse  bool        // not to be used after a call, see ProxyOptions.IsolateCalls
+	called     bool        // a call has been sent
+	streaming  bool        // a Stream has it
+	trust      idleState
+	doubted    bool // it is to be asked before it is used
+	cut        func()
+
+	sent, received int         // bytes of the exchanges of a call
+	opened         atomic.Bool // ready for calls, until Close
+}
+
+func newClientConn(p *Proxy, nc net.Conn, endpoint, object string, s python.Serializer) *clientConn {
+	c := &clientConn{proxy: p, endpoint: endpoint, object: object, serializer: s, quiet: wire.QuietCheck(nc), asker: wire.NewAsker(nc),
+		peerLimit: wire.MaxSendBytes, trust: newIdleState()}
+	c.Conn = wire.New(nc, p.opts.MaxMessageBytes)
+	_, isTLS := nc.(*tls.Conn) // may have sent a part of a record
+	c.exact = !isTLS
+	c.cut = func() { nc.SetDeadline(wire.LongAgo) }
+	return c
+}
+
+// Close closes the socket.
+func (c *clientConn) Close() error {
+	if c.opened.CompareAndSwap(true, false) {
+		c.proxy.observeConn(ConnClosed)
+	}
+	return c.Socket.Close()
+}
+
+// isGood reports whether an idle connection may be used; an asker finds that out itself.
+func (c *clientConn) isGood() bool {
+	c.reused = true
+	return c.In.Buffered() == 0 && (c.asker != nil || c.isQuiet())
+}
+
+// isQuiet reports whether an idle connection can be used: nothing came since the last reply, not
+// even the end.
+func (c *clientConn) isQuiet() bool { return c.In.Buffered() == 0 && (c.quiet == nil || c.quiet()) }
+
+// handshake sends CONNECT and takes the answer.  Whatever fails here, no method has run.
+func (c *clientConn) handshake(ctx context.Context, data any, validate func(any) error) error {
+	request := map[string]any{"handshake": data, "object": c.object}
+	a := *callMetaFrom(ctx)
+	for id, data := range c.proxy.opts.ConnectAnnotations {
+		a.annotate(id, data)
+	}
+	a.annotate(wire.AnnotationAbilities, wire.NoAbilities)
+	if c.offersMux() {
+		a.annotate(wire.AnnotationAbilities, wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress))
+	}
+	if v := c.proxy.visitor; v != nil {
+		a.annotate(annotationForwarded, []byte(v.conn.peer.String()))
+	}
+	a.annotate(wire.AnnotationKept, keepAnswersFor)
+	if c.proxy.opts.IsolateCalls {
+		a.annotate(wire.AnnotationNoSession, nil)
+	}
+	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {
+		return c.serializer.AppendValue(dst, request)
+	}); err != nil {
+		return &LocalError{Err: fmt.Errorf("core: handshake: %w", err)}
+	}
+	m, err := c.exchange(ctx, true)
+	if err == nil {
+		err = c.connected(m, validate)
+	}
+	if err == nil {
+		return nil
+	}
+	if e, ok := errors.AsType[*TransportError](err); ok {
+		err = e.Err
+	}
+	return &TransportError{Endpoint: c.endpoint, Op: opHandshake, Err: err}
+}
+
+// offersMux reports whether the server is told that many calls at once would do.
+func (c *clientConn) offersMux() bool {
+	return c.serializer.ID() == msgpackID && !c.proxy.opts.Plain && c.Pyro4 == nil
+}
+
+// connected takes the answer to CONNECT.
+func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
+	if m.Type != wire.MsgConnectOK && m.Type != wire.MsgConnectFail {
+		return wire.ErrMessageType(m.Type, "2,3")
+	}
+	s, ok := c.serializer, true
+	if m.Serializer != s.ID() { // a refusal may come in marshal
+		s, ok = python.SerializerByID(m.Serializer)
+	}
+	if !ok {
+		return wire.Errorf("invalid serializer in response: %d", m.Serializer)
+	}
+	v, err := s.ParseValue(m.Payload)
+	if err != nil {
+		return err
+	}
+	if m.Type == wire.MsgConnectFail {
+		return &dial.RefusedError{Endpoint: c.endpoint, Reason: fmt.Sprint(v)}
+	}
+	reply, ok := v.(map[string]any)
+	if !ok {
+		return wire.Errorf("answer to CONNECT is %s, want dict", python.TypeName(v))
+	}
+	if c.members, err = newMembers(reply["meta"], c.object); err != nil {
+		return err
+	}
+	var contracts []byte
+	if contracts, c.ours = m.Annotation(wire.AnnotationContracts); c.ours {
+		c.members.declare(expose.ParseContracts(contracts))
+		c.readKept(m)
+	}
+	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
+	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
+	if v := c.proxy.visitor; v != nil {
+		_, v.answersPing = m.Annotation(wire.AnnotationMaxBytes)
+	}
+	c.packs = c.mux && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)[0]&wire.AbilityPacked != 0
+	if c.members.isEmpty() {
+		return c.errNothingExposed()
+	}
+	if validate != nil {
+		return validate(reply["handshake"])
+	}
+	return nil
+}
+
+func (c *clientConn) errNothingExposed() error {
+	return &wire.Error{Class: python.PyroError, Text: fmt.Sprintf(
+		"remote object '%s' doesn't expose any methods or attributes. Did you forget setting @expose on them?", c.proxy.uri)}
+}
+
+// ping sends PING and waits for its echo.
+func (c *clientConn) ping(ctx context.Context) error {
+	h := wire.Header{Type: wire.MsgPing, Serializer: wire.PingSerializer, Seq: c.seq}
+	err := c.encode(h, &noCallMeta, func(dst []byte) ([]byte, error) { return append(dst, "ping"...), nil })
+	if err != nil {
+		return err
+	}
+	m, err := c.exchange(ctx, true)
+	if err != nil {
+		return err
+	}
+	if m.Type != wire.MsgPing || m.Seq != c.seq {
+		return c.badReply(wire.Errorf("answer to PING has type %d and number %d, want %d and %d", m.Type, m.Seq, wire.MsgPing, c.seq))
+	}
+	return nil
+}
+
+// flags returns those of the message of a call, and what is known of its method. The error is that
+// the object has no such member, as Pyro5's proxy checks before it sends anything.
+func (c *clientConn) flags(v *Invocation) (uint16, *remoteMethod, error) {
+	if v.kind == isMethod {
+		if m := c.members.methods.find(v.method); m != nil {
+			flags := v.flags
+			if m.oneway && !c.proxy.opts.AwaitOneway {
+				flags |= wire.FlagOneway
+			}
+			return flags, m, c.checkKept(m, flags)
+		}
+	}
+	if err := c.members.check(v, &c.proxy.uri); err != nil {
+		return 0, nil, &LocalError{Err: err}
+	}
+	return v.flags, nil, nil
+}
+
+// roundTrip implements conn.
+func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
+	if c.broken {
+		return c.fault(opSend, false, ErrClosed)
+	}
+	flags, method, err := c.flags(v)
+	if err != nil {
+		return err
+	}
+	c.place.Call = 0
+	if method != nil && method.cached && flags&wire.FlagOneway == 0 {
+		c.kept.Next(&c.place)
+	}
+	return c.invoke(ctx, v, flags)
+}
+
+// invoke makes a call whose method is known to exist.
+func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) error {
+	s, o := c.serializer, callMetaFrom(ctx)
+	blob, err := v.blob()
+	if blob != nil {
+		flags |= wire.FlagKeepSerialized
+		s, o, err = c.blobFormat(v, blob, o)
+	}
+	if err != nil {
+		return err
+	}
+	if c.place.Call != 0 {
+		o = o.with(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.place.Call))
+	}
+	c.seq++
+	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
+	err = c.encode(h, o, func(dst []byte) ([]byte, error) {
+		object := cmp.Or(v.object, c.object)
+		switch {
+		case blob != nil:
+			return blob.appendRequest(dst, s, object, v.method)
+		case v.named:
+			return v.appendPayload(dst, python.WithReplacer(s, c.proxy.daemon(ctx).replacer()), object)
+		}
+		return v.appendPayload(dst, s, object)
+	})
+	if err != nil {
+		return v.unsent(err)
+	}
+	c.sent, c.received, c.called = 0, 0, true
+	m, err := c.exchange(ctx, flags&wire.FlagOneway == 0)
+	v.sent, v.received = v.sent+c.sent, v.received+c.received
+	switch {
+	case err != nil:
+		return err
+	case flags&wire.FlagOneway != 0:
+		v.setValue(nil)
+		return nil
+	}
+	if err := c.checkReply(m, s); err != nil {
+		return err
+	}
+	if o.reply != nil {
+		*o.reply = m.AnnotationMap()
+	}
+	return c.result(m, s, v)
+}
+
+// checkReply compares a reply with its request, as Pyro5's client does.
+func (c *clientConn) checkReply(m wire.Message, s python.Serializer) error {
+	switch {
+	case m.Type != wire.MsgResult:
+		return c.badReply(wire.ErrMessageType(m.Type, "5"))
+	case m.Seq != c.seq:
+		return c.badReply(wire.Errorf("invoke: reply sequence out of sync, got %d expected %d", m.Seq, c.seq))
+	case m.Serializer != s.ID():
+		return unreadable(&wire.Error{Class: python.SerializeError, Text: fmt.Sprintf("invalid serializer in response: %d", m.Serializer)})
+	}
+	return nil
+}
+
+// encode puts a message into c.out.  An error means that nothing will be sent; the connection is as
+// good as before.
+func (c *clientConn) encode(h wire.Header, o *callMeta, payload func(dst []byte) ([]byte, error)) error {
+	if h.Serializer == 0 {
+		h.Serializer = c.serializer.ID()
+	}
+	if o.hasID {
+		h.Flags |= wire.FlagCorrelationID
+		h.CorrelationID = o.correlationID
+	}
+	if o.err != nil {
+		return o.err
+	}
+	h.AnnotationsLen = uint32(len(o.annotations))
+	out, err := payload(append(append(c.Out[:0], emptyHeader[:]...), o.annotations...))
+	if err != nil {
+		return err
+	}
+	c.Out = out
+	if err := wire.FinishMessage(out, &h); err != nil {
+		return err
+	}
+	return c.finish()
+}
+
+// finish makes the message in c.Out what the server takes.
+func (c *clientConn) finish() (err error) {
+	if err := c.checkSize(len(c.Out)); err != nil {
+		return err
+	}
+	if c.proxy.opts.Compress {
+		c.Out = wire.CompressMessage(c.Out, 0)
+	}
+	if c.Pyro4 != nil {
+		c.Out, err = c.Pyro4.Translate(c.Out, 0)
+	}
+	return err
+}
+
+// exchange writes c.out and reads a message, if one is expected, while ctx lasts.
+func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Message, error) {
+	if ctx.Err() != nil {
+		return wire.Message{}, c.fault(opSend, false, contextError(ctx))
+	}
+	if err := c.bound(ctx); err != nil {
+		c.broken = true
+		return wire.Message{}, c.fault(opSend, false, err)
+	}
+	if ctx.Done() != nil {
+		stop := context.AfterFunc(ctx, c.cut)
+		defer func() {
+			if !stop() {
+				c.broken = true // its deadline has passed, or is about to
+			}
+		}()
+	}
+	n, err := c.send(expectReply)
+	c.sent += n
+	if err != nil {
+		c.broken = true
+		return wire.Message{}, c.fault(opSend, n > 0 || !c.exact, c.cause(ctx, err))
+	}
+	if !expectReply {
+		return wire.Message{}, nil
+	}
+	m, err := c.ReadMessage()
+	switch {
+	case err == nil:
+	case m.Size > 0 && c.Pyro4 == nil: // a whole message; one of Pyro4 may have a signature that is wrong
+		return wire.Message{}, unreadable(err)
+	default:
+		c.broken = true
+		if errors.Is(err, python.MessageTooLargeError) {
+			return wire.Message{}, unreadable(err)
+		}
+		return wire.Message{}, c.fault(opRead, true, c.cause(ctx, err))
+	}
+	c.received += m.Size
+	c.trust.sawReply()
+	return m, nil
+}
+
+// answers asks an idle connection with PING.
+func (c *clientConn) answers(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	c.seq++
+	return c.ping(ctx) == nil
+}
+
+// errStale is why a call is made with another connection.
+var errStale = errors.New("the server has closed the connection")
+
+// send writes c.out.  It may have read the answer then.
+func (c *clientConn) send(expectReply bool) (n int, err error) {
+	switch {
+	case c.asker == nil || c.In.Buffered() > 0:
+	case !expectReply || len(c.Out) > wire.MaxAsk:
+		if c.reused && !c.isQuiet() {
+			return 0, errStale
+		}
+	default:
+		sent, got, stale := c.asker.Ask(c.Out, c.In.Room())
+		if stale && c.reused {
+			return 0, errStale
+		}
+		c.In.Add(got)
+		n = sent
+	}
+	if n < len(c.Out) {
+		var more int
+		more, err = c.Write(c.Out[n:])
+		n += more
+	}
+	return n, err
+}
+
+// bound sets the connection's deadline to that of ctx, or lifts the one of the call before.
+func (c *clientConn) bound(ctx context.Context) error {
+	deadline, ok := ctx.Deadline()
+	if !ok && !c.bounded {
+		return nil
+	}
+	c.bounded = ok
+	return c.Socket.SetDeadline(deadline)
+}
+
+func (c *clientConn) fault(op string, written bool, err error) error {
+	return c.faultOf(c.place.Call, op, written, err)
+}
+
+// faultOf is fault for a call whose answer the server keeps, unless call is 0.
+func (c *clientConn) faultOf(call uint64, op string, written bool, err error) error {
+	e := &TransportError{Endpoint: c.endpoint, Op: op, Written: written, Err: err}
+	if written {
+		e.CallID = CallID(c.kept.Name(call))
+	}
+	return e
+}
+
+// badReply gives up a connection whose peer does not keep to the protocol.
+func (c *clientConn) badReply(err error) error {
+	c.broken = true
+	return c.fault(opRead, true, err)
+}
+
+// cause finds out why the connection failed: ctx ended, the proxy was closed, or err itself.
+func (c *clientConn) cause(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return contextError(ctx)
+	case errors.Is(err, os.ErrDeadlineExceeded) && c.proxy.isClosed():
+		return ErrClosed // of a connection that is not its own
+	case c.bounded && errors.Is(err, os.ErrDeadlineExceeded):
+		return context.DeadlineExceeded // the connection's timer was faster than that of ctx
+	case errors.Is(err, net.ErrClosed):
+		return ErrClosed
+	}
+	return err
+}
+
+// contextError is the error of a ctx that has ended, and its cause where that says more.
+func contextError(ctx context.Context) error {
+	err, cause := ctx.Err(), context.Cause(ctx)
+	switch {
+	case errors.Is(cause, ErrClosed):
+		return ErrClosed
+	case errors.Is(cause, err) || cause == ErrSilent:
+		return cause
+	}
+	return fmt.Errorf("%w: %w", err, cause)
+}
+
+// result makes what is in a reply the result of v, or returns the exception in it.
+func (c *clientConn) result(m wire.Message, s python.Serializer, v *Invocation) error {
+	switch {
+	case m.Flags&wire.FlagItemStream != 0: // an exception for those who do not know streams
+		return c.stream(m, v)
+	case m.Flags&wire.FlagException != 0:
+		return c.exception(m, s)
+	}
+	payload := m.Payload
+	switch {
+	case s.ID() != msgpackID: // is decoded at once
+	case c.Holds(payload):
+		c.Body, v.reply = nil, c.Body // a large reply goes with the invocation
+	default:
+		v.reply = append(v.reply[:0], payload...)
+		payload = v.reply
+	}
+	if err := v.setResult(s, payload); err != nil {
+		return unreadable(err)
+	}
+	return nil
+}
+
+// exception returns the exception in a reply.
+func (c *clientConn) exception(m wire.Message, s python.Serializer) error {
+	e, err := c.exceptionIn(m, s)
+	if err != nil {
+		return unreadable(err)
+	}
+	if e.Is(python.CommunicationError) || e.Is(python.SecurityError) {
+		c.broken = true // the server is about to close it
+	}
+	return e
+}
+
+// exceptionIn returns the exception in a reply; an error if there is none.
+func (c *clientConn) exceptionIn(m wire.Message, s python.Serializer) (*python.Exception, error) {
+	v, err := s.ParseValue(m.Payload)
+	if err != nil {
+		return nil, err
+	}
+	e, ok := v.(*python.Exception)
+	if !ok {
+		return nil, wire.Errorf("exception is %s", python.TypeName(v))
+	}
+	_, declared := m.Annotation(wire.AnnotationNotExecuted)
+	e.NotExecuted = declared || !c.ours && (traceback.IsUnknownObject(e) || traceback.IsUnreadRequest(e))
+	return e, nil
+}
+
+func errNoStreams() error {
+	return wire.Errorf("result of call is an iterator, but the server is not configured to allow streaming")
+}
+
+// stream hands the connection to a Stream.
+func (c *clientConn) stream(m wire.Message, v *Invocation) error {
+	id, _ := m.Annotation(wire.AnnotationStream)
+	switch {
+	case len(id) == 0:
+		return unreadable(errNoStreams())
+	case c.streaming:
+		return c.badReply(wire.Errorf("item of a stream is an iterator")) // it would share the connection with its own stream
+	}
+	c.streaming = true
+	v.setValue(&Stream{c: c, id: string(id)})
+	return nil
+}
+
+// The other methods of conn.
+
+func (c *clientConn) offers() *members { return c.members }
+
+func (c *clientConn) release(ctx context.Context, err error) (again bool) {
+	again = c.reused && c.broken && isUnwritten(err) && ctx.Err() == nil
+	c.proxy.release(c) // from here on it may be another caller's
+	return again
+}
+
+func (c *clientConn) successor(context.Context) conn { return c }
+
+func (c *clientConn) breaks(error) bool { return c.broken }
+
+func (c *clientConn) endStream() {
+	c.streaming = false
+	c.proxy.release(c)
+}
+
+// checkSize refuses a message, compressed or not, that the server would not take: n bytes with its
+// header.
+func (c *clientConn) checkSize(n int) error {
+	if body := n - wire.HeaderBytes; body > c.peerLimit {
+		return wire.TooLarge(int64(body), c.peerLimit)
+	}
+	return nil
+}
+
+// keepAnswersFor is annotation PCKA of a client: for how long after the end of a connection
+// somebody may ask for the answers of its calls, in milliseconds.
+var keepAnswersFor = binary.BigEndian.AppendUint32(nil, uint32(2*time.Minute/time.Millisecond))
+
+// readKept reads annotation PCKA of a server.
+func (c *clientConn) readKept(m wire.Message) {
+	data, ok := m.Annotation(wire.AnnotationKept)
+	if !ok {
+		return
+	}
+	c.kept = replycache.NewCaller(data)
+	for name, contract := range c.members.Contracts {
+		if known := c.members.methods.named(name); known != nil && contract.Repeat() == expose.Once {
+			known.cached = !known.oneway
+		}
+	}
+}
+
+// confirmKept tells the server of an idle connection that no answer is missing, so that it need not
+// keep them for minutes.  Programs that connect for each call would fill its table.
+func (c *clientConn) confirmKept() {
+	confirmation := noCallMeta.with(wire.AnnotationKept, nil)
+	empty := func(dst []byte) ([]byte, error) { return dst, nil }
+	if c.kept.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, empty) == nil {
+		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
+		c.Write(c.Out) // without it the server only keeps them longer
+	}
+}
+
+// checkKept refuses a call whose answer the server should keep, but cannot.
+func (c *clientConn) checkKept(method *remoteMethod, flags uint16) error {
+	if !method.cached || c.kept.Kept || flags&wire.FlagOneway != 0 {
+		return nil
+	}
+	e := errNoRoom()
+	e.NotExecuted = true
+	return e
+}
+
+func errNoRoom() *python.Exception {
+	return python.DaemonError.New("the call was not run: %v", replycache.ErrFull)
+}

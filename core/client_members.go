@@ -1,0 +1,91 @@
+package core
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// members is what an object offers, ready to be asked.
+type members struct {
+	Metadata
+	methods methodTable
+	limited bool // a method has a deadline
+}
+
+// newMembers reads the metadata in an answer to CONNECT.
+func newMembers(v any, object string) (*members, error) {
+	m := new(members)
+	var err error
+	if m.Methods, m.Oneway, m.Attrs, err = dial.ParseMetadata(v); err != nil {
+		return nil, err
+	}
+	m.methods.set(object, m.Methods, m.Oneway)
+	return m, nil
+}
+
+// declare takes the contracts of the methods.
+func (m *members) declare(contracts map[string]expose.Contract) {
+	m.Contracts = contracts
+	for name, c := range contracts {
+		if known := m.methods.named(name); known != nil {
+			known.readOnly = c.Repeat() == expose.ReadOnly
+		}
+		m.limited = m.limited || c.Deadline() > 0
+	}
+}
+
+// timeout returns the timeout that the server declares for a method, or 0 if there is none or ctx
+// expires sooner.
+func (m *members) timeout(ctx context.Context, method string) time.Duration {
+	if !m.limited {
+		return 0
+	}
+	limit := m.Contracts[method].Deadline()
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) <= limit {
+		return 0
+	}
+	return limit
+}
+
+// copied is what callers get, who may change it.
+func (m *members) copied() Metadata {
+	return Metadata{slices.Clone(m.Methods), slices.Clone(m.Oneway), slices.Clone(m.Attrs), maps.Clone(m.Contracts)}
+}
+
+func (m *members) isEmpty() bool { return len(m.Methods)+len(m.Attrs) == 0 }
+
+// check returns an error if the object does not have what a call is about.
+func (m *members) check(v *Invocation, uri *python.URI) error {
+	switch v.kind {
+	case isMethod:
+		return m.checkMethod(v.method, uri)
+	case isBatch:
+		for _, name := range v.names {
+			if err := m.checkMethod(name, uri); err != nil {
+				return err
+			}
+		}
+	case isAttribute:
+		name, _ := v.args[0].(string)
+		if _, ok := slices.BinarySearch(m.Attrs, name); !ok {
+			return python.AttributeError.New("remote object '%s' has no exposed attribute '%s'", uri, name)
+		}
+	}
+	return nil
+}
+
+func (m *members) checkMethod(name string, uri *python.URI) error {
+	if m.methods.find(name) != nil {
+		return nil
+	}
+	if _, ok := slices.BinarySearch(m.Attrs, name); ok {
+		return python.AttributeError.New("'%s' of remote object '%s' is an attribute, not a method", name, uri)
+	}
+	return python.AttributeError.New("remote object '%s' has no exposed attribute or method '%s'", uri, name)
+}

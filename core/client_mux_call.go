@@ -1,0 +1,260 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// await waits for the reply of s, and reads it if nobody else reads.
+func (m *muxConn) await(ctx context.Context, s *slot) error {
+	if !m.leading.Load() && m.leading.CompareAndSwap(false, true) {
+		m.in.leadUntil(ctx, s, nil)
+	}
+	return s.follow(ctx, m)
+}
+
+// follow waits until a leader has read the reply of s.
+func (s *slot) follow(ctx context.Context, m *muxConn) error {
+	if s.own {
+		s.own = false
+		return s.err
+	}
+	if ctx.Done() == nil {
+		<-s.done
+		return s.woken()
+	}
+	select {
+	case <-s.done:
+		return s.woken()
+	case <-ctx.Done():
+		return m.abandon(ctx, s)
+	}
+}
+
+// woken returns the error of a call whose caller has taken the signal from s.done.
+func (s *slot) woken() error {
+	if wave := s.wave; wave != nil {
+		s.wave = nil
+		wave.Done()
+	}
+	return s.err
+}
+
+// abandon gives a call up whose context has ended.
+func (m *muxConn) abandon(ctx context.Context, s *slot) error {
+	m.given.Add(1)
+	err := m.c.faultOf(s.kept.Call, opRead, true, contextError(ctx))
+	s.kept.Left = s.kept.Call != 0
+	if !s.state.CompareAndSwap(slotWaiting, slotAbandoned) {
+		s.kept.Left = false
+		m.given.Add(-1)
+		<-s.done // it came at the last moment
+		return s.woken()
+	}
+	m.endIfRetired()
+	return &abandoned{err}
+}
+
+// abandoned is the error of a call whose slot is not the caller's any more.
+type abandoned struct{ error }
+
+func (e *abandoned) Unwrap() error { return e.error }
+
+// isQuiet reports whether a connection on which nothing is under way can be used.
+func (m *muxConn) isQuiet() bool {
+	if m.inflight.Load() != 0 {
+		return true // who reads finds out
+	}
+	m.checking.Lock() // one looks, and the others wait for what it sees
+	defer m.checking.Unlock()
+	if m.stillOpen() != nil {
+		return false
+	}
+	if m.inflight.Load() != 0 || !m.leading.CompareAndSwap(false, true) {
+		return true
+	}
+	quiet := m.in.isQuiet()
+	if !quiet {
+		m.fail(io.EOF)
+	}
+	m.in.handOver()
+	return quiet
+}
+
+// justAnswered is for how long after a reply a repeatable call does not check whether the server
+// has closed the connection.  The check costs a system call, and is of little use so soon: the news
+// of a close needs that long to cross a network.
+const justAnswered = 50 * time.Microsecond
+
+// mayUse reports whether the connection is still open, as far as that is worth checking for r.
+func (m *muxConn) mayUse(r *request) bool {
+	return r.isOneway() && m.flushing.Load() ||
+		r.repeatable && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < justAnswered ||
+		m.isQuiet()
+}
+
+// exchange sends a request and returns the slot with its reply, which giveBack frees. The slot is
+// nil for a oneway call.
+func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, error) {
+	if ctx.Err() != nil {
+		return nil, m.c.fault(opSend, false, contextError(ctx))
+	}
+	if !m.mayUse(r) {
+		return nil, errRetired
+	}
+	s, leads, err := m.send(ctx, r)
+	if s == nil {
+		return nil, err
+	}
+	if leads {
+		m.in.leadUntil(ctx, s, m.in.send)
+		err = s.follow(ctx, m)
+	} else {
+		err = m.await(ctx, s)
+	}
+	if err != nil {
+		return nil, m.brokenBy(ctx, s, err)
+	}
+	if r.repeatable {
+		m.answered.Store(int64(wire.Now()))
+	}
+	return s, nil
+}
+
+// message makes reply the message in s.
+func (m *muxConn) message(s *slot, reply *wire.Message) (err error) {
+	switch {
+	case s.Bad != nil:
+		return s.Bad
+	case m.in.IsPacked(&s.Head):
+		reply.Header, reply.Payload, reply.Size = s.Head, s.Body, wire.PackedValueBytes+len(s.Body)
+		return nil
+	}
+	*reply, err = wire.ParseBody(s.Head, s.Body, m.c.Limit)
+	reply.Size = wire.HeaderBytes + len(s.Body)
+	return err
+}
+
+// brokenBy is the error of a call for whose slot await has returned err.
+func (m *muxConn) brokenBy(ctx context.Context, s *slot, err error) error {
+	if e, ok := errors.AsType[*abandoned](err); ok {
+		return e.error
+	}
+	e, ok := errors.AsType[*TransportError](err)
+	if !ok {
+		return err
+	}
+	own := *e
+	if own.Written {
+		own.CallID = CallID(m.c.kept.Name(s.kept.Call))
+	}
+	if _, writing := errors.AsType[writeError](own.Err); writing {
+		own.Op = opSend
+	}
+	if ctx.Err() != nil {
+		own.Err = contextError(ctx)
+	} else if errors.Is(own.Err, net.ErrClosed) {
+		own.Err = ErrClosed
+	}
+	return &own
+}
+
+// ping sends PING and waits for its echo.
+func (m *muxConn) ping(ctx context.Context) error {
+	s, err := m.exchange(ctx, &request{ready: pingMessage})
+	if err != nil {
+		return err
+	}
+	defer m.giveBack(s)
+	var reply wire.Message
+	if err := m.message(s, &reply); err != nil {
+		return unreadable(err)
+	}
+	if reply.Type != wire.MsgPing {
+		return m.badReply(wire.Errorf("answer to PING has type %d, want %d", reply.Type, wire.MsgPing))
+	}
+	return nil
+}
+
+// badReply gives up a connection whose peer does not keep to the protocol.
+func (m *muxConn) badReply(err error) error {
+	m.fail(err)
+	return m.c.fault(opRead, true, err)
+}
+
+// roundTrip implements conn.
+func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
+	var r request
+	if err := r.prepare(ctx, m.c, v); err != nil {
+		return err
+	}
+	if !m.scatters {
+		v.Args.Join()
+	}
+	s, err := m.exchange(ctx, &r)
+	v.sent += r.sent
+	if err != nil {
+		return err
+	}
+	if s == nil {
+		v.setValue(nil)
+		return nil
+	}
+	err = m.take(s, v, r.out)
+	m.giveBack(s)
+	return err
+}
+
+// take makes the payload of a reply the result of v, or returns the exception in it.
+func (m *muxConn) take(s *slot, v *Invocation, out *callMeta) error {
+	var reply wire.Message
+	if err := m.message(s, &reply); err != nil {
+		return unreadable(err)
+	}
+	v.received += reply.Size
+	if out.reply != nil {
+		*out.reply = reply.AnnotationMap()
+	}
+	switch {
+	case reply.Type != wire.MsgResult:
+		return m.badReply(wire.ErrMessageType(reply.Type, "5"))
+	case reply.Serializer != msgpackID:
+		return unreadable(&wire.Error{Class: python.SerializeError, Text: fmt.Sprintf("invalid serializer in response: %d", reply.Serializer)})
+	case reply.Flags&wire.FlagItemStream != 0: // an exception for those who do not know streams
+		id, _ := reply.Annotation(wire.AnnotationStream)
+		if len(id) == 0 {
+			return unreadable(errNoStreams())
+		}
+		v.setValue(&Stream{c: m, id: string(id)})
+		return nil
+	case reply.Flags&wire.FlagException != 0:
+		return m.exception(reply)
+	}
+	s.Body, v.reply = v.reply[:0], s.Body
+	if err := v.setResult(m.c.serializer, reply.Payload); err != nil {
+		return unreadable(err)
+	}
+	return nil
+}
+
+// exception is the exception in a reply.
+func (m *muxConn) exception(reply wire.Message) error {
+	if _, ok := reply.Annotation(wire.AnnotationDeadline); ok {
+		return m.c.fault(opRead, true, context.DeadlineExceeded) // as this side is about to see itself
+	}
+	e, err := m.c.exceptionIn(reply, m.c.serializer)
+	if err != nil {
+		return unreadable(err)
+	}
+	if e.NotExecuted && e.Is(python.ConnectionClosedError) {
+		m.retire() // the server shuts down
+	}
+	return e
+}

@@ -1,0 +1,153 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+)
+
+// request is a message that is to be sent.
+type request struct {
+	ready []byte // the whole message, but for its number; nil if it is made of what follows
+	sent  int    // its length, once it was appended
+
+	v        *Invocation
+	conn     *clientConn
+	method   *remoteMethod // nil if v calls something else
+	out      *callMeta
+	flags    uint16
+	patience int64  // milliseconds that the caller waits; 0 is without end
+	callID   uint64 // if the server keeps the answer
+
+	packed     bool // the call is encoded as a part of a packed message
+	repeatable bool // the call is read-only or has an idempotency key
+}
+
+// prepare makes r the request of v on c, and chooses its encoding.
+func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (err error) {
+	if r.flags, r.method, err = c.flags(v); err != nil {
+		return err
+	}
+	if v.named {
+		err = v.encode(c.proxy.daemon(ctx))
+	} else if v.Args.Failed != nil {
+		err = v.unsent(v.Args.Failed)
+	}
+	if err != nil {
+		return err
+	}
+	r.v, r.conn, r.out = v, c, callMetaFrom(ctx)
+	if deadline, ok := ctx.Deadline(); ok {
+		r.patience = max(time.Until(deadline).Milliseconds(), 1)
+	}
+	if r.method != nil {
+		r.repeatable = !r.isOneway() && (r.method.readOnly || r.out.has(once.Annotation))
+		r.packed = c.packs && r.method.number < wire.PackedOneway && v.fitsPacked() && r.out.fitsPacked()
+	}
+	if r.packed { // it is small, and both ends pack only without compression
+		return nil
+	}
+	if err := r.checkSize(); err != nil || !c.proxy.opts.Compress {
+		return err
+	}
+	return r.compress()
+}
+
+func (r *request) isOneway() bool { return r.flags&wire.FlagOneway != 0 }
+
+// large are the bytes that append leaves out.
+func (r *request) large() []byte {
+	if r.ready != nil {
+		return nil
+	}
+	return r.v.Args.Large
+}
+
+// append appends the request without its large bytes, which belong at cut.
+func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut int, err error) {
+	if !r.packed {
+		return r.appendMessage(b, seq)
+	}
+	if r.isOneway() {
+		seq = wire.PackedOneway
+	}
+	b, r.sent = pack.Call(b, seq, r.method.number, r.v.Args.N, r.v.Args.B, r.out.annotations, r.patience, r.callID)
+	return b, 0, nil
+}
+
+// appendMessage is append for a request that is a message of its own.
+func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err error) {
+	start := len(b)
+	if r.ready != nil {
+		b = append(b, r.ready...)
+		binary.BigEndian.PutUint16(b[start+10:], seq)
+		if r.method != nil && r.method.cached {
+			wire.AppendCallID(b[:start+wire.HeaderBytes], r.callID)
+		}
+		r.sent = len(r.ready)
+		return b, 0, nil
+	}
+	b = append(b, requestHeader...)
+	if r.method != nil && r.method.cached {
+		b = wire.AppendCallID(b, r.callID)
+	}
+	if r.out.err != nil {
+		return b[:start], 0, r.v.unsent(r.out.err)
+	}
+	b = append(b, r.out.annotations...)
+	if r.patience > 0 {
+		b = wire.AppendDeadline(b, r.patience)
+	}
+	annotations := len(b) - start - wire.HeaderBytes
+	if r.method != nil {
+		b = append(b, r.method.prefix...)
+	} else {
+		b = msgpack.AppendTarget(b, cmp.Or(r.v.object, r.conn.object), r.v.method)
+	}
+	if b, cut, err = r.v.appendArguments(b); err != nil {
+		return b[:start], 0, r.v.unsent(err)
+	}
+	r.sent = len(b) - start + len(r.v.Args.Large)
+	body := r.sent - wire.HeaderBytes
+	if body > min(r.conn.peerLimit, wire.MaxSendBytes) {
+		return b[:start], 0, r.v.unsent(wire.TooLarge(int64(body), min(r.conn.peerLimit, wire.MaxSendBytes)))
+	}
+	h := b[start : start+wire.HeaderBytes]
+	binary.BigEndian.PutUint64(h[8:], uint64(r.flags)<<48|uint64(seq)<<32|uint64(body-annotations))
+	binary.BigEndian.PutUint32(h[16:], uint32(annotations))
+	if r.out.hasID {
+		h[9] |= wire.FlagCorrelationID
+		copy(h[20:], r.out.correlationID[:])
+	}
+	return b, cut, nil
+}
+
+// requestHeader is the header of an INVOKE in msgpack, with zeros where [request.appendMessage] fills in
+// flags, number, lengths and correlation id.
+const requestHeader = wire.HeaderTag + "\x01\xf6\x04\x04" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" +
+	"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" + "\x00\x00\x4d\xc5"
+
+// checkSize refuses arguments that are too large before anybody waits for them to be copied.
+func (r *request) checkSize() error {
+	if len(r.v.Args.B)+len(r.v.Args.Large) <= r.conn.peerLimit {
+		return nil
+	}
+	_, _, err := r.appendMessage(nil, 0)
+	return err
+}
+
+// compress makes the message ready, compressed: where many callers share a connection doing that
+// later would keep others waiting.
+func (r *request) compress() error {
+	r.v.Args.Join()
+	b, _, err := r.appendMessage(nil, 0)
+	if err == nil {
+		r.ready = wire.CompressMessage(b, 0)
+	}
+	return err
+}

@@ -1,0 +1,222 @@
+package core
+
+import (
+	"context"
+	"net"
+	"runtime"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+)
+
+// send puts a request into the buffer and has it written.  The slot is nil for a oneway call.
+// If leads is true, nothing is written yet: see [replyReader.tryLeadLocked].
+func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, err error) {
+	large := r.large()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if large != nil && m.flushing.Load() {
+		m.awaitTurnLocked(ctx)
+		if ctx.Err() != nil {
+			return nil, false, m.c.fault(opSend, false, contextError(ctx))
+		}
+	}
+	if !m.watch.awake {
+		if err := m.watch.wakeLocked(ctx); err != nil {
+			return nil, false, err
+		}
+	}
+	if m.retired {
+		return nil, false, errRetired
+	}
+	seq := uint16(0)
+	if !r.isOneway() {
+		if s = m.takeSlot(); s == nil {
+			return nil, false, errFull
+		}
+		seq = s.seq
+		if r.method != nil && r.method.cached {
+			r.callID = m.c.kept.Next(&s.kept)
+		}
+	}
+	before := len(m.out)
+	out, cut, err := r.append(m.out, &m.pack, seq)
+	if err != nil {
+		if s != nil {
+			m.free = append(m.free, s)
+		}
+		return nil, false, err
+	}
+	m.out = out
+	others := s != nil && s.begin(m)
+	m.queued += uint64(len(out) - before + len(large))
+	switch {
+	case large != nil && m.flushing.Load():
+		m.out = slices.Insert(m.out, cut, large...)
+	case large != nil:
+		m.writeLargeLocked(ctx, large, cut)
+	case s == nil:
+		m.watch.posted = true
+		return nil, false, m.postLocked()
+	case !others && m.in.tryLeadLocked():
+		return s, true, nil
+	default:
+		m.flushLocked(ctx, others)
+	}
+	return s, false, nil
+}
+
+// awaitTurnLocked waits for those who write, but not for all of many, nor longer than ctx.
+func (m *muxConn) awaitTurnLocked(ctx context.Context) {
+	stop := context.AfterFunc(ctx, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.room.Broadcast()
+	})
+	defer stop()
+	for waits := 0; waits < wire.LargeWaits && m.flushing.Load() && m.err == nil && ctx.Err() == nil; waits++ {
+		m.room.Wait()
+	}
+}
+
+// writeLargeLocked writes the buffer, with the caller's bytes in it at cut, and then what others
+// put there meanwhile.  When ctx ends before the peer has taken all, somebody else goes on with a
+// copy, since the bytes are the caller's again then.
+func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
+	out := m.takeLocked()
+	m.flushing.Store(true)
+	m.mu.Unlock()
+	parts := net.Buffers{out[:cut], large, out[cut:]}
+	n, err := writeContext(ctx, m.c.Socket, &parts)
+	m.mu.Lock()
+	m.written += uint64(n)
+	if err != nil && ctx.Err() != nil && wire.IsTimeout(err) {
+		m.putBackLocked(parts...)
+		go m.writeRest()
+		return
+	}
+	m.wroteLocked(out, err)
+	m.writeLocked()
+}
+
+// writeRest writes the buffer for callers who do not; m.flushing is set.
+func (m *muxConn) writeRest() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.writeLocked()
+}
+
+// keepSharedBytes is the size of the largest buffer for requests that a connection keeps: it is the
+// one of many callers.
+const keepSharedBytes = 1 << 20
+
+const (
+	// postBytes is how much is left to another goroutine to write before the one that posts writes
+	// itself.
+	postBytes = 192 << 10
+	// maxPosted is how much may wait while another goroutine writes. More would not fit into the
+	// caches of a processor.
+	maxPosted = 256 << 10
+)
+
+// postLocked has what is in the buffer written soon: by another goroutine, so that many messages
+// that are not waited for share a system call.
+func (m *muxConn) postLocked() error {
+	for m.flushing.Load() && len(m.out) >= maxPosted && m.err == nil {
+		m.room.Wait()
+	}
+	switch {
+	case m.flushing.Load():
+	case len(m.out) >= postBytes:
+		m.flushLocked(context.Background(), false)
+	default:
+		m.flushing.Store(true)
+		go m.writeRest()
+	}
+	if m.err != nil && m.written < m.queued {
+		return m.c.fault(opSend, true, m.err)
+	}
+	return nil
+}
+
+// flush writes what is in the buffer and waits for those who write.
+func (m *muxConn) flush() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for m.flushing.Load() && m.err == nil {
+		m.room.Wait()
+	}
+	m.flushLocked(context.Background(), false)
+}
+
+// patientBytes is how much a caller whose time is bounded writes itself: more may have to wait for
+// the peer.
+const patientBytes = 16 << 10
+
+// flushLocked writes the buffer, or has it written, unless another goroutine does.
+func (m *muxConn) flushLocked(ctx context.Context, others bool) {
+	if m.flushing.Load() || m.err != nil {
+		return
+	}
+	m.flushing.Store(true)
+	if len(m.out) > patientBytes && ctx.Done() != nil {
+		go m.writeRest()
+		return
+	}
+	if others { // let those who can run append first
+		m.mu.Unlock()
+		runtime.Gosched()
+		m.mu.Lock()
+	}
+	m.writeLocked()
+}
+
+// writeLocked writes until the buffer is empty; m.flushing is set.
+func (m *muxConn) writeLocked() {
+	for len(m.out) > 0 && m.err == nil {
+		out := m.takeLocked()
+		m.mu.Unlock()
+		n, err := m.c.Write(out)
+		m.mu.Lock()
+		m.written += uint64(n)
+		m.wroteLocked(out, err)
+	}
+	m.flushing.Store(false)
+	m.room.Broadcast()
+	if m.retired && m.err == nil {
+		m.mu.Unlock()
+		m.endIfIdle()
+		m.mu.Lock()
+	}
+}
+
+// takeLocked returns the requests in the buffer for a write, and leaves the buffer empty.
+func (m *muxConn) takeLocked() []byte {
+	out := m.out
+	m.out, m.pack, m.handed = m.spare[:0], wire.Packer{}, m.queued
+	return out
+}
+
+// putBackLocked puts a copy of what a write has left before the requests in the buffer.
+func (m *muxConn) putBackLocked(left ...[]byte) {
+	m.out, m.pack, m.handed = append(slices.Concat(left...), m.out...), wire.Packer{}, m.written
+}
+
+// wroteLocked keeps the memory of what was written, and ends the connection if that failed.
+func (m *muxConn) wroteLocked(out []byte, err error) {
+	if m.spare = out[:0]; cap(out) > keepSharedBytes {
+		m.spare = bufpool.KeepLarge(out)
+	}
+	if err != nil {
+		m.mu.Unlock()
+		m.fail(writeError{err})
+		m.mu.Lock()
+	}
+	m.room.Broadcast()
+}
+
+// writeError is why a connection ended whose requests could not be written.
+type writeError struct{ error }
+
+func (e writeError) Unwrap() error { return e.error }

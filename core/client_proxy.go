@@ -1,0 +1,271 @@
+package core
+
+import (
+	"context"
+	"io"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// Caller is what a [Proxy] of one endpoint and a proxy of an object group have in common.
+type Caller interface {
+	// Call runs a method and stores its result in out, which is nil or a pointer (see
+	// [python.Convert]).  A last argument of type [python.Kwargs] holds keyword arguments.  Of a
+	// method that the server marks as oneway there is no result: None is stored.
+	Call(ctx context.Context, method string, out any, args ...any) error
+	// Attr reads an attribute into out.
+	Attr(ctx context.Context, name string, out any) error
+	// SetAttr writes an attribute.
+	SetAttr(ctx context.Context, name string, value any) error
+	// Close drops all connections.  Calls under way fail; later ones return [ErrClosed].
+	Close() error
+}
+
+// Resolver turns a PYRONAME or PYROMETA URI into the PYRO URI of an object.
+type Resolver interface {
+	Resolve(ctx context.Context, uri python.URI) (python.URI, error)
+}
+
+// Proxy calls one remote object.  It connects when first used, keeps idle connections, and connects
+// anew after a failure.  Its methods are safe for concurrent use; concurrent calls run in parallel,
+// on one connection if the server takes that, else on connections of their own.
+//
+// An error is a *[TransportError] if there was no answer, a *[python.Exception] if the server
+// answered with an exception, a *[LocalError] if the request could not be sent (an unknown method
+// is an AttributeError, as in Pyro5) or its result not be stored in out, and [ErrClosed] after
+// Close.
+//
+// Nothing is sent twice.  An idle connection that the server has closed meanwhile is replaced
+// before the call is written, so that a restart of the server between two calls goes unnoticed.
+// (Read-only calls that follow each other within 50 µs do without that check.)  A connection that
+// was idle for 30 s is asked with PING first, as a firewall may have forgotten it.
+//
+// When a server of this project answers neither calls nor PING on a shared connection for half a
+// second, or a third of SilenceTimeout if that is less, new calls use another connection.  Calls
+// under way go on waiting until their contexts end, but no longer than SilenceTimeout.  Python's
+// servers do not answer PING during a call, so that a lost call ends with its context alone.
+type Proxy struct {
+	uri       python.URI
+	opts      ProxyOptions
+	mux       atomic.Pointer[muxConn]                 // where calls go; nil if there is none, or the server takes one call at a time
+	silent    atomic.Int32                            // connections that do not answer, and were left for others
+	plain     atomic.Bool                             // the server takes one call at a time
+	first     chan struct{}                           // a lock: one caller connects first and finds out what the server takes
+	unheard   atomic.Pointer[error]                   // of the last such connect that the server did not answer
+	known     atomic.Pointer[members]                 // of the connection made last
+	bound     atomic.Pointer[python.URI]              // in place of uri; nil before Bind
+	visitor   *Visitor                                // whose calls it passes on; mostly nil
+	given     *givenConn                              // the only connection; nil if the proxy makes its own
+	observers atomic.Pointer[map[string]CallObserver] // by method; replaced as a whole
+
+	pool      // of connections that calls take in turns
+	connector // makes connections
+}
+
+var _ Caller = (*Proxy)(nil)
+
+// NewProxy makes a proxy; it does no I/O.  Mistakes in opts are reported when the proxy connects.
+func NewProxy(uri python.URI, opts ProxyOptions) *Proxy {
+	p := new(Proxy)
+	p.init(uri, opts)
+	return p
+}
+
+func (p *Proxy) init(uri python.URI, opts ProxyOptions) {
+	setDefault(&opts.MaxMessageBytes, defaultMaxReplyBytes)
+	setDefault(&opts.MaxIdle, max(opts.MaxConns, 0))
+	setDefault(&opts.MaxIdle, defaultMaxIdle)
+	if opts.ConnectTimeout == 0 {
+		opts.ConnectTimeout = defaultConnectTimeout
+	}
+	setDefault(&opts.SilenceTimeout, defaultSilenceTimeout)
+	if opts.Handshake == nil {
+		opts.Handshake = defaultHandshake
+	}
+	opts.Plain = opts.Plain || opts.IsolateCalls
+	p.uri, p.opts = uri, opts
+	p.first = make(chan struct{}, 1)
+	p.connector.proxy = p
+	p.pool.uri, p.maxIdle, p.open = &p.uri, opts.MaxIdle, make(map[io.Closer]struct{})
+	p.plain.Store(opts.Plain || opts.Serializer != "" && opts.Serializer != "msgpack" || opts.version() == wire.Version48)
+	if opts.MaxConns > 0 {
+		p.slots, p.done = make(chan struct{}, opts.MaxConns), make(chan struct{})
+	}
+}
+
+// URI returns the address the proxy was made with, or that [Proxy.Bind] has found.  Proxies with
+// equal ones are of the same object.
+func (p *Proxy) URI() python.URI {
+	if bound := p.bound.Load(); bound != nil {
+		return *bound
+	}
+	return p.uri
+}
+
+// MarshalPython implements [python.Marshaler]: a proxy is sent with what it knows, but without a
+// connection.
+func (p *Proxy) MarshalPython() (any, error) { return p.state(), nil }
+
+func (p *Proxy) state() python.ProxyState {
+	s := python.ProxyState{URI: p.URI(), Handshake: p.opts.Handshake, Serializer: p.opts.Serializer}
+	if m := p.known.Load(); m != nil {
+		s.Oneway, s.Methods, s.Attrs = m.Oneway, m.Methods, m.Attrs
+	}
+	return s
+}
+
+// Call implements [Caller].  ctx ends the wait for the reply, and a connection that is the call's
+// own with it; the method may still run.  If the method returns a stream, out has to be a
+// **[Stream], *[Stream] or *any.
+func (p *Proxy) Call(ctx context.Context, method string, out any, args ...any) error {
+	v := newCall(method, out, args)
+	defer v.Free()
+	return p.Invoke(ctx, v)
+}
+
+// CallOneway sends a call and does not wait: nil says that it was written, or is about to be on a
+// connection that calls share, no more.
+func (p *Proxy) CallOneway(ctx context.Context, method string, args ...any) error {
+	v := newCall(method, nil, args)
+	defer v.Free()
+	v.Oneway()
+	return p.Invoke(ctx, v)
+}
+
+// Attr implements [Caller].
+func (p *Proxy) Attr(ctx context.Context, name string, out any) error {
+	v := newCall("__getattr__", out, []any{name})
+	defer v.Free()
+	v.kind = isAttribute
+	return p.Invoke(ctx, v)
+}
+
+// SetAttr implements [Caller].
+func (p *Proxy) SetAttr(ctx context.Context, name string, value any) error {
+	v := newCall("__setattr__", nil, nil)
+	defer v.Free()
+	v.kind, v.args = isAttribute, []any{name, value}
+	return p.Invoke(ctx, v)
+}
+
+// Metadata returns what the object offers, connecting if need be.
+func (p *Proxy) Metadata(ctx context.Context) (meta Metadata, err error) {
+	err = p.with(ctx, false, func(c conn) error {
+		meta = c.offers().copied()
+		return nil
+	})
+	return meta, err
+}
+
+// Ping connects if need be and sends Pyro's PING message.
+func (p *Proxy) Ping(ctx context.Context) error {
+	return p.with(ctx, false, func(c conn) error { return c.ping(ctx) })
+}
+
+// Close implements [Caller].
+func (p *Proxy) Close() error {
+	p.mu.Lock()
+	open, idle := p.open, p.idle
+	if !p.closed && p.done != nil {
+		close(p.done)
+	}
+	p.closed, p.idle, p.open = true, nil, nil
+	p.mu.Unlock()
+	for _, c := range idle {
+		c.confirmKept()
+	}
+	for c := range open { // without the lock: TLS says goodbye, for which the peer may take its time
+		c.Close() // of a socket that is given up: its error says nothing
+	}
+	return nil
+}
+
+var _ Invoker = (*Proxy)(nil)
+
+// Invoke implements [Invoker].
+func (p *Proxy) Invoke(ctx context.Context, v *Invocation) error {
+	if p.opts.Intercept != nil {
+		return p.opts.Intercept(ctx, p.URI(), v.method, func(ctx context.Context) error { return p.observed(ctx, v) })
+	}
+	return p.observed(ctx, v)
+}
+
+// observed makes a call and tells the observer, if there is one.
+func (p *Proxy) observed(ctx context.Context, v *Invocation) error {
+	if p.opts.Observer == nil {
+		return p.send(ctx, v)
+	}
+	start := time.Now()
+	v.sent, v.received = 0, 0
+	err := p.send(ctx, v)
+	p.observer(v.method).ObserveCall(Observation{Took: time.Since(start), Outcome: OutcomeOf(err), Sent: v.sent, Received: v.received})
+	return err
+}
+
+// send makes a call and stores the result of one by name.
+func (p *Proxy) send(ctx context.Context, v *Invocation) error {
+	blob, err := v.blob()
+	if err != nil {
+		return err
+	}
+	err = p.with(ctx, blob != nil, func(c conn) error {
+		if limit := c.offers().timeout(ctx, v.method); limit > 0 {
+			ctx, cancel := context.WithTimeout(ctx, limit)
+			defer cancel()
+			return c.roundTrip(ctx, v)
+		}
+		return c.roundTrip(ctx, v)
+	})
+	if err != nil || !v.named {
+		return err
+	}
+	return v.store(ctx)
+}
+
+// daemon returns the one whose objects become proxies in calls with ctx.
+func (p *Proxy) daemon(ctx context.Context) *Daemon {
+	if p.opts.Daemon != nil {
+		return p.opts.Daemon
+	}
+	if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok && call.conn != nil {
+		return call.conn.d
+	}
+	return nil
+}
+
+// maxObserved bounds what a proxy remembers, should a program take names of methods from others.
+const maxObserved = 256
+
+// observer returns who observes calls of a method; p has an Observer.
+func (p *Proxy) observer(method string) CallObserver {
+	known := p.observers.Load()
+	if known != nil {
+		if o, ok := (*known)[method]; ok {
+			return o
+		}
+	}
+	name := method
+	if method == batchMethod {
+		name = "__batch__"
+	}
+	o := p.opts.Observer.Method(p.uri.Object, name)
+	next := map[string]CallObserver{method: o}
+	if known != nil {
+		if len(*known) >= maxObserved {
+			return o
+		}
+		maps.Copy(next, *known)
+	}
+	p.observers.CompareAndSwap(known, &next) // whoever loses asks again at the next call
+	return o
+}
+
+func (p *Proxy) observeConn(e ConnEvent) {
+	if p.opts.Observer != nil {
+		p.opts.Observer.ObserveConn(e)
+	}
+}

@@ -1,0 +1,181 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+)
+
+// CallIDOf returns the id of the call that has failed with err.  It is empty if the outcome is
+// known, or the server keeps no answer.
+func CallIDOf(err error) CallID {
+	if e, ok := errors.AsType[*TransportError](err); ok {
+		return e.CallID
+	}
+	return ""
+}
+
+// ResolveError is the error of [Proxy.Resolve] if there is no answer.
+type ResolveError struct {
+	// Outcome is CallNotExecuted if the method did not run, and never will.  Otherwise it is
+	// CallUnknown.
+	Outcome CallOutcome
+	// Final is set if nobody will ever know more.
+	Final bool
+	Err   error
+}
+
+func (e *ResolveError) Error() string { return "core: resolve call: " + e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *ResolveError) Unwrap() error { return e.Err }
+
+// CallOutcome returns e.Outcome, for [OutcomeOf].
+func (e *ResolveError) CallOutcome() CallOutcome { return e.Outcome }
+
+// Resolve finds out what became of a call whose outcome is unknown.  If it was executed, Resolve
+// returns what Call would have returned: the result in out, or the exception that the method
+// raised.  If it runs, Resolve waits until it has ended or ctx has.  Otherwise the error is a
+// *[ResolveError].
+//
+// The proxy may be one for any server that can know the answer: the one that was called, or one
+// that has the same directory for its answers ([AnswerOptions]).
+func (p *Proxy) Resolve(ctx context.Context, id CallID, out any) error {
+	v := newCall("", out, nil)
+	defer v.Free()
+	if err := p.ResolveInvocation(ctx, id, v); err != nil {
+		return err
+	}
+	return v.store(ctx)
+}
+
+// What [errors.Is] finds in a [ResolveError] whose outcome is unknown.
+var (
+	// ErrUnknownCall says that the server knows nothing of the call.  Another one may know it,
+	// unless this is the one that was called.
+	ErrUnknownCall = errors.New(string(replycache.Elsewhere))
+	// ErrInterrupted says that the server died in the midst of the method.  Nobody can know how far
+	// that came.
+	ErrInterrupted = errors.New(string(replycache.Interrupted))
+	// ErrStillRuns says that the method still ran when the context ended.
+	ErrStillRuns = errors.New("the method still runs")
+)
+
+// ResolveInvocation is Resolve for a call that was made by Invoke: v has the result then.
+func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation) error {
+	poll := backoff.New(time.Millisecond, 50*time.Millisecond)
+	for {
+		a, err := p.ask(ctx, id)
+		if err != nil {
+			return &ResolveError{Outcome: CallUnknown, Err: err}
+		}
+		switch a.State {
+		case replycache.Answered:
+			return v.setAnswer(a.Data, &p.opts)
+		case replycache.NeverRuns:
+			return &ResolveError{Outcome: CallNotExecuted, Final: true, Err: errNeverRuns}
+		case replycache.Elsewhere:
+			return &ResolveError{Outcome: CallUnknown, Err: ErrUnknownCall}
+		case replycache.Interrupted:
+			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: ErrInterrupted}
+		case replycache.Running:
+		default:
+			return &ResolveError{Outcome: CallUnknown, Final: !id.IsNoted(), Err: errors.New(string(a.State))}
+		}
+		if !poll.Wait(ctx) {
+			return &ResolveError{Outcome: CallUnknown, Err: fmt.Errorf("%w: %w", ErrStillRuns, contextError(ctx))}
+		}
+	}
+}
+
+var errNeverRuns = errors.New("the method did not run, and never will")
+
+// keeperAfter is how long a server may take to answer before its keeper is asked.
+const keeperAfter = 100 * time.Millisecond
+
+// ask asks the server what became of a call, and then its keeper if there is one.
+func (p *Proxy) ask(ctx context.Context, id CallID) (replycache.Answer, error) {
+	name, keeper, routed := replycache.SplitName(string(id))
+	if keeper == "" {
+		return p.askServer(ctx, name, routed)
+	}
+	short, cancel := context.WithTimeout(ctx, keeperAfter)
+	a, err := p.askServer(short, name, false)
+	cancel()
+	if err == nil || ctx.Err() != nil {
+		return a, err
+	}
+	uri, err := python.ParseURI("PYRO:" + daemonID + "@" + keeper)
+	if err != nil {
+		return a, err
+	}
+	k := NewProxy(uri, p.opts)
+	defer k.Close()
+	return k.askServer(ctx, name, false)
+}
+
+// askServer asks over the proxy's connection.  Behind a router that leads to one member.  If that
+// knows nothing, a plain connection is made: there the router reads the question, and asks all.
+func (p *Proxy) askServer(ctx context.Context, id string, routed bool) (replycache.Answer, error) {
+	var result any
+	v := newCall(replycache.Method, &result, []any{id})
+	defer v.Free()
+	v.kind, v.object = ofDaemon, daemonID
+	if err := p.send(ctx, v); err != nil {
+		return replycache.Answer{}, err
+	}
+	a, err := replycache.ParseResult(result)
+	if !routed || a.State != replycache.Elsewhere {
+		return a, err
+	}
+	opts := p.opts
+	opts.Plain = true
+	plain := NewProxy(p.URI(), opts)
+	defer plain.Close()
+	return plain.askServer(ctx, id, false)
+}
+
+// setAnswer makes an answer that was kept the result of v, or returns the exception in it.
+func (v *Invocation) setAnswer(answer []byte, opts *ProxyOptions) error {
+	m, err := replycache.Read(answer, opts.MaxMessageBytes, opts.HMACKey)
+	if err != nil {
+		return unreadable(err)
+	}
+	if r, ok := v.out.(*Forwarded); ok {
+		v.out = nil
+		return r.setAnswer(m)
+	}
+	s, value, raised, err := replycache.Parse(m, wire.IsVersion48(answer), opts.Formats)
+	if err == nil && raised == nil {
+		v.reply = value
+		err = v.setResult(s, value)
+	}
+	if err != nil {
+		return unreadable(err)
+	}
+	if raised != nil {
+		return raised
+	}
+	return nil
+}
+
+// setAnswer makes an answer that was kept the reply to r.
+func (r *Forwarded) setAnswer(m wire.Message) error {
+	if m.HasAnnotation(wire.AnnotationNotExecuted) {
+		return &ResolveError{Outcome: CallNotExecuted, Final: true, Err: errNeverRuns}
+	}
+	err := r.request.Transcode(&m)
+	if err == nil {
+		err = r.answer(m)
+	}
+	if err != nil {
+		return unreadable(err)
+	}
+	return nil
+}

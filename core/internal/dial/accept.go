@@ -1,0 +1,66 @@
+package dial
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+)
+
+// AcceptTLS does the handshake of TLS as a server, if there is one, under the deadline that is set.
+// A client of Pyro that speaks without TLS is told so.  The connection goes over raw.  If TLS is
+// optional, the client decides.
+func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Config, optional bool) (*tls.ConnectionState, error) {
+	if config != nil && optional {
+		if err := chooseTLS(c, raw, config); err != nil {
+			return nil, err
+		}
+	}
+	tc, ok := c.Socket.(*tls.Conn)
+	if !ok {
+		return nil, nil
+	}
+	err := tc.HandshakeContext(ctx)
+	if err == nil {
+		return new(tc.ConnectionState()), nil
+	}
+	if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil && string(plain.RecordHeader[:4]) == wire.HeaderTag {
+		refusePlain(plain.Conn)
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) { // so that the alert is not lost
+		wire.HangUp(raw)
+	}
+	return nil, fmt.Errorf("TLS: %w", err)
+}
+
+// recordHandshake is the first byte of a connection by TLS (RFC 8446, 5.1); Pyro's messages begin
+// with HeaderTag.
+const recordHandshake = 0x16
+
+// chooseTLS makes a connection speak TLS if the client does.  One without TLS stays as it is, so
+// that its calls cost what they cost without the choice.
+func chooseTLS(c *wire.Conn, raw net.Conn, config *tls.Config) error {
+	first, err := c.In.Peek(1)
+	if err != nil || first[0] != recordHandshake {
+		return err
+	}
+	read, _ := c.In.Peek(c.In.Buffered())
+	c.Socket = tls.Server(&wire.Resumed{Conn: raw, Left: read}, config)
+	c.In = wire.NewBuffer(c.Socket)
+	return nil
+}
+
+// refusePlain answers CONNECT without TLS.
+func refusePlain(nc net.Conn) {
+	payload, err := AppendRefusal(nil, MarshalID, ReasonNoTLS)
+	if err != nil {
+		return
+	}
+	if out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnectFail, Serializer: MarshalID}, nil, payload); err == nil {
+		nc.Write(out) // as far as the client takes it
+	}
+}

@@ -1,0 +1,65 @@
+package dial
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// What servers tell clients that need not try again, where TLS does not.  Other refusals may have
+// reasons that pass.
+const (
+	ReasonDenied = "access denied"
+	ReasonNoTLS  = "this server requires TLS (SSL)"
+
+	// These two pass.
+	ReasonDraining = "server is shutting down"
+	ReasonFull     = "no free workers, increase server threadpool size"
+)
+
+// IsFinal reports whether a client that could not connect for this reason need not try again before
+// somebody changes credentials, certificates or settings.
+func IsFinal(err error) bool {
+	if e, ok := errors.AsType[*RefusedError](err); ok {
+		return e.Final || e.Reason == ReasonDenied || strings.HasPrefix(e.Reason, ReasonDenied+": ") || e.Reason == ReasonNoTLS
+	}
+	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" { // an alert of TLS
+		return true
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, noTLS := errors.AsType[tls.RecordHeaderError](err)
+	return untrusted || noTLS
+}
+
+// RefusedError is the answer of a server that refuses the handshake.
+type RefusedError struct {
+	Endpoint string
+	Reason   string
+	Final    bool // the reason is known not to pass
+}
+
+func (e *RefusedError) Error() string {
+	return "connection to " + e.Endpoint + " rejected: " + e.Reason
+}
+
+func (e *RefusedError) Is(target error) bool { return python.CommunicationError.Is(target) }
+
+// ErrSerializer48 is why a client of protocol 48 is refused.
+func ErrSerializer48(id uint8) error {
+	id &^= python.Pyro4Only
+	name, ok := map[uint8]string{4: "pickle", 5: "dill", 7: "cloudpickle"}[id]
+	if !ok {
+		name = "unknown"
+	}
+	hint := ""
+	if ok {
+		hint = ", or have the server accept pickles of plain data (server --accept-pickle, DaemonOptions.AcceptPickle)"
+	}
+	return &wire.Error{Class: python.SerializeError,
+		Text: fmt.Sprintf("message used serializer that is not accepted: %d (%s); use serpent, json, marshal or msgpack%s", id, name, hint)}
+}

@@ -1,0 +1,84 @@
+package quota
+
+// Call is a call that runs beside its connection.  Somebody has to call End.
+type Call struct {
+	t  *Table
+	at *client
+}
+
+// waiter is a connection that waits until its client may begin a call.
+type waiter struct {
+	begun bool // protected by the table's mu
+	ready chan struct{}
+}
+
+// Begin waits until the client may begin one more call beside its connections.  False means that
+// done was closed before.
+func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
+	t := c.t
+	t.mu.Lock()
+	at := c.client
+	if len(at.starting) == 0 && t.mayBeginLocked(at) {
+		t.calls++
+		at.beside++
+		t.mu.Unlock()
+		return Call{t, at}, true
+	}
+	w := &waiter{ready: make(chan struct{})}
+	if at.starting = append(at.starting, w); len(at.starting) == 1 {
+		t.starting = append(t.starting, at)
+	}
+	t.mu.Unlock()
+	select {
+	case <-w.ready:
+		return Call{t, at}, true
+	case <-done:
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if w.begun {
+		return Call{t, at}, true
+	}
+	w.begun = true // whoever finds it passes it over
+	return Call{}, false
+}
+
+// mayBeginLocked is hasRoomLocked for calls.
+func (t *Table) mayBeginLocked(at *client) bool {
+	return t.calls < t.opts.Calls || t.calls < t.opts.Calls+t.opts.Calls/spare && at.beside*len(t.clients) < t.calls
+}
+
+// End is called when the call has ended.  Of the clients that wait, the one with the fewest calls
+// is next.
+func (c Call) End() {
+	t := c.t
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.calls--
+	c.at.beside--
+	t.forgetLocked(c.at)
+	for len(t.starting) > 0 {
+		least := 0
+		for i, at := range t.starting {
+			if at.beside < t.starting[least].beside {
+				least = i
+			}
+		}
+		at := t.starting[least]
+		w := at.starting[0]
+		if !w.begun && !t.mayBeginLocked(at) {
+			return
+		}
+		if at.starting = at.starting[1:]; len(at.starting) == 0 {
+			last := len(t.starting) - 1
+			t.starting[least], t.starting[last] = t.starting[last], nil
+			t.starting = t.starting[:last]
+		}
+		if !w.begun {
+			w.begun = true
+			t.calls++
+			at.beside++
+			close(w.ready)
+		}
+	}
+}

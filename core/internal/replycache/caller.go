@@ -1,0 +1,103 @@
+package replycache
+
+import "strings"
+
+// Caller numbers the calls that a client makes on one connection. It belongs to one goroutine at a
+// time.
+type Caller struct {
+	Needed bool // the object has methods whose answers are to be kept
+	Kept   bool // the server has room for answers; if not, calls that need it are not to be made
+
+	session Token
+	keeper  string // address of another process that may know the answers, or routed; mostly empty
+	calls   uint64
+	places  uint16   // that were used
+	left    []uint16 // places with answers that somebody may still ask for; they are used again when there are no others
+}
+
+// NewCaller reads what the server says about the answers that it keeps: a token and the address of
+// a keeper, or nothing.
+func NewCaller(data []byte) (c Caller) {
+	c.Needed = true
+	if len(data) >= TokenBytes {
+		c.session, c.Kept = ParseToken(data[:TokenBytes])
+		c.keeper = string(data[TokenBytes:])
+	}
+	return c
+}
+
+// Place is one of a session, for calls that are made one after the other.
+type Place struct {
+	// Call is the last one; 0 if its answer is not kept.
+	Call uint64
+	// Left is set when the caller gave up. The next call goes to another place, as somebody may ask
+	// for the answer.
+	Left bool
+
+	place uint16
+	taken bool
+}
+
+// Next returns the next call in p.
+func (c *Caller) Next(p *Place) uint64 {
+	if p.Left {
+		c.left = append(c.left, p.place)
+	}
+	if p.Left || !p.taken {
+		p.Left, p.taken = false, true
+		if c.places < MaxPlaces {
+			p.place = c.places
+			c.places++
+		} else {
+			p.place, c.left = c.left[0], c.left[1:]
+		}
+	}
+	c.calls++
+	p.Call = CallAt(p.place, c.calls)
+	return p.Call
+}
+
+// Name returns what programs know a call by; nothing if its answer is not kept.
+func (c *Caller) Name(call uint64) string {
+	switch {
+	case call == 0:
+		return ""
+	case c.keeper == "":
+		return ID{c.session, call}.String()
+	}
+	return ID{c.session, call}.String() + "@" + c.keeper
+}
+
+// routed stands in place of the address of a keeper if the client reaches the server through a
+// router.
+const routed = "*"
+
+// Routed returns what the client of a router is told, whose calls pass as they are on the
+// connection of c.
+func (c *Caller) Routed() []byte {
+	if !c.Kept {
+		return []byte{}
+	}
+	return append(c.session.Append(nil), routed...)
+}
+
+// SplitName returns the parts of what Name has returned: the text of the [ID], the address of a
+// keeper or nothing, and whether the call went through a router.
+func SplitName(name string) (id, keeper string, isRouted bool) {
+	id, keeper, _ = strings.Cut(name, "@")
+	if keeper == routed {
+		return id, "", true
+	}
+	return id, keeper, false
+}
+
+// WithoutNotes returns the name of the same call, as if its object noted nothing.
+func WithoutNotes(name string) string {
+	text, _, _ := SplitName(name)
+	id, err := ParseID(text)
+	if err != nil {
+		return name
+	}
+	id.Noted = false
+	return id.String() + name[len(text):]
+}

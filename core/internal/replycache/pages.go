@@ -1,0 +1,55 @@
+package replycache
+
+import "math/bits"
+
+// pages gives out blocks of pages, whose number is a power of two, from a range that begins with
+// page 1 (Knuth, The Art of Computer Programming 1, 2.5: the buddy system).
+type pages struct {
+	free [32]map[uint32]struct{} // first pages, from 0, of free blocks by the logarithm of their size
+}
+
+func newPages(n uint32) *pages {
+	p := new(pages)
+	for i := range p.free {
+		p.free[i] = make(map[uint32]struct{})
+	}
+	for first := uint32(0); n > 0; {
+		order := bits.Len32(n) - 1 // the largest first, so that each begins at a multiple of its size
+		p.free[order][first] = struct{}{}
+		first += 1 << order
+		n -= 1 << order
+	}
+	return p
+}
+
+// orderOf returns the logarithm of the size of the smallest block with n pages.
+func orderOf(n uint32) int { return bits.Len32(n - 1) }
+
+// take returns the first page of a block of at least n pages; 0 if there is none.
+func (p *pages) take(n uint32) (page uint32) {
+	order := orderOf(n)
+	for larger := order; larger < len(p.free); larger++ {
+		for first := range p.free[larger] {
+			delete(p.free[larger], first)
+			for ; larger > order; larger-- {
+				p.free[larger-1][first+1<<(larger-1)] = struct{}{}
+			}
+			return first + 1
+		}
+	}
+	return 0
+}
+
+// give gives back a block of n pages.
+func (p *pages) give(page, n uint32) {
+	first, order := page-1, orderOf(n)
+	for ; order < len(p.free)-1; order++ {
+		buddy := first ^ 1<<order
+		if _, free := p.free[order][buddy]; !free {
+			break
+		}
+		delete(p.free[order], buddy)
+		first = min(first, buddy)
+	}
+	p.free[order][first] = struct{}{}
+}

@@ -1,0 +1,180 @@
+package replycache
+
+import (
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"time"
+	"unsafe"
+)
+
+// Why a call does not run.
+var (
+	// ErrFenced says that another process has answered for this one, which may have been stopped:
+	// the client needs a new session.
+	ErrFenced = errors.New("the server was taken for dead meanwhile")
+	// ErrGivenUp says that the client was told that the call never runs, or has made it before.
+	ErrGivenUp = errors.New("the client has given up the call, or has made it before")
+	// ErrFull says that there is no room for the answer.
+	ErrFull = errors.New("the server has no room to keep another answer")
+)
+
+// Session has the calls of one connection. Begin may be called by many goroutines at once, as long
+// as each place has one call at a time.
+type Session struct {
+	Token
+	store  *Store
+	table  *table
+	entry  *entry
+	keep   time.Duration
+	until  time.Time                         // when it is over; zero as long as the connection is open
+	blocks [maxBlocks]atomic.Pointer[record] // the first record of each; nil if there is none yet
+}
+
+// Name returns what the client asks by for a call, and nothing for 0.
+func (s *Session) Name(call uint64) string {
+	if call == 0 {
+		return ""
+	}
+	return ID{s.Token, call}.String()
+}
+
+// Begin marks a call as running. The call must not run if there is an error.
+func (s *Session) Begin(call uint64) (Call, error) {
+	place, number := splitCall(call)
+	if place >= MaxPlaces || number == 0 {
+		return Call{}, ErrFull
+	}
+	block, i := blockOf(place)
+	first := s.blocks[block].Load()
+	if first == nil {
+		if first = s.grow(block); first == nil {
+			return Call{}, ErrFull
+		}
+	}
+	r := recordAt(first, i)
+	before := r.word.Load()
+	if before>>stateBits >= number || before&(1<<stateBits-1) == stateRunning || !r.word.CompareAndSwap(before, word(number, stateRunning)) {
+		return Call{}, ErrGivenUp
+	}
+	if s.table.header().fence.Load() != 0 {
+		r.word.Store(word(number, stateRefused))
+		runtime.KeepAlive(s)
+		return Call{}, ErrFenced
+	}
+	return Call{s, r, number}, nil
+}
+
+// Call is a call that runs.
+type Call struct {
+	s      *Session
+	r      *record
+	number uint64
+}
+
+// Answer keeps the answer of the call, which consists of these parts.
+func (c Call) Answer(a, b, d []byte) {
+	n, state, to := len(a)+len(b)+len(d), uint64(stateSmall), c.r.small[:]
+	if n > len(to) {
+		if to, state = c.s.room(c.r, n), stateLarge; to == nil {
+			state = stateLost
+		}
+	}
+	if to != nil {
+		c.r.size = uint32(n)
+		copy(to[copy(to, a):], b)
+		copy(to[len(a)+len(b):], d)
+	}
+	c.r.word.Store(word(c.number, state))
+	runtime.KeepAlive(c.s) // which keeps the table mapped
+}
+
+// grow makes a block of records; nil if there is no room.
+func (s *Session) grow(block int) *record {
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	return s.growLocked(block)
+}
+
+func (s *Session) growLocked(block int) *record {
+	if first := s.blocks[block].Load(); first != nil {
+		return first
+	}
+	n := pagesOf(block)
+	page, b := s.table.takeLocked(n)
+	if page == 0 {
+		return nil
+	}
+	clear(b)
+	first := (*record)(unsafe.Pointer(&b[0]))
+	s.entry.blocks[block].Store(page)
+	s.blocks[block].Store(first)
+	return first
+}
+
+// maxKept is the size of the largest block that a record keeps for its next large answer.
+const maxKept = 16
+
+// room returns memory for an answer of n bytes; nil if there is none.
+func (s *Session) room(r *record, n int) []byte {
+	need := uint32((n + pageBytes - 1) / pageBytes)
+	if r.page != 0 && need <= r.pages && r.pages <= max(maxKept, 2*need) {
+		return s.table.block(r.page, r.pages)
+	}
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	s.table.dropLocked(r)
+	need = 1 << orderOf(need)
+	page, b := s.table.takeLocked(need)
+	if page != 0 {
+		r.page, r.pages = page, need
+	}
+	return b
+}
+
+// Confirm is called when the client has said that it will ask for no answer.
+func (s *Session) Confirm() {
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	s.keep = 0
+}
+
+// End is called when the connection has ended, and none of its calls runs any more.
+func (s *Session) End() {
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	s.until = time.Now().Add(s.keep)
+	if s.keep == 0 && !s.store.closed {
+		s.table.forgetLocked(s)
+	}
+}
+
+// ask returns what became of a call, and makes sure that one that has not begun never does.
+func (s *Session) askLocked(call uint64) Answer {
+	place, number := splitCall(call)
+	if place >= MaxPlaces || number == 0 {
+		return Answer{State: NeverRuns}
+	}
+	block, i := blockOf(place)
+	first := s.blocks[block].Load()
+	if first == nil {
+		if !s.until.IsZero() {
+			return Answer{State: NeverRuns}
+		}
+		if first = s.growLocked(block); first == nil {
+			return Answer{State: Running} // there may be room when the client asks again
+		}
+	}
+	r := recordAt(first, i)
+	for {
+		before := r.word.Load()
+		switch {
+		case before>>stateBits >= number:
+			return s.table.read(r, number)
+		case before&(1<<stateBits-1) == stateRunning:
+			return Answer{State: Running} // the client has not waited for the call before this one
+		case r.word.CompareAndSwap(before, word(number, stateRefused)):
+			return Answer{State: NeverRuns}
+		}
+	}
+}

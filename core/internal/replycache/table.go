@@ -1,0 +1,180 @@
+package replycache
+
+import (
+	"math/bits"
+	"sync/atomic"
+	"unsafe"
+)
+
+// A table is a piece of memory, in the byte order of the machine:
+//
+//	header      1 page
+//	sessions    256 pages, an entry of 64 bytes for each
+//	blocks      pages that sessions take for records, and for answers that are too large for these
+//
+// A session has up to ten blocks of records. The first has the places 0 to 15, the second the next
+// 16, and each further one as many as all before it.
+const (
+	pageBytes   = 4096
+	recordBytes = 256
+	entryBytes  = 64
+	maxSessions = 1 << 14
+
+	firstPlaces = pageBytes / recordBytes
+	maxBlocks   = 10
+	// MaxPlaces bounds the calls of a session whose answers are kept.
+	MaxPlaces = firstPlaces << (maxBlocks - 1)
+
+	headBytes = pageBytes + maxSessions*entryBytes // before the blocks
+)
+
+// magic begins each table, and changes with its layout. A machine with another byte order would not
+// know it.
+const magic = 0x5043_414e_5357_0001
+
+type header struct {
+	magic uint64
+	id    [16]byte
+	size  uint64
+	keep  atomic.Int64  // the longest time, in seconds, for which a session is kept
+	died  atomic.Int64  // when somebody noticed that the owner is dead, in seconds since 1970; 0 if nobody has
+	beat  atomic.Int64  // when the owner was alive, in nanoseconds since 1970
+	fence atomic.Uint32 // not 0: no more calls run, see the package comment
+}
+
+// entry is a session in the table.
+type entry struct {
+	session atomic.Uint64            // its [Token.session]; 0 if there is none
+	blocks  [maxBlocks]atomic.Uint32 // number of the first page, from 1; 0: there is no such block yet
+}
+
+// record is a place of a session.
+type record struct {
+	word  atomic.Uint64 // number of the call, then 8 bits of state
+	size  uint32        // of the answer
+	page  uint32        // of the block for large answers, from 1; 0: there is none
+	pages uint32        // of it
+	small [recordBytes - 20]byte
+}
+
+// The states of a call, in the low bits of record.word.
+const (
+	stateRunning = 1 + iota
+	stateRefused // it never runs
+	stateSmall   // answered, in record.small
+	stateLarge   // answered, in the block for large answers
+	stateLost    // it ran, and its answer was too large for the table
+
+	stateBits = 8
+)
+
+func word(number uint64, state uint64) uint64 { return number<<stateBits | state }
+
+// memory is a table, of this process or another one. It stays mapped as long as somebody refers to
+// it.
+type memory struct {
+	data []byte
+}
+
+func (m *memory) header() *header { return (*header)(unsafe.Pointer(&m.data[0])) }
+
+// entry returns the place in the table of a session.
+func (m *memory) entry(session uint64) *entry {
+	i := int(session % maxSessions)
+	return (*entry)(unsafe.Pointer(&m.data[pageBytes+i*entryBytes]))
+}
+
+// block returns the memory of n pages; nil if the table is not so large.
+func (m *memory) block(first, n uint32) []byte {
+	start := headBytes + (int64(first)-1)*pageBytes
+	end := start + int64(n)*pageBytes
+	if first == 0 || end > int64(len(m.data)) {
+		return nil
+	}
+	return m.data[start:end:end]
+}
+
+// blockOf returns in which block of a session a place is, and where in it.
+func blockOf(place uint) (block int, i uint) {
+	if block = bits.Len(place / firstPlaces); block > 0 {
+		i = firstPlaces << (block - 1)
+	}
+	return block, place - i
+}
+
+// pagesOf is how many pages a block of records has.
+func pagesOf(block int) uint32 { return 1 << max(block-1, 0) }
+
+// recordAt returns a record of a block, whose first one is given.
+func recordAt(first *record, i uint) *record {
+	return (*record)(unsafe.Add(unsafe.Pointer(first), i*recordBytes))
+}
+
+// record returns that of a place; nil if the session has no such block yet.
+func (m *memory) record(e *entry, place uint) *record {
+	block, i := blockOf(place)
+	if block >= maxBlocks {
+		return nil
+	}
+	b := m.block(e.blocks[block].Load(), pagesOf(block))
+	if b == nil {
+		return nil
+	}
+	return recordAt((*record)(unsafe.Pointer(&b[0])), i)
+}
+
+// read returns what is known of the call with that number. It may look at the record of a process
+// that goes on writing.
+func (m *memory) read(r *record, number uint64) Answer {
+	for {
+		w := r.word.Load()
+		switch {
+		case w>>stateBits > number:
+			return Answer{State: Forgotten}
+		case w>>stateBits < number:
+			return Answer{State: NeverRuns}
+		}
+		var a Answer
+		switch w & (1<<stateBits - 1) {
+		case stateRunning:
+			return Answer{State: Running}
+		case stateRefused:
+			return Answer{State: NeverRuns}
+		case stateSmall:
+			a = Answer{Answered, append([]byte(nil), r.small[:min(int(r.size), len(r.small))]...)}
+		case stateLarge:
+			b := m.block(r.page, r.pages)
+			a = Answer{Answered, append([]byte(nil), b[:min(int(r.size), len(b))]...)}
+		default:
+			return Answer{State: Lost}
+		}
+		if r.word.CompareAndSwap(w, w) { // and not just a load, which could come before the reads above
+			return a
+		}
+	}
+}
+
+// State is what is known of a call, in words that travel to the client.
+type State string
+
+// The states.
+const (
+	Running   State = "running"    // it may be answered yet
+	NeverRuns State = "never runs" // it was not executed, and never will be
+	Answered  State = "answered"   // it was executed
+	Lost      State = "the method ran, and its answer was too large to be kept"
+	// Interrupted is the state of a call whose process died while it ran.
+	Interrupted State = "the server died while the method ran"
+	// Suspended is the state of a call whose process hangs while it runs.
+	Suspended State = "the server hangs while the method runs"
+	// Forgotten is the state of a call whose client went on, or came too late.
+	Forgotten State = "the answer is not kept any more"
+	// Elsewhere says that this store has nothing to do with the call.
+	Elsewhere State = "this server knows nothing of the call"
+)
+
+// Answer is what is known of a call, and the answer if it is Answered.
+type Answer struct {
+	State State
+	Data  []byte
+}

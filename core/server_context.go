@@ -1,0 +1,257 @@
+package core
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"net"
+	"sync"
+	"time"
+)
+
+// CallInfo tells a method about the call it serves, as Pyro5's current_context does.
+type CallInfo struct {
+	Object        string
+	Method        string // empty in [DaemonOptions.ValidateHandshake]
+	Peer          net.Addr
+	TLS           *tls.ConnectionState // not to be changed; nil without TLS
+	Principal     string               // who the client is, if [DaemonOptions.ValidateHandshake] said so by [SetPrincipal]
+	Serializer    string
+	Sequence      uint16
+	CorrelationID [16]byte    // the caller's, or a new one
+	Annotations   Annotations // of the request; the bytes are the call's own
+	Pyro4         bool        // the client speaks protocol 48
+	Native        bool        // the client is a program of this project, as far as it says so
+}
+
+// servedCall is the context of a method: it ends with its parent and knows the call.
+type servedCall struct {
+	context.Context
+	info        CallInfo
+	observation *observation // nil if nobody observes
+	conn        *serverConn
+	number      uint64             // of a call whose answer is kept; 0 for others
+	handshake   bool               // it is no call of a method
+	beside      bool               // the connection reads on meanwhile
+	cancel      context.CancelFunc // of Context, if that is the one of an item stream
+	deadline    time.Time          // of the caller; zero if it has none, or did not tell
+
+	mu       sync.Mutex // protects what follows; oneway calls and goroutines of a method may outlive the reply
+	reply    Annotations
+	answered bool
+	timed    context.Context // ends with the deadline; made when somebody waits for it
+	stop     context.CancelFunc
+}
+
+// Deadline is that of the caller, if it is before the one of the connection.
+func (c *servedCall) Deadline() (time.Time, bool) {
+	d, ok := c.Context.Deadline()
+	if !c.deadline.IsZero() && (!ok || c.deadline.Before(d)) {
+		return c.deadline, true
+	}
+	return d, ok
+}
+
+// Done ends with the connection's context or the caller's deadline.
+func (c *servedCall) Done() <-chan struct{} {
+	if c.deadline.IsZero() {
+		return c.Context.Done()
+	}
+	return c.withDeadline().Done()
+}
+
+// Err says why Done is closed.
+func (c *servedCall) Err() error {
+	if c.deadline.IsZero() {
+		return c.Context.Err()
+	}
+	return c.withDeadline().Err()
+}
+
+// withDeadline costs a timer, which most methods do without.
+func (c *servedCall) withDeadline() context.Context {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.timed == nil {
+		c.timed, c.stop = context.WithDeadline(c.Context, c.deadline)
+		if c.answered {
+			c.stop()
+		}
+	}
+	return c.timed
+}
+
+// end is called when the method has returned.
+func (c *servedCall) end() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.answered = true
+	if c.stop != nil {
+		c.stop()
+	}
+}
+
+// holdsReading reports whether nothing is read from the connection until the method has returned.
+func (c *servedCall) holdsReading() bool { return !c.beside && c.conn.tell.Load() == nil }
+
+// beginStream makes the context last until the stream that the method returns has ended, rather
+// than until the caller's deadline.
+func (c *servedCall) beginStream() {
+	c.Context, c.cancel = context.WithCancel(c.Context)
+	c.deadline = time.Time{}
+}
+
+// takeCancel returns what ends the context of a stream; to be called when there is to be none as
+// well.
+func (c *servedCall) takeCancel() context.CancelFunc {
+	cancel := c.cancel
+	if c.cancel = nil; cancel == nil {
+		return func() {}
+	}
+	return cancel
+}
+
+type servedCallKey struct{}
+
+// Value makes the call known to [CallInfoFrom].
+func (c *servedCall) Value(key any) any {
+	switch key.(type) {
+	case servedCallKey, annotatedKey:
+		return c
+	case callIDKey:
+		return c.conn.kept.Name(c.number)
+	case callMetaKey:
+		return callMetaFrom(c.Context).serving(c.info.CorrelationID, traceFromMap(c.info.Annotations))
+	}
+	return c.Context.Value(key)
+}
+
+// takeReply returns the annotations of the reply; later ones are ignored.
+func (c *servedCall) takeReply() Annotations {
+	c.end()
+	c.mu.Lock()
+	reply := c.reply
+	c.mu.Unlock()
+	if c.conn == nil || c.conn.d.opts.ReplyAnnotations == nil {
+		return reply
+	}
+	return c.conn.d.annotated(c, reply)
+}
+
+// CallInfoFrom returns the call that ctx belongs to; nil outside of a served call.
+func CallInfoFrom(ctx context.Context) *CallInfo {
+	if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok {
+		return &call.info
+	}
+	return nil
+}
+
+// annotatedKey finds the context of a method, without making a CallInfo.
+type annotatedKey struct{}
+
+func (c *servedCall) annotation(id string) (string, bool) {
+	data, ok := c.info.Annotations[id]
+	return string(data), ok
+}
+
+// IsServed reports whether [CallInfoFrom] would return a call, at less cost.
+func IsServed(ctx context.Context) bool { return ctx.Value(annotatedKey{}) != nil }
+
+// RequestAnnotation returns an annotation of the call that ctx belongs to.  It costs less than
+// [CallInfoFrom].  It returns false if there is no such annotation, and outside of a served call.
+func RequestAnnotation(ctx context.Context, id string) (data string, ok bool) {
+	if call, ok := ctx.Value(annotatedKey{}).(interface{ annotation(string) (string, bool) }); ok {
+		return call.annotation(id)
+	}
+	return "", false
+}
+
+// CallerName returns "principal@address" of the client whose call ctx belongs to, or the address
+// alone if the client has no principal.  It costs less than [CallInfoFrom].  It returns "" outside
+// of a served call.
+func CallerName(ctx context.Context) string {
+	switch call := ctx.Value(annotatedKey{}).(type) {
+	case *directCall:
+		return call.conn.name.of(call.conn.principal, call.conn.peer)
+	case *servedCall:
+		return new(callerName).of(call.info.Principal, call.info.Peer)
+	}
+	return ""
+}
+
+// SetPrincipal says who the client is, within [DaemonOptions.ValidateHandshake]: the calls of its
+// connection have it in their [CallInfo].  Elsewhere it does nothing.
+func SetPrincipal(ctx context.Context, name string) {
+	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
+	if !ok || !call.handshake {
+		return
+	}
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	if !call.answered {
+		call.conn.principal, call.info.Principal = name, name
+	}
+}
+
+// AnnotateReply adds an annotation to the reply of the call that ctx belongs to, a copy of data.
+// It is ignored once the method returned, outside of a served call, and if id is not four ASCII
+// characters or is one that core itself sends.
+func AnnotateReply(ctx context.Context, id string, data []byte) {
+	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
+	if !ok || !isUserAnnotation(id) {
+		return
+	}
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	if call.answered {
+		return
+	}
+	if call.reply == nil {
+		call.reply = make(Annotations)
+	}
+	call.reply[id] = bytes.Clone(data)
+}
+
+// SetConnValue attaches a value to the client's connection, within
+// [DaemonOptions.ValidateHandshake].  Elsewhere it does nothing.
+func SetConnValue(ctx context.Context, value any) {
+	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
+	if !ok || !call.handshake {
+		return
+	}
+	call.mu.Lock()
+	defer call.mu.Unlock()
+	if !call.answered {
+		call.conn.value = value
+	}
+}
+
+// ConnValue returns the value that [SetConnValue] attached to the connection of the served call
+// that ctx belongs to, or nil.
+func ConnValue(ctx context.Context) any {
+	if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok {
+		return call.conn.value
+	}
+	return nil
+}
+
+// callerName is what a client is called in histories.  The zero value is ready, and safe for concurrent
+// use.
+type callerName struct {
+	once sync.Once
+	text string
+}
+
+// of returns "principal@address", or the address alone if there is no principal.  It keeps the text
+// of its first call.  A nil address is empty.
+func (n *callerName) of(principal string, address net.Addr) string {
+	n.once.Do(func() {
+		if address != nil {
+			n.text = address.String()
+		}
+		if principal != "" {
+			n.text = principal + "@" + n.text
+		}
+	})
+	return n.text
+}

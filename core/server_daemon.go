@@ -1,0 +1,382 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/quota"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/listener"
+)
+
+// Daemon serves objects on one listener.  Every connection has a goroutine of its own.  The calls
+// of a Python client's connection run in order, those of a client that makes many calls at once
+// concurrently, as those of different connections do.  All methods are safe for concurrent use.
+type Daemon struct {
+	ln      *listener.Closing
+	opts    DaemonOptions
+	clients *quota.Table
+	base    python.URI   // of every object, but for its id
+	workers workerPool   // its mark is around all functions of the program that the daemon runs
+	unknown CallObserver // of calls of objects that are not here; nil without an Observer
+
+	objects  sync.Map                    // id to *object
+	version  atomic.Uint64               // of objects, changes with each change
+	pointers sync.Map                    // what was registered to its id
+	formats  map[uint8]python.Serializer // by id; they make proxies of objects
+	formats4 map[uint8]python.Serializer // the same for Pyro4
+	stopped  chan struct{}               // closed by Close
+	served   chan struct{}               // closed when Serve has returned
+	draining atomic.Bool
+	running  sync.WaitGroup // connections and oneway calls
+	watchdog watchdog
+	latest   atomic.Pointer[serverConn] // that has made aloneCalls
+	streams  streamTable
+	answers  *replycache.Store
+
+	plainHosts hostSet // see observePlain
+
+	mu       sync.Mutex // protects what follows
+	serving  bool
+	closed   bool
+	ending   bool        // Serve waits for running
+	cutOff   *time.Timer // of a Shutdown that did not wait; nil without one
+	conns    map[*serverConn]struct{}
+	refusing int
+}
+
+// Listen announces on a TCP address ("localhost:0", ":9090") and returns a daemon for it.  A name
+// is announced at each address that it has on this machine, since clients may take any of them.
+func Listen(address string, opts DaemonOptions) (*Daemon, error) {
+	ln, err := listener.TCP(context.Background(), address)
+	if err != nil {
+		return nil, fmt.Errorf("core: %w", err)
+	}
+	return NewDaemon(ln, opts)
+}
+
+// NewDaemon returns a daemon that will accept from ln, which it owns from now on, also when it
+// returns an error.
+func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
+	base, err := dial.Advertised(ln.Addr(), opts.Advertise)
+	if err = errors.Join(err, checkFormats(opts.Formats)); err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	opts = opts.withDefaults()
+	if opts.TLS, err = dial.CheckServerTLS(opts.TLS, opts.TLSOptional); err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	d := &Daemon{
+		ln:      &listener.Closing{Listener: ln},
+		opts:    opts,
+		base:    base,
+		workers: workerPool{mark: newStackMark()},
+		stopped: make(chan struct{}),
+		served:  make(chan struct{}),
+		conns:   make(map[*serverConn]struct{}),
+	}
+	d.clients = quota.New(quota.Options{
+		Conns: opts.MaxConnections, Calls: opts.MaxOneway, PerClient: opts.MaxConnectionsPerClient, Rate: opts.MaxRate,
+		Memory: opts.MaxMemoryPerClient, Beside: opts.MaxCallsPerClient, Done: d.stopped, Slowed: func() { d.observeConn(ConnSlowed) },
+	})
+	if d.answers, err = replycache.NewStore(replycache.Options{Dir: opts.Answers.Dir, MaxBytes: opts.Answers.MaxBytes}); err != nil {
+		return nil, errors.Join(fmt.Errorf("core: directory for answers: %w", err), ln.Close())
+	}
+	d.watchdog.group = &d.running
+	makeStreams(d)
+	d.formats, d.formats4 = serverFormats(d.replacer(), opts.AcceptXML, opts.AcceptPickle, opts.Formats)
+	serpent := python.Serpent{}.ID()
+	if d.formats[serpent], err = withBytesRepr(d.formats[serpent], opts.SerpentBytesRepr); err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	own, err := newObject(d.servant(), expose.Options{})
+	if err != nil {
+		return nil, errors.Join(err, ln.Close())
+	}
+	own.named(daemonID)
+	d.observe(daemonID, own)
+	if opts.Observer != nil {
+		d.unknown = opts.Observer.Method("", "")
+	}
+	d.objects.Store(daemonID, own)
+	return d, nil
+}
+
+// Addr is the listener's address.
+func (d *Daemon) Addr() net.Addr { return d.ln.Addr() }
+
+// Serve accepts connections until ctx ends (then it shuts down as Close does and returns ctx's
+// cause), Shutdown or Close is called (nil), or accepting fails.  When it returns no goroutine of
+// the daemon is left.  It can be called once.
+func (d *Daemon) Serve(ctx context.Context) (err error) {
+	d.inside(func() { err = d.serve(ctx) }) // which closes objects in the end
+	return err
+}
+
+// inside runs f, which runs functions of the program.
+func (d *Daemon) inside(f func()) { d.workers.mark.run(f) }
+
+func (d *Daemon) serve(ctx context.Context) error {
+	d.mu.Lock()
+	again := d.serving
+	d.serving = true
+	d.mu.Unlock()
+	if again {
+		return errors.New("core: daemon is served already")
+	}
+	defer close(d.served)
+	calls, cancel := context.WithCancelCause(ctx)
+	defer cancel(ErrClosed)
+	watched := make(chan struct{})
+	go func() { // ends with calls, which ends below
+		defer close(watched)
+		select {
+		case <-calls.Done():
+			d.Close()
+		case <-d.stopped:
+			cancel(ErrClosed)
+		}
+	}()
+	house, leave := context.WithCancel(calls)
+	d.keepHouse(house)
+	d.running.Go(func() { d.answers.Run(house) })
+	err := d.accept(calls)
+	leave()
+	if err != nil {
+		d.Close()
+	}
+	d.mu.Lock()
+	d.ending = true
+	d.mu.Unlock()
+	d.running.Wait()
+	d.clients.Close()
+	d.streams.close()
+	d.retireAll()
+	d.answers.Close()
+	cancel(ErrClosed)
+	<-watched
+	d.mu.Lock()
+	if d.cutOff != nil {
+		d.cutOff.Stop()
+	}
+	d.mu.Unlock()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// accept starts a goroutine for each connection until the listener is closed, which is no error.
+func (d *Daemon) accept(ctx context.Context) error {
+	retry := backoff.New(5*time.Millisecond, time.Second)
+	for {
+		nc, err := d.ln.Accept()
+		switch {
+		case err == nil:
+			retry.Reset()
+			d.start(ctx, nc)
+		case d.ln.IsClosed():
+			return nil
+		case listener.IsTemporary(err):
+			// As net/http: no more descriptors for now; connections wait in the kernel.
+			delay := retry.Next()
+			d.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "accept", slog.Any("error", err), slog.Duration("again_in", delay))
+			if !d.pause(delay) {
+				return nil
+			}
+		default:
+			return fmt.Errorf("core: accept: %w", err)
+		}
+	}
+}
+
+// pause waits; false means that the daemon was closed meanwhile.
+func (d *Daemon) pause(delay time.Duration) bool {
+	timer := time.NewTimer(delay)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return true
+	case <-d.stopped:
+		return false
+	}
+}
+
+// start serves a connection, or refuses it.
+func (d *Daemon) start(ctx context.Context, nc net.Conn) {
+	c := newServerConn(d, nc)
+	full := c.share == nil
+	d.mu.Lock()
+	drop := d.closed || full && d.refusing >= maxRefusing
+	if !drop {
+		d.conns[c] = struct{}{}
+		d.running.Add(1)
+		if full {
+			d.refusing++
+		}
+	}
+	d.mu.Unlock()
+	if full {
+		d.observeConn(ConnRefused)
+	}
+	if drop {
+		c.share.Leave(0)
+		nc.Close()
+		return
+	}
+	go d.inside(func() {
+		defer d.running.Done()
+		defer d.forget(c, full)
+		if full {
+			c.refuse(ctx, dial.ReasonFull)
+		} else {
+			c.serve(ctx)
+		}
+	})
+}
+
+func (d *Daemon) forget(c *serverConn, refused bool) {
+	c.Socket.Close()
+	d.ended(c, refused)
+}
+
+// ended is called when a connection serves no calls any more.
+func (d *Daemon) ended(c *serverConn, refused bool) {
+	if c.Taken > 0 {
+		c.Trim()
+	}
+	c.share.Leave(c.In.Calls)
+	d.streams.leave(&c.streams)
+	d.latest.CompareAndSwap(c, nil)
+	c.session.end(d)
+	if c.kept != nil {
+		c.kept.End()
+	}
+	if gone := d.opts.ClientGone; gone != nil && c.welcome {
+		d.guard("ClientGone", func() { gone(ClientInfo{Peer: c.peer, TLS: c.tls, Principal: c.principal}) })
+	}
+	d.mu.Lock()
+	delete(d.conns, c)
+	if refused {
+		d.refusing--
+	}
+	last := d.draining.Load() && !d.serving && len(d.conns) == 0
+	d.mu.Unlock()
+	if last { // or else Serve sees to it
+		d.Close()
+	}
+}
+
+// Shutdown stops accepting, lets the calls under way finish, answers further ones as not executed
+// (a ConnectionClosedError, upon which clients go elsewhere) and closes all connections, each when
+// it has been silent for DrainTimeout.  A stock client that has connected but not called yet may
+// make one call.  Shutdown returns ctx's cause if that ends first; then everything is cut off.
+//
+// A method or hook that the daemon runs can shut it down as well. There Shutdown returns at once,
+// as it would wait for its own caller: the method's reply is sent, and Serve returns when all calls
+// have ended, or been cut off at ctx's deadline. What the calls use is to be closed after Serve.
+// A method must not wait for another goroutine that calls Shutdown.
+func (d *Daemon) Shutdown(ctx context.Context) error {
+	d.draining.Store(true)
+	err := d.ln.Close()
+	// Connections that wait for a request see a deadline; those that are busy look at d.draining
+	// before they wait.
+	d.mu.Lock()
+	for c := range d.conns {
+		c.raw.SetReadDeadline(time.Now().Add(d.opts.DrainTimeout))
+		if c.tell.Load() != nil {
+			d.running.Go(c.announceDrain) // c is still a part of it
+		}
+	}
+	ended := d.served
+	if !d.serving { // it has connections of ServeConn, of which the last one closes it, or none
+		ended = d.stopped
+	}
+	idle := !d.serving && len(d.conns) == 0
+	d.mu.Unlock()
+	if idle {
+		return errors.Join(err, d.Close())
+	}
+	if ctx.Err() == nil && d.workers.mark.isOnStack() {
+		if deadline, ok := ctx.Deadline(); ok {
+			d.closeAt(deadline)
+		}
+		return err
+	}
+	select {
+	case <-ended:
+		return errors.Join(err, d.Close())
+	case <-ctx.Done():
+		return errors.Join(context.Cause(ctx), err, d.Close())
+	}
+}
+
+// closeAt closes the daemon unless it has stopped by then.
+func (d *Daemon) closeAt(deadline time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.cutOff != nil {
+		d.cutOff.Stop()
+	}
+	d.cutOff = time.AfterFunc(time.Until(deadline), func() { d.Close() })
+}
+
+// Client is one client's use of a [Daemon].  [DaemonOptions].MaxConnectionsPerClient says which
+// connections count as one client.
+type Client struct {
+	Name        string // principal, or common name of the certificate; empty if there is neither
+	Host        string // address of a client without a name; empty for a Unix socket
+	Connections int    // open connections
+	Calls       uint64 // calls served since the client last had no connection
+}
+
+// Clients returns the connected clients, in no order.
+func (d *Daemon) Clients() []Client {
+	usage := d.clients.Clients()
+	clients := make([]Client, len(usage))
+	for i, u := range usage {
+		clients[i] = Client(u)
+	}
+	return clients
+}
+
+// Close stops at once: connections are cut, the contexts of running methods end.  It does not wait
+// for them, Serve does.
+func (d *Daemon) Close() error {
+	err := d.ln.Close()
+	conns, serving := d.stop()
+	for _, c := range conns {
+		c.cut()
+	}
+	if !serving { // else Serve does when it returns
+		d.streams.close()
+		d.retireAll()
+		d.answers.Close()
+	}
+	return err
+}
+
+// stop makes the daemon closed and returns the connections that it had, and whether it is served.
+func (d *Daemon) stop() (conns []*serverConn, serving bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		return nil, d.serving
+	}
+	d.closed = true
+	close(d.stopped)
+	d.workers.close()
+	return slices.Collect(maps.Keys(d.conns)), d.serving
+}

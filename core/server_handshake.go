@@ -1,0 +1,276 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// handshake answers CONNECT; false means that the connection is to be closed.
+func (c *serverConn) handshake(ctx context.Context) bool {
+	if c.Socket.SetDeadline(time.Now().Add(c.d.opts.HandshakeTimeout)) != nil {
+		return false
+	}
+	if err := c.handshakeTLS(ctx); err != nil {
+		c.logRefused(ctx, "", err)
+		return false
+	}
+	m, err := c.readConnect()
+	if err != nil {
+		c.refuseMessage(0, dial.MarshalID, err)
+		return false
+	}
+	s, ok := c.serializer(m.Serializer)
+	if !ok {
+		switch {
+		case c.Pyro4 != nil:
+			c.refuseMessage(m.Seq, dial.MarshalID, dial.ErrSerializer48(m.Serializer))
+		case m.Serializer == (python.XML{}).ID():
+			c.refuseMessage(m.Seq, dial.MarshalID, errNoXML)
+		}
+		return false // as Pyro5: there is no way to say why
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.d.opts.HandshakeTimeout)
+	defer cancel()
+	t := c.newTurn()
+	call := t.newCall(ctx, m, s)
+	call.handshake = true
+	reply, annotations, err := c.connectReply(call, m, s)
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) && c.Socket.SetDeadline(time.Now().Add(time.Second)) == nil { // the client learns why
+		err = errors.New("not accepted within " + c.d.opts.HandshakeTimeout.String())
+	}
+	if err != nil {
+		c.logRefused(call, call.info.Object, err)
+		c.refuseMessage(m.Seq, m.Serializer, err)
+		return false
+	}
+	h := call.replyHeader(m)
+	h.Type = wire.MsgConnectOK
+	if err := t.prepare(h, annotations, s, reply); err != nil {
+		c.refuseMessage(m.Seq, m.Serializer, err)
+		return false
+	}
+	if _, err := c.Write(t.out); err != nil {
+		return false
+	}
+	return c.endHandshake()
+}
+
+// logRefused logs why a client was refused, since the client may never tell anybody.
+func (c *serverConn) logRefused(ctx context.Context, object string, err error) {
+	c.d.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client refused",
+		slog.Any("peer", c.peer), slog.String("object", object), slog.Any("error", err))
+}
+
+var errNoXML = errors.New("serializer 'xml' is not accepted by this server")
+
+// serializer returns that of a message.
+func (c *serverConn) serializer(id uint8) (python.Serializer, bool) {
+	formats := c.d.formats
+	if c.Pyro4 != nil {
+		formats = c.d.formats4
+	}
+	s, ok := formats[id]
+	return s, ok
+}
+
+// readConnect reads the first message under the deadline of the handshake alone.
+func (c *serverConn) readConnect() (wire.Message, error) {
+	c.StepTimeout = 0
+	c.Limit = min(c.Limit, maxConnectBytes)
+	c.detectVersion()
+	m, err := c.ReadMessage()
+	c.Limit = c.d.opts.MaxMessageBytes
+	if err == nil && m.Type != wire.MsgConnect {
+		err = wire.ErrMessageType(m.Type, "1")
+	}
+	return m, err
+}
+
+// endHandshake lifts the deadline, unless Shutdown has set one of its own.
+func (c *serverConn) endHandshake() bool {
+	c.StepTimeout = messageTimeout
+	if c.Socket.SetDeadline(time.Time{}) != nil {
+		return false
+	}
+	c.Trim()
+	return true
+}
+
+// connectReply validates a handshake.  Its errors are answered with their text, which is Python's
+// where Pyro5 lets Python speak.
+func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Serializer) (reply any, a Annotations, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = traceback.OfPanic(r)
+			c.d.logPanic(call, err)
+		}
+	}()
+	if c.d.draining.Load() {
+		return nil, nil, errors.New(dial.ReasonDraining)
+	}
+	v, err := s.ParseValue(m.Payload)
+	if err != nil {
+		return nil, nil, err
+	}
+	withMeta := c.Pyro4 == nil || c.Pyro4.Meta
+	handshake, objectID, err := dial.ParseRequest(v, withMeta)
+	if err != nil {
+		return nil, nil, err
+	}
+	call.info.Object, _ = objectID.(string)
+	response := any("hello")
+	if validate := c.d.opts.ValidateHandshake; validate != nil {
+		if response, err = validate(call, handshake); err != nil {
+			return nil, nil, err
+		}
+	}
+	name := c.principal
+	if cert := call.info.PeerCertificate(); cert != nil && name == "" {
+		name = cert.Subject.CommonName
+	}
+	if !c.share.Rename(name) {
+		c.d.observeConn(ConnRefused)
+		return nil, nil, errors.New(dial.ReasonFull)
+	}
+	_, c.ours = m.Annotation(wire.AnnotationAbilities)
+	if !withMeta {
+		c.stray = c.visitor(m, s, handshake)
+		return response, call.takeReply(), nil
+	}
+	o := c.d.object(call.info.Object)
+	if o == nil {
+		if o, response, err = c.receive(call, c.visitor(m, s, handshake)); err != nil {
+			return nil, nil, err
+		}
+	}
+	a = call.takeReply()
+	meta := dial.Metadata(o.meta.Methods, o.meta.Oneway, o.meta.Attrs)
+	if c.Pyro4 != nil {
+		meta = dial.Metadata4(o.meta.Methods, o.meta.Oneway, o.meta.Attrs)
+	}
+	reply = python.Dict{{Key: "handshake", Value: response}, {Key: "meta", Value: meta}}
+	if !c.ours {
+		return reply, a, nil
+	}
+	if a == nil {
+		a = make(Annotations, 1)
+	}
+	a[wire.AnnotationContracts] = o.contracts
+	if m.HasAnnotation(wire.AnnotationNoSession) && c.forwarder == nil && !o.hasSessions() {
+		a[wire.AnnotationNoSession] = []byte{}
+	}
+	c.outcome = o.outcome
+	if kept := c.keepFor(m, o); kept != nil {
+		a[wire.AnnotationKept] = kept
+	}
+	a[wire.AnnotationMaxBytes] = wire.AppendMaxBytes(nil, c.d.opts.MaxMessageBytes)
+	switch {
+	case c.forwarder != nil && c.forwards.shared != nil:
+		a[wire.AnnotationAbilities] = wire.PackedAbilities
+		if kept := &c.forwards.shared.kept; kept.Needed && m.HasAnnotation(wire.AnnotationKept) {
+			a[wire.AnnotationKept] = kept.Routed()
+		}
+	case m.HasAbility(wire.AbilityMux) && m.Serializer == msgpackID && c.Pyro4 == nil && c.forwarder == nil:
+		a[wire.AnnotationAbilities] = wire.AbilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)
+		c.wantsMux, c.wantsSigns = true, m.HasAbility(wire.AbilitySign)
+		c.packs = m.HasAbility(wire.AbilityPacked) && a[wire.AnnotationAbilities][0]&wire.AbilityPacked != 0
+		c.offeredBy, c.offered = call.info.Object, o.meta.Methods
+	}
+	return reply, a, nil
+}
+
+// refuse reads the client's CONNECT, as it would not get the answer if its bytes were left unread,
+// and says why it is refused.
+func (c *serverConn) refuse(ctx context.Context, reason string) {
+	if c.Socket.SetDeadline(time.Now().Add(min(c.d.opts.HandshakeTimeout, time.Second))) != nil {
+		return
+	}
+	if c.handshakeTLS(ctx) != nil {
+		return
+	}
+	m, err := c.readConnect()
+	if err != nil {
+		c.refuseMessage(0, dial.MarshalID, err)
+		return
+	}
+	c.refuseMessage(m.Seq, dial.MarshalID, errors.New(reason))
+}
+
+// refuseMessage sends CONNECTFAIL with the text of err; nothing if the client is gone.
+func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
+	if wire.IsConnError(err) {
+		return
+	}
+	text := python.ExceptionOf(err).Text() // as Pyro5: without the class
+	payload, err := dial.AppendRefusal(nil, serializerID, text)
+	if s, ok := c.serializer(serializerID); ok && (c.Pyro4 != nil || err != nil) { // or a format of the program
+		payload, err = s.AppendValue(nil, text)
+	}
+	if err != nil {
+		return
+	}
+	out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnectFail, Serializer: serializerID, Seq: seq}, nil, payload)
+	if err == nil && c.Pyro4 != nil {
+		out, err = c.Pyro4.Translate(out, 0)
+	}
+	if err != nil {
+		return
+	}
+	if _, err := c.Write(out); err == nil {
+		wire.HangUp(c.Socket)
+	}
+}
+
+// handshakeTLS does the handshake of TLS, if there is one, under the deadline that is set.
+func (c *serverConn) handshakeTLS(ctx context.Context) (err error) {
+	c.tls, err = dial.AcceptTLS(ctx, c.Conn, c.raw, c.d.opts.TLS, c.d.opts.TLSOptional)
+	return err
+}
+
+// observePlain reports a client without TLS.  With TLSOptional the log has a line for its host, by
+// which people find who has to change.
+func (c *serverConn) observePlain(ctx context.Context) {
+	c.d.observeConn(ConnPlainOpened)
+	if !c.d.opts.TLSOptional {
+		return
+	}
+	if host, fresh := c.d.plainHosts.add(c.peer); fresh {
+		c.d.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client without TLS", slog.String("host", host))
+	}
+}
+
+// maxPlainHosts bounds what is remembered for the log.
+const maxPlainHosts = 1000
+
+// hostSet has the hosts of clients without TLS.
+type hostSet struct {
+	mu    sync.Mutex // guards what follows
+	known map[string]bool
+}
+
+// add returns the host of a client, and whether it was not known before.
+func (p *hostSet) add(peer net.Addr) (host string, fresh bool) {
+	host, _, err := net.SplitHostPort(peer.String())
+	if err != nil {
+		host = peer.String() // of a Unix socket
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.known[host] || len(p.known) >= maxPlainHosts {
+		return host, false
+	}
+	if p.known == nil {
+		p.known = make(map[string]bool)
+	}
+	p.known[host] = true
+	return host, true
+}

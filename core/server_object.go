@@ -1,0 +1,167 @@
+package core
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// Metadata says what an object offers, as in the reply to Pyro's CONNECT.  Lists are sorted.
+type Metadata struct {
+	Methods   []string
+	Oneway    []string // those of Methods that send no reply
+	Attrs     []string
+	Contracts map[string]expose.Contract // of methods that have one; mostly empty from Python servers
+}
+
+// object is what a daemon has registered under an id.
+type object struct {
+	*expose.Servant
+	methods      map[string]*method
+	attributes   map[string]*expose.Attribute
+	meta         Metadata
+	contracts    []byte             // annotation PCCT
+	keepsAnswers bool               // some methods need that
+	outcome      replycache.Outcome // see [expose.Options]; nil if the object notes no calls
+	serial       *sync.Mutex        // nil if calls may run at the same time
+	reading      sync.Locker        // held while an attribute is read; nil if none is to be
+	writing      sync.Locker        // the same while one is set
+	observed     callKinds          // beside those of methods
+	instances    *instances         // of a factory; nil if the object serves all
+	idle         *idleTimer         // nil if the object stays
+	onIdle       func(id string)    // called when it does not; nil if nobody wants to know
+	pointer      any                // what was registered, if that is a pointer that means it alone
+}
+
+// method is a method of an object, and what the daemon knows about it.
+type method struct {
+	expose.Method
+	object   string       // id that the object is registered under
+	observer CallObserver // nil if nobody observes
+	pace     *methodSpeed
+	numbered *once.Memory // of calls with numbers; nil if the contract is not [expose.Once]
+}
+
+// newObject returns what is to be registered for obj, which may be a Factory.
+func newObject(obj any, opts expose.Options) (*object, error) {
+	servant, err := expose.Describe(obj, opts)
+	if err != nil {
+		return nil, err
+	}
+	o := newServant(servant, opts)
+	if f, ok := obj.(*expose.Factory); ok {
+		o.instances = &instances{factory: f, opts: opts}
+	}
+	return o, nil
+}
+
+// newServant returns what is to be registered for a servant that describes an object.
+func newServant(servant *expose.Servant, opts expose.Options) *object {
+	o := &object{
+		Servant:    servant,
+		methods:    make(map[string]*method, len(servant.Methods)),
+		attributes: make(map[string]*expose.Attribute, len(servant.Attributes)),
+		meta:       Metadata{Contracts: make(map[string]expose.Contract)},
+		reading:    opts.Lock,
+		writing:    opts.Lock,
+		outcome:    opts.Outcome,
+	}
+	var numbered once.Memory
+	for _, m := range servant.Methods {
+		known := &method{Method: m, pace: newMethodSpeed(m.Waits)}
+		o.methods[m.Name] = known
+		if m.Oneway {
+			o.meta.Oneway = append(o.meta.Oneway, m.Name)
+		}
+		if m.Contract != expose.Plain {
+			o.meta.Contracts[m.Name] = m.Contract
+		}
+		if m.Contract.Repeat() == expose.Once && !m.Oneway {
+			o.keepsAnswers = true
+			known.numbered = &numbered
+		}
+	}
+	for _, a := range servant.Attributes {
+		o.attributes[a.Name] = &a
+	}
+	slices.Sort(o.meta.Oneway)
+	o.meta.Methods, o.meta.Attrs = slices.Sorted(maps.Keys(o.methods)), slices.Sorted(maps.Keys(o.attributes))
+	o.contracts = expose.AppendContracts(nil, o.meta.Contracts)
+	if opts.Serial {
+		o.serial = new(sync.Mutex)
+	}
+	if rw, ok := opts.Lock.(interface{ RLocker() sync.Locker }); ok {
+		o.reading = rw.RLocker()
+	}
+	if opts.IdleTimeout > 0 {
+		o.idle, o.onIdle = new(idleTimer), opts.OnIdle
+	}
+	return o
+}
+
+// named tells the methods which object they are of.
+func (o *object) named(id string) {
+	for _, m := range o.methods {
+		m.object = id
+	}
+}
+
+// method finds what a call names; the errors are those of Pyro5's _get_attribute.
+func (o *object) method(name string) (*method, error) {
+	if m := o.methods[name]; m != nil {
+		return m, nil
+	}
+	switch {
+	case expose.IsPrivate(name):
+		return nil, python.AttributeError.New("attempt to access private attribute '%s'", name)
+	case o.attributes[name] != nil:
+		return nil, python.AttributeError.New("attempt to access unexposed attribute '%s'", name)
+	}
+	return nil, python.AttributeError.New("'%s' object has no attribute '%s'", o.Class, name)
+}
+
+// attribute finds an attribute; the errors are those of Pyro5's _get_exposed_property_value.
+func (o *object) attribute(name string) (*expose.Attribute, error) {
+	if a := o.attributes[name]; a != nil {
+		return a, nil
+	}
+	if o.methods[name] != nil {
+		return nil, errUnexposed(name)
+	}
+	return nil, python.AttributeError.New("type object '%s' has no attribute '%s'", o.Class, name)
+}
+
+func errUnexposed(name string) error {
+	return python.AttributeError.New("attempt to access unexposed or unknown remote attribute '%s'", name)
+}
+
+// identity returns what makes obj recognizable when it is sent; nil if nothing does: values that
+// are no pointers, and pointers to nothing, of which Go may make one.
+func identity(obj any) any {
+	t := reflect.TypeOf(obj)
+	if t.Kind() != reflect.Pointer || t.Elem().Size() == 0 {
+		return nil
+	}
+	if _, ok := obj.(*expose.Factory); ok {
+		return nil
+	}
+	return obj
+}
+
+// observe makes the calls of an object known to the daemon's observer.
+func (d *Daemon) observe(id string, o *object) {
+	w := d.opts.Observer
+	if w == nil {
+		return
+	}
+	o.observed = callKinds{w.Method(id, "__getattr__"), w.Method(id, "__setattr__"), w.Method(id, "__batch__"), w.Method(id, "")}
+	for name, m := range o.methods {
+		m.observer = w.Method(id, name)
+	}
+}
