@@ -12,10 +12,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// dispatcher passes blobs on.
-type dispatcher struct{ to *Proxy }
+// blobRelay passes blobs on.
+type blobRelay struct{ to *Proxy }
 
-func (d *dispatcher) Pass(ctx context.Context, b *Blob) error { return d.to.Call(ctx, "take", nil, b) }
+func (d *blobRelay) Pass(ctx context.Context, b *Blob) error { return d.to.Call(ctx, "take", nil, b) }
 
 // taker reads blobs.
 type taker struct{ got chan any }
@@ -53,7 +53,7 @@ func TestBlob(t *testing.T) {
 			near := serve(t, DaemonOptions{AcceptXML: true})
 			// What goes between the two daemons has the serializer of the blob, whatever that of
 			// the proxy is.
-			d := &dispatcher{to: NewProxy(takerURI, ProxyOptions{})}
+			d := &blobRelay{to: NewProxy(takerURI, ProxyOptions{})}
 			t.Cleanup(func() { d.to.Close() })
 			uri, err := near.Register("dispatcher", d, expose.Options{})
 			if err != nil {

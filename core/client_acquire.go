@@ -59,7 +59,7 @@ func (p *Proxy) conn(ctx context.Context, alone bool) (conn, error) {
 
 // take returns a connection for the caller alone, an idle one or a new one, until release.
 func (p *Proxy) take(ctx context.Context) (conn, error) {
-	if err := p.takeSlot(ctx); err != nil {
+	if err := p.acquirePermit(ctx); err != nil {
 		return nil, err
 	}
 	c, err := p.idleConn(ctx)
@@ -67,7 +67,7 @@ func (p *Proxy) take(ctx context.Context) (conn, error) {
 		c, err = p.connect(ctx)
 	}
 	if err != nil {
-		p.freeSlot()
+		p.releasePermit()
 		return nil, err
 	}
 	return c, nil
@@ -125,10 +125,10 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	if p.plain.Load() {
 		return nil, nil
 	}
-	before := p.unheard.Load()
+	before := p.lastTimeout.Load()
 	select {
-	case p.first <- struct{}{}:
-		defer func() { <-p.first }()
+	case p.connectLock <- struct{}{}:
+		defer func() { <-p.connectLock }()
 	case <-ctx.Done():
 		return nil, &TransportError{Endpoint: p.uri.String(), Op: opConnect, Err: contextError(ctx)}
 	}
@@ -136,18 +136,18 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 		return m, nil
 	}
 	alike := ctx.Value(connectTimeoutKey{}) == nil // it is as patient as the other callers
-	if unheard := p.unheard.Load(); unheard != before && alike {
+	if unheard := p.lastTimeout.Load(); unheard != before && alike {
 		return nil, *unheard // or else each caller would wait for all before it to fail
 	}
-	if err := p.takeSlot(ctx); err != nil {
+	if err := p.acquirePermit(ctx); err != nil {
 		return nil, err
 	}
 	c, err := p.connect(ctx)
 	if err != nil {
 		if alike && errors.Is(err, errConnectTimeout) || errors.Is(err, ErrSilent) {
-			p.unheard.Store(new(err))
+			p.lastTimeout.Store(new(err))
 		}
-		p.freeSlot()
+		p.releasePermit()
 		return nil, err
 	}
 	if !c.mux {
@@ -155,7 +155,7 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 		p.release(c)
 		return nil, nil
 	}
-	p.freeSlot() // it does not count: it serves all
+	p.releasePermit() // it does not count: it serves all
 	if err := c.bound(context.Background()); err != nil {
 		c.Close()
 		return nil, err

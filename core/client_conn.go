@@ -28,12 +28,12 @@ type clientConn struct {
 	object     string
 	serializer python.Serializer
 	members    *members
-	ours       bool              // the server is one of this project: it says itself what it did not run
+	native     bool              // the server is one of this project: it says itself what it did not run
 	mux        bool              // the server takes many calls at once
 	packs      bool              // and packed messages
 	peerLimit  int               // bytes behind the header of a message that the server takes
-	kept       replycache.Caller // of calls whose answers the server keeps
-	place      replycache.Place  // of the call under way, if the connection is not shared
+	cache      replycache.Caller // of calls whose answers the server keeps
+	cacheSlot  replycache.Slot   // of the call under way, if the connection is not shared
 	seq        uint16
 	quiet      func() bool // nil if that cannot be told
 	asker      *wire.Asker // nil if there can be none; looks itself whether the connection is good
@@ -45,8 +45,8 @@ type clientConn struct {
 	singleUse  bool        // not to be used after a call, see ProxyOptions.IsolateCalls
 	called     bool        // a call has been sent
 	streaming  bool        // a Stream has it
-	trust      idleState
-	doubted    bool // it is to be asked before it is used
+	idle       idleState
+	needsPing  bool // it is to be asked before it is used
 	cut        func()
 
 	sent, received int         // bytes of the exchanges of a call
@@ -55,7 +55,7 @@ type clientConn struct {
 
 func newClientConn(p *Proxy, nc net.Conn, endpoint, object string, s python.Serializer) *clientConn {
 	c := &clientConn{proxy: p, endpoint: endpoint, object: object, serializer: s, quiet: wire.QuietCheck(nc), asker: wire.NewAsker(nc),
-		peerLimit: wire.MaxSendBytes, trust: newIdleState()}
+		peerLimit: wire.MaxSendBytes, idle: newIdleState()}
 	c.Conn = wire.New(nc, p.opts.MaxMessageBytes)
 	_, isTLS := nc.(*tls.Conn) // may have sent a part of a record
 	c.exact = !isTLS
@@ -95,7 +95,7 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	if v := c.proxy.visitor; v != nil {
 		a.annotate(annotationForwarded, []byte(v.conn.peer.String()))
 	}
-	a.annotate(wire.AnnotationKept, keepAnswersFor)
+	a.annotate(wire.AnnotationReplyCache, replyRetention)
 	if c.proxy.opts.IsolateCalls {
 		a.annotate(wire.AnnotationNoSession, nil)
 	}
@@ -149,9 +149,9 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 		return err
 	}
 	var contracts []byte
-	if contracts, c.ours = m.Annotation(wire.AnnotationContracts); c.ours {
+	if contracts, c.native = m.Annotation(wire.AnnotationContracts); c.native {
 		c.members.declare(expose.ParseContracts(contracts))
-		c.readKept(m)
+		c.readCacheSession(m)
 	}
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
@@ -199,7 +199,7 @@ func (c *clientConn) flags(v *Invocation) (uint16, *remoteMethod, error) {
 			if m.oneway && !c.proxy.opts.AwaitOneway {
 				flags |= wire.FlagOneway
 			}
-			return flags, m, c.checkKept(m, flags)
+			return flags, m, c.checkCacheRoom(m, flags)
 		}
 	}
 	if err := c.members.check(v, &c.proxy.uri); err != nil {
@@ -217,9 +217,9 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 	if err != nil {
 		return err
 	}
-	c.place.Call = 0
+	c.cacheSlot.Call = 0
 	if method != nil && method.cached && flags&wire.FlagOneway == 0 {
-		c.kept.Next(&c.place)
+		c.cache.Next(&c.cacheSlot)
 	}
 	return c.invoke(ctx, v, flags)
 }
@@ -235,8 +235,8 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	if err != nil {
 		return err
 	}
-	if c.place.Call != 0 {
-		o = o.with(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.place.Call))
+	if c.cacheSlot.Call != 0 {
+		o = o.with(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.cacheSlot.Call))
 	}
 	c.seq++
 	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
@@ -363,13 +363,13 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		return wire.Message{}, c.fault(opRead, true, c.cause(ctx, err))
 	}
 	c.received += m.Size
-	c.trust.sawReply()
+	c.idle.sawReply()
 	return m, nil
 }
 
-// answers asks an idle connection with PING.
-func (c *clientConn) answers(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// answersPing asks an idle connection with PING.
+func (c *clientConn) answersPing(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	c.seq++
 	return c.ping(ctx) == nil
@@ -413,14 +413,14 @@ func (c *clientConn) bound(ctx context.Context) error {
 }
 
 func (c *clientConn) fault(op string, written bool, err error) error {
-	return c.faultOf(c.place.Call, op, written, err)
+	return c.faultOf(c.cacheSlot.Call, op, written, err)
 }
 
 // faultOf is fault for a call whose answer the server keeps, unless call is 0.
 func (c *clientConn) faultOf(call uint64, op string, written bool, err error) error {
 	e := &TransportError{Endpoint: c.endpoint, Op: op, Written: written, Err: err}
 	if written {
-		e.CallID = CallID(c.kept.Name(call))
+		e.CallID = CallID(c.cache.Name(call))
 	}
 	return e
 }
@@ -504,7 +504,7 @@ func (c *clientConn) exceptionIn(m wire.Message, s python.Serializer) (*python.E
 		return nil, wire.Errorf("exception is %s", python.TypeName(v))
 	}
 	_, declared := m.Annotation(wire.AnnotationNotExecuted)
-	e.NotExecuted = declared || !c.ours && (traceback.IsUnknownObject(e) || traceback.IsUnreadRequest(e))
+	e.NotExecuted = declared || !c.native && (traceback.IsUnknownObject(e) || traceback.IsUnreadRequest(e))
 	return e, nil
 }
 
@@ -554,17 +554,17 @@ func (c *clientConn) checkSize(n int) error {
 	return nil
 }
 
-// keepAnswersFor is annotation PCKA of a client: for how long after the end of a connection
+// replyRetention is annotation PCKA of a client: for how long after the end of a connection
 // somebody may ask for the answers of its calls, in milliseconds.
-var keepAnswersFor = binary.BigEndian.AppendUint32(nil, uint32(2*time.Minute/time.Millisecond))
+var replyRetention = binary.BigEndian.AppendUint32(nil, uint32(2*time.Minute/time.Millisecond))
 
-// readKept reads annotation PCKA of a server.
-func (c *clientConn) readKept(m wire.Message) {
-	data, ok := m.Annotation(wire.AnnotationKept)
+// readCacheSession reads annotation PCKA of a server.
+func (c *clientConn) readCacheSession(m wire.Message) {
+	data, ok := m.Annotation(wire.AnnotationReplyCache)
 	if !ok {
 		return
 	}
-	c.kept = replycache.NewCaller(data)
+	c.cache = replycache.NewCaller(data)
 	for name, contract := range c.members.Contracts {
 		if known := c.members.methods.named(name); known != nil && contract.Repeat() == expose.Once {
 			known.cached = !known.oneway
@@ -572,20 +572,20 @@ func (c *clientConn) readKept(m wire.Message) {
 	}
 }
 
-// confirmKept tells the server of an idle connection that no answer is missing, so that it need not
+// confirmReplies tells the server of an idle connection that no answer is missing, so that it need not
 // keep them for minutes.  Programs that connect for each call would fill its table.
-func (c *clientConn) confirmKept() {
-	confirmation := noCallMeta.with(wire.AnnotationKept, nil)
+func (c *clientConn) confirmReplies() {
+	confirmation := noCallMeta.with(wire.AnnotationReplyCache, nil)
 	empty := func(dst []byte) ([]byte, error) { return dst, nil }
-	if c.kept.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, empty) == nil {
+	if c.cache.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, empty) == nil {
 		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
 		c.Write(c.Out) // without it the server only keeps them longer
 	}
 }
 
-// checkKept refuses a call whose answer the server should keep, but cannot.
-func (c *clientConn) checkKept(method *remoteMethod, flags uint16) error {
-	if !method.cached || c.kept.Kept || flags&wire.FlagOneway != 0 {
+// checkCacheRoom refuses a call whose answer the server should keep, but cannot.
+func (c *clientConn) checkCacheRoom(method *remoteMethod, flags uint16) error {
+	if !method.cached || c.cache.Kept || flags&wire.FlagOneway != 0 {
 		return nil
 	}
 	e := errNoRoom()

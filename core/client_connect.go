@@ -81,18 +81,18 @@ func (d *connector) connectBy(ctx context.Context, uri python.URI, version int) 
 	if serializer == "" {
 		serializer = "serpent" // Pyro4's default; msgpack is not accepted by default
 	}
-	return d.dialAndShake(ctx, uri, serializer, wire.Version48)
+	return d.dialAndHandshake(ctx, uri, serializer, wire.Version48)
 }
 
 // connect502 makes a connection of protocol 502.
 func (d *connector) connect502(ctx context.Context, uri python.URI) (*clientConn, error) {
 	switch {
 	case d.proxy.opts.Serializer != "":
-		return d.dialAndShake(ctx, uri, d.proxy.opts.Serializer, wire.ProtocolVersion)
+		return d.dialAndHandshake(ctx, uri, d.proxy.opts.Serializer, wire.ProtocolVersion)
 	case d.serpent.Load():
-		return d.dialAndShake(ctx, uri, "serpent", wire.ProtocolVersion)
+		return d.dialAndHandshake(ctx, uri, "serpent", wire.ProtocolVersion)
 	}
-	c, err := d.dialAndShake(ctx, uri, "msgpack", wire.ProtocolVersion)
+	c, err := d.dialAndHandshake(ctx, uri, "msgpack", wire.ProtocolVersion)
 	if err != nil && hungUp(err) {
 		return d.fallBack(ctx, uri)
 	}
@@ -103,11 +103,11 @@ func (d *connector) connect502(ctx context.Context, uri python.URI) (*clientConn
 // that does not know the serializer of a CONNECT.  A server that is being restarted hangs up as
 // well; so msgpack is tried again once serpent worked.
 func (d *connector) fallBack(ctx context.Context, uri python.URI) (*clientConn, error) {
-	c, err := d.dialAndShake(ctx, uri, "serpent", wire.ProtocolVersion)
+	c, err := d.dialAndHandshake(ctx, uri, "serpent", wire.ProtocolVersion)
 	if err != nil {
 		return nil, err
 	}
-	again, err := d.dialAndShake(ctx, uri, "msgpack", wire.ProtocolVersion)
+	again, err := d.dialAndHandshake(ctx, uri, "msgpack", wire.ProtocolVersion)
 	if err == nil {
 		c.Close()
 		return again, nil
@@ -124,7 +124,7 @@ func hungUp(err error) bool {
 	return ok && e.Op == opHandshake && (errors.Is(e.Err, io.EOF) || errors.Is(e.Err, syscall.ECONNRESET))
 }
 
-func (d *connector) dialAndShake(ctx context.Context, uri python.URI, serializer string, version int) (*clientConn, error) {
+func (d *connector) dialAndHandshake(ctx context.Context, uri python.URI, serializer string, version int) (*clientConn, error) {
 	s, err := d.proxy.opts.serializerFor(version, serializer)
 	if v := d.proxy.visitor; v != nil {
 		s, err = v.serializer, nil

@@ -44,8 +44,8 @@ func (p *Proxy) bind(ctx context.Context) error {
 		return err
 	}
 	select { // who makes a connection for all calls may still go to another address
-	case p.first <- struct{}{}:
-		defer func() { <-p.first }()
+	case p.connectLock <- struct{}{}:
+		defer func() { <-p.connectLock }()
 	case <-ctx.Done():
 		return &TransportError{Endpoint: p.uri.String(), Op: opConnect, Err: contextError(ctx)}
 	}

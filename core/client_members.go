@@ -14,8 +14,8 @@ import (
 // members is what an object offers, ready to be asked.
 type members struct {
 	Metadata
-	methods methodTable
-	limited bool // a method has a deadline
+	methods     methodTable
+	hasTimeouts bool // a method has a deadline
 }
 
 // newMembers reads the metadata in an answer to CONNECT.
@@ -36,14 +36,14 @@ func (m *members) declare(contracts map[string]expose.Contract) {
 		if known := m.methods.named(name); known != nil {
 			known.readOnly = c.Repeat() == expose.ReadOnly
 		}
-		m.limited = m.limited || c.Deadline() > 0
+		m.hasTimeouts = m.hasTimeouts || c.Deadline() > 0
 	}
 }
 
 // timeout returns the timeout that the server declares for a method, or 0 if there is none or ctx
 // expires sooner.
 func (m *members) timeout(ctx context.Context, method string) time.Duration {
-	if !m.limited {
+	if !m.hasTimeouts {
 		return 0
 	}
 	limit := m.Contracts[method].Deadline()

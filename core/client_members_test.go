@@ -14,7 +14,7 @@ func TestDeclaredDeadline(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
 	uri, err := d.Register("slow", &expose.Servant{Class: "Slow", Methods: []expose.Method{
-		{Name: "patience", Contract: expose.Plain.Within(time.Minute), Func: func(ctx context.Context, _ []any) (any, error) {
+		{Name: "timeout", Contract: expose.Plain.Within(time.Minute), Func: func(ctx context.Context, _ []any) (any, error) {
 			deadline, _ := ctx.Deadline()
 			return time.Until(deadline).Seconds(), nil
 		}},
@@ -45,7 +45,7 @@ func TestDeclaredDeadline(t *testing.T) {
 		}
 		for _, which := range []string{"first", "second"} {
 			var got float64
-			if err := p.Call(ctx, "patience", &got); err != nil || got < tt.least || got > tt.most {
+			if err := p.Call(ctx, "timeout", &got); err != nil || got < tt.least || got > tt.most {
 				t.Errorf("deadline of the caller: %s, %s call: the method has %.2f s, error %v, want %v to %v", tt.name, which, got, err, tt.least, tt.most)
 			}
 		}

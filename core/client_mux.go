@@ -38,15 +38,15 @@ type muxConn struct {
 	reading bool   // the reading goroutine was started
 	room    sync.Cond
 
-	flushing atomic.Bool             // somebody writes; changes under mu
-	slots    atomic.Pointer[[]*slot] // by sequence number; replaced as a whole when one is added
-	inflight atomic.Int32            // calls without an answer
-	given    atomic.Int32            // of those, calls whose callers gave up
-	crowded  atomic.Bool             // the last replies came together, so their callers may call again together
-	leading  atomic.Bool             // a goroutine reads, the leader
-	lead     chan struct{}           // hands reading to the goroutine
-	closed   chan struct{}
-	end      sync.Once
+	flushing  atomic.Bool             // somebody writes; changes under mu
+	slots     atomic.Pointer[[]*slot] // by sequence number; replaced as a whole when one is added
+	inflight  atomic.Int32            // calls without an answer
+	abandoned atomic.Int32            // of those, calls whose callers gave up
+	crowded   atomic.Bool             // the last replies came together, so their callers may call again together
+	leading   atomic.Bool             // a goroutine reads, the leader
+	lead      chan struct{}           // hands reading to the goroutine
+	closed    chan struct{}
+	end       sync.Once
 
 	checking sync.Mutex // held while a goroutine looks whether the connection can be used
 
@@ -55,20 +55,20 @@ type muxConn struct {
 	in       replyReader // only the leader may touch it
 	scatters bool        // what is written may be in several pieces of memory, and writing may be interrupted
 
-	watch muxWatch    // guarded by mu
-	lost  atomic.Bool // the connection does not answer, or did not when it was asked last
+	keepalive keepalive   // guarded by mu
+	lost      atomic.Bool // the connection does not answer, or did not when it was asked last
 }
 
 // slot is a place for a call and its reply, and the call's sequence number.
 type slot struct {
-	seq   uint16
-	state atomic.Int32
-	done  chan struct{}    // has room for the one signal that the call has ended
-	own   bool             // it ended, and its caller knows, since it was the leader
-	start uint64           // of the request, in the bytes ever queued
-	kept  replycache.Place // for calls whose answers the server keeps
-	wave  *sync.WaitGroup  // of the wave that wakes the caller; nil if none does
-	err   error            // in place of a reply
+	seq       uint16
+	state     atomic.Int32
+	done      chan struct{}   // has room for the one signal that the call has ended
+	own       bool            // it ended, and its caller knows, since it was the leader
+	start     uint64          // of the request, in the bytes ever queued
+	cacheSlot replycache.Slot // for calls whose answers the server keeps
+	wave      *sync.WaitGroup // of the wave that wakes the caller; nil if none does
+	err       error           // in place of a reply
 	wire.Reply
 }
 
@@ -85,7 +85,7 @@ func newMuxConn(c *clientConn) *muxConn {
 	m.in = replyReader{ReplyReader: wire.NewReplyReader(c.Conn, &m.in, c.packs), m: m}
 	m.in.interrupt.conn = c.Socket
 	m.scatters = wire.Scatters(c.Socket)
-	m.watch.init(m)
+	m.keepalive.init(m)
 	m.room.L = &m.mu
 	m.slots.Store(new([]*slot))
 	if c.In.PollTime = c.proxy.opts.PollTime; c.In.PollTime <= 0 && m.scatters && c.quiet != nil {
@@ -115,7 +115,7 @@ func (m *muxConn) fail(err error) {
 	m.end.Do(func() {
 		m.mu.Lock()
 		m.err, m.retired = err, true
-		m.watch.endLocked()
+		m.keepalive.endLocked()
 		slots := *m.slots.Load()
 		sent := m.handed
 		if _, ok := errors.AsType[writeError](err); ok {
@@ -153,7 +153,7 @@ func (m *muxConn) retire() {
 // written.
 func (m *muxConn) endIfIdle() {
 	m.mu.Lock()
-	idle := m.retired && m.inflight.Load() == m.given.Load() && len(m.out) == 0 && !m.flushing.Load()
+	idle := m.retired && m.inflight.Load() == m.abandoned.Load() && len(m.out) == 0 && !m.flushing.Load()
 	m.mu.Unlock()
 	if idle {
 		m.fail(ErrClosed)
@@ -174,7 +174,7 @@ func (m *muxConn) takeSlot() *slot {
 	if n := len(m.free); n > 0 {
 		s := m.free[n-1]
 		m.free = m.free[:n-1]
-		s.kept.Call = 0
+		s.cacheSlot.Call = 0
 		return s
 	}
 	old := *m.slots.Load()
@@ -193,7 +193,7 @@ func (m *muxConn) takeSlot() *slot {
 	return s
 }
 
-func (m *muxConn) giveBack(s *slot) {
+func (m *muxConn) freeSlot(s *slot) {
 	s.Body = bufpool.KeepLarge(s.Body)
 	s.state.Store(slotFree)
 	m.mu.Lock()

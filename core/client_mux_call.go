@@ -49,23 +49,23 @@ func (s *slot) woken() error {
 
 // abandon gives a call up whose context has ended.
 func (m *muxConn) abandon(ctx context.Context, s *slot) error {
-	m.given.Add(1)
-	err := m.c.faultOf(s.kept.Call, opRead, true, contextError(ctx))
-	s.kept.Left = s.kept.Call != 0
+	m.abandoned.Add(1)
+	err := m.c.faultOf(s.cacheSlot.Call, opRead, true, contextError(ctx))
+	s.cacheSlot.Abandoned = s.cacheSlot.Call != 0
 	if !s.state.CompareAndSwap(slotWaiting, slotAbandoned) {
-		s.kept.Left = false
-		m.given.Add(-1)
+		s.cacheSlot.Abandoned = false
+		m.abandoned.Add(-1)
 		<-s.done // it came at the last moment
 		return s.woken()
 	}
 	m.endIfRetired()
-	return &abandoned{err}
+	return &abandonedError{err}
 }
 
-// abandoned is the error of a call whose slot is not the caller's any more.
-type abandoned struct{ error }
+// abandonedError is the error of a call whose slot is not the caller's any more.
+type abandonedError struct{ error }
 
-func (e *abandoned) Unwrap() error { return e.error }
+func (e *abandonedError) Unwrap() error { return e.error }
 
 // isQuiet reports whether a connection on which nothing is under way can be used.
 func (m *muxConn) isQuiet() bool {
@@ -144,7 +144,7 @@ func (m *muxConn) message(s *slot, reply *wire.Message) (err error) {
 
 // brokenBy is the error of a call for whose slot await has returned err.
 func (m *muxConn) brokenBy(ctx context.Context, s *slot, err error) error {
-	if e, ok := errors.AsType[*abandoned](err); ok {
+	if e, ok := errors.AsType[*abandonedError](err); ok {
 		return e.error
 	}
 	e, ok := errors.AsType[*TransportError](err)
@@ -153,7 +153,7 @@ func (m *muxConn) brokenBy(ctx context.Context, s *slot, err error) error {
 	}
 	own := *e
 	if own.Written {
-		own.CallID = CallID(m.c.kept.Name(s.kept.Call))
+		own.CallID = CallID(m.c.cache.Name(s.cacheSlot.Call))
 	}
 	if _, writing := errors.AsType[writeError](own.Err); writing {
 		own.Op = opSend
@@ -172,7 +172,7 @@ func (m *muxConn) ping(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer m.giveBack(s)
+	defer m.freeSlot(s)
 	var reply wire.Message
 	if err := m.message(s, &reply); err != nil {
 		return unreadable(err)
@@ -207,8 +207,8 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 		v.setValue(nil)
 		return nil
 	}
-	err = m.take(s, v, r.out)
-	m.giveBack(s)
+	err = m.take(s, v, r.meta)
+	m.freeSlot(s)
 	return err
 }
 

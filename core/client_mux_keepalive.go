@@ -28,8 +28,8 @@ import (
 //
 // A call pays for this with one comparison: the first request after a rest starts the looks again.
 const (
-	watchEvery = 250 * time.Millisecond // or SilenceTimeout divided by minLooks, if that is less
-	minLooks   = 6
+	checkEvery = 250 * time.Millisecond // or SilenceTimeout divided by minLooks, if that is less
+	minChecks  = 6
 	restEvery  = 10 * time.Second // at most, between looks at a connection on which nothing was sent since it answered PING
 
 	// maxSilent is how many silent connections a proxy leaves for others: a server that hangs must
@@ -41,86 +41,86 @@ const (
 // the server answered neither calls nor PING for [ProxyOptions].SilenceTimeout.
 var ErrSilent = errors.New("the server answers neither calls nor PING")
 
-// muxWatch is what is known of whether a connection lives.
-type muxWatch struct {
-	m      *muxConn
-	every  time.Duration // between looks while calls are answered
-	next   time.Duration // until the next look
-	quiet  time.Duration // how long nothing was heard, by the looks
-	timer  *time.Timer   // nil before the first request
-	awake  bool          // the next look comes soon
-	heard  uint64        // messages by the last look
-	asked  uint64        // requests that were queued when PING was sent last, in bytes
-	taken  uint64        // of what was sent, bytes that the other system had by the last look
-	posted bool          // something was sent that gets no answer, and no PING after it
-	waits  bool          // PING was sent and is not answered
-	alive  time.Time     // when an answer was noticed last
-	silent bool          // others were made to take new calls; counted by the proxy
-	asking bool          // a caller waits for PING before its call, and others for that one
+// keepalive is what is known of whether a connection lives.
+type keepalive struct {
+	m          *muxConn
+	every      time.Duration // between looks while calls are answered
+	next       time.Duration // until the next look
+	quiet      time.Duration // how long nothing was heard, by the looks
+	timer      *time.Timer   // nil before the first request
+	awake      bool          // the next look comes soon
+	heard      uint64        // messages by the last look
+	pingedAt   uint64        // requests that were queued when PING was sent last, in bytes
+	acked      uint64        // of what was sent, bytes that the other system had by the last look
+	sentOneway bool          // something was sent that gets no answer, and no PING after it
+	unanswered bool          // PING was sent and is not answered
+	alive      time.Time     // when an answer was noticed last
+	silent     bool          // others were made to take new calls; counted by the proxy
+	pinging    bool          // a caller waits for PING before its call, and others for that one
 }
 
-func (w *muxWatch) init(m *muxConn) {
-	w.m, w.alive, w.every = m, time.Now(), min(watchEvery, m.c.proxy.opts.SilenceTimeout/minLooks)
+func (k *keepalive) init(m *muxConn) {
+	k.m, k.alive, k.every = m, time.Now(), min(checkEvery, m.c.proxy.opts.SilenceTimeout/minChecks)
 }
 
 // wakeLocked has the connection looked at again, and asked before if it was idle for long.  An
 // error means that nothing was sent.
-func (w *muxWatch) wakeLocked(ctx context.Context) error {
-	m := w.m
-	if w.asking {
+func (k *keepalive) wakeLocked(ctx context.Context) error {
+	m := k.m
+	if k.pinging {
 		defer context.AfterFunc(ctx, func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.room.Broadcast()
 		})()
 	}
-	for w.asking && ctx.Err() == nil {
+	for k.pinging && ctx.Err() == nil {
 		m.room.Wait()
 	}
 	if ctx.Err() != nil {
 		return m.c.fault(opSend, false, contextError(ctx))
 	}
-	if w.awake || m.retired {
+	if k.awake || m.retired {
 		return nil
 	}
-	if m.inflight.Load() == 0 && time.Since(w.alive) > maxUncheckedIdle {
-		if err := w.askLocked(ctx); err != nil {
+	if m.inflight.Load() == 0 && time.Since(k.alive) > maxUncheckedIdle {
+		if err := k.pingIdleLocked(ctx); err != nil {
 			return err
 		}
 	}
-	w.awake, w.heard, w.next, w.quiet = true, m.in.Heard.Load(), w.every, 0
-	if w.timer == nil {
-		w.timer = time.AfterFunc(w.next, w.look)
+	k.awake, k.heard, k.next, k.quiet = true, m.in.Heard.Load(), k.every, 0
+	if k.timer == nil {
+		k.timer = time.AfterFunc(k.next, k.check)
 	} else {
-		w.timer.Reset(w.next)
+		k.timer.Reset(k.next)
 	}
 	return nil
 }
 
-// askLocked waits for the answer to PING before anything else is sent.
-func (w *muxWatch) askLocked(ctx context.Context) error {
-	m := w.m
+// pingIdleLocked waits for the answer to PING before anything else is sent.
+func (k *keepalive) pingIdleLocked(ctx context.Context) error {
+	m := k.m
 	s := m.pingLocked(slotWaiting)
 	if s == nil {
 		return nil
 	}
-	w.asking = true
+	k.pinging = true
 	m.mu.Unlock()
-	short, cancel := context.WithTimeout(ctx, askTimeout)
+	short, cancel := context.WithTimeout(ctx, pingTimeout)
 	err := m.await(short, s)
 	cancel()
 	if err == nil {
-		m.giveBack(s)
+		m.freeSlot(s)
 	} else if ctx.Err() == nil {
 		m.lost.Store(true)
 		m.retire()
 	}
 	m.mu.Lock()
-	w.asking = false
+	k.pinging = false
 	m.room.Broadcast()
 	switch {
 	case err == nil:
-		w.alive = time.Now()
+		k.alive = time.Now()
 		return nil
 	case ctx.Err() != nil:
 		return m.c.fault(opSend, false, contextError(ctx))
@@ -139,13 +139,13 @@ func (m *muxConn) pingLocked(state int32) *slot {
 	s.state.Store(state)
 	m.inflight.Add(1)
 	if state == slotAbandoned {
-		m.given.Add(1)
+		m.abandoned.Add(1)
 	}
 	start := len(m.out)
 	m.out = append(m.out, pingMessage...)
 	binary.BigEndian.PutUint16(m.out[start+10:], s.seq)
 	m.queued += uint64(len(pingMessage))
-	m.watch.asked, m.watch.posted = m.queued, false
+	m.keepalive.pingedAt, m.keepalive.sentOneway = m.queued, false
 	if !m.flushing.Load() {
 		m.flushing.Store(true)
 		go m.writeRest()
@@ -154,16 +154,16 @@ func (m *muxConn) pingLocked(state int32) *slot {
 }
 
 var (
-	pingMessage = wire.NewPing(0, "ping")
-	signOfLife  = wire.NewPing(wire.NoticeSeq, "pong") // from a server that reads nothing for now
+	pingMessage   = wire.NewPing(0, "ping")
+	keepalivePing = wire.NewPing(wire.NoticeSeq, "pong") // from a server that reads nothing for now
 )
 
-// look finds out whether the connection was heard since the last look.
-func (w *muxWatch) look() {
-	m := w.m
+// check finds out whether the connection was heard since the last look.
+func (k *keepalive) check() {
+	m := k.m
 	m.mu.Lock()
-	ended, recovered := w.lookLocked()
-	asked := w.waits
+	ended, recovered := k.checkLocked()
+	asked := k.unanswered
 	m.mu.Unlock()
 	switch {
 	case ended:
@@ -172,44 +172,44 @@ func (w *muxWatch) look() {
 		}
 		m.fail(ErrSilent) // afterwards, since its callers may connect at once
 	case recovered:
-		w.recover()
+		k.recover()
 	case asked && m.leading.CompareAndSwap(false, true):
 		m.in.handOver() // somebody has to read the answer
 	}
 }
 
-func (w *muxWatch) lookLocked() (ended, recovered bool) {
-	m := w.m
+func (k *keepalive) checkLocked() (ended, recovered bool) {
+	m := k.m
 	if m.err != nil {
 		return false, false
 	}
 	heard, limit := m.in.Heard.Load(), m.c.proxy.opts.SilenceTimeout
-	w.quiet += w.next
-	w.next = w.every
-	switch waits := m.inflight.Load() > 0 || w.posted; {
-	case heard != w.heard:
-		w.heard, w.alive, w.quiet, w.waits = heard, time.Now(), 0, false
-		recovered, w.silent = w.silent, false
-	case w.waits:
+	k.quiet += k.next
+	k.next = k.every
+	switch waits := m.inflight.Load() > 0 || k.sentOneway; {
+	case heard != k.heard:
+		k.heard, k.alive, k.quiet, k.unanswered = heard, time.Now(), 0, false
+		recovered, k.silent = k.silent, false
+	case k.unanswered:
 		taken, left := wire.Sending(dial.BeneathTLS(m.c.Socket))
-		if taken != w.taken && left >= uploadBytes { // PING is on its way, behind the rest
-			w.quiet = 0
-		} else if w.quiet+3*w.every > limit && (taken > 0 || !m.flushing.Load()) {
+		if taken != k.acked && left >= uploadBytes { // PING is on its way, behind the rest
+			k.quiet = 0
+		} else if k.quiet+3*k.every > limit && (taken > 0 || !m.flushing.Load()) {
 			return true, false
 		} else {
-			w.leaveSilentLocked()
+			k.leaveSilentLocked()
 		}
-		w.taken = taken
+		k.acked = taken
 	case !waits:
-		w.awake = false // until the next request
+		k.awake = false // until the next request
 		return false, false
-	case w.asked != m.queued || !w.awake || limit < (minLooks+1)*w.every:
-		w.waits, w.awake = m.pingLocked(slotAbandoned) != nil, true
+	case k.pingedAt != m.queued || !k.awake || limit < (minChecks+1)*k.every:
+		k.unanswered, k.awake = m.pingLocked(slotAbandoned) != nil, true
 	default: // methods take long, and nothing was lost
-		w.awake = false
-		w.next = min(restEvery, limit/2-3*w.every)
+		k.awake = false
+		k.next = min(restEvery, limit/2-3*k.every)
 	}
-	w.timer.Reset(w.next)
+	k.timer.Reset(k.next)
 	return false, recovered
 }
 
@@ -217,24 +217,24 @@ func (w *muxWatch) lookLocked() (ended, recovered bool) {
 const uploadBytes = 64 << 10
 
 // leaveSilentLocked makes new calls go over another connection.
-func (w *muxWatch) leaveSilentLocked() {
-	m := w.m
+func (k *keepalive) leaveSilentLocked() {
+	m := k.m
 	p := m.c.proxy
-	if w.silent || p.mux.Load() != m {
+	if k.silent || p.mux.Load() != m {
 		return
 	}
 	if p.silent.Add(1) > maxSilent {
 		p.silent.Add(-1)
 		return
 	}
-	w.silent = true
+	k.silent = true
 	m.lost.Store(true)
 	p.mux.CompareAndSwap(m, nil)
 }
 
 // recover takes new calls again, unless there is another connection for them.
-func (w *muxWatch) recover() {
-	m := w.m
+func (k *keepalive) recover() {
+	m := k.m
 	p := m.c.proxy
 	p.silent.Add(-1)
 	m.lost.Store(false)
@@ -244,13 +244,13 @@ func (w *muxWatch) recover() {
 }
 
 // endLocked is called when the connection has ended.
-func (w *muxWatch) endLocked() {
-	m := w.m
-	if w.timer != nil {
-		w.timer.Stop()
+func (k *keepalive) endLocked() {
+	m := k.m
+	if k.timer != nil {
+		k.timer.Stop()
 	}
-	if w.silent {
-		w.silent = false
+	if k.silent {
+		k.silent = false
 		m.c.proxy.silent.Add(-1)
 	}
 }

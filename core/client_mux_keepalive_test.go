@@ -432,7 +432,7 @@ func TestConnectTimeoutIsShared(t *testing.T) {
 	})
 }
 
-// A caller with less patience than the others does not end their wait.
+// A caller with less timeout than the others does not end their wait.
 func TestOwnConnectTimeoutIsNotShared(t *testing.T) {
 	behindWall(t, ProxyOptions{}, func(t *testing.T, w *wall, _ *account, p *Proxy) {
 		w.stop(time.Second)

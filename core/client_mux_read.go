@@ -40,8 +40,8 @@ func (r *replyReader) Answered(seq uint16) {
 		r.answered = append(r.answered, s)
 	} else if s.state.Load() == slotAbandoned { // or else the connection has failed meanwhile
 		r.dropStream(s)
-		r.m.given.Add(-1)
-		r.m.giveBack(s)
+		r.m.abandoned.Add(-1)
+		r.m.freeSlot(s)
 	}
 	if left == 0 {
 		r.m.endIfRetired()
@@ -68,7 +68,7 @@ func (r *replyReader) dropStream(s *slot) {
 // no reply yet.
 func (r *replyReader) tryLeadLocked() bool {
 	m := r.m
-	if r.send == nil || len(m.out) > patientBytes || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
+	if r.send == nil || len(m.out) > maxInlineWrite || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
 		return false
 	}
 	m.flushing.Store(true)
@@ -183,7 +183,7 @@ func (r *replyReader) isQuiet() bool {
 	if m.c.isQuiet() {
 		return true
 	}
-	m.c.Socket.SetReadDeadline(time.Now().Add(askTimeout)) // for the rest of a notice
+	m.c.Socket.SetReadDeadline(time.Now().Add(pingTimeout)) // for the rest of a notice
 	defer m.c.Socket.SetReadDeadline(time.Time{})
 	for m.inflight.Load() == 0 && !m.c.isQuiet() { // or else a call was made meanwhile, and its leader reads
 		if _, err := r.step(nil); err != nil {

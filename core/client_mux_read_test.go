@@ -38,14 +38,14 @@ func TestWaves(t *testing.T) {
 		callers.Go(func() {
 			for n := range tier.Samples(150) {
 				want := strings.Repeat(string([]byte{byte('!' + caller), byte('a' + n%26)}), 4)
-				patience := time.Minute
+				timeout := time.Minute
 				if caller%9 == 0 {
-					patience = time.Duration(n) * 20 * time.Microsecond
+					timeout = time.Duration(n) * 20 * time.Microsecond
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				var got string
 				err := p.Call(ctx, "ends", &got, strings.Repeat(want, 1+n%2*1000)) // a wave has up to 360 KB
-				if cancel(); err == nil && got != want || err != nil && patience == time.Minute {
+				if cancel(); err == nil && got != want || err != nil && timeout == time.Minute {
 					t.Errorf("caller %d, call %d: got %q, %v, want %q", caller, n, got, err, want)
 					return
 				}
@@ -129,7 +129,7 @@ func TestSignOfLifeWhileIdle(t *testing.T) {
 	m := p.mux.Load()
 	d.mu.Lock()
 	for c := range d.conns {
-		if err := (*c.tell.Load())(signOfLife); err != nil {
+		if err := (*c.sendNotice.Load())(keepalivePing); err != nil {
 			t.Error(err)
 		}
 	}

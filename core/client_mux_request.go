@@ -16,13 +16,13 @@ type request struct {
 	ready []byte // the whole message, but for its number; nil if it is made of what follows
 	sent  int    // its length, once it was appended
 
-	v        *Invocation
-	conn     *clientConn
-	method   *remoteMethod // nil if v calls something else
-	out      *callMeta
-	flags    uint16
-	patience int64  // milliseconds that the caller waits; 0 is without end
-	callID   uint64 // if the server keeps the answer
+	v             *Invocation
+	conn          *clientConn
+	method        *remoteMethod // nil if v calls something else
+	meta          *callMeta
+	flags         uint16
+	timeoutMillis int64  // milliseconds that the caller waits; 0 is without end
+	callID        uint64 // if the server keeps the answer
 
 	packed     bool // the call is encoded as a part of a packed message
 	repeatable bool // the call is read-only or has an idempotency key
@@ -41,13 +41,13 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 	if err != nil {
 		return err
 	}
-	r.v, r.conn, r.out = v, c, callMetaFrom(ctx)
+	r.v, r.conn, r.meta = v, c, callMetaFrom(ctx)
 	if deadline, ok := ctx.Deadline(); ok {
-		r.patience = max(time.Until(deadline).Milliseconds(), 1)
+		r.timeoutMillis = max(time.Until(deadline).Milliseconds(), 1)
 	}
 	if r.method != nil {
-		r.repeatable = !r.isOneway() && (r.method.readOnly || r.out.has(once.Annotation))
-		r.packed = c.packs && r.method.number < wire.PackedOneway && v.fitsPacked() && r.out.fitsPacked()
+		r.repeatable = !r.isOneway() && (r.method.readOnly || r.meta.has(once.Annotation))
+		r.packed = c.packs && r.method.number < wire.PackedOneway && v.fitsPacked() && r.meta.fitsPacked()
 	}
 	if r.packed { // it is small, and both ends pack only without compression
 		return nil
@@ -76,7 +76,7 @@ func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut
 	if r.isOneway() {
 		seq = wire.PackedOneway
 	}
-	b, r.sent = pack.Call(b, seq, r.method.number, r.v.Args.N, r.v.Args.B, r.out.annotations, r.patience, r.callID)
+	b, r.sent = pack.Call(b, seq, r.method.number, r.v.Args.N, r.v.Args.B, r.meta.annotations, r.timeoutMillis, r.callID)
 	return b, 0, nil
 }
 
@@ -96,12 +96,12 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	if r.method != nil && r.method.cached {
 		b = wire.AppendCallID(b, r.callID)
 	}
-	if r.out.err != nil {
-		return b[:start], 0, r.v.unsent(r.out.err)
+	if r.meta.err != nil {
+		return b[:start], 0, r.v.unsent(r.meta.err)
 	}
-	b = append(b, r.out.annotations...)
-	if r.patience > 0 {
-		b = wire.AppendDeadline(b, r.patience)
+	b = append(b, r.meta.annotations...)
+	if r.timeoutMillis > 0 {
+		b = wire.AppendDeadline(b, r.timeoutMillis)
 	}
 	annotations := len(b) - start - wire.HeaderBytes
 	if r.method != nil {
@@ -120,9 +120,9 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	h := b[start : start+wire.HeaderBytes]
 	binary.BigEndian.PutUint64(h[8:], uint64(r.flags)<<48|uint64(seq)<<32|uint64(body-annotations))
 	binary.BigEndian.PutUint32(h[16:], uint32(annotations))
-	if r.out.hasID {
+	if r.meta.hasID {
 		h[9] |= wire.FlagCorrelationID
-		copy(h[20:], r.out.correlationID[:])
+		copy(h[20:], r.meta.correlationID[:])
 	}
 	return b, cut, nil
 }

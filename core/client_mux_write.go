@@ -17,13 +17,13 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if large != nil && m.flushing.Load() {
-		m.awaitTurnLocked(ctx)
+		m.awaitWriterLocked(ctx)
 		if ctx.Err() != nil {
 			return nil, false, m.c.fault(opSend, false, contextError(ctx))
 		}
 	}
-	if !m.watch.awake {
-		if err := m.watch.wakeLocked(ctx); err != nil {
+	if !m.keepalive.awake {
+		if err := m.keepalive.wakeLocked(ctx); err != nil {
 			return nil, false, err
 		}
 	}
@@ -37,7 +37,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 		}
 		seq = s.seq
 		if r.method != nil && r.method.cached {
-			r.callID = m.c.kept.Next(&s.kept)
+			r.callID = m.c.cache.Next(&s.cacheSlot)
 		}
 	}
 	before := len(m.out)
@@ -57,8 +57,8 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	case large != nil:
 		m.writeLargeLocked(ctx, large, cut)
 	case s == nil:
-		m.watch.posted = true
-		return nil, false, m.postLocked()
+		m.keepalive.sentOneway = true
+		return nil, false, m.flushOnewayLocked()
 	case !others && m.in.tryLeadLocked():
 		return s, true, nil
 	default:
@@ -67,8 +67,8 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	return s, false, nil
 }
 
-// awaitTurnLocked waits for those who write, but not for all of many, nor longer than ctx.
-func (m *muxConn) awaitTurnLocked(ctx context.Context) {
+// awaitWriterLocked waits for those who write, but not for all of many, nor longer than ctx.
+func (m *muxConn) awaitWriterLocked(ctx context.Context) {
 	stop := context.AfterFunc(ctx, func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -112,23 +112,23 @@ func (m *muxConn) writeRest() {
 const keepSharedBytes = 1 << 20
 
 const (
-	// postBytes is how much is left to another goroutine to write before the one that posts writes
+	// onewayFlushBytes is how much is left to another goroutine to write before the one that posts writes
 	// itself.
-	postBytes = 192 << 10
-	// maxPosted is how much may wait while another goroutine writes. More would not fit into the
+	onewayFlushBytes = 192 << 10
+	// maxOnewayBytes is how much may wait while another goroutine writes. More would not fit into the
 	// caches of a processor.
-	maxPosted = 256 << 10
+	maxOnewayBytes = 256 << 10
 )
 
-// postLocked has what is in the buffer written soon: by another goroutine, so that many messages
+// flushOnewayLocked has what is in the buffer written soon: by another goroutine, so that many messages
 // that are not waited for share a system call.
-func (m *muxConn) postLocked() error {
-	for m.flushing.Load() && len(m.out) >= maxPosted && m.err == nil {
+func (m *muxConn) flushOnewayLocked() error {
+	for m.flushing.Load() && len(m.out) >= maxOnewayBytes && m.err == nil {
 		m.room.Wait()
 	}
 	switch {
 	case m.flushing.Load():
-	case len(m.out) >= postBytes:
+	case len(m.out) >= onewayFlushBytes:
 		m.flushLocked(context.Background(), false)
 	default:
 		m.flushing.Store(true)
@@ -150,9 +150,9 @@ func (m *muxConn) flush() {
 	m.flushLocked(context.Background(), false)
 }
 
-// patientBytes is how much a caller whose time is bounded writes itself: more may have to wait for
+// maxInlineWrite is how much a caller whose time is bounded writes itself: more may have to wait for
 // the peer.
-const patientBytes = 16 << 10
+const maxInlineWrite = 16 << 10
 
 // flushLocked writes the buffer, or has it written, unless another goroutine does.
 func (m *muxConn) flushLocked(ctx context.Context, others bool) {
@@ -160,7 +160,7 @@ func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 		return
 	}
 	m.flushing.Store(true)
-	if len(m.out) > patientBytes && ctx.Done() != nil {
+	if len(m.out) > maxInlineWrite && ctx.Done() != nil {
 		go m.writeRest()
 		return
 	}

@@ -53,7 +53,7 @@ func (g *givenConn) connect(ctx context.Context, p *Proxy) (*clientConn, error) 
 	}
 	c := newClientConn(p, g.nc, connectedHost, p.uri.Object, s)
 	c.setVersion(version)
-	c.Socket = keptConn{g.nc}
+	c.Socket = borrowedConn{g.nc}
 	if err := c.askMetadata(ctx); err != nil {
 		g.used = c.broken
 		return nil, unwritten(err)
@@ -102,7 +102,7 @@ func unwritten(err error) error {
 	return err
 }
 
-// keptConn is a connection that belongs to somebody else: Close ends only what waits for it.
-type keptConn struct{ net.Conn }
+// borrowedConn is a connection that belongs to somebody else: Close ends only what waits for it.
+type borrowedConn struct{ net.Conn }
 
-func (c keptConn) Close() error { return c.SetDeadline(wire.LongAgo) }
+func (c borrowedConn) Close() error { return c.SetDeadline(wire.LongAgo) }

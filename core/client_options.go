@@ -120,5 +120,5 @@ const (
 // closed.
 const closeTimeout = time.Second
 
-// askTimeout is how long a caller waits for the answer to PING before it takes another connection.
-const askTimeout = 500 * time.Millisecond
+// pingTimeout is how long a caller waits for the answer to PING before it takes another connection.
+const pingTimeout = 500 * time.Millisecond

@@ -14,29 +14,29 @@ type pool struct {
 	uri        *python.URI   // of the proxy, for errors
 	maxIdle    int           // see ProxyOptions
 	only       bool          // the proxy has one connection, and cannot make another one
-	slots      chan struct{} // as many as MaxConns, one taken by each connection in use; nil without a bound
+	permits    chan struct{} // as many as MaxConns, one taken by each connection in use; nil without a bound
 	done       chan struct{} // closed by Close, for those who wait for a slot; nil without a bound
 	generation atomic.Int64  // of connections; those of an earlier one are not kept
 
-	mu     sync.Mutex // guards what follows
-	closed bool
-	idle   []*clientConn          // the one used last is at the end
-	open   map[io.Closer]struct{} // connections, idle or not, and connects under way
-	trust  idleCheck
+	mu        sync.Mutex // guards what follows
+	closed    bool
+	idle      []*clientConn          // the one used last is at the end
+	open      map[io.Closer]struct{} // connections, idle or not, and connects under way
+	idleCheck idleCheck
 }
 
-// takeSlot waits until a connection may be used.
-func (p *pool) takeSlot(ctx context.Context) error {
-	if p.slots == nil {
+// acquirePermit waits until a connection may be used.
+func (p *pool) acquirePermit(ctx context.Context) error {
+	if p.permits == nil {
 		return nil
 	}
 	select {
-	case p.slots <- struct{}{}:
+	case p.permits <- struct{}{}:
 		return nil
 	default:
 	}
 	select {
-	case p.slots <- struct{}{}:
+	case p.permits <- struct{}{}:
 		return nil
 	case <-p.done:
 		return ErrClosed
@@ -45,9 +45,9 @@ func (p *pool) takeSlot(ctx context.Context) error {
 	}
 }
 
-func (p *pool) freeSlot() {
-	if p.slots != nil {
-		<-p.slots
+func (p *pool) releasePermit() {
+	if p.permits != nil {
+		<-p.permits
 	}
 }
 
@@ -60,7 +60,7 @@ func (p *pool) idleConn(ctx context.Context) (*clientConn, error) {
 			return nil, err
 		case !c.isGood():
 			p.drop(c)
-		case !c.doubted || c.answers(ctx):
+		case !c.needsPing || c.answersPing(ctx):
 			return c, nil
 		default:
 			p.drop(c)
@@ -83,7 +83,7 @@ func (p *pool) popIdle() (*clientConn, error) {
 	p.idle[n-1] = nil
 	p.idle = p.idle[:n-1]
 	if !p.only {
-		c.doubted = p.trust.needsPing(&c.trust)
+		c.needsPing = p.idleCheck.needsPing(&c.idle)
 	}
 	return c, nil
 }
@@ -95,11 +95,11 @@ func (p *pool) release(c *clientConn) {
 	}
 	spent := c.singleUse && c.called
 	if spent && !c.broken {
-		c.confirmKept()
+		c.confirmReplies()
 	}
 	c.Trim()
 	p.mu.Lock()
-	p.trust.callEnded(&c.trust)
+	p.idleCheck.callEnded(&c.idle)
 	keep := !c.broken && !spent && !p.closed && c.generation == p.generation.Load() && len(p.idle) < p.maxIdle
 	if keep {
 		p.idle = append(p.idle, c)
@@ -108,7 +108,7 @@ func (p *pool) release(c *clientConn) {
 	if !keep {
 		p.drop(c)
 	}
-	p.freeSlot()
+	p.releasePermit()
 }
 
 func (p *pool) drop(c *clientConn) {
@@ -132,7 +132,7 @@ func (p *pool) untrack(c io.Closer) {
 	defer p.mu.Unlock()
 	delete(p.open, c)
 	if c, ok := c.(*clientConn); ok {
-		p.trust.callEnded(&c.trust)
+		p.idleCheck.callEnded(&c.idle)
 	}
 }
 

@@ -49,18 +49,18 @@ type Resolver interface {
 // under way go on waiting until their contexts end, but no longer than SilenceTimeout.  Python's
 // servers do not answer PING during a call, so that a lost call ends with its context alone.
 type Proxy struct {
-	uri       python.URI
-	opts      ProxyOptions
-	mux       atomic.Pointer[muxConn]                 // where calls go; nil if there is none, or the server takes one call at a time
-	silent    atomic.Int32                            // connections that do not answer, and were left for others
-	plain     atomic.Bool                             // the server takes one call at a time
-	first     chan struct{}                           // a lock: one caller connects first and finds out what the server takes
-	unheard   atomic.Pointer[error]                   // of the last such connect that the server did not answer
-	known     atomic.Pointer[members]                 // of the connection made last
-	bound     atomic.Pointer[python.URI]              // in place of uri; nil before Bind
-	visitor   *Visitor                                // whose calls it passes on; mostly nil
-	given     *givenConn                              // the only connection; nil if the proxy makes its own
-	observers atomic.Pointer[map[string]CallObserver] // by method; replaced as a whole
+	uri         python.URI
+	opts        ProxyOptions
+	mux         atomic.Pointer[muxConn]                 // where calls go; nil if there is none, or the server takes one call at a time
+	silent      atomic.Int32                            // connections that do not answer, and were left for others
+	plain       atomic.Bool                             // the server takes one call at a time
+	connectLock chan struct{}                           // a lock: one caller connects first and finds out what the server takes
+	lastTimeout atomic.Pointer[error]                   // of the last such connect that the server did not answer
+	known       atomic.Pointer[members]                 // of the connection made last
+	bound       atomic.Pointer[python.URI]              // in place of uri; nil before Bind
+	visitor     *Visitor                                // whose calls it passes on; mostly nil
+	given       *givenConn                              // the only connection; nil if the proxy makes its own
+	observers   atomic.Pointer[map[string]CallObserver] // by method; replaced as a whole
 
 	pool      // of connections that calls take in turns
 	connector // makes connections
@@ -88,12 +88,12 @@ func (p *Proxy) init(uri python.URI, opts ProxyOptions) {
 	}
 	opts.Plain = opts.Plain || opts.IsolateCalls
 	p.uri, p.opts = uri, opts
-	p.first = make(chan struct{}, 1)
+	p.connectLock = make(chan struct{}, 1)
 	p.connector.proxy = p
 	p.pool.uri, p.maxIdle, p.open = &p.uri, opts.MaxIdle, make(map[io.Closer]struct{})
 	p.plain.Store(opts.Plain || opts.Serializer != "" && opts.Serializer != "msgpack" || opts.version() == wire.Version48)
 	if opts.MaxConns > 0 {
-		p.slots, p.done = make(chan struct{}, opts.MaxConns), make(chan struct{})
+		p.permits, p.done = make(chan struct{}, opts.MaxConns), make(chan struct{})
 	}
 }
 
@@ -176,7 +176,7 @@ func (p *Proxy) Close() error {
 	p.closed, p.idle, p.open = true, nil, nil
 	p.mu.Unlock()
 	for _, c := range idle {
-		c.confirmKept()
+		c.confirmReplies()
 	}
 	for c := range open { // without the lock: TLS says goodbye, for which the peer may take its time
 		c.Close() // of a socket that is given up: its error says nothing
@@ -232,7 +232,7 @@ func (p *Proxy) daemon(ctx context.Context) *Daemon {
 		return p.opts.Daemon
 	}
 	if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok && call.conn != nil {
-		return call.conn.d
+		return call.conn.daemon
 	}
 	return nil
 }

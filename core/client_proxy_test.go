@@ -533,11 +533,11 @@ func TestContextEndsCall(t *testing.T) {
 			t.Errorf("%s: %d idle connections of %d kept, want none", name, len(p.idle), len(p.open))
 		}
 	}
-	for patience := 20 * time.Millisecond; ; patience *= 2 { // on a busy machine it may be over before the call is sent
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+	for timeout := 20 * time.Millisecond; ; timeout *= 2 { // on a busy machine it may be over before the call is sent
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		err := p.Call(ctx, "block", nil, "x")
 		cancel()
-		if OutcomeOf(err) != CallNotExecuted || patience > time.Minute {
+		if OutcomeOf(err) != CallNotExecuted || timeout > time.Minute {
 			check("deadline", err, context.DeadlineExceeded)
 			break
 		}
@@ -788,8 +788,8 @@ func TestMaxConns(t *testing.T) {
 	p.mu.Lock()
 	open := len(p.open)
 	p.mu.Unlock()
-	if open != 2 || len(p.slots) != 0 {
-		t.Errorf("%d connections open and %d taken, want 2 and 0", open, len(p.slots))
+	if open != 2 || len(p.permits) != 0 {
+		t.Errorf("%d connections open and %d taken, want 2 and 0", open, len(p.permits))
 	}
 }
 

@@ -71,7 +71,7 @@ var (
 func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation) error {
 	poll := backoff.New(time.Millisecond, 50*time.Millisecond)
 	for {
-		a, err := p.ask(ctx, id)
+		a, err := p.queryOutcome(ctx, id)
 		if err != nil {
 			return &ResolveError{Outcome: CallUnknown, Err: err}
 		}
@@ -99,14 +99,14 @@ var errNeverRuns = errors.New("the method did not run, and never will")
 // keeperAfter is how long a server may take to answer before its keeper is asked.
 const keeperAfter = 100 * time.Millisecond
 
-// ask asks the server what became of a call, and then its keeper if there is one.
-func (p *Proxy) ask(ctx context.Context, id CallID) (replycache.Answer, error) {
+// queryOutcome asks the server what became of a call, and then its keeper if there is one.
+func (p *Proxy) queryOutcome(ctx context.Context, id CallID) (replycache.Answer, error) {
 	name, keeper, routed := replycache.SplitName(string(id))
 	if keeper == "" {
-		return p.askServer(ctx, name, routed)
+		return p.queryServer(ctx, name, routed)
 	}
 	short, cancel := context.WithTimeout(ctx, keeperAfter)
-	a, err := p.askServer(short, name, false)
+	a, err := p.queryServer(short, name, false)
 	cancel()
 	if err == nil || ctx.Err() != nil {
 		return a, err
@@ -117,12 +117,12 @@ func (p *Proxy) ask(ctx context.Context, id CallID) (replycache.Answer, error) {
 	}
 	k := NewProxy(uri, p.opts)
 	defer k.Close()
-	return k.askServer(ctx, name, false)
+	return k.queryServer(ctx, name, false)
 }
 
-// askServer asks over the proxy's connection.  Behind a router that leads to one member.  If that
+// queryServer asks over the proxy's connection.  Behind a router that leads to one member.  If that
 // knows nothing, a plain connection is made: there the router reads the question, and asks all.
-func (p *Proxy) askServer(ctx context.Context, id string, routed bool) (replycache.Answer, error) {
+func (p *Proxy) queryServer(ctx context.Context, id string, routed bool) (replycache.Answer, error) {
 	var result any
 	v := newCall(replycache.Method, &result, []any{id})
 	defer v.Free()
@@ -138,7 +138,7 @@ func (p *Proxy) askServer(ctx context.Context, id string, routed bool) (replycac
 	opts.Plain = true
 	plain := NewProxy(p.URI(), opts)
 	defer plain.Close()
-	return plain.askServer(ctx, id, false)
+	return plain.queryServer(ctx, id, false)
 }
 
 // setAnswer makes an answer that was kept the result of v, or returns the exception in it.

@@ -248,17 +248,17 @@ func lastCall(t *testing.T, p *Proxy) CallID {
 	if m := p.mux.Load(); m != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		return CallID(m.c.kept.Name(m.free[len(m.free)-1].kept.Call))
+		return CallID(m.c.cache.Name(m.free[len(m.free)-1].cacheSlot.Call))
 	}
 	c := p.idle[len(p.idle)-1]
-	return CallID(c.kept.Name(c.place.Call))
+	return CallID(c.cache.Name(c.cacheSlot.Call))
 }
 
 // Without room for its answer, a call does not run.
 func TestNoRoomForAnswers(t *testing.T) {
 	t.Parallel()
 	o, d, uri := serveTill(t, DaemonOptions{Answers: AnswerOptions{Dir: t.TempDir()}})
-	d.answers.Close()
+	d.replyCache.Close()
 	for _, opts := range []ProxyOptions{{}, {Plain: true}} {
 		p := proxyFor(t, uri, opts)
 		err := p.Call(t.Context(), "pay", nil)

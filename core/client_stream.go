@@ -50,7 +50,7 @@ func (s *Stream) Next(ctx context.Context, out any) error {
 	if s.c == nil {
 		return s.end
 	}
-	err := s.ask(ctx, "get_next_stream_item", 0, out)
+	err := s.callDaemon(ctx, "get_next_stream_item", 0, out)
 	remote, isRemote := errors.AsType[*python.Exception](err)
 	switch {
 	case isRemote && remote.Class == python.StopIteration:
@@ -145,11 +145,11 @@ func (s *Stream) sendClose(ctx context.Context) error {
 	if _, shared := s.c.(*muxConn); shared {
 		ctx = context.WithoutCancel(ctx)
 	}
-	return s.ask(ctx, "close_stream", wire.FlagOneway, nil)
+	return s.callDaemon(ctx, "close_stream", wire.FlagOneway, nil)
 }
 
-// ask calls the daemon's own object, which any connection can call.
-func (s *Stream) ask(ctx context.Context, method string, flags uint16, out any) error {
+// callDaemon calls the daemon's own object, which any connection can call.
+func (s *Stream) callDaemon(ctx context.Context, method string, flags uint16, out any) error {
 	v := newCall(method, out, nil)
 	defer v.Free()
 	v.kind, v.object, v.flags = ofDaemon, daemonID, flags

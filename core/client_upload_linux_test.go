@@ -68,7 +68,7 @@ func TestUploadIsNotSilence(t *testing.T) {
 	}
 	m := p.mux.Load()
 	m.mu.Lock()
-	m.watch.every = time.Hour
+	m.keepalive.every = time.Hour
 	m.mu.Unlock()
 	v.shut.Store(true)
 	done := start(func() error { return p.Call(t.Context(), "echo", nil, make([]byte, 32<<20)) })
@@ -91,14 +91,14 @@ func TestUploadIsNotSilence(t *testing.T) {
 				runtime.Gosched()
 			}
 		}
-		m.watch.look()
+		m.keepalive.check()
 	}
 	if err := m.stillOpen(); err != nil {
 		t.Fatalf("the connection ended while a request was on its way: %v", err)
 	}
 	var err error
 	for ended := false; !ended; { // what is on its way in the kernel may still get on
-		m.watch.look()
+		m.keepalive.check()
 		select {
 		case err = <-done:
 			ended = true

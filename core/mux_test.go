@@ -35,7 +35,7 @@ func TestMuxManyCallers(t *testing.T) {
 				t.Fatal(err)
 			}
 			if slow {
-				defer keepSlow(d.object("typed").methods["add"].pace)()
+				defer keepSlow(d.object("typed").methods["add"].speed)()
 			}
 			p := NewProxy(uri, ProxyOptions{})
 			defer p.Close()
@@ -104,7 +104,7 @@ func add(ctx context.Context, p *Proxy, a, b int) (int, error) {
 func TestMuxLongCall(t *testing.T) {
 	t.Parallel()
 	a, d, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})
-	pace := d.object("account").methods["block"].pace
+	pace := d.object("account").methods["block"].speed
 	for round := range 3 {
 		if got := pace.isShort(); got != (round == 0) {
 			t.Errorf("round %d: the method counts as short: %t", round, got)
@@ -679,7 +679,7 @@ func TestMuxIsAgreedOn(t *testing.T) {
 func TestPollsAfter(t *testing.T) {
 	t.Parallel()
 	d := &Daemon{conns: make(map[*serverConn]struct{})}
-	s := &muxServer{serverConn: &serverConn{d: d}}
+	s := &muxServer{conn: &serverConn{daemon: d}}
 	polls := func(replies int) (n int) {
 		for range 130 {
 			if s.pollsAfter(replies) {
@@ -701,16 +701,16 @@ func TestPollsAfter(t *testing.T) {
 		{"calls run beside", true, true, 1, 130, 0},
 	} {
 		s.next = wire.PollNext{Busy: c.busy, Alone: c.alone}
-		s.beside.Store(c.beside)
+		s.async.Store(c.beside)
 		if single, burst := polls(1), polls(20); single != c.single || burst != c.burst {
 			t.Errorf("%s: polls %d times of 130 after one reply, %d after many, want %d, %d", c.name, single, burst, c.single, c.burst)
 		}
 	}
-	other := &serverConn{d: d}
-	if s.isAlone() || !s.isAlone() {
+	other := &serverConn{daemon: d}
+	if s.conn.isAlone() || !s.conn.isAlone() {
 		t.Error("the only connection is not alone when it has called twice")
 	}
-	if other.isAlone() || s.isAlone() {
+	if other.isAlone() || s.conn.isAlone() {
 		t.Error("one of two connections is alone")
 	}
 }

@@ -93,7 +93,7 @@ func OutcomeOf(err error) CallOutcome {
 	}
 	// The outermost error counts.  What made a transport fail, or an error local, may look like an
 	// exception: that comes last.
-	if e, ok := errors.AsType[knowing](err); ok {
+	if e, ok := errors.AsType[outcomeError](err); ok {
 		return e.CallOutcome()
 	}
 	if e, ok := errors.AsType[*python.Exception](err); ok {
@@ -102,8 +102,8 @@ func OutcomeOf(err error) CallOutcome {
 	return eitherOr(errors.Is(err, ErrClosed), CallNotExecuted, CallUnknown)
 }
 
-// knowing is an error that knows the outcome of its call, such as a *failover.CallError.
-type knowing interface {
+// outcomeError is an error that knows the outcome of its call, such as a *failover.CallError.
+type outcomeError interface {
 	error
 	CallOutcome() CallOutcome
 }

@@ -27,7 +27,7 @@ func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 		results = append(results, more...)
 		if err != nil {
 			if call.conn != nil {
-				call.conn.d.callFailed(call, err)
+				call.conn.daemon.callFailed(call, err)
 			}
 			wrapped := python.ClassDict{Class: python.BatchExceptionClass, Attrs: map[string]any{"exception": traceback.Exception(err, m.Place()...)}}
 			return append(results, wrapped), nil

@@ -21,43 +21,43 @@ import (
 // serverConn is one client of a daemon.
 type serverConn struct {
 	*wire.Conn
-	d          *Daemon
-	raw        net.Conn // beneath TLS, if there is TLS; for other goroutines during the handshake, which may replace nc
-	peer       net.Addr
-	ctx        context.Context      // of all calls
-	tls        *tls.ConnectionState // nil without TLS
-	principal  string               // see SetPrincipal
-	value      any                  // see SetConnValue
-	name       callerName           // see CallerName
-	session    session
-	share      *quota.Conn                               // of what the daemon can do; nil if there is none for it
-	welcome    bool                                      // the handshake is done
-	ours       bool                                      // the client is a program of this project, as far as it said so
-	called     bool                                      // the client has made a call; not set if it makes many at once
-	streams    streamOwner                               // which the client reads
-	wantsMux   bool                                      // the client makes many calls at once
-	wantsSigns bool                                      // and takes signs of life
-	packs      bool                                      // and packed messages
-	offeredBy  string                                    // the object that the client has asked for when it connected,
-	offered    []string                                  // and its methods: those that packed messages number
-	kept       *replycache.Session                       // of calls whose answers are kept; nil if there are none
-	outcome    replycache.Outcome                        // of the object that the client has asked for when it connected
-	forwarder  Forwarder                                 // passes its calls on; nil if its object is here
-	forwards   *Visitor                                  // for forwarder
-	stray      *Visitor                                  // see receiveStray; nil for other clients, and once the client has a forwarder
-	tell       atomic.Pointer[func(notice []byte) error] // nil until the handshake is done, and if the client makes one call after the other
+	daemon         *Daemon
+	raw            net.Conn // beneath TLS, if there is TLS; for other goroutines during the handshake, which may replace nc
+	peer           net.Addr
+	ctx            context.Context      // of all calls
+	tls            *tls.ConnectionState // nil without TLS
+	principal      string               // see SetPrincipal
+	value          any                  // see SetConnValue
+	name           callerName           // see CallerName
+	session        session
+	quota          *quota.Conn                               // of what the daemon can do; nil if there is none for it
+	accepted       bool                                      // the handshake is done
+	native         bool                                      // the client is a program of this project, as far as it said so
+	called         bool                                      // the client has made a call; not set if it makes many at once
+	streams        streamOwner                               // which the client reads
+	wantsMux       bool                                      // the client makes many calls at once
+	wantsKeepalive bool                                      // and takes signs of life
+	packs          bool                                      // and packed messages
+	offeredBy      string                                    // the object that the client has asked for when it connected,
+	offered        []string                                  // and its methods: those that packed messages number
+	cache          *replycache.Session                       // of calls whose answers are kept; nil if there are none
+	outcome        replycache.Outcome                        // of the object that the client has asked for when it connected
+	forwarder      Forwarder                                 // passes its calls on; nil if its object is here
+	forwards       *Visitor                                  // for forwarder
+	undecided      *Visitor                                  // see receiveStray; nil for other clients, and once the client has a forwarder
+	sendNotice     atomic.Pointer[func(notice []byte) error] // nil until the handshake is done, and if the client makes one call after the other
 }
 
 // TakeMemory implements [wire.Memory].
-func (c *serverConn) TakeMemory(n int) int { return c.share.TakeMemory(c.ctx, n) }
+func (c *serverConn) TakeMemory(n int) int { return c.quota.TakeMemory(c.ctx, n) }
 
 // GiveMemory implements [wire.Memory].
-func (c *serverConn) GiveMemory(n int) { c.share.GiveMemory(n) }
+func (c *serverConn) GiveMemory(n int) { c.quota.GiveMemory(n) }
 
 func newServerConn(d *Daemon, nc net.Conn) *serverConn {
 	w := wire.New(d.serverTLS(nc), d.opts.MaxMessageBytes)
 	w.StepTimeout, w.In.PollTime = messageTimeout, d.opts.PollTime
-	return &serverConn{Conn: w, d: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), share: d.clients.Join(nc.RemoteAddr())}
+	return &serverConn{Conn: w, daemon: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), quota: d.clients.Join(nc.RemoteAddr())}
 }
 
 // serve does the handshake and then one request after the other, until the connection ends or must
@@ -70,22 +70,22 @@ func (c *serverConn) serve(ctx context.Context) {
 			c.forwarder.Close()
 		}
 	}()
-	c.share.Turn(0)
+	c.quota.Turn(0)
 	if !c.handshake(ctx) {
-		c.d.observeConn(ConnFailed)
+		c.daemon.observeConn(ConnFailed)
 		return
 	}
-	c.welcome, c.In.Turn, c.Memory = true, c.share.Turn, c
-	c.d.observeConn(ConnOpened)
-	defer c.d.observeConn(ConnClosed)
+	c.accepted, c.In.Turn, c.Memory = true, c.quota.Turn, c
+	c.daemon.observeConn(ConnOpened)
+	defer c.daemon.observeConn(ConnClosed)
 	if c.tls == nil {
 		c.observePlain(ctx)
-		defer c.d.observeConn(ConnPlainClosed)
+		defer c.daemon.observeConn(ConnPlainClosed)
 	}
 	if c.wantsMux {
 		s := newMuxServer(c)
-		c.share.Waits = s.giveSigns
-		c.tell.Store(new(s.tell))
+		c.quota.OnWait = s.sendKeepalives
+		c.sendNotice.Store(new(s.sendNotice))
 		s.serve()
 		return
 	}
@@ -93,14 +93,14 @@ func (c *serverConn) serve(ctx context.Context) {
 		c.join(c.forwards)
 		return
 	}
-	c.newTurn().answerAll()
+	c.newDispatcher().answerAll()
 }
 
 // isAlone reports whether no other connection has asked since this one did.
 func (c *serverConn) isAlone() bool {
-	alone := c.d.latest.Load() == c
+	alone := c.daemon.latest.Load() == c
 	if !alone {
-		c.d.latest.Store(c)
+		c.daemon.latest.Store(c)
 	}
 	return alone
 }
@@ -108,14 +108,14 @@ func (c *serverConn) isAlone() bool {
 // logBad tells of what ended a connection, if it was no message.
 func (c *serverConn) logBad(err error) {
 	if errors.Is(err, python.ProtocolError) || errors.Is(err, python.SecurityError) {
-		c.d.opts.Logger.LogAttrs(c.ctx, slog.LevelInfo, "bad message", slog.Any("peer", c.peer), slog.Any("error", err))
+		c.daemon.opts.Logger.LogAttrs(c.ctx, slog.LevelInfo, "bad message", slog.Any("peer", c.peer), slog.Any("error", err))
 	}
 }
 
 // recoverBug keeps a panic outside of methods, which is a bug here, from ending the process.
 func (c *serverConn) recoverBug(ctx context.Context) {
 	if r := recover(); r != nil {
-		c.d.opts.Logger.LogAttrs(ctx, slog.LevelError, "panic while serving a connection",
+		c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelError, "panic while serving a connection",
 			slog.Any("peer", c.peer), slog.Any("panic", r), slog.Any("stack", traceback.Stack(2)))
 	}
 }
@@ -123,21 +123,21 @@ func (c *serverConn) recoverBug(ctx context.Context) {
 // refuses reports whether a call has to go elsewhere, because the daemon is draining.  The first
 // call of a stock client is answered nevertheless: many connect for a single one, and would see an
 // error of it.
-func (c *serverConn) refuses() bool { return c.d.draining.Load() && (c.ours || c.called) }
+func (c *serverConn) refuses() bool { return c.daemon.draining.Load() && (c.native || c.called) }
 
 // wait returns when there is something to read.  A deadline holds if the daemon has an idle timeout
 // or is draining.  Shutdown sets draining, and then a read deadline on every connection: one that
 // is set here before is replaced by that, and one that is set after sees draining.
 func (c *serverConn) wait() error {
-	if idle := c.d.opts.IdleTimeout; idle > 0 {
+	if idle := c.daemon.opts.IdleTimeout; idle > 0 {
 		c.ReadBounded = true
 		if err := c.Socket.SetReadDeadline(time.Now().Add(idle)); err != nil {
 			return err
 		}
 	}
-	if c.d.draining.Load() {
+	if c.daemon.draining.Load() {
 		c.ReadBounded = true
-		if err := c.Socket.SetReadDeadline(time.Now().Add(c.d.opts.DrainTimeout)); err != nil {
+		if err := c.Socket.SetReadDeadline(time.Now().Add(c.daemon.opts.DrainTimeout)); err != nil {
 			return err
 		}
 	}
@@ -148,10 +148,10 @@ func (c *serverConn) wait() error {
 // detectVersion peeks at the first message of a client.
 func (c *serverConn) detectVersion() {
 	prefix, err := c.In.Peek(wire.PrefixBytes)
-	if err != nil || !wire.IsVersion48(prefix) || c.d.opts.NoPyro4 {
+	if err != nil || !wire.IsVersion48(prefix) || c.daemon.opts.NoPyro4 {
 		return // whoever reads the message sees what is wrong
 	}
-	c.Pyro4 = &wire.Pyro4{Key: c.d.opts.HMACKey}
+	c.Pyro4 = &wire.Pyro4{Key: c.daemon.opts.HMACKey}
 }
 
 // ServeConn serves calls that come over a connection that is there already, such as one end of a
@@ -160,7 +160,7 @@ func (c *serverConn) detectVersion() {
 // was closed or shut down.  It does not close nc.  The daemon need not be served; its limits and
 // hooks hold, those of handshakes and TLS aside.
 func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
-	c := &serverConn{Conn: wire.New(nc, d.opts.MaxMessageBytes), d: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), welcome: true, ours: true, share: d.clients.Add(nc.RemoteAddr())}
+	c := &serverConn{Conn: wire.New(nc, d.opts.MaxMessageBytes), daemon: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), accepted: true, native: true, quota: d.clients.Add(nc.RemoteAddr())}
 	c.StepTimeout, c.In.PollTime, c.Memory = messageTimeout, d.opts.PollTime, c
 	defer c.recoverBug(ctx)
 	d.mu.Lock()
@@ -184,9 +184,9 @@ func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
 			nc.SetDeadline(wire.LongAgo)
 		}
 	}()
-	d.inside(func() {
+	d.runMarked(func() {
 		d.observeConn(ConnOpened)
-		c.newTurn().answerAll()
+		c.newDispatcher().answerAll()
 		d.observeConn(ConnClosed)
 		d.ended(c, false)
 	})

@@ -32,7 +32,7 @@ type servedCall struct {
 	conn        *serverConn
 	number      uint64             // of a call whose answer is kept; 0 for others
 	handshake   bool               // it is no call of a method
-	beside      bool               // the connection reads on meanwhile
+	async       bool               // the connection reads on meanwhile
 	cancel      context.CancelFunc // of Context, if that is the one of an item stream
 	deadline    time.Time          // of the caller; zero if it has none, or did not tell
 
@@ -92,7 +92,7 @@ func (c *servedCall) end() {
 }
 
 // holdsReading reports whether nothing is read from the connection until the method has returned.
-func (c *servedCall) holdsReading() bool { return !c.beside && c.conn.tell.Load() == nil }
+func (c *servedCall) holdsReading() bool { return !c.async && c.conn.sendNotice.Load() == nil }
 
 // beginStream makes the context last until the stream that the method returns has ended, rather
 // than until the caller's deadline.
@@ -119,7 +119,7 @@ func (c *servedCall) Value(key any) any {
 	case servedCallKey, annotatedKey:
 		return c
 	case callIDKey:
-		return c.conn.kept.Name(c.number)
+		return c.conn.cache.Name(c.number)
 	case callMetaKey:
 		return callMetaFrom(c.Context).serving(c.info.CorrelationID, traceFromMap(c.info.Annotations))
 	}
@@ -132,10 +132,10 @@ func (c *servedCall) takeReply() Annotations {
 	c.mu.Lock()
 	reply := c.reply
 	c.mu.Unlock()
-	if c.conn == nil || c.conn.d.opts.ReplyAnnotations == nil {
+	if c.conn == nil || c.conn.daemon.opts.ReplyAnnotations == nil {
 		return reply
 	}
-	return c.conn.d.annotated(c, reply)
+	return c.conn.daemon.annotated(c, reply)
 }
 
 // CallInfoFrom returns the call that ctx belongs to; nil outside of a served call.

@@ -32,19 +32,19 @@ type Daemon struct {
 	workers workerPool   // its mark is around all functions of the program that the daemon runs
 	unknown CallObserver // of calls of objects that are not here; nil without an Observer
 
-	objects  sync.Map                    // id to *object
-	version  atomic.Uint64               // of objects, changes with each change
-	pointers sync.Map                    // what was registered to its id
-	formats  map[uint8]python.Serializer // by id; they make proxies of objects
-	formats4 map[uint8]python.Serializer // the same for Pyro4
-	stopped  chan struct{}               // closed by Close
-	served   chan struct{}               // closed when Serve has returned
-	draining atomic.Bool
-	running  sync.WaitGroup // connections and oneway calls
-	watchdog watchdog
-	latest   atomic.Pointer[serverConn] // that has made aloneCalls
-	streams  streamTable
-	answers  *replycache.Store
+	objects    sync.Map                    // id to *object
+	version    atomic.Uint64               // of objects, changes with each change
+	pointers   sync.Map                    // what was registered to its id
+	formats    map[uint8]python.Serializer // by id; they make proxies of objects
+	formats4   map[uint8]python.Serializer // the same for Pyro4
+	stopped    chan struct{}               // closed by Close
+	served     chan struct{}               // closed when Serve has returned
+	draining   atomic.Bool
+	running    sync.WaitGroup // connections and oneway calls
+	watchdog   watchdog
+	latest     atomic.Pointer[serverConn] // that has made aloneCalls
+	streams    streamTable
+	replyCache *replycache.Store
 
 	plainHosts hostSet // see observePlain
 
@@ -89,9 +89,9 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	}
 	d.clients = quota.New(quota.Options{
 		Conns: opts.MaxConnections, Calls: opts.MaxOneway, PerClient: opts.MaxConnectionsPerClient, Rate: opts.MaxRate,
-		Memory: opts.MaxMemoryPerClient, Beside: opts.MaxCallsPerClient, Done: d.stopped, Slowed: func() { d.observeConn(ConnSlowed) },
+		Memory: opts.MaxMemoryPerClient, Async: opts.MaxCallsPerClient, Done: d.stopped, Slowed: func() { d.observeConn(ConnSlowed) },
 	})
-	if d.answers, err = replycache.NewStore(replycache.Options{Dir: opts.Answers.Dir, MaxBytes: opts.Answers.MaxBytes}); err != nil {
+	if d.replyCache, err = replycache.NewStore(replycache.Options{Dir: opts.Answers.Dir, MaxBytes: opts.Answers.MaxBytes}); err != nil {
 		return nil, errors.Join(fmt.Errorf("core: directory for answers: %w", err), ln.Close())
 	}
 	d.watchdog.group = &d.running
@@ -121,12 +121,12 @@ func (d *Daemon) Addr() net.Addr { return d.ln.Addr() }
 // cause), Shutdown or Close is called (nil), or accepting fails.  When it returns no goroutine of
 // the daemon is left.  It can be called once.
 func (d *Daemon) Serve(ctx context.Context) (err error) {
-	d.inside(func() { err = d.serve(ctx) }) // which closes objects in the end
+	d.runMarked(func() { err = d.serve(ctx) }) // which closes objects in the end
 	return err
 }
 
-// inside runs f, which runs functions of the program.
-func (d *Daemon) inside(f func()) { d.workers.mark.run(f) }
+// runMarked runs f, which runs functions of the program.
+func (d *Daemon) runMarked(f func()) { d.workers.mark.run(f) }
 
 func (d *Daemon) serve(ctx context.Context) error {
 	d.mu.Lock()
@@ -150,8 +150,8 @@ func (d *Daemon) serve(ctx context.Context) error {
 		}
 	}()
 	house, leave := context.WithCancel(calls)
-	d.keepHouse(house)
-	d.running.Go(func() { d.answers.Run(house) })
+	d.startHousekeeping(house)
+	d.running.Go(func() { d.replyCache.Run(house) })
 	err := d.accept(calls)
 	leave()
 	if err != nil {
@@ -164,7 +164,7 @@ func (d *Daemon) serve(ctx context.Context) error {
 	d.clients.Close()
 	d.streams.close()
 	d.retireAll()
-	d.answers.Close()
+	d.replyCache.Close()
 	cancel(ErrClosed)
 	<-watched
 	d.mu.Lock()
@@ -217,7 +217,7 @@ func (d *Daemon) pause(delay time.Duration) bool {
 // start serves a connection, or refuses it.
 func (d *Daemon) start(ctx context.Context, nc net.Conn) {
 	c := newServerConn(d, nc)
-	full := c.share == nil
+	full := c.quota == nil
 	d.mu.Lock()
 	drop := d.closed || full && d.refusing >= maxRefusing
 	if !drop {
@@ -232,11 +232,11 @@ func (d *Daemon) start(ctx context.Context, nc net.Conn) {
 		d.observeConn(ConnRefused)
 	}
 	if drop {
-		c.share.Leave(0)
+		c.quota.Leave(0)
 		nc.Close()
 		return
 	}
-	go d.inside(func() {
+	go d.runMarked(func() {
 		defer d.running.Done()
 		defer d.forget(c, full)
 		if full {
@@ -257,14 +257,14 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 	if c.Taken > 0 {
 		c.Trim()
 	}
-	c.share.Leave(c.In.Calls)
+	c.quota.Leave(c.In.Calls)
 	d.streams.leave(&c.streams)
 	d.latest.CompareAndSwap(c, nil)
 	c.session.end(d)
-	if c.kept != nil {
-		c.kept.End()
+	if c.cache != nil {
+		c.cache.End()
 	}
-	if gone := d.opts.ClientGone; gone != nil && c.welcome {
+	if gone := d.opts.ClientGone; gone != nil && c.accepted {
 		d.guard("ClientGone", func() { gone(ClientInfo{Peer: c.peer, TLS: c.tls, Principal: c.principal}) })
 	}
 	d.mu.Lock()
@@ -296,7 +296,7 @@ func (d *Daemon) Shutdown(ctx context.Context) error {
 	d.mu.Lock()
 	for c := range d.conns {
 		c.raw.SetReadDeadline(time.Now().Add(d.opts.DrainTimeout))
-		if c.tell.Load() != nil {
+		if c.sendNotice.Load() != nil {
 			d.running.Go(c.announceDrain) // c is still a part of it
 		}
 	}
@@ -363,7 +363,7 @@ func (d *Daemon) Close() error {
 	if !serving { // else Serve does when it returns
 		d.streams.close()
 		d.retireAll()
-		d.answers.Close()
+		d.replyCache.Close()
 	}
 	return err
 }

@@ -44,7 +44,7 @@ func (d *Daemon) servant() *expose.Servant {
 			if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok {
 				noted = call.conn.outcome // of the object that the client has asked for when it connected
 			}
-			a, err := d.answers.Resolve(ctx, name, noted)
+			a, err := d.replyCache.Resolve(ctx, name, noted)
 			return a.Result(), err
 		}},
 		{Name: "get_next_stream_item", Params: stream, Func: func(ctx context.Context, args []any) (any, error) {

@@ -24,30 +24,30 @@ type incoming struct {
 	wire.Message
 	method *method // nil if that cannot be told from the start of the message
 	direct bool    // method is run without boxing, with args
-	kept   bool    // the answer is about to be kept
+	cached bool    // the answer is about to be kept
 	call   uint64  // what the client numbers it by, if the answer is kept
 	args   msgpack.Arguments
 }
 
 // find finds the method of a request, if it is enough to look at the start of the message.
-func (c *turn) find(r *incoming) {
+func (dp *dispatcher) find(r *incoming) {
 	r.method, r.direct = nil, false
-	if r.Type != wire.MsgInvoke || r.Serializer != msgpackID || r.Flags&wire.FlagBatch != 0 || c.Pyro4 != nil {
+	if r.Type != wire.MsgInvoke || r.Serializer != msgpackID || r.Flags&wire.FlagBatch != 0 || dp.conn.Pyro4 != nil {
 		return
 	}
-	if c.known.method == nil || c.known.version != c.d.version.Load() || !bytes.HasPrefix(r.Payload, c.known.target) {
-		if !c.known.lookup(c.d, r.Payload) {
+	if dp.known.method == nil || dp.known.version != dp.conn.daemon.version.Load() || !bytes.HasPrefix(r.Payload, dp.known.target) {
+		if !dp.known.lookup(dp.conn.daemon, r.Payload) {
 			return
 		}
 	}
-	c.accept(r, &c.known, r.Payload[len(c.known.target):])
+	dp.accept(r, &dp.known, r.Payload[len(dp.known.target):])
 }
 
 // accept makes known the method of a request, whose arguments are in args.
-func (c *turn) accept(r *incoming, known *target, args []byte) {
+func (dp *dispatcher) accept(r *incoming, known *target, args []byte) {
 	method := known.method
 	r.method = method
-	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !c.d.draining.Load() &&
+	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !dp.conn.daemon.draining.Load() &&
 		(method.numbered == nil || !r.HasAnnotation(once.Annotation)) &&
 		r.args.Scan(args) && method.takes(r.args.N) &&
 		// A Go value keeps the general path for oneway calls, which get a goroutine each there, and
@@ -89,75 +89,75 @@ func (t *target) lookup(d *Daemon, payload []byte) bool {
 }
 
 // callDirect runs a method without boxing and appends the reply to c.out, if there is to be one.
-func (c *turn) callDirect(r *incoming) (goesOn bool) {
-	call := c.nextCall(&r.Message, r.method)
+func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
+	call := dp.nextCall(&r.Message, r.method)
 	call.number = r.call
 	var observed *observation
-	if c.d.unknown != nil {
-		observed = c.begin(r.Size)
+	if dp.conn.daemon.unknown != nil {
+		observed = dp.observe(r.Size)
 		observed.of(r.method.observer)
 	}
 	if r.Flags&wire.FlagOneway != 0 {
-		if c.callOneway(call, &r.args) != nil {
+		if dp.callOneway(call, &r.args) != nil {
 			observed.ends(CallException)
 		}
 		observed.report(0)
 		return true
 	}
-	start := len(c.out)
-	c.load(r.method, &r.args)
-	e := &c.result
+	start := len(dp.out)
+	dp.load(r.method, &r.args)
+	e := &dp.result
 	message := start // in which the reply goes
-	if c.packs {
-		e.B, message = c.pack.Begin(e.B, wire.PackedResult)
+	if dp.conn.packs {
+		e.B, message = dp.pack.Begin(e.B, wire.PackedResult)
 		e.B = append(e.B, 0, 0, 0, 0)
 	} else {
 		e.B = append(e.B, emptyHeader[:]...)
 	}
 	value := len(e.B)
-	err := c.runDirect(call, r.method)
+	err := dp.runDirect(call, r.method)
 	switch err {
 	case nil:
-		goesOn = c.finishDirect(call, r, start, message, value)
+		goesOn = dp.finishDirect(call, r, start, message, value)
 	case errLate:
-		c.out = c.result.B[:start]
-		goesOn = c.failDirect(call, r, err, notExecuted)
+		dp.out = dp.result.B[:start]
+		goesOn = dp.failDirect(call, r, err, notExecuted)
 	default:
-		c.out = c.result.B[:start]
-		c.d.callFailed(call, err)
-		goesOn = c.failDirect(call, r, err, nil)
+		dp.out = dp.result.B[:start]
+		dp.conn.daemon.callFailed(call, err)
+		goesOn = dp.failDirect(call, r, err, nil)
 	}
 	if observed != nil {
-		if c.pack.End == len(c.out) && len(c.out) > value { // the header is that of many
+		if dp.pack.End == len(dp.out) && len(dp.out) > value { // the header is that of many
 			start = value - wire.PackedValueBytes
 		}
-		observed.report(len(c.out) - start + len(c.large))
+		observed.report(len(dp.out) - start + len(dp.large))
 	}
 	return goesOn
 }
 
 // load makes these arguments what the method reads, and the end of c.out the place for its result.
-func (c *turn) load(m *method, args *msgpack.Arguments) {
-	a := &c.args // of which nothing else was ever set
+func (dp *dispatcher) load(m *method, args *msgpack.Arguments) {
+	a := &dp.args // of which nothing else was ever set
 	a.B, a.Left, a.Pos, a.Method = args.B, args.N, 0, &m.Method
 	if a.Failed != nil {
 		a.Failed = nil
 	}
-	e := &c.result
-	e.B, e.N = c.out, 0
+	e := &dp.result
+	e.B, e.N = dp.out, 0
 	if e.Large != nil || e.Failed != nil {
 		e.Large, e.Failed = nil, nil
 	}
 }
 
 // callOneway is callDirect for a call whose caller does not wait.
-func (c *turn) callOneway(call *directCall, args *msgpack.Arguments) error {
-	c.load(call.method, args)
-	err := c.runDirect(call, call.method)
-	c.out = c.result.B[:len(c.out)]
+func (dp *dispatcher) callOneway(call *directCall, args *msgpack.Arguments) error {
+	dp.load(call.method, args)
+	err := dp.runDirect(call, call.method)
+	dp.out = dp.result.B[:len(dp.out)]
 	if err != nil {
-		c.d.callFailed(call, err)
-		c.d.logUnseen(call.served(), err)
+		dp.conn.daemon.callFailed(call, err)
+		dp.conn.daemon.logUnseen(call.served(), err)
 	}
 	if call.bounded() || call.full.Load() != nil {
 		call.end() // or else nobody can tell
@@ -166,18 +166,18 @@ func (c *turn) callOneway(call *directCall, args *msgpack.Arguments) error {
 }
 
 // failDirect answers with an exception.
-func (c *turn) failDirect(call *directCall, r *incoming, err error, a Annotations) (goesOn bool) {
+func (dp *dispatcher) failDirect(call *directCall, r *incoming, err error, a Annotations) (goesOn bool) {
 	s := call.served()
-	if c.d.unknown != nil {
-		s.observation = &c.observation
+	if dp.conn.daemon.unknown != nil {
+		s.observation = &dp.observation
 	}
-	return c.replyError(s, r.Message, c.d.formats[msgpackID], err, a)
+	return dp.replyError(s, r.Message, dp.conn.daemon.formats[msgpackID], err, a)
 }
 
 var emptyHeader [wire.HeaderBytes]byte
 
 // runDirect turns a panic into an exception.
-func (c *turn) runDirect(call *directCall, method *method) (err error) {
+func (dp *dispatcher) runDirect(call *directCall, method *method) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = traceback.OfPanic(p)
@@ -186,60 +186,60 @@ func (c *turn) runDirect(call *directCall, method *method) (err error) {
 	if err := call.late(); err != nil {
 		return err
 	}
-	return method.RunEncoded(call, &c.args, &c.result)
+	return method.RunEncoded(call, &dp.args, &dp.result)
 }
 
 // finishDirect makes the reply of a result that c.result has written from value on, with room for
 // what belongs before it from start on: a part of the packed message that begins at message, or a
 // message of its own.
-func (c *turn) finishDirect(call *directCall, r *incoming, start, message, value int) bool {
-	e := &c.result
+func (dp *dispatcher) finishDirect(call *directCall, r *incoming, start, message, value int) bool {
+	e := &dp.result
 	switch {
 	case e.Failed != nil:
-		c.out = e.B[:start]
-		return c.failDirect(call, r, errResult(r.method.Name, e.Failed), nil)
+		dp.out = e.B[:start]
+		return dp.failDirect(call, r, errResult(r.method.Name, e.Failed), nil)
 	case e.N > 1 || e.N < 0:
-		c.out = e.B[:start]
-		return c.failDirect(call, r, r.method.ErrResultCount(e.N), nil)
+		dp.out = e.B[:start]
+		return dp.failDirect(call, r, r.method.ErrResultCount(e.N), nil)
 	case e.N == 0:
 		e.Nil()
 	}
 	a := call.end()
-	if c.packs {
+	if dp.conn.packs {
 		if a == nil && e.Large == nil && len(e.B)-value <= wire.MaxPackedPart {
-			c.out = e.B
-			c.pack.Value(e.B, r.Seq, message, value)
+			dp.out = e.B
+			dp.pack.Value(e.B, r.Seq, message, value)
 			return true
 		}
 		e.B = slices.Replace(e.B, start, value, emptyHeader[:]...)
 		e.Cut += wire.HeaderBytes - (value - start)
 	}
-	if a != nil || c.d.opts.Compress {
-		return c.finishSpecial(call, r, start, a)
+	if a != nil || dp.conn.daemon.opts.Compress {
+		return dp.finishSpecial(call, r, start, a)
 	}
 	h := replyHeader(&r.Message, call.correlationID)
-	c.out = e.B
-	if err := wire.FinishMessageParts(c.out[start:], len(e.Large), &h); err != nil {
-		c.out = c.out[:start]
-		return c.failDirect(call, r, err, nil)
+	dp.out = e.B
+	if err := wire.FinishMessageParts(dp.out[start:], len(e.Large), &h); err != nil {
+		dp.out = dp.out[:start]
+		return dp.failDirect(call, r, err, nil)
 	}
 	if e.Large != nil {
-		c.large, c.cut = e.Large, e.Cut
+		dp.large, dp.cut = e.Large, e.Cut
 	}
 	return true
 }
 
 // finishSpecial is finishDirect for a reply with annotations, or one that is compressed.
-func (c *turn) finishSpecial(call *directCall, r *incoming, start int, a Annotations) bool {
-	c.result.Join()
-	payload := append([]byte(nil), c.result.B[start+wire.HeaderBytes:]...)
-	out, err := wire.AppendMessage(c.result.B[:start], replyHeader(&r.Message, call.correlationID), a, payload)
+func (dp *dispatcher) finishSpecial(call *directCall, r *incoming, start int, a Annotations) bool {
+	dp.result.Join()
+	payload := append([]byte(nil), dp.result.B[start+wire.HeaderBytes:]...)
+	out, err := wire.AppendMessage(dp.result.B[:start], replyHeader(&r.Message, call.correlationID), a, payload)
 	if err != nil {
-		c.out = out[:start]
-		return c.failDirect(call, r, err, nil)
+		dp.out = out[:start]
+		return dp.failDirect(call, r, err, nil)
 	}
-	if c.out = out; c.d.opts.Compress {
-		c.out = wire.CompressMessage(c.out, start)
+	if dp.out = out; dp.conn.daemon.opts.Compress {
+		dp.out = wire.CompressMessage(dp.out, start)
 	}
 	return true
 }
@@ -251,7 +251,7 @@ func (c *servedCall) timedOut(err error) bool {
 
 // setDeadline gives a call the time that its caller has left.
 func (c *servedCall) setDeadline(m *wire.Message) {
-	if wait, ok := m.Patience(); ok {
+	if wait, ok := m.Timeout(); ok {
 		c.deadline = time.Now().Add(wait)
 	}
 }

@@ -22,8 +22,8 @@ type directCall struct {
 }
 
 const (
-	callUnnamed  = 1 << 16 // a oneway call whose caller gave no correlation id: it gets one when somebody asks
-	callDeadline = 17      // where the deadline begins
+	lazyCorrelationID = 1 << 16 // a oneway call whose caller gave no correlation id: it gets one when somebody asks
+	callDeadline      = 17      // where the deadline begins
 )
 
 // bounded reports whether the caller waits until a deadline.
@@ -50,12 +50,12 @@ func (c *directCall) served() *servedCall {
 			return known
 		}
 		s := &servedCall{Context: c.conn.ctx, conn: c.conn, answered: known == &endedCall, info: CallInfo{Object: c.method.object, Method: c.method.Name,
-			Peer: c.conn.peer, TLS: c.conn.tls, Principal: c.conn.principal, Serializer: "msgpack", Sequence: uint16(c.timing), CorrelationID: c.correlationID, Native: c.conn.ours}}
+			Peer: c.conn.peer, TLS: c.conn.tls, Principal: c.conn.principal, Serializer: "msgpack", Sequence: uint16(c.timing), CorrelationID: c.correlationID, Native: c.conn.native}}
 		s.info.Annotations = wire.AnnotationMap(c.annotations)
 		if c.bounded() {
 			s.deadline = c.deadline()
 		}
-		if c.timing&callUnnamed != 0 {
+		if c.timing&lazyCorrelationID != 0 {
 			s.info.CorrelationID = wire.NewCorrelationID()
 		}
 		if c.full.CompareAndSwap(known, s) {
@@ -66,7 +66,7 @@ func (c *directCall) served() *servedCall {
 
 // end is called when the method has returned.  It returns the annotations of the reply.
 func (c *directCall) end() Annotations {
-	if c.conn.d.opts.ReplyAnnotations != nil {
+	if c.conn.daemon.opts.ReplyAnnotations != nil {
 		return c.served().takeReply()
 	}
 	if c.bounded() && c.full.CompareAndSwap(nil, &endedCall) {
@@ -108,11 +108,11 @@ func (c *directCall) Value(key any) any {
 	case servedCallKey:
 		return c.served()
 	case callIDKey:
-		return c.conn.kept.Name(c.number)
+		return c.conn.cache.Name(c.number)
 	case annotatedKey:
 		return c
 	case callMetaKey:
-		if c.timing&callUnnamed != 0 {
+		if c.timing&lazyCorrelationID != 0 {
 			return c.served().Value(key)
 		}
 		return callMetaFrom(c.conn.ctx).serving(c.correlationID, traceFromWire(c.annotations))
@@ -132,24 +132,24 @@ func (c *directCall) late() error {
 const maxSlab = 16
 
 // nextCall makes the context of a method, as newCall does.
-func (c *turn) nextCall(m *wire.Message, method *method) *directCall {
-	if len(c.calls) == 0 {
-		c.slab = min(max(2*c.slab, 1), maxSlab)
-		c.calls = make([]directCall, c.slab)
+func (dp *dispatcher) nextCall(m *wire.Message, method *method) *directCall {
+	if len(dp.calls) == 0 {
+		dp.slab = min(max(2*dp.slab, 1), maxSlab)
+		dp.calls = make([]directCall, dp.slab)
 	}
-	call := &c.calls[0]
-	c.calls = c.calls[1:]
-	call.conn, call.method, call.timing = c.serverConn, method, uint64(m.Seq)
+	call := &dp.calls[0]
+	dp.calls = dp.calls[1:]
+	call.conn, call.method, call.timing = dp.conn, method, uint64(m.Seq)
 	switch {
 	case m.Flags&wire.FlagCorrelationID != 0:
 		call.correlationID = m.CorrelationID
 	case m.Flags&wire.FlagOneway != 0:
-		call.timing |= callUnnamed
+		call.timing |= lazyCorrelationID
 	default: // the reply carries it
-		if c.ids == nil {
-			c.ids = rand.NewPCG(rand.Uint64(), rand.Uint64())
+		if dp.ids == nil {
+			dp.ids = rand.NewPCG(rand.Uint64(), rand.Uint64())
 		}
-		wire.PutCorrelationID(&call.correlationID, c.ids.Uint64(), c.ids.Uint64())
+		wire.PutCorrelationID(&call.correlationID, dp.ids.Uint64(), dp.ids.Uint64())
 	}
 	if len(m.Annotations) > 0 {
 		call.annotate(m)
@@ -162,7 +162,7 @@ func (c *directCall) annotate(m *wire.Message) {
 	if !wire.IsDeadlineAlone(m.Annotations) { // that is all that most requests have
 		c.annotations = string(m.Annotations)
 	}
-	if wait, ok := m.Patience(); ok {
+	if wait, ok := m.Timeout(); ok {
 		c.setDeadline(wait)
 	}
 }

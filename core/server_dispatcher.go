@@ -9,9 +9,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// turn answers requests of a connection one after the other.
-type turn struct {
-	*serverConn
+// dispatcher answers requests of a connection one after the other.
+type dispatcher struct {
+	conn        *serverConn
 	out         []byte      // replies that are to be written; in place of that of the connection
 	pack        wire.Packer // of out
 	observation observation // of the call under way
@@ -30,94 +30,94 @@ type turn struct {
 	result  expose.Encoder
 }
 
-func (c *serverConn) newTurn() *turn {
-	return &turn{serverConn: c, result: expose.Encoder{Replacer: c.d.replacer()}}
+func (c *serverConn) newDispatcher() *dispatcher {
+	return &dispatcher{conn: c, result: expose.Encoder{Replacer: c.daemon.replacer()}}
 }
 
-// lend lets a method have the memory of its request, unless that is nil.
-func (c *turn) lend(memory []byte) { c.memory, c.args.Memory = memory, memory }
+// lendMemory lets a method have the memory of its request, unless that is nil.
+func (dp *dispatcher) lendMemory(memory []byte) { dp.memory, dp.args.Memory = memory, memory }
 
-// hold makes what was taken of the client's memory for the message that was read last the turn's,
+// holdQuota makes what was taken of the client's memory for the message that was read last the turn's,
 // until free is called: the connection may read on meanwhile.
-func (c *turn) hold() { c.taken, c.Taken = c.Taken, 0 }
+func (dp *dispatcher) holdQuota() { dp.taken, dp.conn.Taken = dp.conn.Taken, 0 }
 
-func (c *turn) free() {
-	if c.taken > 0 {
-		c.GiveMemory(c.taken)
-		c.taken = 0
+func (dp *dispatcher) releaseQuota() {
+	if dp.taken > 0 {
+		dp.conn.GiveMemory(dp.taken)
+		dp.taken = 0
 	}
 }
 
-// given reports whether the method took it.
-func (c *turn) given() bool { return c.memory != nil && c.args.Memory == nil }
+// methodKeptMemory reports whether the method took it.
+func (dp *dispatcher) methodKeptMemory() bool { return dp.memory != nil && dp.args.Memory == nil }
 
 // aloneCalls is how many calls it takes to find out whether others call, too.
 const aloneCalls = 256
 
 // answerAll answers one request after the other, until the connection ends or must not go on.
-func (c *turn) answerAll() {
-	defer c.In.EndPolling() // the caller of ServeConn may go on reading
-	alone := false          // no other connection has made aloneCalls meanwhile
+func (dp *dispatcher) answerAll() {
+	defer dp.conn.In.EndPolling() // the caller of ServeConn may go on reading
+	alone := false                // no other connection has made aloneCalls meanwhile
 	for calls := 1; ; calls++ {
-		if alone && !c.d.draining.Load() {
-			c.In.Poll() // the next call may come soon, and nobody else waits
+		if alone && !dp.conn.daemon.draining.Load() {
+			dp.conn.In.Poll() // the next call may come soon, and nobody else waits
 		}
-		if c.In.Buffered() == 0 && c.wait() != nil || !c.answerNext() {
+		if dp.conn.In.Buffered() == 0 && dp.conn.wait() != nil || !dp.answerNext() {
 			return
 		}
-		c.In.Calls++
-		c.called = true
+		dp.conn.In.Calls++
+		dp.conn.called = true
 		if calls%aloneCalls == 0 {
-			alone = c.isAlone()
+			alone = dp.conn.isAlone()
 		}
 	}
 }
 
 // answerNext answers a request of which at least the first byte was read; false means that the
 // connection is to be closed.
-func (c *turn) answerNext() (goesOn bool) {
-	m, err := c.ReadStarted()
+func (dp *dispatcher) answerNext() (goesOn bool) {
+	m, err := dp.conn.ReadStarted()
 	switch {
-	case err == nil && c.stray != nil && c.receiveStray(m):
+	case err == nil && dp.conn.undecided != nil && dp.openForwarderLate(m):
 		goesOn = true
-	case c.forwarder != nil:
-		return c.forwardNext(m, err)
+	case dp.conn.forwarder != nil:
+		return dp.forwardNext(m, err)
 	case err != nil:
-		c.logBad(err)
-		if !c.answerUnread(err) {
+		dp.conn.logBad(err)
+		if !dp.answerUnread(err) {
 			return false
 		}
 		goesOn = true
 	default:
 		r := incoming{Message: m}
-		if c.find(&r); r.Flags&wire.FlagOneway != 0 {
+		if dp.find(&r); r.Flags&wire.FlagOneway != 0 {
 			r.direct = false // it runs beside the connection
 		}
-		c.lend(c.MemoryOf(m.Payload))
-		c.hold()
-		goesOn = c.answer(c.ctx, &r)
-		c.free()
-		if c.given() {
-			c.Body = nil
+		dp.lendMemory(dp.conn.MemoryOf(m.Payload))
+		dp.holdQuota()
+		goesOn = dp.answer(dp.conn.ctx, &r)
+		dp.releaseQuota()
+		if dp.methodKeptMemory() {
+			dp.conn.Body = nil
 		}
 	}
 	// No reply waits if the next request may be passed on: forwardNext begins with an empty buffer.
-	if len(c.out) > 0 && (!goesOn || c.large != nil || c.stray != nil || !c.HasRequest() || len(c.out) >= wire.FlushBytes) {
-		if c.WriteLarge(c.out, c.large, c.cut) != nil {
+	if len(dp.out) > 0 && (!goesOn || dp.large != nil || dp.conn.undecided != nil || !dp.conn.HasRequest() || len(dp.out) >= wire.FlushBytes) {
+		if dp.conn.WriteLarge(dp.out, dp.large, dp.cut) != nil {
 			return false
 		}
-		c.out, c.large = bufpool.KeepLarge(c.out), nil
+		dp.out, dp.large = bufpool.KeepLarge(dp.out), nil
 	}
-	c.Trim()
+	dp.conn.Trim()
 	return goesOn
 }
 
-// begin starts to observe a call, of which nothing is known yet; nil if nobody observes.  The
+// observe starts to observe a call, of which nothing is known yet; nil if nobody observes.  The
 // connection's memory serves one after the other.
-func (c *turn) begin(received int) *observation {
-	if c.d.unknown == nil {
+func (dp *dispatcher) observe(received int) *observation {
+	if dp.conn.daemon.unknown == nil {
 		return nil
 	}
-	c.observation = observation{by: c.d.unknown, start: time.Now(), received: received}
-	return &c.observation
+	dp.observation = observation{by: dp.conn.daemon.unknown, start: time.Now(), received: received}
+	return &dp.observation
 }

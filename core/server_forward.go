@@ -119,7 +119,7 @@ func (v *Visitor) Unanswered() bool {
 func (c *serverConn) join(v *Visitor) {
 	p := &relay.Pipe{Client: c.Conn, Server: v.shared.Conn, Object: v.Object, Known: v.shared.object}
 	v.pipe.Store(p)
-	c.tell.Store(new(p.Tell))
+	c.sendNotice.Store(new(p.Tell))
 	p.Run(c.wait)
 }
 
@@ -130,45 +130,45 @@ func (v *Visitor) Contracts() map[string]expose.Contract { return v.meta.Contrac
 // visitor returns a client whose CONNECT is m as a visitor, or nil if its calls may not be passed
 // on.
 func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any) *Visitor {
-	if m.HasAnnotation(annotationForwarded) || c.d.opts.Forward == nil {
+	if m.HasAnnotation(annotationForwarded) || c.daemon.opts.Forward == nil {
 		return nil
 	}
 	return &Visitor{conn: c, serializer: s, handshake: handshake,
-		shares: c.Pyro4 == nil && m.Serializer == msgpackID && m.HasAbility(wire.AbilityMux) && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)[0]&wire.AbilityPacked != 0}
+		shares: c.Pyro4 == nil && m.Serializer == msgpackID && m.HasAbility(wire.AbilityMux) && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.daemon.opts.MaxMessageBytes, c.daemon.opts.Compress)[0]&wire.AbilityPacked != 0}
 }
 
-// receive finds who passes on the calls of a client whose object is not here, and returns what the
+// openForwarder finds who passes on the calls of a client whose object is not here, and returns what the
 // client is told of the object.
-func (c *serverConn) receive(call *servedCall, v *Visitor) (*object, any, error) {
+func (c *serverConn) openForwarder(call *servedCall, v *Visitor) (*object, any, error) {
 	if v == nil {
 		return nil, nil, errors.New("unknown object")
 	}
 	v.Object = call.info.Object
-	forwarder, err := c.d.opts.Forward(call, v)
+	forwarder, err := c.daemon.opts.Forward(call, v)
 	if err != nil {
 		return nil, nil, err
 	}
-	c.forwarder, c.forwards, c.stray = forwarder, v, nil
+	c.forwarder, c.forwards, c.undecided = forwarder, v, nil
 	return &object{meta: v.meta, contracts: expose.AppendContracts(nil, v.meta.Contracts)}, v.response, nil
 }
 
-// receiveStray is receive for a client whose CONNECT named no object, as that of Pyro4 with
+// openForwarderLate is receive for a client whose CONNECT named no object, as that of Pyro4 with
 // METADATA = False.  Its request m tells the object.  If the client is refused, the reason is the
 // answer to m.
-func (c *turn) receiveStray(m wire.Message) (answered bool) {
-	s, ok := c.serializer(m.Serializer)
-	if !ok || m.Type != wire.MsgInvoke || c.refuses() {
+func (dp *dispatcher) openForwarderLate(m wire.Message) (answered bool) {
+	s, ok := dp.conn.serializer(m.Serializer)
+	if !ok || m.Type != wire.MsgInvoke || dp.conn.refuses() {
 		return false
 	}
 	request, err := relay.Read(m, s, time.Time{})
-	if err != nil || c.d.object(request.Object()) != nil {
+	if err != nil || dp.conn.daemon.object(request.Object()) != nil {
 		return false
 	}
-	call := c.newCall(c.ctx, m, s)
+	call := dp.newCall(dp.conn.ctx, m, s)
 	defer call.end()
 	call.info.Object = request.Object()
-	if _, _, err = c.receive(call, c.stray); err != nil {
-		c.replyError(call, m, s, python.DaemonError.New("%v", err), notExecuted)
+	if _, _, err = dp.conn.openForwarder(call, dp.conn.undecided); err != nil {
+		dp.replyError(call, m, s, python.DaemonError.New("%v", err), notExecuted)
 	}
 	return err != nil
 }
@@ -236,7 +236,7 @@ func (r *Forwarded) Answer(message []byte) error {
 }
 
 func (r *Forwarded) answer(m wire.Message) (err error) {
-	r.reply, err = r.request.AppendReply(r.reply[:0], m, r.visitor.conn.ours)
+	r.reply, err = r.request.AppendReply(r.reply[:0], m, r.visitor.conn.native)
 	r.raised = m.Flags&wire.FlagException != 0
 	return err
 }
@@ -260,9 +260,9 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 		object = r.request.Object()
 	}
 	request := *r.request
-	c.place.Call = 0
-	if m := c.members.methods.find(r.Method()); m != nil && m.cached && c.kept.Kept && !r.IsBound() && request.Flags&(wire.FlagOneway|wire.FlagBatch) == 0 {
-		request.Annotations = append(wire.AppendCallID(nil, c.kept.Next(&c.place)), request.Annotations...)
+	c.cacheSlot.Call = 0
+	if m := c.members.methods.find(r.Method()); m != nil && m.cached && c.cache.Kept && !r.IsBound() && request.Flags&(wire.FlagOneway|wire.FlagBatch) == 0 {
+		request.Annotations = append(wire.AppendCallID(nil, c.cache.Next(&c.cacheSlot)), request.Annotations...)
 	}
 	out, err := request.Append(c.Out[:0], object)
 	if err == nil {
@@ -279,7 +279,7 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	if err := c.checkReply(m, r.request.Format); err != nil {
 		return err
 	}
-	if r.reply, err = r.request.AppendReply(r.reply, m, r.visitor.conn.ours); err != nil {
+	if r.reply, err = r.request.AppendReply(r.reply, m, r.visitor.conn.native); err != nil {
 		return unreadable(err)
 	}
 	r.raised = m.Flags&(wire.FlagException|wire.FlagItemStream) == wire.FlagException
@@ -298,74 +298,74 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 
 // forwardNext is the rest of answerNext for a client whose object is elsewhere.  err is that of
 // reading m.
-func (c *turn) forwardNext(m wire.Message, err error) (goesOn bool) {
-	defer c.Trim()
+func (dp *dispatcher) forwardNext(m wire.Message, err error) (goesOn bool) {
+	defer dp.conn.Trim()
 	switch {
 	case err != nil:
-		c.logBad(err)
-		goesOn = c.answerUnread(err)
+		dp.conn.logBad(err)
+		goesOn = dp.answerUnread(err)
 	case m.Type == wire.MsgPing:
-		goesOn = c.answerPing(m) == nil
+		goesOn = dp.answerPing(m) == nil
 	case m.Type == wire.MsgInvoke:
-		goesOn = c.forward(m)
+		goesOn = dp.forward(m)
 	}
-	if len(c.out) > 0 {
-		if _, err := c.Write(c.out); err != nil {
+	if len(dp.out) > 0 {
+		if _, err := dp.conn.Write(dp.out); err != nil {
 			return false
 		}
-		c.out = bufpool.KeepLarge(c.out)
+		dp.out = bufpool.KeepLarge(dp.out)
 	}
 	return goesOn
 }
 
 // forward has a request answered by another server, and makes the reply c.out.
-func (c *turn) forward(m wire.Message) (goesOn bool) {
-	s, ok := c.serializer(m.Serializer)
+func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
+	s, ok := dp.conn.serializer(m.Serializer)
 	if !ok {
 		return false
 	}
-	call := c.newCall(c.ctx, m, s)
-	call.observation = c.begin(m.Size)
-	defer func() { call.observation.report(len(c.out)) }()
+	call := dp.newCall(dp.conn.ctx, m, s)
+	call.observation = dp.observe(m.Size)
+	defer func() { call.observation.report(len(dp.out)) }()
 	defer call.end()
-	if c.refuses() {
-		c.replyError(call, m, s, python.ConnectionClosedError.New(dial.ReasonDraining), notExecuted)
+	if dp.conn.refuses() {
+		dp.replyError(call, m, s, python.ConnectionClosedError.New(dial.ReasonDraining), notExecuted)
 		return false
 	}
 	request, err := relay.Read(m, s, call.deadline)
 	if err != nil {
-		return c.replyError(call, m, s, requestError(err), notExecuted)
+		return dp.replyError(call, m, s, requestError(err), notExecuted)
 	}
 	call.info.Object, call.info.Method = request.Object(), request.Method()
-	r := &Forwarded{visitor: c.forwards, request: request, reply: c.out}
+	r := &Forwarded{visitor: dp.conn.forwards, request: request, reply: dp.out}
 	ctx := context.Context(call)
 	if r.IsBound() && !r.IsOneway() { // the next item of a stream may never come
 		request.Annotations, request.Payload = bytes.Clone(m.Annotations), bytes.Clone(m.Payload)
 		waiting, cancel := context.WithCancel(call)
 		defer cancel()
-		defer c.noticeEnd(cancel)()
+		defer dp.conn.watchDisconnect(cancel)()
 		ctx = waiting
 	}
-	err = c.forwarder.Forward(ctx, r)
-	c.out = r.reply
+	err = dp.conn.forwarder.Forward(ctx, r)
+	dp.out = r.reply
 	switch {
 	case err != nil:
-		c.out = c.out[:0]
+		dp.out = dp.out[:0]
 		var a Annotations
 		if OutcomeOf(err) == CallNotExecuted {
 			a = notExecuted
 		}
-		return c.replyError(call, m, s, err, a) // no server has answered
+		return dp.replyError(call, m, s, err, a) // no server has answered
 	case r.IsOneway():
 		return true
 	case r.raised:
 		call.observation.ends(CallException)
 	}
-	if c.d.opts.Compress {
-		c.out = wire.CompressMessage(c.out, 0)
+	if dp.conn.daemon.opts.Compress {
+		dp.out = wire.CompressMessage(dp.out, 0)
 	}
-	if c.Pyro4 != nil {
-		c.out, err = c.Pyro4.Translate(c.out, 0)
+	if dp.conn.Pyro4 != nil {
+		dp.out, err = dp.conn.Pyro4.Translate(dp.out, 0)
 		return err == nil
 	}
 	return true

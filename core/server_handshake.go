@@ -16,7 +16,7 @@ import (
 
 // handshake answers CONNECT; false means that the connection is to be closed.
 func (c *serverConn) handshake(ctx context.Context) bool {
-	if c.Socket.SetDeadline(time.Now().Add(c.d.opts.HandshakeTimeout)) != nil {
+	if c.Socket.SetDeadline(time.Now().Add(c.daemon.opts.HandshakeTimeout)) != nil {
 		return false
 	}
 	if err := c.handshakeTLS(ctx); err != nil {
@@ -38,14 +38,14 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 		}
 		return false // as Pyro5: there is no way to say why
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.d.opts.HandshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.daemon.opts.HandshakeTimeout)
 	defer cancel()
-	t := c.newTurn()
+	t := c.newDispatcher()
 	call := t.newCall(ctx, m, s)
 	call.handshake = true
 	reply, annotations, err := c.connectReply(call, m, s)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) && c.Socket.SetDeadline(time.Now().Add(time.Second)) == nil { // the client learns why
-		err = errors.New("not accepted within " + c.d.opts.HandshakeTimeout.String())
+		err = errors.New("not accepted within " + c.daemon.opts.HandshakeTimeout.String())
 	}
 	if err != nil {
 		c.logRefused(call, call.info.Object, err)
@@ -66,7 +66,7 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 
 // logRefused logs why a client was refused, since the client may never tell anybody.
 func (c *serverConn) logRefused(ctx context.Context, object string, err error) {
-	c.d.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client refused",
+	c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client refused",
 		slog.Any("peer", c.peer), slog.String("object", object), slog.Any("error", err))
 }
 
@@ -74,9 +74,9 @@ var errNoXML = errors.New("serializer 'xml' is not accepted by this server")
 
 // serializer returns that of a message.
 func (c *serverConn) serializer(id uint8) (python.Serializer, bool) {
-	formats := c.d.formats
+	formats := c.daemon.formats
 	if c.Pyro4 != nil {
-		formats = c.d.formats4
+		formats = c.daemon.formats4
 	}
 	s, ok := formats[id]
 	return s, ok
@@ -88,7 +88,7 @@ func (c *serverConn) readConnect() (wire.Message, error) {
 	c.Limit = min(c.Limit, maxConnectBytes)
 	c.detectVersion()
 	m, err := c.ReadMessage()
-	c.Limit = c.d.opts.MaxMessageBytes
+	c.Limit = c.daemon.opts.MaxMessageBytes
 	if err == nil && m.Type != wire.MsgConnect {
 		err = wire.ErrMessageType(m.Type, "1")
 	}
@@ -111,10 +111,10 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	defer func() {
 		if r := recover(); r != nil {
 			err = traceback.OfPanic(r)
-			c.d.logPanic(call, err)
+			c.daemon.logPanic(call, err)
 		}
 	}()
-	if c.d.draining.Load() {
+	if c.daemon.draining.Load() {
 		return nil, nil, errors.New(dial.ReasonDraining)
 	}
 	v, err := s.ParseValue(m.Payload)
@@ -128,7 +128,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	}
 	call.info.Object, _ = objectID.(string)
 	response := any("hello")
-	if validate := c.d.opts.ValidateHandshake; validate != nil {
+	if validate := c.daemon.opts.ValidateHandshake; validate != nil {
 		if response, err = validate(call, handshake); err != nil {
 			return nil, nil, err
 		}
@@ -137,18 +137,18 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	if cert := call.info.PeerCertificate(); cert != nil && name == "" {
 		name = cert.Subject.CommonName
 	}
-	if !c.share.Rename(name) {
-		c.d.observeConn(ConnRefused)
+	if !c.quota.Rename(name) {
+		c.daemon.observeConn(ConnRefused)
 		return nil, nil, errors.New(dial.ReasonFull)
 	}
-	_, c.ours = m.Annotation(wire.AnnotationAbilities)
+	_, c.native = m.Annotation(wire.AnnotationAbilities)
 	if !withMeta {
-		c.stray = c.visitor(m, s, handshake)
+		c.undecided = c.visitor(m, s, handshake)
 		return response, call.takeReply(), nil
 	}
-	o := c.d.object(call.info.Object)
+	o := c.daemon.object(call.info.Object)
 	if o == nil {
-		if o, response, err = c.receive(call, c.visitor(m, s, handshake)); err != nil {
+		if o, response, err = c.openForwarder(call, c.visitor(m, s, handshake)); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -158,7 +158,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		meta = dial.Metadata4(o.meta.Methods, o.meta.Oneway, o.meta.Attrs)
 	}
 	reply = python.Dict{{Key: "handshake", Value: response}, {Key: "meta", Value: meta}}
-	if !c.ours {
+	if !c.native {
 		return reply, a, nil
 	}
 	if a == nil {
@@ -169,19 +169,19 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		a[wire.AnnotationNoSession] = []byte{}
 	}
 	c.outcome = o.outcome
-	if kept := c.keepFor(m, o); kept != nil {
-		a[wire.AnnotationKept] = kept
+	if kept := c.openReplyCache(m, o); kept != nil {
+		a[wire.AnnotationReplyCache] = kept
 	}
-	a[wire.AnnotationMaxBytes] = wire.AppendMaxBytes(nil, c.d.opts.MaxMessageBytes)
+	a[wire.AnnotationMaxBytes] = wire.AppendMaxBytes(nil, c.daemon.opts.MaxMessageBytes)
 	switch {
 	case c.forwarder != nil && c.forwards.shared != nil:
 		a[wire.AnnotationAbilities] = wire.PackedAbilities
-		if kept := &c.forwards.shared.kept; kept.Needed && m.HasAnnotation(wire.AnnotationKept) {
-			a[wire.AnnotationKept] = kept.Routed()
+		if kept := &c.forwards.shared.cache; kept.Needed && m.HasAnnotation(wire.AnnotationReplyCache) {
+			a[wire.AnnotationReplyCache] = kept.Routed()
 		}
 	case m.HasAbility(wire.AbilityMux) && m.Serializer == msgpackID && c.Pyro4 == nil && c.forwarder == nil:
-		a[wire.AnnotationAbilities] = wire.AbilitiesOf(c.d.opts.MaxMessageBytes, c.d.opts.Compress)
-		c.wantsMux, c.wantsSigns = true, m.HasAbility(wire.AbilitySign)
+		a[wire.AnnotationAbilities] = wire.AbilitiesOf(c.daemon.opts.MaxMessageBytes, c.daemon.opts.Compress)
+		c.wantsMux, c.wantsKeepalive = true, m.HasAbility(wire.AbilityKeepalive)
 		c.packs = m.HasAbility(wire.AbilityPacked) && a[wire.AnnotationAbilities][0]&wire.AbilityPacked != 0
 		c.offeredBy, c.offered = call.info.Object, o.meta.Methods
 	}
@@ -191,7 +191,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 // refuse reads the client's CONNECT, as it would not get the answer if its bytes were left unread,
 // and says why it is refused.
 func (c *serverConn) refuse(ctx context.Context, reason string) {
-	if c.Socket.SetDeadline(time.Now().Add(min(c.d.opts.HandshakeTimeout, time.Second))) != nil {
+	if c.Socket.SetDeadline(time.Now().Add(min(c.daemon.opts.HandshakeTimeout, time.Second))) != nil {
 		return
 	}
 	if c.handshakeTLS(ctx) != nil {
@@ -232,19 +232,19 @@ func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
 
 // handshakeTLS does the handshake of TLS, if there is one, under the deadline that is set.
 func (c *serverConn) handshakeTLS(ctx context.Context) (err error) {
-	c.tls, err = dial.AcceptTLS(ctx, c.Conn, c.raw, c.d.opts.TLS, c.d.opts.TLSOptional)
+	c.tls, err = dial.AcceptTLS(ctx, c.Conn, c.raw, c.daemon.opts.TLS, c.daemon.opts.TLSOptional)
 	return err
 }
 
 // observePlain reports a client without TLS.  With TLSOptional the log has a line for its host, by
 // which people find who has to change.
 func (c *serverConn) observePlain(ctx context.Context) {
-	c.d.observeConn(ConnPlainOpened)
-	if !c.d.opts.TLSOptional {
+	c.daemon.observeConn(ConnPlainOpened)
+	if !c.daemon.opts.TLSOptional {
 		return
 	}
-	if host, fresh := c.d.plainHosts.add(c.peer); fresh {
-		c.d.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client without TLS", slog.String("host", host))
+	if host, fresh := c.daemon.plainHosts.add(c.peer); fresh {
+		c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client without TLS", slog.String("host", host))
 	}
 }
 

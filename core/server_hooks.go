@@ -56,8 +56,8 @@ func (d *Daemon) annotated(ctx context.Context, own Annotations) (all Annotation
 	return all
 }
 
-// keepHouse calls Housekeeping from time to time until ctx ends.
-func (d *Daemon) keepHouse(ctx context.Context) {
+// startHousekeeping calls Housekeeping from time to time until ctx ends.
+func (d *Daemon) startHousekeeping(ctx context.Context) {
 	if d.opts.Housekeeping == nil {
 		return
 	}
@@ -67,7 +67,7 @@ func (d *Daemon) keepHouse(ctx context.Context) {
 		for {
 			select {
 			case <-tick.C:
-				d.inside(func() { d.guard("Housekeeping", func() { d.opts.Housekeeping(ctx) }) })
+				d.runMarked(func() { d.guard("Housekeeping", func() { d.opts.Housekeeping(ctx) }) })
 			case <-ctx.Done():
 				return
 			}

@@ -90,7 +90,7 @@ func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func
 		i, err = c.session.instances.get(o, produce)
 		if err == errCacheClosed {
 			if i != nil {
-				i.release(c.d.dispose)
+				i.release(c.daemon.dispose)
 			}
 			err = python.ConnectionClosedError.New("the connection has ended")
 		}
@@ -98,7 +98,7 @@ func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func
 	if err != nil {
 		return nil, nil, err
 	}
-	return i.object, func() { i.release(c.d.dispose) }, nil
+	return i.object, func() { i.release(c.daemon.dispose) }, nil
 }
 
 // dispose closes what has served, if it can be closed.

@@ -14,17 +14,17 @@ import (
 )
 
 // newCall makes the context of a method.
-func (c *turn) newCall(ctx context.Context, m wire.Message, s python.Serializer) *servedCall {
-	call := &servedCall{Context: ctx, conn: c.serverConn, info: CallInfo{
-		Peer:          c.peer,
-		TLS:           c.tls,
-		Principal:     c.principal,
+func (dp *dispatcher) newCall(ctx context.Context, m wire.Message, s python.Serializer) *servedCall {
+	call := &servedCall{Context: ctx, conn: dp.conn, info: CallInfo{
+		Peer:          dp.conn.peer,
+		TLS:           dp.conn.tls,
+		Principal:     dp.conn.principal,
 		Serializer:    s.Name(),
 		Sequence:      m.Seq,
 		CorrelationID: m.CorrelationID,
 		Annotations:   m.AnnotationMap(),
-		Pyro4:         c.Pyro4 != nil,
-		Native:        c.ours,
+		Pyro4:         dp.conn.Pyro4 != nil,
+		Native:        dp.conn.native,
 	}}
 	if m.Flags&wire.FlagCorrelationID == 0 {
 		call.info.CorrelationID = wire.NewCorrelationID()
@@ -35,86 +35,86 @@ func (c *turn) newCall(ctx context.Context, m wire.Message, s python.Serializer)
 
 // answer does what a message asks for, after find, and appends the reply, if there is one, to
 // c.out. False means that the connection is to be closed then.
-func (c *turn) answer(ctx context.Context, r *incoming) bool {
+func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 	switch {
-	case len(r.Annotations) >= wire.CallIDBytes && c.kept != nil && !r.kept:
-		return c.answerKept(ctx, r)
+	case len(r.Annotations) >= wire.CallIDBytes && dp.conn.cache != nil && !r.cached:
+		return dp.answerCached(ctx, r)
 	case r.direct:
-		return c.callDirect(r)
+		return dp.callDirect(r)
 	case r.Type == wire.MsgPing:
-		return c.answerPing(r.Message) == nil
+		return dp.answerPing(r.Message) == nil
 	case r.Type != wire.MsgInvoke:
 		return false
 	}
-	s, ok := c.serializer(r.Serializer)
+	s, ok := dp.conn.serializer(r.Serializer)
 	if !ok {
 		return false
 	}
-	call := c.newCall(ctx, r.Message, s)
+	call := dp.newCall(ctx, r.Message, s)
 	call.number = r.call
-	call.observation = c.begin(r.Size)
-	start := len(c.out)
-	goesOn := c.invoke(call, r.Message, s)
-	if call.observation == &c.observation { // or else it goes on beside the connection, or nobody observes
-		call.observation.report(len(c.out) - start)
+	call.observation = dp.observe(r.Size)
+	start := len(dp.out)
+	goesOn := dp.invoke(call, r.Message, s)
+	if call.observation == &dp.observation { // or else it goes on beside the connection, or nobody observes
+		call.observation.report(len(dp.out) - start)
 	}
 	return goesOn
 }
 
 // invoke runs the method of a request and appends the reply to c.out.
-func (c *turn) invoke(call *servedCall, m wire.Message, s python.Serializer) bool {
-	if c.refuses() {
-		c.replyError(call, m, s, python.ConnectionClosedError.New("server is shutting down"), notExecuted)
+func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializer) bool {
+	if dp.conn.refuses() {
+		dp.replyError(call, m, s, python.ConnectionClosedError.New("server is shutting down"), notExecuted)
 		return false
 	}
-	r, err := c.parseRequest(m, s)
+	r, err := dp.parseRequest(m, s)
 	if err != nil {
-		return c.replyError(call, m, s, requestError(err), notExecuted)
+		return dp.replyError(call, m, s, requestError(err), notExecuted)
 	}
 	call.info.Object, call.info.Method = r.Object, r.Method
-	o := c.d.object(r.Object)
+	o := dp.conn.daemon.object(r.Object)
 	if o == nil {
-		return c.replyError(call, m, s, errUnknownObject(), notExecuted)
+		return dp.replyError(call, m, s, errUnknownObject(), notExecuted)
 	}
 	if o.needsOrder(&r, m.Flags) {
 		if r, err = o.parseInOrder(m, s); err != nil {
-			return c.replyError(call, m, s, requestError(err), nil)
+			return dp.replyError(call, m, s, requestError(err), nil)
 		}
 	}
 	call.observation.of(o.observed.unknown)
 	if err := call.late(); err != nil {
-		return c.replyError(call, m, s, err, notExecuted)
+		return dp.replyError(call, m, s, err, notExecuted)
 	}
-	o, done, err := c.serving(call, o)
+	o, done, err := dp.conn.serving(call, o)
 	if err != nil {
-		return c.replyError(call, m, s, err, nil)
+		return dp.replyError(call, m, s, err, nil)
 	}
 	if m.Flags&(wire.FlagOneway|wire.FlagBatch) == wire.FlagOneway && r.Method != "__setattr__" && r.Method != "__getattr__" {
-		return c.startOneway(call, o, r, done)
+		return dp.startOneway(call, o, r, done)
 	}
 	defer func() { done() }()
 	attribute := o.attributeLock(r.Method, m.Flags)
 	if err := o.enter(call, attribute); err != nil {
-		return c.replyError(call, m, s, err, notExecuted)
+		return dp.replyError(call, m, s, err, notExecuted)
 	}
 	defer o.leave(attribute) // when the result, which may be part of the object, has been encoded
 	result, err := o.run(call, r, m.Flags)
 	if err != nil {
 		if r.Object != daemonID { // of which an error is no method's of the program; streams tell of theirs
-			c.d.callFailed(call, err)
+			dp.conn.daemon.callFailed(call, err)
 		}
-		return c.replyError(call, m, s, err, nil)
+		return dp.replyError(call, m, s, err, nil)
 	}
 	if iterator.Is(reflect.TypeOf(result)) {
 		end := done // with the stream
 		done = func() {}
-		return c.replyStream(call, m, s, o, result, end)
+		return dp.replyStream(call, m, s, o, result, end)
 	}
-	return c.replyResult(call, m, s, result)
+	return dp.replyResult(call, m, s, result)
 }
 
 // parseRequest reads a request, or all of a blob but what is in it.
-func (c *turn) parseRequest(m wire.Message, s python.Serializer) (python.Request, error) {
+func (dp *dispatcher) parseRequest(m wire.Message, s python.Serializer) (python.Request, error) {
 	if m.Flags&wire.FlagKeepSerialized != 0 {
 		return blobRequest(m, s)
 	}
@@ -132,16 +132,16 @@ func requestError(err error) error {
 
 // startOneway runs a call beside the connection, as soon as the daemon has room for it; false means
 // that it was closed.
-func (c *turn) startOneway(call *servedCall, o *object, r python.Request, done func()) bool {
-	place, ok := c.share.Begin(call.Done())
+func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request, done func()) bool {
+	place, ok := dp.conn.quota.Begin(call.Done())
 	if !ok {
 		done()
 		call.observation.ends(CallNotExecuted)
 		return false
 	}
-	d, client, taken := c.d, c.share, c.taken // c may serve another call then
-	c.taken = 0
-	call.beside, call.observation = true, call.observation.detach()
+	d, client, taken := dp.conn.daemon, dp.conn.quota, dp.taken // c may serve another call then
+	dp.taken = 0
+	call.async, call.observation = true, call.observation.detach()
 	d.running.Add(1)
 	d.workers.start(func() {
 		defer d.running.Done()

@@ -26,11 +26,11 @@ const (
 // only finishes that call. From then on the method runs on goroutines of its own, until it is short
 // again.
 type muxServer struct {
-	*serverConn
+	conn   *serverConn
 	out    wire.Combiner
 	calls  sync.WaitGroup // goroutines that lead or run methods
 	next   wire.PollNext  // belongs to the leader
-	beside atomic.Int32   // calls beside the leading goroutine, also those that it left
+	async  atomic.Int32   // calls beside the leading goroutine, also those that it left
 	room   chan struct{}  // gets a token when beside is maxCallsConn again
 	bytes  wire.Budget    // of the requests of those calls
 	sample uint64         // a random number for each call beside, so that any order of methods is measured; belongs to the leader
@@ -46,18 +46,18 @@ type muxServer struct {
 }
 
 func newMuxServer(c *serverConn) *muxServer {
-	s := &muxServer{serverConn: c, room: make(chan struct{}, 1), ended: make(chan struct{})}
+	s := &muxServer{conn: c, room: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.out.Init(c.Conn)
 	s.onStall = s.takeOver
-	s.In.UseSocket()
+	s.conn.In.UseSocket()
 	return s
 }
 
 // serve returns when the connection has ended and none of its calls runs.
 func (s *muxServer) serve() {
-	s.lead(s.newTurn(), 1)
+	s.lead(s.conn.newDispatcher(), 1)
 	<-s.ended
-	s.d.watchdog.remove(&s.leaderStatus) // from here on nobody takes the lead, so that calls only become fewer
+	s.conn.daemon.watchdog.remove(&s.leaderStatus) // from here on nobody takes the lead, so that calls only become fewer
 	s.calls.Wait()
 }
 
@@ -66,14 +66,14 @@ func (s *muxServer) serve() {
 func (s *muxServer) end() {
 	s.once.Do(func() {
 		close(s.ended)
-		s.d.streams.leave(&s.streams)
+		s.conn.daemon.streams.leave(&s.conn.streams)
 	})
 }
 
 // lead serves requests until the connection ends or another goroutine leads.  Calls are numbered
 // from next on.  While it waits, it needs little of its stack, which the collector halves then.
-func (s *muxServer) lead(t *turn, next uint64) {
-	defer s.recoverBug(s.ctx)
+func (s *muxServer) lead(t *dispatcher, next uint64) {
+	defer s.conn.recoverBug(s.conn.ctx)
 	leads := true
 	defer func() {
 		if leads {
@@ -82,9 +82,9 @@ func (s *muxServer) lead(t *turn, next uint64) {
 	}()
 	// A goroutine that takes over has replies to write, and no further request need come.
 	for goesOn := s.flush(t, 0); goesOn; {
-		if s.In.Buffered() == 0 && len(s.packed) == 0 {
-			s.Trim()
-			if err := s.wait(); err != nil && s.isWaitedFor(err) {
+		if s.conn.In.Buffered() == 0 && len(s.packed) == 0 {
+			s.conn.Trim()
+			if err := s.conn.wait(); err != nil && s.isWaitedFor(err) {
 				continue
 			} else if err != nil {
 				return
@@ -99,7 +99,7 @@ func (s *muxServer) lead(t *turn, next uint64) {
 //
 // Each step here is paid for by every call. What can wait until the replies are written is in
 // flush.
-func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, goesOn bool) {
+func (s *muxServer) serveBuffered(t *dispatcher, number uint64) (next uint64, leads, goesOn bool) {
 	served := 0 // requests since the last flush
 	var r incoming
 	for ; ; number++ {
@@ -107,19 +107,19 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 		if len(s.packed) > 0 {
 			err = s.nextPacked(t, &r)
 		} else {
-			if !s.TakeAhead(&r.Message) {
-				if !s.HasRequest() {
+			if !s.conn.TakeAhead(&r.Message) {
+				if !s.conn.HasRequest() {
 					if !s.flush(t, served) {
 						return number, true, false
 					}
 					served = 0
-					if s.In.Buffered() == 0 {
+					if s.conn.In.Buffered() == 0 {
 						return number, true, true
 					}
 				}
-				r.Message, err = s.ReadStarted()
+				r.Message, err = s.conn.ReadStarted()
 			}
-			if s.packs && err == nil && r.Flags&wire.FlagPacked != 0 && r.Type == wire.MsgInvoke {
+			if s.conn.packs && err == nil && r.Flags&wire.FlagPacked != 0 && r.Type == wire.MsgInvoke {
 				if err = wire.CheckPacked(r.Payload); err == nil {
 					s.packed = r.Payload
 					continue
@@ -128,45 +128,45 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 			t.find(&r)
 		}
 		if err != nil {
-			s.logBad(err)
+			s.conn.logBad(err)
 			if !t.answerUnread(err) {
 				return number, true, false
 			}
 			continue
 		}
 		served++
-		if r.method != nil && !r.method.pace.isShort() {
-			if !s.start(&r) {
+		if r.method != nil && !r.method.speed.isShort() {
+			if !s.startAsync(&r) {
 				return number, true, false
 			}
 			continue
 		}
 		alone := len(s.packed) == 0 // or else the memory of the request has others, too
 		if alone && len(r.Payload) >= wire.LargeBytes {
-			t.lend(s.MemoryOf(r.Payload))
-			t.hold()
+			t.lendMemory(s.conn.MemoryOf(r.Payload))
+			t.holdQuota()
 		}
 		start := len(t.out)
-		s.begin(t, r.method, number)
-		goesOn := t.answer(s.ctx, &r)
+		s.beginCall(t, r.method, number)
+		goesOn := t.answer(s.conn.ctx, &r)
 		fatal := !goesOn && len(t.out) == start // an exception ends nothing here, whatever its class
 		if !s.running.CompareAndSwap(number, 0) {
 			t.cut -= start
 			s.finish(t, t.pack.Alone(t.out, start), fatal)
-			t.free()
-			s.left()
+			t.releaseQuota()
+			s.asyncDone()
 			return number, false, false
 		}
 		t.pack.Seal(t.out)
 		if alone && r.Size > wire.LargeBytes {
-			if t.given() {
-				s.Body = nil
+			if t.methodKeptMemory() {
+				s.conn.Body = nil
 			}
-			t.lend(nil)
-			s.Trim()
+			t.lendMemory(nil)
+			s.conn.Trim()
 		}
 		if t.taken > 0 {
-			t.free()
+			t.releaseQuota()
 		}
 		if fatal {
 			s.out.Send(t.out, nil, 0)
@@ -181,9 +181,9 @@ func (s *muxServer) serveBuffered(t *turn, number uint64) (next uint64, leads, g
 	}
 }
 
-// begin is called before a method runs. From then on another goroutine may take the lead, and with
+// beginCall is called before a method runs. From then on another goroutine may take the lead, and with
 // it all that belongs to s, until this one has set Running back.
-func (s *muxServer) begin(t *turn, m *method, number uint64) {
+func (s *muxServer) beginCall(t *dispatcher, m *method, number uint64) {
 	if len(t.out) > 0 || len(s.done) > 0 {
 		s.done = t.out[:len(t.out):len(t.out)]
 	}
@@ -192,16 +192,16 @@ func (s *muxServer) begin(t *turn, m *method, number uint64) {
 	}
 	s.running.Store(number)
 	if !s.isWatched() {
-		s.d.watchdog.add(&s.leaderStatus)
+		s.conn.daemon.watchdog.add(&s.leaderStatus)
 	}
 }
 
 // flush writes the replies to the requests that were served since the last time; false means that
 // the connection has ended.
-func (s *muxServer) flush(t *turn, served int) bool {
-	s.In.Calls += served
+func (s *muxServer) flush(t *dispatcher, served int) bool {
+	s.conn.In.Calls += served
 	if s.next.Requests += served; s.next.Requests >= aloneCalls {
-		s.next = wire.PollNext{Busy: true, Alone: s.isAlone(), InRow: s.next.InRow}
+		s.next = wire.PollNext{Busy: true, Alone: s.conn.isAlone(), InRow: s.next.InRow}
 	}
 	if len(t.out) == 0 {
 		return true
@@ -213,8 +213,8 @@ func (s *muxServer) flush(t *turn, served int) bool {
 		t.out = bufpool.KeepLarge(t.out)
 	}
 	t.large, t.pack = nil, wire.Packer{}
-	if s.pollsAfter(served) && len(s.packed) == 0 && !s.d.draining.Load() {
-		s.In.Poll() // the next request may come soon
+	if s.pollsAfter(served) && len(s.packed) == 0 && !s.conn.daemon.draining.Load() {
+		s.conn.In.Poll() // the next request may come soon
 	}
 	return true
 }
@@ -225,7 +225,7 @@ func (s *muxServer) pollsAfter(replies int) bool {
 	if replies != 1 {
 		s.crowd()
 	}
-	return s.next.After(replies, s.beside.Load() > 0)
+	return s.next.After(replies, s.async.Load() > 0)
 }
 
 // crowd tells the watchdog that calls may wait for each other.
@@ -238,20 +238,20 @@ func (s *muxServer) crowd() {
 // isWaitedFor reports whether an error is that of a client which is idle because it waits for its
 // calls.
 func (s *muxServer) isWaitedFor(err error) bool {
-	return wire.IsTimeout(err) && s.beside.Load() > 0 && s.In.Buffered() == 0 && !s.d.draining.Load()
+	return wire.IsTimeout(err) && s.async.Load() > 0 && s.conn.In.Buffered() == 0 && !s.conn.daemon.draining.Load()
 }
 
 // finish sends the reply of a call beside the leading goroutine.
-func (s *muxServer) finish(t *turn, reply []byte, fatal bool) {
-	if len(reply) > 0 && s.out.SendWith(reply, t.large, t.cut, s.beside.Load() > 1) != nil || fatal {
+func (s *muxServer) finish(t *dispatcher, reply []byte, fatal bool) {
+	if len(reply) > 0 && s.out.SendWith(reply, t.large, t.cut, s.async.Load() > 1) != nil || fatal {
 		s.end()
-		s.Socket.Close()
+		s.conn.Socket.Close()
 	}
 }
 
-// left is called when a call beside the leading goroutine has ended.
-func (s *muxServer) left() {
-	if s.beside.Add(-1) == maxCallsConn {
+// asyncDone is called when a call beside the leading goroutine has ended.
+func (s *muxServer) asyncDone() {
+	if s.async.Add(-1) == maxCallsConn {
 		select {
 		case s.room <- struct{}{}:
 		default:
@@ -262,29 +262,29 @@ func (s *muxServer) left() {
 // awaitRoom waits until there are no more than maxCallsConn calls, with the one that is about to
 // begin; false means that the connection has ended.
 func (s *muxServer) awaitRoom() bool {
-	defer s.giveSigns()()
-	for s.beside.Load() > maxCallsConn {
+	defer s.sendKeepalives()()
+	for s.async.Load() > maxCallsConn {
 		select {
 		case <-s.room:
-		case <-s.ctx.Done():
+		case <-s.conn.ctx.Done():
 			return false
 		}
 	}
 	return true
 }
 
-// signEvery is how often a client learns that the server lives: often enough for clients with a
+// keepaliveEvery is how often a client learns that the server lives: often enough for clients with a
 // short SilenceTimeout.
-const signEvery = 50 * time.Millisecond
+const keepaliveEvery = 50 * time.Millisecond
 
-// giveSigns tells the client that the server lives while nothing is read from the connection, not
+// sendKeepalives tells the client that the server lives while nothing is read from the connection, not
 // even PING, as too much is under way.  The client would take the connection for dead otherwise,
 // and give up calls that run.
-func (s *muxServer) giveSigns() (stop func()) {
-	if !s.wantsSigns {
+func (s *muxServer) sendKeepalives() (stop func()) {
+	if !s.conn.wantsKeepalive {
 		return func() {}
 	}
-	return s.out.Repeat(signOfLife, signEvery, &s.calls)
+	return s.out.Repeat(keepalivePing, keepaliveEvery, &s.calls)
 }
 
 // takeOver has another goroutine lead while the one that led runs a call that takes long.
@@ -293,52 +293,52 @@ func (s *muxServer) takeOver(number uint64) {
 		return
 	}
 	if s.current != nil {
-		s.current.pace.tookLong()
+		s.current.speed.tookLong()
 	}
 	// The call may still read what it was sent: that memory is left to it.
-	s.In, s.Body = s.In.Split(), nil
-	t := s.newTurn()
+	s.conn.In, s.conn.Body = s.conn.In.Split(), nil
+	t := s.conn.newDispatcher()
 	t.out = append(t.out, s.done...)
-	s.beside.Add(1) // the call
-	s.calls.Go(func() { s.d.inside(func() { s.lead(t, number+1) }) })
+	s.async.Add(1) // the call
+	s.calls.Go(func() { s.conn.daemon.runMarked(func() { s.lead(t, number+1) }) })
 }
 
-// job is a call on a goroutine of its own.
-type job struct {
-	turn
+// asyncCall is a call on a goroutine of its own.
+type asyncCall struct {
+	dp      dispatcher
 	s       *muxServer
 	request incoming
 	bytes   []byte // memory of the message
-	place   int    // among the client's calls
+	permits int    // among the client's calls
 	timed   bool   // for the method's pace
 	work    func() // run, allocated once
 }
 
-var jobs sync.Pool
+var asyncCalls sync.Pool
 
-// start runs a call of a known method on a goroutine of its own; false means that the connection
+// startAsync runs a call of a known method on a goroutine of its own; false means that the connection
 // has ended.
-func (s *muxServer) start(r *incoming) bool {
-	if s.beside.Add(1) > maxCallsConn && !s.awaitRoom() {
-		s.left()
+func (s *muxServer) startAsync(r *incoming) bool {
+	if s.async.Add(1) > maxCallsConn && !s.awaitRoom() {
+		s.asyncDone()
 		return false
 	}
-	place := s.share.BeginBeside(s.ctx)
-	if n, limit := len(r.Annotations)+len(r.Payload), s.d.opts.MaxMessageBytes; !s.bytes.TryTake(n, limit) {
-		stop := s.giveSigns()
+	place := s.conn.quota.BeginAsync(s.conn.ctx)
+	if n, limit := len(r.Annotations)+len(r.Payload), s.conn.daemon.opts.MaxMessageBytes; !s.bytes.TryTake(n, limit) {
+		stop := s.sendKeepalives()
 		s.bytes.Take(n, limit)
 		stop()
 	}
-	j, ok := jobs.Get().(*job)
+	j, ok := asyncCalls.Get().(*asyncCall)
 	if !ok {
-		j = new(job)
+		j = new(asyncCall)
 		j.work = j.run
 	}
-	j.s, j.serverConn, j.result.Replacer, j.request, j.place = s, s.serverConn, s.d.replacer(), *r, place
-	j.hold()
-	if s.Holds(r.Payload) { // a large one goes with its memory
-		j.bytes, s.Body = s.Body, nil
-		j.lend(j.bytes)
+	j.s, j.dp.conn, j.dp.result.Replacer, j.request, j.permits = s, s.conn, s.conn.daemon.replacer(), *r, place
+	j.dp.holdQuota()
+	if s.conn.Holds(r.Payload) { // a large one goes with its memory
+		j.bytes, s.conn.Body = s.conn.Body, nil
+		j.dp.lendMemory(j.bytes)
 	} else {
 		j.bytes = append(append(j.bytes[:0], r.Annotations...), r.Payload...)
 		j.request.Annotations, j.request.Payload = j.bytes[:len(r.Annotations)], j.bytes[len(r.Annotations):]
@@ -350,49 +350,49 @@ func (s *muxServer) start(r *incoming) bool {
 	s.sample = s.sample*6364136223846793005 + 1442695040888963407 // Knuth, The Art of Computer Programming 2, 3.3.4
 	j.timed = s.sample>>32%timedCalls == 0
 	s.calls.Add(1)
-	s.d.workers.start(j.work)
+	s.conn.daemon.workers.start(j.work)
 	return true
 }
 
-func (j *job) run() {
-	s := j.s
-	defer j.release()
-	defer s.recoverBug(s.ctx)
+func (a *asyncCall) run() {
+	s := a.s
+	defer a.release()
+	defer s.conn.recoverBug(s.conn.ctx)
 	var began wire.Instant
-	if j.timed {
+	if a.timed {
 		began = wire.Now()
 	}
-	goesOn := j.answer(s.ctx, &j.request)
-	if j.timed {
-		j.request.method.pace.took(time.Duration(wire.Now() - began))
+	goesOn := a.dp.answer(s.conn.ctx, &a.request)
+	if a.timed {
+		a.request.method.speed.took(time.Duration(wire.Now() - began))
 	}
-	s.finish(&j.turn, j.pack.Alone(j.out, 0), !goesOn && len(j.out) == 0)
+	s.finish(&a.dp, a.dp.pack.Alone(a.dp.out, 0), !goesOn && len(a.dp.out) == 0)
 }
 
 // release is called when the call has ended, even with a bug's panic.
-func (j *job) release() {
-	s := j.s
-	s.bytes.Give(len(j.request.Annotations) + len(j.request.Payload))
-	s.share.EndBeside(j.place)
-	j.free()
-	s.left()
-	if j.given() {
-		j.bytes = nil
+func (a *asyncCall) release() {
+	s := a.s
+	s.bytes.Give(len(a.request.Annotations) + len(a.request.Payload))
+	s.conn.quota.EndAsync(a.permits)
+	a.dp.releaseQuota()
+	s.asyncDone()
+	if a.dp.methodKeptMemory() {
+		a.bytes = nil
 	}
-	out, bytes, work, calls, ids := bufpool.KeepSmall(j.out), bufpool.KeepSmall(j.bytes), j.work, j.calls, j.ids
-	*j = job{}
-	j.out, j.bytes, j.work, j.calls, j.ids = out, bytes, work, calls, ids
-	jobs.Put(j)
+	out, bytes, work, calls, ids := bufpool.KeepSmall(a.dp.out), bufpool.KeepSmall(a.bytes), a.work, a.dp.calls, a.dp.ids
+	*a = asyncCall{}
+	a.dp.out, a.bytes, a.work, a.dp.calls, a.dp.ids = out, bytes, work, calls, ids
+	asyncCalls.Put(a)
 	s.calls.Done()
 }
 
-// tell sends a notice to the client.
-func (s *muxServer) tell(notice []byte) error { return s.out.Send(notice, nil, 0) }
+// sendNotice sends a notice to the client.
+func (s *muxServer) sendNotice(notice []byte) error { return s.out.Send(notice, nil, 0) }
 
 // announceDrain tells the client that the daemon shuts down.
 func (c *serverConn) announceDrain() {
 	notice, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgResult, Serializer: msgpackID, Seq: wire.NoticeSeq}, Annotations{wire.AnnotationDrain: nil}, nil)
 	if err == nil {
-		(*c.tell.Load())(notice) // a client that is gone need not know
+		(*c.sendNotice.Load())(notice) // a client that is gone need not know
 	}
 }

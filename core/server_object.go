@@ -23,20 +23,20 @@ type Metadata struct {
 // object is what a daemon has registered under an id.
 type object struct {
 	*expose.Servant
-	methods      map[string]*method
-	attributes   map[string]*expose.Attribute
-	meta         Metadata
-	contracts    []byte             // annotation PCCT
-	keepsAnswers bool               // some methods need that
-	outcome      replycache.Outcome // see [expose.Options]; nil if the object notes no calls
-	serial       *sync.Mutex        // nil if calls may run at the same time
-	reading      sync.Locker        // held while an attribute is read; nil if none is to be
-	writing      sync.Locker        // the same while one is set
-	observed     callKinds          // beside those of methods
-	instances    *instances         // of a factory; nil if the object serves all
-	idle         *idleTimer         // nil if the object stays
-	onIdle       func(id string)    // called when it does not; nil if nobody wants to know
-	pointer      any                // what was registered, if that is a pointer that means it alone
+	methods       map[string]*method
+	attributes    map[string]*expose.Attribute
+	meta          Metadata
+	contracts     []byte             // annotation PCCT
+	cachesReplies bool               // some methods need that
+	outcome       replycache.Outcome // see [expose.Options]; nil if the object notes no calls
+	serial        *sync.Mutex        // nil if calls may run at the same time
+	reading       sync.Locker        // held while an attribute is read; nil if none is to be
+	writing       sync.Locker        // the same while one is set
+	observed      callKinds          // beside those of methods
+	instances     *instances         // of a factory; nil if the object serves all
+	idle          *idleTimer         // nil if the object stays
+	onIdle        func(id string)    // called when it does not; nil if nobody wants to know
+	pointer       any                // what was registered, if that is a pointer that means it alone
 }
 
 // method is a method of an object, and what the daemon knows about it.
@@ -44,7 +44,7 @@ type method struct {
 	expose.Method
 	object   string       // id that the object is registered under
 	observer CallObserver // nil if nobody observes
-	pace     *methodSpeed
+	speed    *methodSpeed
 	numbered *once.Memory // of calls with numbers; nil if the contract is not [expose.Once]
 }
 
@@ -74,7 +74,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 	}
 	var numbered once.Memory
 	for _, m := range servant.Methods {
-		known := &method{Method: m, pace: newMethodSpeed(m.Waits)}
+		known := &method{Method: m, speed: newMethodSpeed(m.Waits)}
 		o.methods[m.Name] = known
 		if m.Oneway {
 			o.meta.Oneway = append(o.meta.Oneway, m.Name)
@@ -83,7 +83,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 			o.meta.Contracts[m.Name] = m.Contract
 		}
 		if m.Contract.Repeat() == expose.Once && !m.Oneway {
-			o.keepsAnswers = true
+			o.cachesReplies = true
 			known.numbered = &numbered
 		}
 	}

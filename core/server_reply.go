@@ -12,19 +12,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-func (c *turn) answerPing(m wire.Message) error {
-	if c.kept != nil && m.HasAnnotation(wire.AnnotationKept) {
-		c.kept.Confirm()
+func (dp *dispatcher) answerPing(m wire.Message) error {
+	if dp.conn.cache != nil && m.HasAnnotation(wire.AnnotationReplyCache) {
+		dp.conn.cache.Confirm()
 	}
 	h := wire.Header{Type: wire.MsgPing, Serializer: m.Serializer, Seq: m.Seq, Flags: wire.FlagCorrelationID, CorrelationID: m.CorrelationID}
 	if m.Flags&wire.FlagCorrelationID == 0 {
 		h.CorrelationID = wire.NewCorrelationID()
 	}
-	start := len(c.out)
+	start := len(dp.out)
 	var err error
-	c.out, err = wire.AppendMessage(c.out, h, nil, []byte("pong"))
-	if err == nil && c.Pyro4 != nil {
-		c.out, err = c.Pyro4.Translate(c.out, start)
+	dp.out, err = wire.AppendMessage(dp.out, h, nil, []byte("pong"))
+	if err == nil && dp.conn.Pyro4 != nil {
+		dp.out, err = dp.conn.Pyro4.Translate(dp.out, start)
 	}
 	return err
 }
@@ -48,8 +48,8 @@ func (d *Daemon) logUnseen(call *servedCall, err error) {
 		slog.String("method", call.info.Method), slog.Any("peer", call.info.Peer), call.traceID(), slog.Any("error", err))
 }
 
-// place is that of the method of a call; nil if there is none.
-func (d *Daemon) place(call *servedCall) []string {
+// sourceOf is that of the method of a call; nil if there is none.
+func (d *Daemon) sourceOf(call *servedCall) []string {
 	if o := d.object(call.info.Object); o != nil {
 		if m, err := o.method(call.info.Method); err == nil {
 			return m.Place()
@@ -59,17 +59,17 @@ func (d *Daemon) place(call *servedCall) []string {
 }
 
 // replyResult answers with a value, or with an exception if the serializer does not take it.
-func (c *turn) replyResult(call *servedCall, m wire.Message, s python.Serializer, result any) bool {
+func (dp *dispatcher) replyResult(call *servedCall, m wire.Message, s python.Serializer, result any) bool {
 	if m.Flags&wire.FlagOneway != 0 {
 		return true
 	}
 	h := call.replyHeader(m)
 	h.Flags |= m.Flags & wire.FlagBatch
-	err := c.prepare(h, call.takeReply(), s, result)
+	err := dp.prepare(h, call.takeReply(), s, result)
 	if err == nil {
 		return true
 	}
-	return c.replyError(call, m, s, errResult(call.info.Method, err), nil)
+	return dp.replyError(call, m, s, errResult(call.info.Method, err), nil)
 }
 
 // errResult is the exception for a result that the serializer cannot express.
@@ -96,21 +96,21 @@ func replyHeader(m *wire.Message, correlationID [16]byte) wire.Header {
 // after an exception that concerns the connection: stock clients drop theirs then, and stock
 // servers, too.  (A stock server even sends nothing if the class is CommunicationError; here the
 // client learns the reason.)  A SerializeError is about a value alone.
-func (c *turn) replyError(call *servedCall, m wire.Message, s python.Serializer, err error, a Annotations) bool {
-	e := traceback.Exception(err, c.d.place(call)...)
+func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Serializer, err error, a Annotations) bool {
+	e := traceback.Exception(err, dp.conn.daemon.sourceOf(call)...)
 	call.observation.ends(CallException)
 	if _, rejected := a[wire.AnnotationNotExecuted]; rejected {
 		call.observation.ends(CallNotExecuted)
-		if !c.ours {
+		if !dp.conn.native {
 			a = nil
 		}
 	}
 	if m.Flags&wire.FlagOneway == 0 {
-		c.d.logPanic(call, err)
+		dp.conn.daemon.logPanic(call, err)
 	}
 	goesOn := e.Is(python.SerializeError) || !e.Is(python.CommunicationError) && !e.Is(python.SecurityError)
 	if m.Flags&wire.FlagOneway != 0 {
-		c.d.logUnseen(call, err)
+		dp.conn.daemon.logUnseen(call, err)
 		return goesOn
 	}
 	if own := call.takeReply(); a == nil {
@@ -124,41 +124,41 @@ func (c *turn) replyError(call *servedCall, m wire.Message, s python.Serializer,
 	}
 	h := call.replyHeader(m)
 	h.Flags |= wire.FlagException
-	if encodeErr := c.prepare(h, a, s, e); encodeErr != nil {
+	if encodeErr := dp.prepare(h, a, s, e); encodeErr != nil {
 		text := fmt.Sprintf("Error serializing exception: %v. Original exception: %s", encodeErr, e.Error())
 		generic := python.PyroError.New("%s", text)
 		generic.Traceback = append(slices.Clone(e.Traceback), generic.Error()+"\n")
-		return c.prepare(h, nil, s, generic) == nil && goesOn
+		return dp.prepare(h, nil, s, generic) == nil && goesOn
 	}
 	return goesOn
 }
 
 // prepare appends the message of a value to c.out; nothing if that fails.
-func (c *turn) prepare(h wire.Header, a Annotations, s python.Serializer, value any) (err error) {
-	start := len(c.out)
+func (dp *dispatcher) prepare(h wire.Header, a Annotations, s python.Serializer, value any) (err error) {
+	start := len(dp.out)
 	defer func() {
 		if p := recover(); p != nil { // a method of the value, asked for its text
 			err = traceback.OfPanic(p)
 		}
 		if err != nil {
-			c.out = c.out[:start]
+			dp.out = dp.out[:start]
 		}
 	}()
-	if c.out, err = wire.BeginMessage(c.out, a); err != nil {
+	if dp.out, err = wire.BeginMessage(dp.out, a); err != nil {
 		return err
 	}
 	h.AnnotationsLen = uint32(wire.AnnotationsBytes(a))
-	if c.out, err = s.AppendValue(c.out, value); err != nil {
+	if dp.out, err = s.AppendValue(dp.out, value); err != nil {
 		return err
 	}
-	if err := wire.FinishMessage(c.out[start:], &h); err != nil {
+	if err := wire.FinishMessage(dp.out[start:], &h); err != nil {
 		return err
 	}
-	if c.d.opts.Compress {
-		c.out = wire.CompressMessage(c.out, start)
+	if dp.conn.daemon.opts.Compress {
+		dp.out = wire.CompressMessage(dp.out, start)
 	}
-	if c.Pyro4 != nil {
-		c.out, err = c.Pyro4.Translate(c.out, start)
+	if dp.conn.Pyro4 != nil {
+		dp.out, err = dp.conn.Pyro4.Translate(dp.out, start)
 	}
 	return err
 }

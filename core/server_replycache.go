@@ -25,52 +25,52 @@ type AnswerOptions struct {
 	Keeper string
 }
 
-// keepFor begins to keep the answers of a connection if the object has methods that need it, and
+// openReplyCache begins to keep the answers of a connection if the object has methods that need it, and
 // returns what the client is told: nil if there is nothing to tell.
-func (c *serverConn) keepFor(m wire.Message, o *object) []byte {
-	wanted, ok := m.Annotation(wire.AnnotationKept)
-	if !ok || len(wanted) != 4 || !o.keepsAnswers {
+func (c *serverConn) openReplyCache(m wire.Message, o *object) []byte {
+	wanted, ok := m.Annotation(wire.AnnotationReplyCache)
+	if !ok || len(wanted) != 4 || !o.cachesReplies {
 		return nil
 	}
-	s, err := c.d.answers.Open(time.Duration(binary.BigEndian.Uint32(wanted)) * time.Millisecond)
+	s, err := c.daemon.replyCache.Open(time.Duration(binary.BigEndian.Uint32(wanted)) * time.Millisecond)
 	if err != nil {
-		c.d.opts.Logger.LogAttrs(c.ctx, slog.LevelError, "answers cannot be kept", slog.Any("error", err))
+		c.daemon.opts.Logger.LogAttrs(c.ctx, slog.LevelError, "answers cannot be kept", slog.Any("error", err))
 		return []byte{}
 	}
 	s.Noted = o.outcome != nil
-	c.kept = s
-	return append(s.Append(nil), c.d.opts.Answers.Keeper...)
+	c.cache = s
+	return append(s.Append(nil), c.daemon.opts.Answers.Keeper...)
 }
 
-// answerKept is answer for a call whose answer is kept.
-func (c *turn) answerKept(ctx context.Context, r *incoming) (goesOn bool) {
-	r.kept = true
-	defer func() { r.kept, r.call = false, 0 }()
+// answerCached is answer for a call whose answer is kept.
+func (dp *dispatcher) answerCached(ctx context.Context, r *incoming) (goesOn bool) {
+	r.cached = true
+	defer func() { r.cached, r.call = false, 0 }()
 	id, rest := wire.CutCallID(r.Annotations)
 	if id == 0 {
-		return c.answer(ctx, r)
+		return dp.answer(ctx, r)
 	}
 	r.Annotations, r.call = rest, id
-	kept, err := c.kept.Begin(id)
+	kept, err := dp.conn.cache.Begin(id)
 	if err != nil {
-		return c.refuseKept(ctx, r, err)
+		return dp.refuseCached(ctx, r, err)
 	}
-	start := len(c.out)
-	goesOn = c.answer(ctx, r)
-	if value, ok := c.pack.Last(c.out, start); ok {
+	start := len(dp.out)
+	goesOn = dp.answer(ctx, r)
+	if value, ok := dp.pack.Last(dp.out, start); ok {
 		head := wire.ResultHeader(len(value))
 		kept.Answer(head[:], value, nil)
-	} else if c.large != nil {
-		kept.Answer(c.out[start:c.cut], c.large, c.out[c.cut:])
+	} else if dp.large != nil {
+		kept.Answer(dp.out[start:dp.cut], dp.large, dp.out[dp.cut:])
 	} else {
-		kept.Answer(c.out[start:], nil, nil)
+		kept.Answer(dp.out[start:], nil, nil)
 	}
 	return goesOn
 }
 
-// refuseKept answers a call that must not run.
-func (c *turn) refuseKept(ctx context.Context, r *incoming, reason error) (goesOn bool) {
-	s, ok := c.serializer(r.Serializer)
+// refuseCached answers a call that must not run.
+func (dp *dispatcher) refuseCached(ctx context.Context, r *incoming, reason error) (goesOn bool) {
+	s, ok := dp.conn.serializer(r.Serializer)
 	if !ok {
 		return false
 	}
@@ -78,5 +78,5 @@ func (c *turn) refuseKept(ctx context.Context, r *incoming, reason error) (goesO
 	if reason != replycache.ErrFull {
 		e = python.ConnectionClosedError.New("the call was not run: %v", reason) // the client needs another connection
 	}
-	return c.replyError(c.newCall(ctx, r.Message, s), r.Message, s, e, notExecuted)
+	return dp.replyError(dp.newCall(ctx, r.Message, s), r.Message, s, e, notExecuted)
 }

@@ -190,8 +190,8 @@ func TestShutdownOfAnother(t *testing.T) {
 	for _, d := range []*Daemon{first, second, third} {
 		defer d.Close()
 	}
-	first.inside(func() {
-		second.inside(func() {
+	first.runMarked(func() {
+		second.runMarked(func() {
 			if !first.workers.mark.isOnStack() || !second.workers.mark.isOnStack() || third.workers.mark.isOnStack() {
 				t.Errorf("got %v, %v, %v, want true, true, false", first.workers.mark.isOnStack(), second.workers.mark.isOnStack(), third.workers.mark.isOnStack())
 			}

@@ -18,7 +18,7 @@ func makeStreams(d *Daemon) {
 		limit:     d.opts.MaxStreams,
 		lifetime:  d.opts.StreamLifetime,
 		linger:    d.opts.StreamLinger,
-		runMarked: d.inside,
+		runMarked: d.runMarked,
 		onPanic:   func(call context.Context, err error) { d.logPanic(call.(*servedCall), err) },
 	}
 }
@@ -31,7 +31,7 @@ func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 		return nil, errStreamEnded()
 	}
 	if call.holdsReading() {
-		defer call.conn.noticeEnd(func() { d.streams.leave(&call.conn.streams) })()
+		defer call.conn.watchDisconnect(func() { d.streams.leave(&call.conn.streams) })()
 	}
 	item, err := stream.nextItem()
 	if err != nil {
@@ -44,16 +44,16 @@ func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 	return item, err
 }
 
-// noticeAfter is how long an iterator may take before somebody looks whether the client is still
+// watchDisconnectAfter is how long an iterator may take before somebody looks whether the client is still
 // there.
-const noticeAfter = time.Second
+const watchDisconnectAfter = time.Second
 
-// noticeEnd has ended called if the client closes the connection while the goroutine that reads
+// watchDisconnect has ended called if the client closes the connection while the goroutine that reads
 // from it runs a method; else the method would not learn of it, nor would anybody as long as it
 // waits.  The method calls stop before it returns.  What came meanwhile was read ahead.
-func (c *serverConn) noticeEnd(ended func()) (stop func()) {
+func (c *serverConn) watchDisconnect(ended func()) (stop func()) {
 	looked := make(chan struct{})
-	timer := time.AfterFunc(noticeAfter, func() {
+	timer := time.AfterFunc(watchDisconnectAfter, func() {
 		defer close(looked)
 		if _, err := c.In.Peek(1); err != nil && !wire.IsTimeout(err) {
 			ended()
@@ -71,18 +71,18 @@ func (c *serverConn) noticeEnd(ended func()) (stop func()) {
 
 // replyStream answers with the id of a stream, at whose end is called; to clients that know no
 // streams it is an exception.
-func (c *turn) replyStream(call *servedCall, m wire.Message, s python.Serializer, o *object, iterator any, end func()) bool {
+func (dp *dispatcher) replyStream(call *servedCall, m wire.Message, s python.Serializer, o *object, iterator any, end func()) bool {
 	h := call.replyHeader(m)
 	h.Flags |= wire.FlagException | wire.FlagItemStream
 	a := call.takeReply()
 	cancelContext := call.takeCancel()
 	cancel := func() { cancelContext(); end() }
-	if c.d.opts.NoStreams {
+	if dp.conn.daemon.opts.NoStreams {
 		cancel()
 	} else {
-		id, err := c.d.streams.open(&c.streams, streamSource{call: call, iterator: iterator, serial: o.serial, onEnd: cancel})
+		id, err := dp.conn.daemon.streams.open(&dp.conn.streams, streamSource{call: call, iterator: iterator, serial: o.serial, onEnd: cancel})
 		if err != nil {
-			return c.replyError(call, m, s, err, nil)
+			return dp.replyError(call, m, s, err, nil)
 		}
 		if a == nil {
 			a = make(Annotations, 1)
@@ -91,8 +91,8 @@ func (c *turn) replyStream(call *servedCall, m wire.Message, s python.Serializer
 	}
 	e := python.ProtocolError.New("result of call is an iterator")
 	e.Attributes = map[string]any{python.TracebackKey: nil}
-	if err := c.prepare(h, a, s, e); err != nil {
-		c.d.opts.Logger.LogAttrs(call, slog.LevelError, "stream", slog.Any("error", err))
+	if err := dp.prepare(h, a, s, e); err != nil {
+		dp.conn.daemon.opts.Logger.LogAttrs(call, slog.LevelError, "stream", slog.Any("error", err))
 		return false
 	}
 	return true

@@ -104,9 +104,9 @@ func TestItemStreamClientGone(t *testing.T) {
 		tls  bool
 		want time.Duration
 	}{
-		{"lingers", DaemonOptions{}, false, noticeAfter + defaultStreamLinger},
-		{"does not linger", DaemonOptions{StreamLinger: -1}, false, noticeAfter},
-		{"TLS", DaemonOptions{StreamLinger: -1}, true, noticeAfter},
+		{"lingers", DaemonOptions{}, false, watchDisconnectAfter + defaultStreamLinger},
+		{"does not linger", DaemonOptions{StreamLinger: -1}, false, watchDisconnectAfter},
+		{"TLS", DaemonOptions{StreamLinger: -1}, true, watchDisconnectAfter},
 		{"lifetime", DaemonOptions{StreamLifetime: 10 * time.Second}, false, 10 * time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -165,7 +165,7 @@ func TestItemStreamOneway(t *testing.T) {
 		id := c.open("slow")
 		c.ask(id, 8, wire.FlagOneway)
 		for range 3 {
-			<-time.After(noticeAfter) // virtual
+			<-time.After(watchDisconnectAfter) // virtual
 			if m := c.invokeRaw("account", "quick"); m.Flags&wire.FlagException != 0 {
 				t.Error("another call: an exception")
 			}
@@ -185,7 +185,7 @@ func TestItemStreamShutdown(t *testing.T) {
 		c := connect()
 		defer c.nc.Close()
 		c.ask(c.open("slow"), 8, 0)
-		<-time.After(2 * noticeAfter) // virtual
+		<-time.After(2 * watchDisconnectAfter) // virtual
 		down := start(func() error { return d.Shutdown(t.Context()) })
 		if m := c.receive(); m.Flags&wire.FlagException != 0 {
 			t.Error("an exception in place of the item")

@@ -12,13 +12,13 @@ import (
 // still writes would find the connection closed instead. On a plain connection it answers only
 // messages that are too large: other mistakes end the connection, as with Pyro5. False means that
 // nothing was answered and the connection has to end.
-func (c *turn) answerUnread(err error) bool {
+func (dp *dispatcher) answerUnread(err error) bool {
 	e, ok := errors.AsType[*wire.UnreadError](err)
-	if !ok || e.Type != wire.MsgInvoke || e.Left > wire.MaxSendBytes || !wire.IsTooLarge(err) && c.tell.Load() == nil {
+	if !ok || e.Type != wire.MsgInvoke || e.Left > wire.MaxSendBytes || !wire.IsTooLarge(err) && dp.conn.sendNotice.Load() == nil {
 		return false
 	}
-	s, ok := c.serializer(e.Serializer)
-	if !ok || c.Discard(e.Left) != nil {
+	s, ok := dp.conn.serializer(e.Serializer)
+	if !ok || dp.conn.Discard(e.Left) != nil {
 		return false
 	}
 	class := python.ProtocolError
@@ -26,10 +26,10 @@ func (c *turn) answerUnread(err error) bool {
 		class = python.MessageTooLargeError
 	}
 	m := wire.Message{Header: e.Header, Size: wire.HeaderBytes + int(e.BodyLen())}
-	call := c.newCall(c.ctx, m, s)
-	call.observation = c.begin(m.Size)
-	start := len(c.out)
-	c.replyError(call, m, s, class.New("%v", e.Err), notExecuted)
-	call.observation.report(len(c.out) - start)
+	call := dp.newCall(dp.conn.ctx, m, s)
+	call.observation = dp.observe(m.Size)
+	start := len(dp.out)
+	dp.replyError(call, m, s, class.New("%v", e.Err), notExecuted)
+	call.observation.report(len(dp.out) - start)
 	return true
 }

@@ -20,7 +20,7 @@ func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
 	at := c.client
 	if len(at.starting) == 0 && t.mayBeginLocked(at) {
 		t.calls++
-		at.beside++
+		at.oneway++
 		t.mu.Unlock()
 		return Call{t, at}, true
 	}
@@ -45,7 +45,7 @@ func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
 
 // mayBeginLocked is hasRoomLocked for calls.
 func (t *Table) mayBeginLocked(at *client) bool {
-	return t.calls < t.opts.Calls || t.calls < t.opts.Calls+t.opts.Calls/spare && at.beside*len(t.clients) < t.calls
+	return t.calls < t.opts.Calls || t.calls < t.opts.Calls+t.opts.Calls/spare && at.oneway*len(t.clients) < t.calls
 }
 
 // End is called when the call has ended.  Of the clients that wait, the one with the fewest calls
@@ -55,12 +55,12 @@ func (c Call) End() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.calls--
-	c.at.beside--
+	c.at.oneway--
 	t.forgetLocked(c.at)
 	for len(t.starting) > 0 {
 		least := 0
 		for i, at := range t.starting {
-			if at.beside < t.starting[least].beside {
+			if at.oneway < t.starting[least].oneway {
 				least = i
 			}
 		}
@@ -77,7 +77,7 @@ func (c Call) End() {
 		if !w.begun {
 			w.begun = true
 			t.calls++
-			at.beside++
+			at.oneway++
 			close(w.ready)
 		}
 	}

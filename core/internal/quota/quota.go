@@ -48,7 +48,7 @@ type Options struct {
 	Calls     int // that run beside the connections of all clients
 	Rate      int // calls a second of one client; zero means any number
 	Memory    int // bytes for large requests of one client
-	Beside    int // calls of one client that run beside its shared connections
+	Async     int // calls of one client that run beside its shared connections
 
 	Done   <-chan struct{} // ends all waiting for the rate
 	Slowed func()          // is called when a connection waits for more than its turn
@@ -78,31 +78,31 @@ type Table struct {
 type client struct {
 	name    string
 	conns   int
-	beside  int       // calls that run beside its connections
+	oneway  int       // calls that run beside its connections
 	round   uint64    // the last one in which it had turns,
 	turns   int       // and how many
 	waiting []*Conn   // for a turn, the first one first
 	paid    time.Time // until when its calls are paid for
-	common  *common
+	usage   *usage
 
 	starting []*waiter // to begin a call, the first one first
 }
 
-// common is what the connections of a client use without the table's lock.
-type common struct {
-	memory *room // for large requests
-	calls  *room // that run beside shared connections
+// usage is what the connections of a client use without the table's lock.
+type usage struct {
+	memory *limiter // for large requests
+	calls  *limiter // that run beside shared connections
 	served atomic.Uint64
 }
 
 // Conn is a connection.  A nil one is none that was admitted: it has no limits, and begins no
 // calls.
 type Conn struct {
-	// Waits is called when a wait takes long that is not for a turn, and what it returns is called
+	// OnWait is called when a wait takes long that is not for a turn, and what it returns is called
 	// when that ends.  It may be nil.
-	Waits func() (stop func())
+	OnWait func() (stop func())
 
-	common *common // set before the first call
+	usage *usage // set before the first call
 
 	t      *Table
 	client *client   // protected by t.mu; nil after Leave
@@ -183,7 +183,7 @@ func (c *Conn) Leave(calls int) {
 	if c == nil {
 		return
 	}
-	c.common.served.Add(uint64(calls))
+	c.usage.served.Add(uint64(calls))
 	c.t.mu.Lock()
 	defer c.t.mu.Unlock()
 	c.t.removeLocked(c)
@@ -207,10 +207,10 @@ func (t *Table) hasRoomLocked(name string) bool {
 func (t *Table) addLocked(c *Conn, name string) {
 	at := t.clients[name]
 	if at == nil {
-		at = &client{name: name, common: &common{memory: newRoom(t.opts.Memory), calls: newRoom(t.opts.Beside)}}
+		at = &client{name: name, usage: &usage{memory: newLimiter(t.opts.Memory), calls: newLimiter(t.opts.Async)}}
 		t.clients[name] = at
 	}
-	c.client, c.common = at, at.common
+	c.client, c.usage = at, at.usage
 	t.conns++
 	if at.conns++; at.conns == quantum+1 {
 		t.large++
@@ -231,7 +231,7 @@ func (t *Table) removeLocked(c *Conn) {
 
 // forgetLocked drops a client that has nothing any more.
 func (t *Table) forgetLocked(at *client) {
-	if at.conns+at.beside > 0 || t.clients[at.name] != at {
+	if at.conns+at.oneway > 0 || t.clients[at.name] != at {
 		return
 	}
 	if t.latest == at {
@@ -247,18 +247,18 @@ func (c *Conn) Turn(calls int) {
 		return
 	}
 	if calls > 0 {
-		c.common.served.Add(uint64(calls))
+		c.usage.served.Add(uint64(calls))
 	}
 	if c.t.opts.Rate > 0 {
-		c.pay(max(calls, 1)) // a new connection for each call is no way around it
+		c.throttle(max(calls, 1)) // a new connection for each call is no way around it
 	}
 	if c.t.crowded.Load() {
 		c.takeTurn()
 	}
 }
 
-// pay waits until the client's calls are paid for: each second pays for Rate of them.
-func (c *Conn) pay(calls int) {
+// throttle waits until the client's calls are paid for: each second pays for Rate of them.
+func (c *Conn) throttle(calls int) {
 	c.t.mu.Lock()
 	at, now := c.client, time.Now()
 	if least := now.Add(-maxCredit); at.paid.Before(least) {
@@ -273,8 +273,8 @@ func (c *Conn) pay(calls int) {
 	if c.t.opts.Slowed != nil {
 		c.t.opts.Slowed()
 	}
-	if c.Waits != nil && wait > longWait {
-		defer c.Waits()()
+	if c.OnWait != nil && wait > longWait {
+		defer c.OnWait()()
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -368,7 +368,7 @@ func (t *Table) Clients() []Client {
 		if at.conns == 0 {
 			continue
 		}
-		c := Client{Connections: at.conns, Calls: at.common.served.Load()}
+		c := Client{Connections: at.conns, Calls: at.usage.served.Load()}
 		if name, ok := strings.CutPrefix(at.name, named); ok {
 			c.Name = name
 		} else {

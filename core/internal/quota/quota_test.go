@@ -109,7 +109,7 @@ func TestRate(t *testing.T) {
 		}
 		signs := 0
 		c := table.Join(host("10.0.0.3"))
-		c.Waits = func() func() { signs++; return func() { signs++ } }
+		c.OnWait = func() func() { signs++; return func() { signs++ } }
 		time.AfterFunc(time.Hour, func() { close(done) })
 		start := time.Now()
 		c.Turn(100 * 3600 * 24)

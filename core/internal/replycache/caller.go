@@ -8,11 +8,11 @@ type Caller struct {
 	Needed bool // the object has methods whose answers are to be kept
 	Kept   bool // the server has room for answers; if not, calls that need it are not to be made
 
-	session Token
-	keeper  string // address of another process that may know the answers, or routed; mostly empty
-	calls   uint64
-	places  uint16   // that were used
-	left    []uint16 // places with answers that somebody may still ask for; they are used again when there are no others
+	session   Token
+	keeper    string // address of another process that may know the answers, or routed; mostly empty
+	calls     uint64
+	slots     uint16   // that were used
+	abandoned []uint16 // slots with answers that somebody may still ask for; they are used again when there are no others
 }
 
 // NewCaller reads what the server says about the answers that it keeps: a token and the address of
@@ -26,34 +26,34 @@ func NewCaller(data []byte) (c Caller) {
 	return c
 }
 
-// Place is one of a session, for calls that are made one after the other.
-type Place struct {
+// Slot is one of a session, for calls that are made one after the other.
+type Slot struct {
 	// Call is the last one; 0 if its answer is not kept.
 	Call uint64
-	// Left is set when the caller gave up. The next call goes to another place, as somebody may ask
+	// Abandoned is set when the caller gave up. The next call goes to another slot, as somebody may ask
 	// for the answer.
-	Left bool
+	Abandoned bool
 
-	place uint16
+	index uint16
 	taken bool
 }
 
 // Next returns the next call in p.
-func (c *Caller) Next(p *Place) uint64 {
-	if p.Left {
-		c.left = append(c.left, p.place)
+func (c *Caller) Next(p *Slot) uint64 {
+	if p.Abandoned {
+		c.abandoned = append(c.abandoned, p.index)
 	}
-	if p.Left || !p.taken {
-		p.Left, p.taken = false, true
-		if c.places < MaxPlaces {
-			p.place = c.places
-			c.places++
+	if p.Abandoned || !p.taken {
+		p.Abandoned, p.taken = false, true
+		if c.slots < MaxSlots {
+			p.index = c.slots
+			c.slots++
 		} else {
-			p.place, c.left = c.left[0], c.left[1:]
+			p.index, c.abandoned = c.abandoned[0], c.abandoned[1:]
 		}
 	}
 	c.calls++
-	p.Call = CallAt(p.place, c.calls)
+	p.Call = CallAt(p.index, c.calls)
 	return p.Call
 }
 
@@ -68,7 +68,7 @@ func (c *Caller) Name(call uint64) string {
 	return ID{c.session, call}.String() + "@" + c.keeper
 }
 
-// routed stands in place of the address of a keeper if the client reaches the server through a
+// routed stands in slot of the address of a keeper if the client reaches the server through a
 // router.
 const routed = "*"
 

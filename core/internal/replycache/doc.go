@@ -2,9 +2,9 @@
 // learn it: executed, with the answer; never executed; or running.
 //
 // A daemon keeps the answers in a [Store]. Each connection has a [Session] there, in which its
-// client numbers the calls. A session has places; each holds one call and its answer. The next call
-// in a place says that the client does not need the answer of the one before any more, so a
-// session needs no more places than its client makes calls at once (as the slots of NFS sessions,
+// client numbers the calls. A session has slots; each holds one call and its answer. The next call
+// in a slot says that the client does not need the answer of the one before any more, so a
+// session needs no more slots than its client makes calls at once (as the slots of NFS sessions,
 // RFC 8881, 2.10.6).
 //
 // # Files

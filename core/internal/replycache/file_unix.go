@@ -65,7 +65,7 @@ func createFile(dir string, id [16]byte, size int) (_ *file, err error) {
 	}
 	h := t.header()
 	h.magic, h.id, h.size = magic, id, uint64(size)
-	h.beat.Store(time.Now().UnixNano())
+	h.heartbeat.Store(time.Now().UnixNano())
 	return t, os.Rename(path+newSuffix, path)
 }
 
@@ -144,9 +144,9 @@ func (t *file) isDead() bool {
 	return true
 }
 
-// patience is for how long clients ask in vain for a call whose owner lives, until it is taken for
+// unreachableAfter is for how long clients ask in vain for a call whose owner lives, until it is taken for
 // one that hangs: they do not reach it.
-const patience = time.Second
+const unreachableAfter = time.Second
 
 // answersFor reports whether this process has to answer for the owner.
 func (t *file) answersFor() bool {
@@ -154,11 +154,11 @@ func (t *file) answersFor() bool {
 		return true
 	}
 	now := time.Now()
-	if now.Sub(t.last) > patience {
+	if now.Sub(t.last) > unreachableAfter {
 		t.asked = now
 	}
 	t.last = now
-	return now.UnixNano()-t.header().beat.Load() > int64(hangsAfter) || now.Sub(t.asked) > patience
+	return now.UnixNano()-t.header().heartbeat.Load() > int64(hangsAfter) || now.Sub(t.asked) > unreachableAfter
 }
 
 // ask is [Store.Ask] for a call of another process. If that process hangs, it runs no more calls of
@@ -179,12 +179,12 @@ func (t *file) ask(id ID) Answer {
 }
 
 func (t *file) look(id ID) Answer {
-	place, number := splitCall(id.Call)
+	slot, number := splitCall(id.Call)
 	e := t.entry(id.session)
 	if e.session.Load() != id.session {
 		return Answer{State: Forgotten}
 	}
-	r := t.record(e, place)
+	r := t.record(e, slot)
 	if r == nil {
 		return Answer{State: NeverRuns}
 	}

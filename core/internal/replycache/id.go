@@ -15,7 +15,7 @@ type ID struct {
 // Token names a session. It has 16 random bytes, so nobody can guess it.
 type Token struct {
 	table   [16]byte
-	session uint64 // its place in the table, in the low 16 bits, and how many sessions that place had
+	session uint64 // its slot in the table, in the low 16 bits, and how many sessions that slot had
 	shared  bool   // the table is a file that others may read
 
 	// Noted says that the object notes its calls itself, where all members of its group can look.
@@ -77,13 +77,13 @@ func ParseID(text string) (ID, error) {
 	return ID{}, fmt.Errorf("%q is no call id", text)
 }
 
-// A call is its place in the session, in the high 16 bits, and a number. The calls in one place
+// A call is its slot in the session, in the high 16 bits, and a number. The calls in one slot
 // have numbers that grow.
 const numberBits = 48
 
-// CallAt returns the call with that number, which is not 0, in a place below [MaxPlaces].
-func CallAt(place uint16, number uint64) uint64 { return uint64(place)<<numberBits | number }
+// CallAt returns the call with that number, which is not 0, in a slot below [MaxPlaces].
+func CallAt(slot uint16, number uint64) uint64 { return uint64(slot)<<numberBits | number }
 
-func splitCall(call uint64) (place uint, number uint64) {
+func splitCall(call uint64) (slot uint, number uint64) {
 	return uint(call >> numberBits), call & (1<<numberBits - 1)
 }

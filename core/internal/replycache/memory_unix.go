@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// newMemory returns memory of that size, all zeros, of which only what is used takes place.
+// newMemory returns memory of that size, all zeros, of which only what is used takes slot.
 func newMemory(size int) *memory {
 	data, err := syscall.Mmap(-1, 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
 	if err != nil { // as when the system bounds the addresses of a process

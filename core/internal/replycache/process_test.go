@@ -267,7 +267,7 @@ func TestUnreachable(t *testing.T) {
 	id := ID{o.token, CallAt(0, 1)}
 	wantState(t, store, id, Running)
 	f := store.others[o.token.table]
-	f.asked, f.last = time.Now().Add(-2*patience), time.Now()
+	f.asked, f.last = time.Now().Add(-2*unreachableAfter), time.Now()
 	wantState(t, store, id, NeverRuns)
 	if got := o.do("begin", id.Call); got != ErrFenced.Error() {
 		t.Errorf("got %q, want %q", got, ErrFenced)

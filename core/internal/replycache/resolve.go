@@ -45,7 +45,7 @@ func (s *Store) Resolve(ctx context.Context, name string, noted Outcome) (Answer
 	return Answer{Answered, append(head[:], value...)}, nil
 }
 
-// isException looks at the flags of a reply, which protocols 502 and 48 have in the same place.
+// isException looks at the flags of a reply, which protocols 502 and 48 have in the same slot.
 func isException(reply []byte) bool { return len(reply) > 9 && reply[9]&wire.FlagException != 0 }
 
 // Read returns the message that an answer is.  The answer to a client of protocol 48 is signed with

@@ -20,7 +20,7 @@ var (
 )
 
 // Session has the calls of one connection. Begin may be called by many goroutines at once, as long
-// as each place has one call at a time.
+// as each slot has one call at a time.
 type Session struct {
 	Token
 	store  *Store
@@ -41,11 +41,11 @@ func (s *Session) Name(call uint64) string {
 
 // Begin marks a call as running. The call must not run if there is an error.
 func (s *Session) Begin(call uint64) (Call, error) {
-	place, number := splitCall(call)
-	if place >= MaxPlaces || number == 0 {
+	slot, number := splitCall(call)
+	if slot >= MaxSlots || number == 0 {
 		return Call{}, ErrFull
 	}
-	block, i := blockOf(place)
+	block, i := blockOf(slot)
 	first := s.blocks[block].Load()
 	if first == nil {
 		if first = s.grow(block); first == nil {
@@ -151,11 +151,11 @@ func (s *Session) End() {
 
 // ask returns what became of a call, and makes sure that one that has not begun never does.
 func (s *Session) askLocked(call uint64) Answer {
-	place, number := splitCall(call)
-	if place >= MaxPlaces || number == 0 {
+	slot, number := splitCall(call)
+	if slot >= MaxSlots || number == 0 {
 		return Answer{State: NeverRuns}
 	}
-	block, i := blockOf(place)
+	block, i := blockOf(slot)
 	first := s.blocks[block].Load()
 	if first == nil {
 		if !s.until.IsZero() {

@@ -53,13 +53,13 @@ func NewStore(opts Options) (*Store, error) {
 // table is one of this process.
 type table struct {
 	*memory
-	id       [16]byte
-	file     *file // nil if it is in the memory of the process alone
-	pages    *pages
-	ready    []bool // pieces of the file that have blocks on the disk
-	sessions map[uint64]*Session
-	places   []uint64 // of entries that are free, each with the session before
-	fresh    uint64   // places from here on were never used
+	id          [16]byte
+	file        *file // nil if it is in the memory of the process alone
+	pages       *pages
+	ready       []bool // pieces of the file that have blocks on the disk
+	sessions    map[uint64]*Session
+	freeEntries []uint64 // of entries that are free, each with the session before
+	fresh       uint64   // slots from here on were never used
 }
 
 // Open begins a session.  keep is how long its answers are kept after its end.
@@ -79,18 +79,18 @@ func (s *Store) Open(keep time.Duration) (*Session, error) {
 		s.current, s.tables[t.id] = t, t
 	}
 	t := s.current
-	if len(t.places) == 0 && t.fresh == maxSessions {
-		if s.sweepLocked(true); len(t.places) == 0 {
+	if len(t.freeEntries) == 0 && t.fresh == maxSessions {
+		if s.sweepLocked(true); len(t.freeEntries) == 0 {
 			return nil, ErrFull
 		}
 	}
 	id := t.fresh
-	if n := len(t.places); n > 0 {
-		id, t.places = t.places[n-1], t.places[:n-1]
+	if n := len(t.freeEntries); n > 0 {
+		id, t.freeEntries = t.freeEntries[n-1], t.freeEntries[:n-1]
 	} else {
 		t.fresh++
 	}
-	id += maxSessions // the place stays, and the session is another one
+	id += maxSessions // the slot stays, and the session is another one
 	session := &Session{Token: Token{table: t.id, session: id, shared: t.file != nil}, store: s, table: t, entry: t.entry(id), keep: keep}
 	t.sessions[id] = session
 	session.entry.session.Store(id)
@@ -182,13 +182,13 @@ func (t *table) forgetLocked(s *Session) {
 			continue
 		}
 		n := pagesOf(block)
-		for i := range uint(n) * firstPlaces {
+		for i := range uint(n) * firstSlots {
 			t.dropLocked(recordAt(first, i))
 		}
 		t.pages.give(s.entry.blocks[block].Swap(0), n)
 	}
 	delete(t.sessions, s.session)
-	t.places = append(t.places, s.session)
+	t.freeEntries = append(t.freeEntries, s.session)
 }
 
 func (s *Store) removeLocked(t *table) {
@@ -226,8 +226,8 @@ func (s *Store) Ask(id ID) Answer {
 const (
 	// runEvery is how often answers that nobody may ask for any more are removed.
 	runEvery = 10 * time.Second
-	// beatEvery is how often a process with a file shows that it lives.
-	beatEvery = 50 * time.Millisecond
+	// heartbeatEvery is how often a process with a file shows that it lives.
+	heartbeatEvery = 50 * time.Millisecond
 	// hangsAfter is how long it may fail to do so until others answer for it.  Clients with a
 	// short SilenceTimeout ask after 200 ms.
 	hangsAfter = 150 * time.Millisecond
@@ -237,7 +237,7 @@ const (
 func (s *Store) Run(ctx context.Context) {
 	every := runEvery
 	if s.opts.Dir != "" {
-		every = beatEvery
+		every = heartbeatEvery
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
@@ -245,7 +245,7 @@ func (s *Store) Run(ctx context.Context) {
 	for {
 		select {
 		case now := <-tick.C:
-			s.beat(now)
+			s.heartbeat(now)
 			if now.Sub(swept) >= runEvery {
 				s.Sweep()
 				swept = now
@@ -256,11 +256,11 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-func (s *Store) beat(now time.Time) {
+func (s *Store) heartbeat(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.current != nil {
-		s.current.header().beat.Store(now.UnixNano())
+		s.current.header().heartbeat.Store(now.UnixNano())
 	}
 }
 

@@ -69,13 +69,13 @@ func TestAskWhileACallGoesOn(t *testing.T) {
 func TestGivenUp(t *testing.T) {
 	t.Parallel()
 	s := open(t, Options{})
-	for _, place := range []uint16{0, 15, 16, 100, MaxPlaces - 1} {
-		id := ID{s.Token, CallAt(place, 7)}
+	for _, slot := range []uint16{0, 15, 16, 100, MaxSlots - 1} {
+		id := ID{s.Token, CallAt(slot, 7)}
 		wantState(t, s.store, id, NeverRuns)
 		if _, err := s.Begin(id.Call); err != ErrGivenUp {
-			t.Errorf("place %d: got %v, want ErrGivenUp", place, err)
+			t.Errorf("slot %d: got %v, want ErrGivenUp", slot, err)
 		}
-		begin(t, s, CallAt(place, 8))
+		begin(t, s, CallAt(slot, 8))
 	}
 }
 
@@ -97,7 +97,7 @@ func TestRepeated(t *testing.T) {
 func TestBadCalls(t *testing.T) {
 	t.Parallel()
 	s := open(t, Options{})
-	for _, call := range []uint64{0, CallAt(MaxPlaces, 1), 1<<64 - 1} {
+	for _, call := range []uint64{0, CallAt(MaxSlots, 1), 1<<64 - 1} {
 		if _, err := s.Begin(call); err == nil {
 			t.Errorf("call %#x begins", call)
 		}
@@ -131,19 +131,19 @@ func TestAnswersOfAnySize(t *testing.T) {
 	s := open(t, Options{MaxBytes: 1 << 20})
 	kept := make(map[uint16][]byte)
 	for n := range uint64(2000) {
-		place := uint16(rand.N(8))
+		slot := uint16(rand.N(8))
 		b := bytes.Repeat([]byte{byte(n)}, rand.N(1<<rand.N(17)))
 		cut := rand.N(len(b) + 1)
-		begin(t, s, CallAt(place, n+1)).Answer(b[:cut/2], b[cut/2:cut], b[cut:])
-		if got := s.store.Ask(ID{s.Token, CallAt(place, n+1)}); got.State == Answered {
-			kept[place] = b
+		begin(t, s, CallAt(slot, n+1)).Answer(b[:cut/2], b[cut/2:cut], b[cut:])
+		if got := s.store.Ask(ID{s.Token, CallAt(slot, n+1)}); got.State == Answered {
+			kept[slot] = b
 		} else if got.State != Lost {
 			t.Fatalf("%d bytes: got %+v", len(b), got.State)
 		} else {
-			delete(kept, place)
+			delete(kept, slot)
 		}
-		if b := kept[place]; b != nil {
-			if got := s.store.Ask(ID{s.Token, CallAt(place, n+1)}); !bytes.Equal(got.Data, b) {
+		if b := kept[slot]; b != nil {
+			if got := s.store.Ask(ID{s.Token, CallAt(slot, n+1)}); !bytes.Equal(got.Data, b) {
 				t.Fatalf("got %d bytes, want %d", len(got.Data), len(b))
 			}
 		}
@@ -160,11 +160,11 @@ func TestFull(t *testing.T) {
 	wantState(t, s.store, ID{s.Token, CallAt(0, 1)}, Lost)            // the records have a page
 	begin(t, s, CallAt(0, 2)).Answer(make([]byte, 500<<10), nil, nil)
 	wantState(t, s.store, ID{s.Token, CallAt(0, 2)}, Answered)
-	for place := uint16(16); ; place *= 2 {
-		if place >= MaxPlaces {
-			t.Fatal("there is room for all places")
+	for slot := uint16(16); ; slot *= 2 {
+		if slot >= MaxSlots {
+			t.Fatal("there is room for all slots")
 		}
-		if _, err := s.Begin(CallAt(place, 1)); err == ErrFull {
+		if _, err := s.Begin(CallAt(slot, 1)); err == ErrFull {
 			return
 		}
 	}

@@ -12,7 +12,7 @@ import (
 //	sessions    256 pages, an entry of 64 bytes for each
 //	blocks      pages that sessions take for records, and for answers that are too large for these
 //
-// A session has up to ten blocks of records. The first has the places 0 to 15, the second the next
+// A session has up to ten blocks of records. The first has the slots 0 to 15, the second the next
 // 16, and each further one as many as all before it.
 const (
 	pageBytes   = 4096
@@ -20,10 +20,10 @@ const (
 	entryBytes  = 64
 	maxSessions = 1 << 14
 
-	firstPlaces = pageBytes / recordBytes
-	maxBlocks   = 10
-	// MaxPlaces bounds the calls of a session whose answers are kept.
-	MaxPlaces = firstPlaces << (maxBlocks - 1)
+	firstSlots = pageBytes / recordBytes
+	maxBlocks  = 10
+	// MaxSlots bounds the calls of a session whose answers are kept.
+	MaxSlots = firstSlots << (maxBlocks - 1)
 
 	headBytes = pageBytes + maxSessions*entryBytes // before the blocks
 )
@@ -33,13 +33,13 @@ const (
 const magic = 0x5043_414e_5357_0001
 
 type header struct {
-	magic uint64
-	id    [16]byte
-	size  uint64
-	keep  atomic.Int64  // the longest time, in seconds, for which a session is kept
-	died  atomic.Int64  // when somebody noticed that the owner is dead, in seconds since 1970; 0 if nobody has
-	beat  atomic.Int64  // when the owner was alive, in nanoseconds since 1970
-	fence atomic.Uint32 // not 0: no more calls run, see the package comment
+	magic     uint64
+	id        [16]byte
+	size      uint64
+	keep      atomic.Int64  // the longest time, in seconds, for which a session is kept
+	died      atomic.Int64  // when somebody noticed that the owner is dead, in seconds since 1970; 0 if nobody has
+	heartbeat atomic.Int64  // when the owner was alive, in nanoseconds since 1970
+	fence     atomic.Uint32 // not 0: no more calls run, see the package comment
 }
 
 // entry is a session in the table.
@@ -48,7 +48,7 @@ type entry struct {
 	blocks  [maxBlocks]atomic.Uint32 // number of the first page, from 1; 0: there is no such block yet
 }
 
-// record is a place of a session.
+// record is a slot of a session.
 type record struct {
 	word  atomic.Uint64 // number of the call, then 8 bits of state
 	size  uint32        // of the answer
@@ -78,7 +78,7 @@ type memory struct {
 
 func (m *memory) header() *header { return (*header)(unsafe.Pointer(&m.data[0])) }
 
-// entry returns the place in the table of a session.
+// entry returns the slot in the table of a session.
 func (m *memory) entry(session uint64) *entry {
 	i := int(session % maxSessions)
 	return (*entry)(unsafe.Pointer(&m.data[pageBytes+i*entryBytes]))
@@ -94,12 +94,12 @@ func (m *memory) block(first, n uint32) []byte {
 	return m.data[start:end:end]
 }
 
-// blockOf returns in which block of a session a place is, and where in it.
-func blockOf(place uint) (block int, i uint) {
-	if block = bits.Len(place / firstPlaces); block > 0 {
-		i = firstPlaces << (block - 1)
+// blockOf returns in which block of a session a slot is, and where in it.
+func blockOf(slot uint) (block int, i uint) {
+	if block = bits.Len(slot / firstSlots); block > 0 {
+		i = firstSlots << (block - 1)
 	}
-	return block, place - i
+	return block, slot - i
 }
 
 // pagesOf is how many pages a block of records has.
@@ -110,9 +110,9 @@ func recordAt(first *record, i uint) *record {
 	return (*record)(unsafe.Add(unsafe.Pointer(first), i*recordBytes))
 }
 
-// record returns that of a place; nil if the session has no such block yet.
-func (m *memory) record(e *entry, place uint) *record {
-	block, i := blockOf(place)
+// record returns that of a slot; nil if the session has no such block yet.
+func (m *memory) record(e *entry, slot uint) *record {
+	block, i := blockOf(slot)
 	if block >= maxBlocks {
 		return nil
 	}

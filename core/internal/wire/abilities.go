@@ -21,8 +21,8 @@ const (
 	AnnotationAbilities = "PCAB"
 	AnnotationDrain     = "PCDR"
 
-	AbilityMux  = 1 << 0 // all of the above
-	AbilitySign = 1 << 1 // a PING of number 65,535 from the server needs no answer: it lives, but reads nothing for now
+	AbilityMux       = 1 << 0 // all of the above
+	AbilityKeepalive = 1 << 1 // a PING of number 65,535 from the server needs no answer: it lives, but reads nothing for now
 
 	AbilityPacked = 1 << 2 // small calls, and their results, travel in packed messages
 )
@@ -30,8 +30,8 @@ const (
 // The values of annotation PCAB that this program sends. The last one is that of a connection for
 // one call at a time.
 var (
-	PackedAbilities = []byte{AbilityMux | AbilitySign | AbilityPacked}
-	MuxAbilities    = []byte{AbilityMux | AbilitySign}
+	PackedAbilities = []byte{AbilityMux | AbilityKeepalive | AbilityPacked}
+	MuxAbilities    = []byte{AbilityMux | AbilityKeepalive}
 	NoAbilities     = []byte{0}
 )
 

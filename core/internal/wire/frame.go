@@ -79,7 +79,7 @@ const (
 	AnnotationContracts   = "PCCT"
 	AnnotationNotExecuted = "PCNX"
 	AnnotationMaxBytes    = "PCMX"
-	AnnotationKept        = "PCKA"
+	AnnotationReplyCache  = "PCKA"
 	AnnotationCallID      = "PCID"
 	AnnotationNoSession   = "PCNS"
 )
@@ -396,8 +396,8 @@ func ErrMessageType(got uint8, want string) error {
 // PingSerializer is what Pyro5 puts where PING has no use for a serializer.
 const PingSerializer = 42
 
-// Patience returns what annotation PCDL says: how long the caller waits.
-func (m *Message) Patience() (time.Duration, bool) {
+// Timeout returns what annotation PCDL says: how long the caller waits.
+func (m *Message) Timeout() (time.Duration, bool) {
 	if data, ok := FindAnnotation(m.Annotations, AnnotationDeadline); ok && len(data) == 4 {
 		return time.Duration(binary.BigEndian.Uint32(data)) * time.Millisecond, true
 	}

@@ -81,10 +81,10 @@ func SealPacked(b []byte) { binary.BigEndian.PutUint32(b[12:], uint32(len(b)-Hea
 
 // Call appends a call to b, in the packed message at its end or in a new one. It returns how many
 // bytes the call has, without what it shares with others.
-func (p *Packer) Call(b []byte, seq uint16, method, n int, args, annotations []byte, patience int64, id uint64) (_ []byte, size int) {
+func (p *Packer) Call(b []byte, seq uint16, method, n int, args, annotations []byte, timeout int64, id uint64) (_ []byte, size int) {
 	head := len(b)
 	size = PackedCallBytes + len(args) + 2
-	if p.hasRoom(b) && id == 0 && patience == 0 && len(annotations) == 0 && n < 16 && cap(b)-head >= size { // as most calls are
+	if p.hasRoom(b) && id == 0 && timeout == 0 && len(annotations) == 0 && n < 16 && cap(b)-head >= size { // as most calls are
 		b = b[:head+size]
 		call := b[head:]
 		binary.BigEndian.PutUint64(call, uint64(seq)<<48|uint64(method)<<32|uint64(len(args)+2))
@@ -96,7 +96,7 @@ func (p *Packer) Call(b []byte, seq uint16, method, n int, args, annotations []b
 	}
 	b, start := p.Begin(b, PackedInvoke)
 	head = len(b)
-	b = AppendCall(b, seq, method, n, args, annotations, patience, id)
+	b = AppendCall(b, seq, method, n, args, annotations, timeout, id)
 	*p = Packer{start, len(b)}
 	p.Seal(b)
 	return b, len(b) - head
@@ -123,10 +123,10 @@ func (p *Packer) Alone(b []byte, start int) []byte {
 }
 
 // AppendCall appends a call to the payload of a packed message: one of n arguments, whose values
-// are args, for whose reply the caller waits patience milliseconds, or 0 for no end. The id is that
+// are args, for whose reply the caller waits timeout milliseconds, or 0 for no end. The id is that
 // of a call whose answer the server keeps, or 0. The annotations are others than those two, as in a
 // message.
-func AppendCall(b []byte, seq uint16, method, n int, args, annotations []byte, patience int64, id uint64) []byte {
+func AppendCall(b []byte, seq uint16, method, n int, args, annotations []byte, timeout int64, id uint64) []byte {
 	first := uint64(seq)<<48 | uint64(method)<<32
 	head := len(b)
 	b = binary.BigEndian.AppendUint64(b, first)
@@ -134,8 +134,8 @@ func AppendCall(b []byte, seq uint16, method, n int, args, annotations []byte, p
 		b = AppendCallID(b, id)
 	}
 	b = append(b, annotations...)
-	if patience > 0 {
-		b = AppendDeadline(b, patience)
+	if timeout > 0 {
+		b = AppendDeadline(b, timeout)
 	}
 	start := len(b)
 	b = append(append(msgpack.AppendArrayHeader(b, n), args...), 0x80)

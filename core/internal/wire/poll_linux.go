@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	patience   = 4  // a wait is polled for up to so many times PollTime
+	timeout    = 4  // a wait is polled for up to so many times PollTime
 	slowInRow  = 4  // so many waits in a row that take longer than PollTime end polling for a while
 	maxPollGap = 10 // that while is at most so many waits, as a power of two
 	fewWaits   = 8  // of all connections, from one wait of a connection to its next
@@ -146,7 +146,7 @@ func (p *poller) poll(fd uintptr) bool {
 			p.n, p.slow, p.gap = n, 0, 0
 			return true
 		}
-		if err != syscall.EAGAIN || time.Since(start) > patience*p.time {
+		if err != syscall.EAGAIN || time.Since(start) > timeout*p.time {
 			p.n = n
 			p.slow++
 			return true

@@ -14,11 +14,11 @@ const maxInRow = 64
 
 // After reports whether to poll after a write that had this number of replies: the client makes one
 // call at a time, or nobody else calls.  Beside says that calls run beside the leading goroutine.
-func (n *PollNext) After(replies int, beside bool) bool {
+func (n *PollNext) After(replies int, async bool) bool {
 	if replies == 1 {
 		return n.Busy
 	}
-	if !n.Busy || !n.Alone || beside || n.InRow >= maxInRow {
+	if !n.Busy || !n.Alone || async || n.InRow >= maxInRow {
 		n.InRow = 0
 		return false
 	}
