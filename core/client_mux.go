@@ -69,6 +69,7 @@ type slot struct {
 	cacheSlot replycache.Slot // for calls whose answers the server keeps
 	wave      *sync.WaitGroup // of the wave that wakes the caller; nil if none does
 	err       error           // in place of a reply
+	timer     *time.Timer     // for the deadline in follow; nil until needed
 	wire.Reply
 }
 

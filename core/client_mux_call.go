@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // await waits for the reply of s, and reads it if nobody else reads.
@@ -26,16 +27,41 @@ func (s *slot) follow(ctx context.Context, m *muxConn) error {
 		s.own = false
 		return s.err
 	}
-	if ctx.Done() == nil {
+	// ctx.Done would start a new timer for a context of package deadline.  The slot reuses one.
+	parent, at := deadline.Parts(ctx)
+	done := parent.Done()
+	if done == nil && at.IsZero() {
 		<-s.done
 		return s.woken()
 	}
+	expired := s.startTimer(at)
+	answered := false
 	select {
 	case <-s.done:
-		return s.woken()
-	case <-ctx.Done():
-		return m.abandon(ctx, s)
+		answered = true
+	case <-done:
+	case <-expired:
 	}
+	if expired != nil {
+		s.timer.Stop() // before abandon, which may give the slot away
+	}
+	if answered {
+		return s.woken()
+	}
+	return m.abandon(ctx, s)
+}
+
+// startTimer returns a channel that receives at the given time, or nil for the zero time.
+func (s *slot) startTimer(at time.Time) <-chan time.Time {
+	switch {
+	case at.IsZero():
+		return nil
+	case s.timer == nil:
+		s.timer = time.NewTimer(time.Until(at))
+	default:
+		s.timer.Reset(time.Until(at))
+	}
+	return s.timer.C
 }
 
 // woken returns the error of a call whose caller has taken the signal from s.done.
