@@ -43,11 +43,13 @@ func mustAppend(t *testing.T, c *Client, events ...NewEvent) {
 // ReadOne asks for one byte, so that the node sends a single event.
 func TestReadOneByte(t *testing.T) {
 	t.Parallel()
-	c, _ := startBroker(t)
-	mustAppend(t, c, NewEvent{Message: 1}, NewEvent{Message: 2})
-	if events, err := c.readOnce(t.Context(), "t", 1, 1, 0); err != nil || len(events) != 1 {
-		t.Errorf("got %d events, %v, want one", len(events), err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startBroker(t)
+		mustAppend(t, c, NewEvent{Message: 1}, NewEvent{Message: 2})
+		if events, err := c.readOnce(t.Context(), "t", 1, 1, 0); err != nil || len(events) != 1 {
+			t.Errorf("got %d events, %v, want one", len(events), err)
+		}
+	})
 }
 
 // TestSubscriptionsShareConnections: a client with many durable subscriptions needs few
@@ -85,26 +87,28 @@ func TestSubscriptionsShareConnections(t *testing.T) {
 // TestOtherCluster has a client of one cluster meet another one, as after a restore.
 func TestOtherCluster(t *testing.T) {
 	t.Parallel()
-	var met []*Client
-	for _, id := range []string{"c-1", "c-2"} {
-		c, s := startBroker(t)
-		if _, err := s.Apply(t.Context(), fsm.Command{Kind: fsm.KindInit, ClusterID: id}); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		var met []*Client
+		for _, id := range []string{"c-1", "c-2"} {
+			c, s := startBroker(t)
+			if _, err := s.Apply(t.Context(), fsm.Command{Kind: fsm.KindInit, ClusterID: id}); err != nil {
+				t.Fatal(err)
+			}
+			mustAppend(t, c, NewEvent{Message: id})
+			c.opts.SameCluster = true
+			met = append(met, c)
 		}
-		mustAppend(t, c, NewEvent{Message: id})
-		c.opts.SameCluster = true
-		met = append(met, c)
-	}
-	check := func(c *Client, want error) {
-		t.Helper()
-		if _, err := c.TopicStatus(t.Context(), "t"); err != want {
-			t.Errorf("status: got %v, want %v", err, want)
+		check := func(c *Client, want error) {
+			t.Helper()
+			if _, err := c.TopicStatus(t.Context(), "t"); err != want {
+				t.Errorf("status: got %v, want %v", err, want)
+			}
+			if events, err := c.Read(t.Context(), "t", 1); err != want || want == nil && len(events) != 1 {
+				t.Errorf("read: got %v, %v, want %v", events, err, want)
+			}
 		}
-		if events, err := c.Read(t.Context(), "t", 1); err != want || want == nil && len(events) != 1 {
-			t.Errorf("read: got %v, %v, want %v", events, err, want)
-		}
-	}
-	check(met[0], nil)
-	met[1].cluster.Store(met[0].cluster.Load())
-	check(met[1], ErrOtherCluster)
+		check(met[0], nil)
+		met[1].cluster.Store(met[0].cluster.Load())
+		check(met[1], ErrOtherCluster)
+	})
 }

@@ -4,46 +4,15 @@ import (
 	"context"
 	"net"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
-
-// hangListener is a network that carries nothing any more once frozen is closed, as that of a
-// process that was stopped.
-type hangListener struct {
-	net.Listener
-	frozen, thawed chan struct{}
-}
-
-func (l *hangListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &hangConn{conn, l}, nil
-}
-
-type hangConn struct {
-	net.Conn
-	l *hangListener
-}
-
-func (c *hangConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	select {
-	case <-c.l.frozen:
-		<-c.l.thawed
-	default:
-	}
-	return n, err
-}
 
 // TestPublishAtNodeThatHangs has a node that takes long, and one that does not do anything any
 // more.
@@ -60,42 +29,37 @@ func TestPublishAtNodeThatHangs(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			hang := &hangListener{Listener: ln, frozen: make(chan struct{}), thawed: make(chan struct{})}
-			d, err := core.NewDaemon(hang, core.DaemonOptions{DrainTimeout: time.Millisecond})
-			if err != nil {
-				t.Fatal(err)
-			}
-			publish := func(ctx context.Context, _ []any) (any, error) {
-				if row.hangs {
-					close(hang.frozen)
-					<-hang.thawed
-				} else {
-					deadline.Sleep(ctx, silenceTimeout+time.Second) // as with a slow subscriber of the policy block
+			synctest.Test(t, func(t *testing.T) {
+				var frozen atomic.Bool // the node reads nothing any more, like a stopped process
+				f := newFakeNet(t)
+				f.serve("a:9090", fakeMethods{publish: func(ctx context.Context, _ int64, _ []protocol.Submission) error {
+					if row.hangs {
+						frozen.Store(true)
+						<-t.Context().Done()
+					} else {
+						deadline.Sleep(ctx, silenceTimeout+time.Second) // as with a slow subscriber of the policy block
+					}
+					return nil
+				}})
+				dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+					conn, err := f.Dial(ctx, network, address)
+					if err != nil {
+						return nil, err
+					}
+					return &forgettableConn{conn, &frozen}, nil
 				}
-				return nil, nil
-			}
-			servant := &expose.Servant{Class: "Fake", Methods: []expose.Method{
-				{Name: "publish_events", Params: []expose.Param{{Name: "p"}, {Name: "f"}, {Name: "e"}}, Func: publish}}}
-			if _, err := d.Register(ObjectID, servant, expose.Options{}); err != nil {
-				t.Fatal(err)
-			}
-			var serving sync.WaitGroup
-			serving.Go(func() { d.Serve(context.WithoutCancel(t.Context())) })
-			t.Cleanup(func() {
-				close(hang.thawed)
-				d.Close()
-				serving.Wait()
+				c, err := NewClient([]string{"a"}, ClientOptions{Proxy: core.ProxyOptions{Dial: dial}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer c.Close()
+				ctx, cancel := context.WithTimeout(t.Context(), publishTimeout-time.Second)
+				defer cancel()
+				err = c.Publish(ctx, "t", 1)
+				if core.OutcomeOf(err) != row.outcome || row.want != "" && !strings.Contains(err.Error(), row.want) || ctx.Err() != nil {
+					t.Errorf("got %v, want outcome %v and %q, before the time is up", err, row.outcome, row.want)
+				}
 			})
-			ctx, cancel := context.WithTimeout(t.Context(), publishTimeout-time.Second)
-			defer cancel()
-			err = newTestClient(t, d.Addr().String()).Publish(ctx, "t", 1)
-			if core.OutcomeOf(err) != row.outcome || row.want != "" && !strings.Contains(err.Error(), row.want) || ctx.Err() != nil {
-				t.Errorf("got %v, want outcome %v and %q, before the time is up", err, row.outcome, row.want)
-			}
 		})
 	}
 }
@@ -113,7 +77,7 @@ func TestPublishOnForgottenConnection(t *testing.T) {
 			if err != nil {
 				return nil, err
 			}
-			c := &forgettableConn{Conn: conn}
+			c := &forgettableConn{conn, new(atomic.Bool)}
 			first.CompareAndSwap(nil, c)
 			return c, nil
 		}
@@ -140,7 +104,7 @@ func TestPublishOnForgottenConnection(t *testing.T) {
 // forgettableConn loses what is written once it is forgotten.
 type forgettableConn struct {
 	net.Conn
-	forgotten atomic.Bool
+	forgotten *atomic.Bool
 }
 
 func (c *forgettableConn) Write(b []byte) (int, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/fakenet"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -30,7 +31,8 @@ type FakeCluster struct {
 	// appended is called when events are in a topic, before the publisher hears of it; nil for
 	// nothing.
 	Appended func(by *FakeNode)
-	brokers  Options
+	// Net carries the calls of clients and those of callbacks.
+	Net *fakenet.Net
 
 	mu    sync.Mutex // guards what follows
 	index uint64
@@ -54,14 +56,11 @@ type FakeNode struct {
 	leads  bool
 }
 
+// NewFakeCluster starts nodes, of which the first leads. Call it within [synctest.Test]: on a real
+// clock, a busy machine would let the brokers' leases and timeouts expire.
 func NewFakeCluster(t *testing.T, ids ...string) *FakeCluster {
 	t.Helper()
-	return newFakeClusterOf(t, Options{}, ids...)
-}
-
-func newFakeClusterOf(t *testing.T, brokers Options, ids ...string) *FakeCluster {
-	t.Helper()
-	c := &FakeCluster{t: t, State: fsm.New(), brokers: brokers, nodes: map[string]*FakeNode{}}
+	c := &FakeCluster{t: t, State: fsm.New(), Net: fakenet.New(t), nodes: map[string]*FakeNode{}}
 	c.State.Observe(func(changes []fsm.Change) {
 		for _, n := range c.nodes { // Apply holds c.mu
 			n.Broker.Changes(changes)
@@ -88,7 +87,7 @@ func newFakeClusterOf(t *testing.T, brokers Options, ids ...string) *FakeCluster
 func (c *FakeCluster) start(id string) *FakeNode {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.t.Context()))
-	n := &FakeNode{c: c, id: id, Broker: New(c.brokers)}
+	n := &FakeNode{c: c, id: id, Broker: New(Options{Proxy: core.ProxyOptions{Dial: c.Net.Dial}})}
 	done := make(chan struct{})
 	n.Stop = func() { cancel(); <-done }
 	c.mu.Lock()
@@ -279,7 +278,7 @@ func (n *FakeNode) callRemotely(method string, args []any) (result any, err erro
 		if err != nil {
 			n.c.t.Fatal(err)
 		}
-		n.proxy = core.NewProxy(uri, core.ProxyOptions{Serializer: protocol.DefaultSerializer})
+		n.proxy = core.NewProxy(uri, core.ProxyOptions{Serializer: protocol.DefaultSerializer, Dial: n.c.Net.Dial})
 		n.c.t.Cleanup(func() { n.proxy.Close() })
 	})
 	err = n.proxy.Call(context.Background(), method, &result, args...)
@@ -339,30 +338,6 @@ type listener struct {
 	hold chan struct{}
 }
 
-// newListener serves a callback object until the test ends.
-func newListener(t *testing.T) *listener {
-	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{DrainTimeout: time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := &listener{}
-	l.uri, err = d.Register("", &expose.Servant{Class: "Listener", Methods: []expose.Method{{
-		Name: "event", Oneway: true, Params: []expose.Param{{Name: "event"}},
-		Func: func(ctx context.Context, args []any) (any, error) { return nil, l.event(ctx, args[0]) },
-	}}}, expose.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		d.Serve(context.WithoutCancel(t.Context()))
-	}()
-	t.Cleanup(func() { d.Close(); <-done })
-	return l
-}
-
 func (l *listener) event(ctx context.Context, v any) error {
 	l.mu.Lock()
 	hold := l.hold
@@ -412,26 +387,24 @@ func numbers(from, to int) []any {
 	return list
 }
 
-// serve lets clients reach a node, and returns its address and what cuts them off.
+// newListener serves a callback object until the test ends.
+func newListener(t *testing.T, net *fakenet.Net) *listener {
+	t.Helper()
+	l := &listener{uri: python.URI{Protocol: "PYRO", Object: ObjectID, Host: "listener", Port: 1}}
+	net.Serve("listener:1", &expose.Servant{Class: "Listener", Methods: []expose.Method{{
+		Name: "event", Oneway: true, Params: []expose.Param{{Name: "event"}},
+		Func: func(ctx context.Context, args []any) (any, error) { return nil, l.event(ctx, args[0]) },
+	}}})
+	return l
+}
+
+// Serve lets clients reach a node. It returns the address, and a function that cuts them off.
 func (n *FakeNode) Serve() (address string, cut func()) {
 	n.c.t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{DrainTimeout: time.Millisecond})
-	if err != nil {
-		n.c.t.Fatal(err)
-	}
-	if _, err := d.Register(ObjectID, n.Broker.Servant(), expose.Options{}); err != nil {
-		n.c.t.Fatal(err)
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		d.Serve(context.WithoutCancel(n.c.t.Context()))
-	}()
-	var once sync.Once
-	cut = func() { once.Do(func() { d.Close(); <-done }) }
-	n.c.t.Cleanup(cut)
+	address = n.id + ":9090"
+	served := n.c.Net.Serve(address, n.Broker.Servant())
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	n.address, n.Daemon = d.Addr().String(), d
-	return n.address, cut
+	n.address, n.Daemon = address, served.Daemon
+	return address, served.Cut
 }

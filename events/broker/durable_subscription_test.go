@@ -216,20 +216,22 @@ func cursorOf(s *broker.Standalone, name string) fsm.Cursor {
 // acknowledge.
 func TestSubscribersInTurn(t *testing.T) {
 	t.Parallel()
-	c, _ := startStandalone(t)
-	mustCreate(t, c, "t", events.TopicOptions{})
-	appendSome(t, c, 100)
-	for n := uint64(1); n <= 100; n++ {
-		s := mustSubscribeDurable(t, c, "x", events.DurableOptions{From: 1})
-		numbers, list := take(t, s, 1)
-		if numbers[0] != n {
-			t.Fatalf("got event %d, want %d", numbers[0], n)
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startStandalone(t)
+		mustCreate(t, c, "t", events.TopicOptions{})
+		appendSome(t, c, 100)
+		for n := uint64(1); n <= 100; n++ {
+			s := mustSubscribeDurable(t, c, "x", events.DurableOptions{From: 1})
+			numbers, list := take(t, s, 1)
+			if numbers[0] != n {
+				t.Fatalf("got event %d, want %d", numbers[0], n)
+			}
+			if err := s.Ack(t.Context(), list...); err != nil {
+				t.Fatal(err)
+			}
+			s.Close()
 		}
-		if err := s.Ack(t.Context(), list...); err != nil {
-			t.Fatal(err)
-		}
-		s.Close()
-	}
+	})
 }
 
 // TestDeadSubscriber: what a subscriber has whose connection breaks goes to another.
@@ -268,78 +270,82 @@ func TestDeadSubscriber(t *testing.T) {
 // TestQueueGroup: subscribers with one name share its events.
 func TestQueueGroup(t *testing.T) {
 	t.Parallel()
-	c, _ := startStandalone(t)
-	mustCreate(t, c, "t", events.TopicOptions{})
-	const total = 200
-	var mu sync.Mutex
-	seen := map[uint64]int{}
-	done := make(chan struct{})
-	var workers sync.WaitGroup
-	ctx, cancel := context.WithCancel(t.Context())
-	for range 4 {
-		s := mustSubscribeDurable(t, c, "workers", events.DurableOptions{From: 1, Pending: 5})
-		workers.Go(func() {
-			defer s.Close()
-			for e, err := range s.All(ctx) {
-				if err == nil {
-					err = s.Ack(ctx, e)
-				}
-				if err != nil {
-					if ctx.Err() == nil {
-						t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startStandalone(t)
+		mustCreate(t, c, "t", events.TopicOptions{})
+		const total = 200
+		var mu sync.Mutex
+		seen := map[uint64]int{}
+		done := make(chan struct{})
+		var workers sync.WaitGroup
+		ctx, cancel := context.WithCancel(t.Context())
+		for range 4 {
+			s := mustSubscribeDurable(t, c, "workers", events.DurableOptions{From: 1, Pending: 5})
+			workers.Go(func() {
+				defer s.Close()
+				for e, err := range s.All(ctx) {
+					if err == nil {
+						err = s.Ack(ctx, e)
 					}
-					return
+					if err != nil {
+						if ctx.Err() == nil {
+							t.Error(err)
+						}
+						return
+					}
+					mu.Lock()
+					seen[e.Number]++
+					if len(seen) == total {
+						close(done)
+					}
+					mu.Unlock()
 				}
-				mu.Lock()
-				seen[e.Number]++
-				if len(seen) == total {
-					close(done)
-				}
-				mu.Unlock()
-			}
-		})
-	}
-	appendSome(t, c, total)
-	select {
-	case <-done:
-	case <-time.After(20 * time.Second):
-	}
-	cancel()
-	workers.Wait()
-	for n := uint64(1); n <= total; n++ {
-		if seen[n] != 1 {
-			t.Errorf("event %d came %d times, want once", n, seen[n])
+			})
 		}
-	}
+		appendSome(t, c, total)
+		select {
+		case <-done:
+		case <-time.After(20 * time.Second):
+		}
+		cancel()
+		workers.Wait()
+		for n := uint64(1); n <= total; n++ {
+			if seen[n] != 1 {
+				t.Errorf("event %d came %d times, want once", n, seen[n])
+			}
+		}
+	})
 }
 
 // TestSubscriptionFollowsLeader: a subscription goes on with the next leader, which gives it
 // nothing that was acknowledged, nor what it still has.
 func TestSubscriptionFollowsLeader(t *testing.T) {
 	t.Parallel()
-	cluster := broker.NewFakeCluster(t, "n1", "n2", "n3")
-	at3, _ := cluster.Node("n3").Serve()
-	cluster.Node("n1").Serve()
-	cluster.Node("n2").Serve()
-	c := newTestClient(t, at3)
-	mustCreate(t, c, "t", events.TopicOptions{})
-	s := mustSubscribeDurable(t, c, "x", events.DurableOptions{})
-	defer s.Close()
-	var got []uint64
-	for round := range 6 {
-		cluster.Lead([]string{"n1", "n2"}[round%2])
-		appendSome(t, c, 3)
-		numbers, list := take(t, s, 3)
-		got = append(got, numbers...)
-		if err := s.Ack(t.Context(), list[:2]...); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := broker.NewFakeCluster(t, "n1", "n2", "n3")
+		at3, _ := cluster.Node("n3").Serve()
+		cluster.Node("n1").Serve()
+		cluster.Node("n2").Serve()
+		c := newTestClient(t, cluster.Net, at3)
+		mustCreate(t, c, "t", events.TopicOptions{})
+		s := mustSubscribeDurable(t, c, "x", events.DurableOptions{})
+		defer s.Close()
+		var got []uint64
+		for round := range 6 {
+			cluster.Lead([]string{"n1", "n2"}[round%2])
+			appendSome(t, c, 3)
+			numbers, list := take(t, s, 3)
+			got = append(got, numbers...)
+			if err := s.Ack(t.Context(), list[:2]...); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for i, n := range got {
-		if n != uint64(i+1) {
-			t.Fatalf("got %v, want each event once, in their order", got)
+		for i, n := range got {
+			if n != uint64(i+1) {
+				t.Fatalf("got %v, want each event once, in their order", got)
+			}
 		}
-	}
+	})
 }
 
 // TestSubscriberOfRemovedTopic: when a topic is removed, the node forgets who subscribed to it,

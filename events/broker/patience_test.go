@@ -6,10 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/events/internal/fakenet"
 )
 
 // TestCallbackPatience has a callback that cannot be reached for a while, after a time without
@@ -27,8 +25,9 @@ func TestCallbackPatience(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				f, l := fakenet.New(t), &listener{uri: python.URI{Protocol: "PYRO", Object: ObjectID, Host: "listener", Port: 1}}
-				a := newFakeClusterOf(t, Options{Proxy: core.ProxyOptions{Dial: f.Dial}}, "a").Node("a")
+				c := NewFakeCluster(t, "a")
+				f, l := c.Net, &listener{uri: python.URI{Protocol: "PYRO", Object: ObjectID, Host: "listener", Port: 1}}
+				a := c.Node("a")
 				servant := &expose.Servant{Class: "Listener", Methods: []expose.Method{{Name: "event", Params: []expose.Param{{Name: "event"}},
 					Func: func(ctx context.Context, args []any) (any, error) { return nil, l.event(ctx, args[0]) }}}}
 				there := f.Serve("listener:1", servant)

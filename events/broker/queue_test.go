@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
@@ -97,25 +98,27 @@ func TestPartOfRun(t *testing.T) {
 // TestLateRun publishes events of which some came before.
 func TestLateRun(t *testing.T) {
 	t.Parallel()
-	c := NewFakeCluster(t, "a")
-	n := c.Node("a")
-	stream := n.listen(map[string]any{"topics": []any{"t"}})
-	for _, numbers := range [][2]int{{1, 3}, {2, 3}, {1, 2}, {5, 2}} { // first, count
-		var events []protocol.Submission
-		for i := range numbers[1] {
-			e := testEvent(numbers[0] + i)
-			events = append(events, protocol.Submission{Topic: "t", Serializer: e.Serializer, Payload: e.Payload})
+	synctest.Test(t, func(t *testing.T) {
+		c := NewFakeCluster(t, "a")
+		n := c.Node("a")
+		stream := n.listen(map[string]any{"topics": []any{"t"}})
+		for _, numbers := range [][2]int{{1, 3}, {2, 3}, {1, 2}, {5, 2}} { // first, count
+			var events []protocol.Submission
+			for i := range numbers[1] {
+				e := testEvent(numbers[0] + i)
+				events = append(events, protocol.Submission{Topic: "t", Serializer: e.Serializer, Payload: e.Payload})
+			}
+			if err := n.Broker.router.publish(t.Context(), protocol.PublisherID{1}, uint64(numbers[0]), events); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if err := n.Broker.router.publish(t.Context(), protocol.PublisherID{1}, uint64(numbers[0]), events); err != nil {
-			t.Fatal(err)
+		if got, want := n.read(stream, 6), numbers(1, 6); fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("got %v, want %v", got, want)
 		}
-	}
-	if got, want := n.read(stream, 6), numbers(1, 6); fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
-	if late := n.Broker.Stats().Dropped[dropLate]; late != 4 {
-		t.Errorf("%d events counted as late, want 4", late)
-	}
+		if late := n.Broker.Stats().Dropped[dropLate]; late != 4 {
+			t.Errorf("%d events counted as late, want 4", late)
+		}
+	})
 }
 
 // TestParcel sends a run for more callbacks than an item takes, between two others.
