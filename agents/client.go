@@ -8,7 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -120,7 +120,7 @@ func (c Client) ask(ctx context.Context, id, method string, out any, args ...any
 		if err == nil || errors.Is(err, core.ErrNotAdmitted) || !isElsewhere && core.OutcomeOf(err) != core.CallNotExecuted {
 			return err
 		}
-		if !patience.Pause(ctx, lookAgain) {
+		if !deadline.Sleep(ctx, lookAgain) {
 			return fmt.Errorf("agents: %s() of %s: %w", method, id, err)
 		}
 	}

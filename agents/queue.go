@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // queue decides when agents run.  Some run at the same time.  A signer has half of the places at
@@ -55,7 +55,7 @@ func (q *queue) enter(ctx context.Context, signer string) (leave func(), err err
 // pace waits until the agents of a signer may cause the next write to the name server.
 func (q *queue) pace(ctx context.Context, signer string) *share {
 	s, begin := q.reserve(signer, time.Now())
-	patience.Pause(ctx, time.Until(begin))
+	deadline.Sleep(ctx, time.Until(begin))
 	return s
 }
 

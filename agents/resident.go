@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/sandbox"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -78,7 +78,7 @@ func (t *tenure) live(ctx, visits context.Context, r *resident) {
 	if err := t.fetchState(ctx, r); err != nil {
 		return
 	}
-	pause := retryPause
+	retry := backoff.New(retryPause, maxRetryPause)
 	for ctx.Err() == nil {
 		var asked *request
 		if r.Status == Waiting {
@@ -114,12 +114,11 @@ func (t *tenure) live(ctx, visits context.Context, r *resident) {
 			asked.finish(nil, python.RuntimeError.New("the host could not run the agent: %v", err))
 			if ctx.Err() == nil {
 				t.opts.Logger.Warn("an agent is run again", slog.String("agent", r.id), slog.Any("error", err))
-				patience.Pause(ctx, pause)
-				pause = min(2*pause, maxRetryPause)
+				retry.Wait(ctx)
 			}
 			continue
 		}
-		pause = retryPause
+		retry.Reset()
 		if err := t.settle(ctx, r, outcome, err); err != nil {
 			asked.finish(nil, python.RuntimeError.New("what the agent did is not saved: %v", err))
 			return
@@ -144,12 +143,12 @@ func answerOf(r *resident, o sandbox.Outcome, err error) ([]byte, error) {
 // fetchState reads the state with which an agent has come.  It tries until it has it: nobody else
 // does.
 func (t *tenure) fetchState(ctx context.Context, r *resident) (err error) {
-	for pause := retryPause; ctx.Err() == nil; pause = min(2*pause, maxRetryPause) {
+	for retry := backoff.New(retryPause, maxRetryPause); ctx.Err() == nil; {
 		if r.state, r.base, err = t.loadState(ctx, &r.record); err == nil {
 			return nil
 		}
 		t.opts.Logger.Warn("the state of an agent cannot be read", slog.String("agent", r.id), slog.Any("error", err))
-		patience.Pause(ctx, pause)
+		retry.Wait(ctx)
 	}
 	return context.Cause(ctx)
 }
@@ -252,7 +251,7 @@ func (t *tenure) commit(ctx context.Context, r *resident, next record, state []b
 	next.Step++
 	next.Tries, next.Saved = 0, time.Now().UnixMilli()
 	base, isKept := r.base, bytes.Equal(state, r.state) && (r.Base == nil || !t.isOld(r.Based))
-	for pause := retryPause; ; pause = min(2*pause, maxRetryPause) {
+	for retry := backoff.New(retryPause, maxRetryPause); ; {
 		err := t.check(ctx)
 		if err == nil && !isKept {
 			base, err = t.keepState(ctx, &next, state, r.base)
@@ -275,7 +274,7 @@ func (t *tenure) commit(ctx context.Context, r *resident, next record, state []b
 			return err
 		default:
 			t.opts.Logger.Warn("the state of an agent is not saved yet", slog.String("agent", r.id), slog.Any("error", err))
-			patience.Pause(ctx, pause)
+			retry.Wait(ctx)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -215,7 +215,7 @@ func (t *tenure) inherit(ctx context.Context, from string) {
 		}
 	}
 	warn(t.adopt(ctx, atTag+from, func(a Agent) bool { return from == t.name || t.isMine(a.ID) }))
-	patience.Pause(ctx, t.opts.TTL)
+	deadline.Sleep(ctx, t.opts.TTL)
 	warn(t.findOrphans(ctx))
 }
 

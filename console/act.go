@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -385,7 +385,7 @@ func (p *Page) stayOut(ctx context.Context) {
 	if p.opts.Load == nil {
 		return
 	}
-	for handedOver := time.Now(); beat.Wait(ctx, time.Second); {
+	for handedOver := time.Now(); deadline.WaitTick(ctx, time.Second); {
 		now := p.watch.picture.Load()
 		if now == nil || !now.began.After(handedOver) || p.opts.Load.Out() == "" {
 			continue

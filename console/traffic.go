@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // Traffic is what a node has done since it began.
@@ -135,7 +135,7 @@ type methodCount struct {
 func (p *Page) record(ctx context.Context) {
 	for {
 		p.traffic.take(time.Now(), p.opts.Traffic())
-		if !beat.Wait(ctx, sampleEvery) {
+		if !deadline.WaitTick(ctx, sampleEvery) {
 			return
 		}
 	}

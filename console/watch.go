@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -125,7 +125,7 @@ func (p *Page) lookAround(ctx context.Context) {
 		if p.watch.read.isRecently() || p.watch.asked.isRecently() {
 			timer.Reset(lookPause)
 		} else {
-			timer.Reset(beat.Until(idlePause))
+			timer.Reset(deadline.UntilTick(idlePause))
 		}
 	}
 }

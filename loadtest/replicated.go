@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
@@ -127,7 +127,7 @@ func poll(ctx context.Context, try func(context.Context) error) (last error) {
 		if err == nil || last == nil || ctx.Err() == nil {
 			last = err
 		}
-		if err == nil || !patience.Pause(ctx, statusPoll) {
+		if err == nil || !deadline.Sleep(ctx, statusPoll) {
 			return last
 		}
 	}

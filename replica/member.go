@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -64,19 +65,16 @@ type member struct {
 // progress is how much of the log was run.
 type progress struct {
 	mu      sync.Mutex
-	applied uint64        // number of the last event
-	grows   chan struct{} // closed when that grows; nil if nobody waits
-	stopped chan struct{} // closed when it never does again
+	applied uint64           // number of the last event
+	grows   notify.Broadcast // woken when applied grows
+	stopped chan struct{}    // closed when it never does again
 }
 
 func (p *progress) advance(to uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.applied = to
-	if p.grows != nil {
-		close(p.grows)
-		p.grows = nil
-	}
+	p.grows.Wake()
 }
 
 // reach waits until the event n was run.
@@ -87,10 +85,7 @@ func (p *progress) reach(ctx context.Context, n uint64) error {
 			p.mu.Unlock()
 			return nil
 		}
-		if p.grows == nil {
-			p.grows = make(chan struct{})
-		}
-		grows := p.grows
+		grows := p.grows.Channel()
 		p.mu.Unlock()
 		select {
 		case <-grows:

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 const (
@@ -29,16 +31,16 @@ type Process struct {
 	all  io.Writer     // gets the whole output; may be nil
 	done chan struct{} // closed when the child has ended and its output was read
 
-	mu    sync.Mutex    // guards the following
-	lines []string      // of the standard output, not taken by Line yet
-	tail  []byte        // the end of standard output and standard error
-	news  chan struct{} // closed and replaced when lines grows
+	mu    sync.Mutex       // guards the following
+	lines []string         // of the standard output, not taken by Line yet
+	tail  []byte           // the end of standard output and standard error
+	news  notify.Broadcast // woken when lines grows
 }
 
 // Start starts cmd, whose standard output and standard error it reads.  Both also go to cmd.Stderr,
 // if that is set.  Whoever starts a process must call End.
 func Start(name string, cmd *exec.Cmd) (*Process, error) {
-	p := &Process{Name: name, cmd: cmd, done: make(chan struct{}), news: make(chan struct{}), all: cmd.Stderr}
+	p := &Process{Name: name, cmd: cmd, done: make(chan struct{}), all: cmd.Stderr}
 	cmd.Stderr = p
 	if cmd.Env == nil {
 		// The user's own settings must not reach the processes of a test.
@@ -67,8 +69,7 @@ func (p *Process) read(out io.Reader) {
 			p.lines = p.lines[1:]
 		}
 		p.lines = append(p.lines, in.Text())
-		close(p.news)
-		p.news = make(chan struct{})
+		p.news.Wake()
 		p.mu.Unlock()
 	}
 	io.Copy(io.Discard, out) // after a line that is too long
@@ -153,7 +154,7 @@ func (p *Process) take(prefix string) (rest string, news <-chan struct{}, ok boo
 		}
 	}
 	p.lines = nil
-	return "", p.news, false
+	return "", p.news.Channel(), false
 }
 
 // PID is the child's process id.

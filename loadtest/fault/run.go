@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // undoTimeout bounds how long undoing may take after the run has ended.
@@ -81,7 +81,7 @@ func (r *runner) follow(running, undoing context.Context, rounds []round) {
 		for n < len(rounds) && rounds[n].at == rounds[0].at {
 			n++
 		}
-		if !patience.Pause(running, time.Until(start.Add(rounds[0].at))) {
+		if !deadline.Sleep(running, time.Until(start.Add(rounds[0].at))) {
 			return
 		}
 		due := rounds[:n]
@@ -147,7 +147,7 @@ func (r *runner) rng(f round) *rand.Rand {
 // outlast waits until a fault is over, and undoes it.
 func (r *runner) outlast(running, undoing context.Context, l life) {
 	if l.spec.Duration > 0 {
-		patience.Pause(running, l.spec.Duration)
+		deadline.Sleep(running, l.spec.Duration)
 	} else {
 		<-running.Done()
 	}

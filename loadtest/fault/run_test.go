@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // fakeWorld is an injector that writes down what happens and when, in seconds since it was made.
@@ -116,7 +116,7 @@ func expectEvents(t *testing.T, events []Event, want ...string) {
 // lasts returns a function that takes d, or until ctx has ended.
 func lasts(d time.Duration) func(context.Context, Spec, string) error {
 	return func(ctx context.Context, _ Spec, _ string) error {
-		if !patience.Pause(ctx, d) {
+		if !deadline.Sleep(ctx, d) {
 			return context.Cause(ctx)
 		}
 		return nil

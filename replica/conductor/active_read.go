@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -88,7 +88,7 @@ func (c *conductor) awaitMember(ctx context.Context, r *request) (*member, error
 		if m != nil {
 			return m, nil
 		}
-		if !patience.Pause(ctx, askPause) {
+		if !deadline.Sleep(ctx, askPause) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -32,7 +32,7 @@ type memberSession struct {
 // if no call takes longer than half of it, a call that was left behind has ended.
 func (s *memberSession) catchUp() error {
 	for wait := settleTime; ; {
-		if !patience.Pause(s.session, wait) {
+		if !deadline.Sleep(s.session, wait) {
 			return context.Cause(s.session)
 		}
 		answers, slowest, err := s.replay()

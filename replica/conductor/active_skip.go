@@ -6,7 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // A call is dropped in two steps.  First members stop before it, and those that have got it are
@@ -107,7 +107,7 @@ func (c *conductor) errSkipped() error {
 func (c *conductor) writeRecords(ctx context.Context) {
 	begin := numbersRecord(recordBegin, c.id)
 	for c.write(ctx, begin) != nil {
-		if !patience.Pause(ctx, retryPause) {
+		if !deadline.Sleep(ctx, retryPause) {
 			return
 		}
 	}
@@ -131,7 +131,7 @@ func (c *conductor) writeRecords(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		} else if c.write(ctx, record) != nil {
-			patience.Pause(ctx, retryPause)
+			deadline.Sleep(ctx, retryPause)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // connectTimeout is less than a daemon gives a handshake, so that the client hears why it failed.
@@ -162,7 +162,7 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 	}
 	for began := time.Now(); ; {
 		answer, err := c.submit(ctx, message, oneway)
-		if !errors.Is(err, errOtherMode) || time.Since(began) > switchPatience || !patience.Pause(ctx, askPause) {
+		if !errors.Is(err, errOtherMode) || time.Since(began) > switchPatience || !deadline.Sleep(ctx, askPause) {
 			return answer, err
 		}
 		view, err := c.service.cluster.View(ctx)

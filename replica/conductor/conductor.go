@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // memberPatience is how long a client waits while no member can be reached.
@@ -27,9 +29,9 @@ type conductor struct {
 	mu      sync.Mutex      // guards what follows, and parts of calls and members
 	life    context.Context // of the goroutines; nil unless run is starting or has started them
 	members []*member
-	lost    time.Time     // when a member was last connected
-	err     error         // why the log cannot be followed
-	changed chan struct{} // closed when read or state change, and replaced
+	lost    time.Time        // when a member was last connected
+	err     error            // why the log cannot be followed
+	changed notify.Broadcast // woken when read or err change
 
 	read    uint64 // number of the last event that was read
 	reign   uint64 // id of the conductor that wrote what comes now; 0 if its record was purged
@@ -61,7 +63,7 @@ type conductor struct {
 func newConductor(a *assignment) *conductor {
 	c := &conductor{
 		assignment: a, id: rand.Uint64(), fence: newFence(a.Service, a.object, a.until), drops: make(chan struct{}, 1),
-		lost: time.Now(), changed: make(chan struct{}), sealed: math.MaxUint64, awaited: make(map[callKey]*call),
+		lost: time.Now(), sealed: math.MaxUint64, awaited: make(map[callKey]*call),
 	}
 	c.saver = saver{conductor: c, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	for _, e := range a.endpoints {
@@ -122,8 +124,7 @@ func (c *conductor) conduct() error {
 
 // tellLocked wakes those who wait for something of the log.
 func (c *conductor) tellLocked() {
-	close(c.changed)
-	c.changed = make(chan struct{})
+	c.changed.Wake()
 	for _, m := range c.members {
 		nudge(m.wake)
 	}
@@ -133,7 +134,7 @@ func (c *conductor) tellLocked() {
 func (c *conductor) await(ctx context.Context, holds func() bool) error {
 	for {
 		c.mu.Lock()
-		ok, changed, err := holds(), c.changed, c.err
+		ok, changed, err := holds(), c.changed.Channel(), c.err
 		c.mu.Unlock()
 		if ok {
 			return nil

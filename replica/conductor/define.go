@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
@@ -171,7 +171,7 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 			return string(b), true, err
 		case ours && last.Starting && last.Trouble != "":
 			return "", false, python.ValueError.New("%s cannot start: %s", name, last.Trouble)
-		case patience.Pause(ctx, 4*askPause):
+		case deadline.Sleep(ctx, 4*askPause):
 		case !ours:
 			return "", true, python.PyroError.New("somebody else has changed the members of %s meanwhile", name)
 		case works:

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // fence checks the leader's lease for one object, so that a node does not call members while
@@ -38,7 +38,7 @@ func (f *fence) pass(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !patience.Pause(ctx, askPause) {
+		if !deadline.Sleep(ctx, askPause) {
 			return context.Cause(ctx)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 const (
@@ -82,7 +82,7 @@ func (m *member) lacksLocked(methods []string) (string, bool) {
 
 // keepInSync reconnects until ctx ends.
 func (m *member) keepInSync(ctx context.Context) {
-	for wait := retryPause; ; wait = min(2*wait, maxRetry) {
+	for retry := backoff.New(retryPause, maxRetry); ; {
 		began := time.Now()
 		err := m.serve(ctx)
 		was, leaving := m.leave(err)
@@ -93,9 +93,9 @@ func (m *member) keepInSync(ctx context.Context) {
 			m.logger(m).Warn("conductor: member lost", "error", err)
 		}
 		if was || time.Since(began) > maxRetry {
-			wait = retryPause
+			retry.Reset()
 		}
-		if !patience.Pause(ctx, wait) {
+		if !retry.Wait(ctx) {
 			return
 		}
 	}

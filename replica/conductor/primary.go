@@ -11,7 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // primary is the engine of [ModePrimary] (primary-backup replication with the log as the backup).
@@ -48,7 +49,7 @@ type primary struct {
 	closed   bool // the final checkpoint was begun: nothing may be committed
 	outdated bool // see errOutdated
 	trouble  error
-	changed  chan struct{} // closed and replaced when a member or the primary changes
+	changed  notify.Broadcast // woken when a member or the primary changes
 
 	members []*standby
 	doubts  map[string]time.Time // by URI: since when a stock server may run a request that nobody awaits
@@ -66,7 +67,7 @@ func newPrimary(a *assignment) *primary {
 	p := &primary{
 		assignment: a, fence: newFence(a.Service, a.object, a.until),
 		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		version: 1, changed: make(chan struct{}), vacant: time.Now(),
+		version: 1, vacant: time.Now(),
 		doubts: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall),
 	}
 	for _, e := range a.endpoints {
@@ -76,7 +77,7 @@ func newPrimary(a *assignment) *primary {
 }
 
 func (p *primary) run() error {
-	for wait := retryPause; ; wait = min(2*wait, maxRetry) {
+	for retry := backoff.New(retryPause, maxRetry); ; {
 		err := p.inTurn(p.ctx, p.beginInTurn)
 		if err == nil {
 			break
@@ -85,7 +86,7 @@ func (p *primary) run() error {
 			return err
 		}
 		p.report(err)
-		if !patience.Pause(p.ctx, wait) {
+		if !retry.Wait(p.ctx) {
 			return nil
 		}
 	}
@@ -149,8 +150,7 @@ func (p *primary) takeOverLocked() {
 
 // notifyLocked wakes all that wait for a change of the members or of the primary.
 func (p *primary) notifyLocked() {
-	close(p.changed)
-	p.changed = make(chan struct{})
+	p.changed.Wake()
 	nudge(p.work)
 }
 
@@ -158,7 +158,7 @@ func (p *primary) notifyLocked() {
 func (p *primary) await(ctx context.Context, done func() bool) error {
 	for {
 		p.mu.Lock()
-		ok, changed := done(), p.changed
+		ok, changed := done(), p.changed.Channel()
 		p.mu.Unlock()
 		if ok {
 			return nil

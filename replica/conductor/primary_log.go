@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // The engine of primary mode writes only by compare-and-append: a record goes directly behind the
@@ -133,7 +133,7 @@ func (p *primary) appendInTurn(record []byte) (bool, error) {
 			return false, fmt.Errorf("conductor: append to %s: code %d", p.object, r.Code)
 		}
 		p.report(err)
-		if !patience.Pause(p.ctx, retryPause) {
+		if !deadline.Sleep(p.ctx, retryPause) {
 			return false, context.Cause(p.ctx)
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -79,7 +80,7 @@ func (m *standby) run() {
 	defer close(m.gone)
 	defer m.cancel()
 	p := m.engine
-	for wait := retryPause; ; wait = min(2*wait, maxRetry) {
+	for retry := backoff.New(retryPause, maxRetry); ; {
 		l, err := p.fence.dial(m.ctx, m.uri, m.token, p.term)
 		abandoned := false
 		if err == nil {
@@ -89,10 +90,10 @@ func (m *standby) run() {
 			abandoned = request != nil && err != errClosedByCall
 		}
 		if wasInSync := m.disconnected(err, abandoned); wasInSync && m.ctx.Err() == nil {
-			wait = retryPause
+			retry.Reset()
 			p.log.Warn("conductor: member lost", "object", p.object, "member", m.uri.String(), "error", err)
 		}
-		if !patience.Pause(m.ctx, wait) {
+		if !retry.Wait(m.ctx) {
 			return
 		}
 	}
@@ -129,7 +130,7 @@ func (m *standby) serve(link *memberLink) error {
 	for {
 		p.mu.Lock()
 		m.link = link
-		changed := p.changed
+		changed := p.changed.Channel()
 		needsState := m != p.current && !m.leaving && !p.sealed && m.version != p.version && (p.current == nil || !m.inSync || m.refresh)
 		var unsettled time.Duration
 		if since, ok := m.doubtLocked(); ok {
@@ -242,7 +243,7 @@ func (p *primary) elect() *standby {
 	defer grace.Stop()
 	for patient := true; p.ctx.Err() == nil; {
 		p.mu.Lock()
-		m, changed := p.chooseLocked(patient), p.changed
+		m, changed := p.chooseLocked(patient), p.changed.Channel()
 		if m != nil {
 			p.current, p.outdated, m.inUse = m, false, true
 			p.notifyLocked()
@@ -260,7 +261,7 @@ func (p *primary) elect() *standby {
 		if err := p.recordUse(); err != nil {
 			p.report(err)
 			p.stepDown(m)
-			patience.Pause(p.ctx, maxRetry)
+			deadline.Sleep(p.ctx, maxRetry)
 			continue
 		}
 		if m != p.former {
@@ -350,7 +351,7 @@ func (p *primary) refreshStandbys() {
 		case <-p.ctx.Done():
 			return
 		}
-		if !patience.Pause(p.ctx, pause) {
+		if !deadline.Sleep(p.ctx, pause) {
 			return
 		}
 		p.mu.Lock()

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -134,7 +134,7 @@ func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
 		case time.Since(contact) > leaderPatience, s.patience.Err() != nil:
 			return nil, python.ConnectionClosedError.New("no node leads")
 		default:
-			if !patience.Pause(ctx, askPause) {
+			if !deadline.Sleep(ctx, askPause) {
 				return nil, context.Cause(ctx)
 			}
 		}
@@ -154,7 +154,7 @@ func (s *Service) askLeader(ctx context.Context, q *question, limit time.Duratio
 			ctx, giveUp := context.WithCancelCause(ctx)
 			defer giveUp(nil)
 			defer time.AfterFunc(leaderPoll, func() {
-				for s.cluster.LeaderAddress() == address && patience.Pause(ctx, leaderPoll) {
+				for s.cluster.LeaderAddress() == address && deadline.Sleep(ctx, leaderPoll) {
 				}
 				giveUp(errNotLeading)
 			}).Stop()

@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // A checkpoint is made when members have worked for saveAfter since the last one, and saveShare
@@ -80,7 +80,7 @@ func (s *saver) run(ctx context.Context) {
 		logged           int           // size of the calls at the last checkpoint
 		unsaved, checked time.Time     // since when there is something to save; end of the last comparison
 	)
-	for patience.Pause(ctx, savePoll) {
+	for deadline.Sleep(ctx, savePoll) {
 		s.conductor.mu.Lock()
 		answers, size, members := s.answers, s.logged, len(s.members)
 		toSave, toCompare := answers > saved || s.requested, answers > compared && members > 1
@@ -118,7 +118,7 @@ func (s *saver) run(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			s.log.Warn("conductor: save the state", "object", s.object, "error", err)
-			patience.Pause(ctx, saveRetry)
+			deadline.Sleep(ctx, saveRetry)
 		}
 	}
 }
@@ -314,7 +314,7 @@ func (c *conductor) saveNow(ctx context.Context, seal bool) (*savedState, error)
 		}
 		if err = c.saver.renew(ctx, last, true, 0); errors.Is(err, errLost) {
 			err = nil
-			patience.Pause(ctx, retryPause)
+			deadline.Sleep(ctx, retryPause)
 		}
 	}
 }

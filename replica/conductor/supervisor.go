@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 const (
@@ -150,7 +151,7 @@ func (v *supervisor) halt() {
 func (v *supervisor) keepRunning(r *stint) {
 	defer close(r.ended)
 	var err error
-	for wait := retryPause; ; wait = min(2*wait, maxRetry) {
+	for retry := backoff.New(retryPause, maxRetry); ; {
 		err = v.runEngine(r, errors.Is(err, errNoCheckpoint))
 		if r.ctx.Err() != nil {
 			return
@@ -161,6 +162,7 @@ func (v *supervisor) keepRunning(r *stint) {
 			r.trouble = cmp.Or(err, errors.New("its engine has stopped"))
 		}
 		v.mu.Unlock()
+		wait := retry.Next()
 		var again <-chan time.Time
 		if _, final := errors.AsType[refusal](err); !final {
 			again = time.After(wait)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
@@ -32,7 +33,6 @@ type process struct {
 // caller calls kill.
 func startProcess(name string, cmd *exec.Cmd) (*process, error) {
 	p := &process{name: name, cmd: cmd, done: make(chan struct{})}
-	p.out.news, p.errs.news = make(chan struct{}), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = &p.out, &p.errs
 	cmd.SysProcAttr = spawn.NoOrphan()
 	cmd.WaitDelay = 5 * time.Second // for what it started and that holds its output
@@ -55,7 +55,7 @@ func startProcess(name string, cmd *exec.Cmd) (*process, error) {
 func (p *process) await(ctx context.Context, pattern *regexp.Regexp) (string, error) {
 	for {
 		ended := p.ended() // before looking, so that nothing comes after the look
-		news, errNews := p.out.changed(), p.errs.changed()
+		news, errNews := p.out.news.Channel(), p.errs.news.Channel()
 		for _, text := range []string{p.out.String(), p.errs.String()} {
 			if m := pattern.FindStringSubmatch(text); m != nil {
 				return m[min(1, len(m)-1)], nil
@@ -108,22 +108,15 @@ func (p *process) ended() bool {
 type output struct {
 	mu   sync.Mutex // protects the following
 	text strings.Builder
-	news chan struct{} // closed and replaced when text grows
+	news notify.Broadcast // woken when text grows
 }
 
 func (o *output) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.text.Write(b[:min(len(b), maxOutput-o.text.Len())])
-	close(o.news)
-	o.news = make(chan struct{})
+	o.news.Wake()
 	return len(b), nil
-}
-
-func (o *output) changed() <-chan struct{} {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.news
 }
 
 func (o *output) String() string {
