@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // call is a call that changes the object, as the log has it.
@@ -23,23 +24,21 @@ type call struct {
 
 func (c *call) append(b []byte) []byte {
 	b = append(b, c.session[:]...)
-	b = appendUint(b, c.sequence, c.floor)
-	b = appendBytes(b, c.method)
+	b = varint.AppendUint(b, c.sequence, c.floor)
+	b = varint.AppendBytes(b, c.method)
 	b = append(b, c.serializer)
-	b = appendBytes(b, c.from.Principal)
-	b = appendBytes(b, c.from.Address)
-	return appendBytes(b, c.args)
+	b = varint.AppendBytes(b, c.from.Principal)
+	b = varint.AppendBytes(b, c.from.Address)
+	return varint.AppendBytes(b, c.args)
 }
 
-func (c *call) read(r *reader) {
-	copy(c.session[:], r.take(len(c.session)))
-	c.sequence, c.floor = r.uint(), r.uint()
-	c.method = string(r.bytes())
-	if b := r.take(1); b != nil {
-		c.serializer = b[0]
-	}
-	c.from = Client{string(r.bytes()), string(r.bytes())}
-	c.args = r.bytes()
+func (c *call) read(r *varint.Reader) {
+	copy(c.session[:], r.Take(len(c.session)))
+	c.sequence, c.floor = r.Uint(), r.Uint()
+	c.method = string(r.Bytes())
+	c.serializer = r.Byte()
+	c.from = Client{string(r.Bytes()), string(r.Bytes())}
+	c.args = r.Bytes()
 }
 
 func (c *call) setNumber(n failover.Number) {

@@ -1,5 +1,7 @@
 package replica
 
+import "github.com/pyro-cluster/pyro-cluster/internal/varint"
+
 // An event of the log begins with its kind.
 const (
 	kindCalls = iota + 1 // calls, which all replicas run
@@ -11,8 +13,8 @@ const (
 	kindState            // what the one that works has now
 )
 
-func (r *reader) member() (m memberID) {
-	copy(m[:], r.take(len(m)))
+func readMember(r *varint.Reader) (m memberID) {
+	copy(m[:], r.Take(len(m)))
 	return m
 }
 
@@ -20,15 +22,15 @@ func appendMember(kind byte, m memberID) []byte { return append([]byte{kind}, m[
 
 // appendMark returns the event that marks where replicas compare their states, after the last such
 // one.
-func appendMark(after uint64) []byte { return appendUint([]byte{kindMark}, after) }
+func appendMark(after uint64) []byte { return varint.AppendUint([]byte{kindMark}, after) }
 
 func (v *vote) event() []byte {
-	return appendUint(appendMember(kindVote, v.member), v.mark, uint64(v.ballot.results), v.ballot.object)
+	return varint.AppendUint(appendMember(kindVote, v.member), v.mark, uint64(v.ballot.results), v.ballot.object)
 }
 
-func readVote(r *reader) (v vote) {
-	v.member, v.mark = r.member(), r.uint()
-	v.ballot = ballot{uint32(r.uint()), r.uint()}
+func readVote(r *varint.Reader) (v vote) {
+	v.member, v.mark = readMember(r), r.Uint()
+	v.ballot = ballot{uint32(r.Uint()), r.Uint()}
 	return v
 }
 
@@ -41,10 +43,10 @@ type callsHead struct {
 
 func (h *callsHead) append(b []byte) []byte {
 	b = append(append(b, kindCalls), h.member[:]...)
-	return append(appendUint(b, h.batch), h.seed[:]...)
+	return append(varint.AppendUint(b, h.batch), h.seed[:]...)
 }
 
-func (h *callsHead) read(r *reader) {
-	h.member, h.batch = r.member(), r.uint()
-	copy(h.seed[:], r.take(len(h.seed)))
+func (h *callsHead) read(r *varint.Reader) {
+	h.member, h.batch = readMember(r), r.Uint()
+	copy(h.seed[:], r.Take(len(h.seed)))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -316,8 +317,8 @@ func (m *member) replay(ctx context.Context) error {
 
 // apply runs an event.
 func (m *member) apply(e event) error {
-	r := &reader{b: e.data}
-	kind := r.take(1)
+	r := newReader(e.data)
+	kind := r.Take(1)
 	if kind == nil {
 		m.logger.Warn("the event of another program is ignored", slog.Uint64("event", e.number))
 		return nil
@@ -330,9 +331,9 @@ func (m *member) apply(e event) error {
 	case kindCalls:
 		return m.runCalls(r)
 	case kindJoin:
-		m.state.votes.members[r.member()] = m.state.votes.mark
+		m.state.votes.members[readMember(r)] = m.state.votes.mark
 	case kindLeave:
-		delete(m.state.votes.members, r.member())
+		delete(m.state.votes.members, readMember(r))
 	case kindMark:
 		return m.takeSnapshot(e.number, r)
 	case kindVote:
@@ -342,21 +343,21 @@ func (m *member) apply(e event) error {
 	default:
 		return fmt.Errorf("replica: a record of kind %d was %w", kind[0], versions.ErrNewer)
 	}
-	return r.end()
+	return r.End()
 }
 
 // runCalls runs the calls of an event, and tells the callers if they wait here.
-func (m *member) runCalls(r *reader) error {
+func (m *member) runCalls(r *varint.Reader) error {
 	var head callsHead
 	head.read(r)
 	var waiting []*pending
 	if head.member == m.id {
 		waiting = m.takeWritten(head.batch)
 	}
-	for i := 0; len(r.b) > 0; i++ {
+	for i := 0; r.More(); i++ {
 		var c call
-		if c.read(r); r.err != nil {
-			return r.err
+		if c.read(r); r.Err() != nil {
+			return r.Err()
 		}
 		o := m.state.run(&c, seedOf(head.seed, i))
 		if len(waiting) > 0 && waiting[0].session == c.session && waiting[0].sequence == c.sequence {

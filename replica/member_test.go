@@ -14,6 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 func TestReplicasRunTheSameCalls(t *testing.T) {
@@ -250,7 +251,7 @@ func TestLargeSnapshot(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := log.append(t.Context(), 0, append(appendUint(nil, 9, 0, 2), "half"...)); err != nil {
+		if err := log.append(t.Context(), 0, append(varint.AppendUint(nil, 9, 0, 2), "half"...)); err != nil {
 			t.Fatal(err)
 		}
 		mark, got, err := readSnapshot(t.Context(), log)

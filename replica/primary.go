@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // errStandsBy is what callers get of a replica that does not work.  It tells them to go to another
@@ -121,23 +122,23 @@ func (p *primary) note(number uint64, data []byte) error {
 	}
 	p.heard.unread = number + 1
 	defer p.advance(number)
-	r := &reader{b: data}
-	kind := r.take(1)
+	r := newReader(data)
+	kind := r.Take(1)
 	switch {
 	case kind == nil:
 		p.logger.Warn("the event of another program is ignored", slog.Uint64("event", number))
 	case kind[0] == kindClaim:
 		p.heard.epoch, p.heard.parts = number, nil
 	case kind[0] == kindState:
-		epoch, place, parts := r.uint(), r.uint(), r.uint()
-		if r.err != nil {
-			return r.err
+		epoch, place, parts := r.Uint(), r.Uint(), r.Uint()
+		if r.Err() != nil {
+			return r.Err()
 		}
 		p.heard.epoch = epoch // the claim may have been purged
 		if place == 0 {
 			p.heard.parts = nil
 		}
-		if p.heard.parts = append(p.heard.parts, r.b...); place == parts-1 {
+		if p.heard.parts = append(p.heard.parts, r.Rest()...); place == parts-1 {
 			p.heard.state, p.heard.parts = p.heard.parts, nil
 		}
 	default:
@@ -227,7 +228,7 @@ func (p *primary) save(ctx context.Context) (err error) {
 	next := first // a claim that comes from now on gets this number, or that of a later part
 	parts := slices.Collect(slices.Chunk(all, maxEventBytes-64))
 	for i, part := range parts {
-		event := appendUint(append(make([]byte, 0, len(part)+64), kindState), p.epoch, uint64(i), uint64(len(parts)))
+		event := varint.AppendUint(append(make([]byte, 0, len(part)+64), kindState), p.epoch, uint64(i), uint64(len(parts)))
 		event = append(event, part...)
 		if err := p.log.append(ctx, next, event); err == errConflict {
 			return errStandsBy

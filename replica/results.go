@@ -4,6 +4,8 @@ import (
 	"container/list"
 	"slices"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // Bounds of what the results of calls take.  They are part of the replicated state: whoever changes
@@ -146,28 +148,28 @@ func (r *results) end(e *list.Element) {
 }
 
 func (r *results) append(b []byte) []byte {
-	b = appendUint(b, uint64(r.order.Len()))
+	b = varint.AppendUint(b, uint64(r.order.Len()))
 	for e := r.order.Front(); e != nil; e = e.Next() {
 		s := e.Value.(*session)
 		b = append(b, s.id[:]...)
-		b = appendUint(b, uint64(s.used), s.floor, uint64(len(s.kept)))
+		b = varint.AppendUint(b, uint64(s.used), s.floor, uint64(len(s.kept)))
 		for _, k := range s.kept {
-			b = appendUint(b, k.sequence)
-			b = appendBool(b, k.outcome.raised)
-			b = appendBytes(b, k.outcome.payload)
+			b = varint.AppendUint(b, k.sequence)
+			b = varint.AppendBool(b, k.outcome.raised)
+			b = varint.AppendBytes(b, k.outcome.payload)
 		}
 	}
 	return b
 }
 
-func readResults(r *reader) *results {
+func readResults(r *varint.Reader) *results {
 	all := newResults()
-	for range r.count() {
+	for range r.Count() {
 		s := &session{}
-		copy(s.id[:], r.take(len(s.id)))
-		s.used, s.floor = int64(r.uint()), r.uint()
-		for range r.count() {
-			k := kept{r.uint(), outcome{r.bool(), slices.Clone(r.bytes())}}
+		copy(s.id[:], r.Take(len(s.id)))
+		s.used, s.floor = int64(r.Uint()), r.Uint()
+		for range r.Count() {
+			k := kept{r.Uint(), outcome{r.Bool(), slices.Clone(r.Bytes())}}
 			s.kept = append(s.kept, k)
 			all.bytes += len(k.outcome.payload)
 		}

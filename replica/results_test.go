@@ -1,9 +1,10 @@
 package replica
 
 import (
-	"bytes"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 func numbered(session byte, sequence, floor uint64) *call {
@@ -37,7 +38,7 @@ func TestResults(t *testing.T) {
 	r.check(t, "floor 3", 1, "gone", "gone", "a", "-", "e")
 	r.check(t, "another session", 2, "-")
 
-	again := readResults(&reader{b: r.append(nil)})
+	again := readResults(newReader(r.append(nil)))
 	again.check(t, "from a snapshot", 1, "gone", "gone", "a", "-", "e")
 	if again.bytes != r.bytes || r.bytes != 2 {
 		t.Errorf("got %d and %d bytes, want 2", r.bytes, again.bytes)
@@ -80,7 +81,7 @@ func TestSessionsAreBounded(t *testing.T) {
 	r := newResults()
 	for i := range maxSessions + 10 {
 		c := call{sequence: 1, floor: 1}
-		copy(c.session[:], appendUint(nil, uint64(i)))
+		copy(c.session[:], varint.AppendUint(nil, uint64(i)))
 		r.remember(&c, outcome{payload: []byte("x")}, 0)
 	}
 	if len(r.sessions) != maxSessions || r.order.Len() != maxSessions || r.bytes != maxSessions {
@@ -106,11 +107,11 @@ func FuzzState(f *testing.F) {
 				t.Errorf("a state that was restored has no snapshot: %v", err)
 			}
 		}
-		r := &reader{b: data}
-		for r.take(1) != nil && len(r.b) > 0 {
+		r := newReader(data)
+		for r.Take(1) != nil && r.More() {
 			new(call).read(r)
 		}
-		if r.err != nil && !bytes.Equal(r.b, nil) {
+		if r.Err() != nil && r.More() {
 			t.Error("there is something left after an error")
 		}
 	})

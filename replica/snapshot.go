@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // snapshot is the state right after a mark.
@@ -17,9 +19,9 @@ type snapshot struct {
 }
 
 // takeSnapshot takes a snapshot at a mark, and votes with its checksum.
-func (m *member) takeSnapshot(number uint64, r *reader) error {
-	after := r.uint()
-	if err := r.end(); err != nil {
+func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
+	after := r.Uint()
+	if err := r.End(); err != nil {
 		return err
 	}
 	v := &m.state.votes
@@ -58,9 +60,9 @@ func (m *member) isComparable() bool {
 
 // countVote counts a vote.  The replica saves its snapshot if that is up to it, and leaves if a
 // majority has another state.
-func (m *member) countVote(r *reader) error {
+func (m *member) countVote(r *varint.Reader) error {
 	cast := readVote(r)
-	if err := r.end(); err != nil {
+	if err := r.End(); err != nil {
 		return err
 	}
 	v := &m.state.votes
@@ -106,7 +108,7 @@ func writeSnapshot(ctx context.Context, log journal, mark uint64, state []byte) 
 	}
 	parts := slices.Collect(slices.Chunk(state, maxEventBytes-64))
 	for i, part := range parts {
-		event := append(appendUint(make([]byte, 0, len(part)+64), mark, uint64(i), uint64(len(parts))), part...)
+		event := append(varint.AppendUint(make([]byte, 0, len(part)+64), mark, uint64(i), uint64(len(parts))), part...)
 		if err := log.append(ctx, 0, event); err != nil {
 			return err
 		}
@@ -143,16 +145,16 @@ func newestOf(ctx context.Context, log journal, first, last uint64) (mark uint64
 			if e.data == nil {
 				continue
 			}
-			r := &reader{b: e.data}
-			of, place, parts := r.uint(), r.uint(), r.uint()
-			if r.err != nil {
-				return 0, nil, fmt.Errorf("replica: snapshot: event %d: %w", e.number, r.err)
+			r := newReader(e.data)
+			of, place, parts := r.Uint(), r.Uint(), r.Uint()
+			if r.Err() != nil {
+				return 0, nil, fmt.Errorf("replica: snapshot: event %d: %w", e.number, r.Err())
 			}
 			if place != places[of] { // the first parts are purged
 				continue
 			}
 			places[of]++
-			unfinished[of] = append(unfinished[of], r.b...)
+			unfinished[of] = append(unfinished[of], r.Rest()...)
 			if places[of] == parts && of > mark {
 				mark, state = of, unfinished[of]
 				delete(unfinished, of)

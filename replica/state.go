@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -150,10 +151,10 @@ func (s *state) snapshot() (object, all []byte, err error) {
 		return nil, nil, fmt.Errorf("replica: snapshot: %w", err)
 	}
 	all = make([]byte, 0, len(object)+s.results.bytes+1024)
-	all = appendUint(all, stateFormat, uint64(s.time), uint64(s.sum))
+	all = varint.AppendUint(all, stateFormat, uint64(s.time), uint64(s.sum))
 	all = s.votes.append(all)
 	all = s.results.append(all)
-	return object, appendBytes(all, object), nil
+	return object, varint.AppendBytes(all, object), nil
 }
 
 func (s *state) restore(all []byte) (err error) {
@@ -162,14 +163,14 @@ func (s *state) restore(all []byte) (err error) {
 			err = fmt.Errorf("replica: panic in Restore: %v", p)
 		}
 	}()
-	r := &reader{b: all}
-	if format := r.uint(); format == 0 {
+	r := newReader(all)
+	if format := r.Uint(); format == 0 {
 		return errors.New("replica: snapshot without a format")
 	} else if err := versions.Check(format, stateFormat); err != nil {
 		return fmt.Errorf("replica: snapshot: %w", err)
 	}
-	now, sum, votes, results, object := int64(r.uint()), uint32(r.uint()), readVotes(r), readResults(r), r.bytes()
-	if err := r.end(); err != nil {
+	now, sum, votes, results, object := int64(r.Uint()), uint32(r.Uint()), readVotes(r), readResults(r), r.Bytes()
+	if err := r.End(); err != nil {
 		return err
 	}
 	if err := s.object.Restore(object); err != nil {

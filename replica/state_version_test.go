@@ -4,12 +4,13 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 func TestSnapshotOfNewerVersion(t *testing.T) {
 	t.Parallel()
-	if err := new(state).restore(appendUint(nil, stateFormat+1)); !errors.Is(err, versions.ErrNewer) {
+	if err := new(state).restore(varint.AppendUint(nil, stateFormat+1)); !errors.Is(err, versions.ErrNewer) {
 		t.Errorf("got %v, want %v", err, versions.ErrNewer)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"maps"
 	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // memberID is a replica from its start to its end.
@@ -89,18 +91,18 @@ func (v *votes) saver() memberID {
 
 // append appends what there is of v right after a mark.
 func (v *votes) append(b []byte) []byte {
-	b = appendUint(b, v.mark, uint64(len(v.members)))
+	b = varint.AppendUint(b, v.mark, uint64(len(v.members)))
 	for _, m := range slices.SortedFunc(maps.Keys(v.members), func(a, b memberID) int { return bytes.Compare(a[:], b[:]) }) {
-		b = appendUint(append(b, m[:]...), v.members[m])
+		b = varint.AppendUint(append(b, m[:]...), v.members[m])
 	}
 	return b
 }
 
-func readVotes(r *reader) votes {
-	v := votes{mark: r.uint(), members: make(map[memberID]uint64)}
-	for range r.count() {
-		m := r.member()
-		v.members[m] = r.uint()
+func readVotes(r *varint.Reader) votes {
+	v := votes{mark: r.Uint(), members: make(map[memberID]uint64)}
+	for range r.Count() {
+		m := readMember(r)
+		v.members[m] = r.Uint()
 	}
 	return v
 }

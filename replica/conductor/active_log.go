@@ -91,9 +91,12 @@ func (c *conductor) takeRecordLocked(e *fsm.Event) error {
 		}
 		return err
 	case kind == recordBegin:
-		if err := parseNumbers(rest, &c.reign); err != nil {
-			return err
+		d := newReader(rest)
+		id := d.Uint()
+		if err := d.Err(); err != nil {
+			return fmt.Errorf("conductor: record: %w", err)
 		}
+		c.reign = id
 		if c.reign == c.id && c.begun == 0 {
 			c.beginLocked(e.Number)
 		}

@@ -153,14 +153,14 @@ func (c *conductor) write(ctx context.Context, record []byte) error {
 // If the latest begin record was purged, the checkpoint is past it.  A call after the checkpoint is
 // then later than that record, and no earlier leader can have judged it.
 func (c *conductor) takeSkipLocked(record []byte) error {
-	d := decoder{rest: record}
-	by, number := d.uvarint(), d.uvarint()
+	d := newReader(record)
+	by, number := d.Uint(), d.Uint()
 	i, ok := c.findLocked(number)
-	if d.err != nil || !ok || by != c.reign && c.reign != 0 || c.calls[i].skipped {
-		return d.err
+	if d.Err() != nil || !ok || by != c.reign && c.reign != 0 || c.calls[i].skipped {
+		return d.Err()
 	}
 	left := c.calls[i]
-	if verdict, err := pipeline.ParseReply(slices.Clone(d.rest)); err == nil {
+	if verdict, err := pipeline.ParseReply(slices.Clone(d.Rest())); err == nil {
 		left.verdict = verdict
 	} else if left.verdict == nil {
 		left.err = errPoison // the only reason for which older nodes drop a call

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // savedState is a checkpoint: all that an object remembers after the calls through a number.  Both
@@ -33,7 +34,7 @@ func (s *savedState) records() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		kind, table, data := recordState, []byte(nil), s.data
 		if !s.results.isEmpty() {
-			kind, table = recordKeyedState, appendSized(nil, s.results.append(nil))
+			kind, table = recordKeyedState, varint.AppendBytes(nil, s.results.append(nil))
 		}
 		id, parts := rand.Uint64(), uint64((len(table)+len(data)+maxRecordBytes-1)/maxRecordBytes)
 		for part := range parts {
@@ -107,11 +108,11 @@ func (r *stateReader) add(record []byte, atLeast uint64) (*savedState, error) {
 	clear(r.partial)
 	state := &savedState{through: p.through, data: partial.data}
 	if recordKind(record[0]) == recordKeyedState {
-		d := decoder{rest: partial.data}
-		if state.results, err = parseResults(d.sized()); err != nil || d.err != nil {
+		d := newReader(partial.data)
+		if state.results, err = parseResults(d.Bytes()); err != nil || d.Err() != nil {
 			return nil, fmt.Errorf("conductor: idempotency keys of a checkpoint: %w", fsm.ErrCorrupt)
 		}
-		state.data = d.rest
+		state.data = d.Rest()
 	}
 	return state, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // The questions about an object itself, which need [extendedFormat].  Their number is a random id,
@@ -188,7 +189,7 @@ func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error)
 		if state == nil {
 			return err
 		}
-		answer = append(appendSized(numbersRecord(0, state.through)[1:], []byte(textOf(err))), state.data...)
+		answer = append(varint.AppendBytes(varint.AppendUint(nil, state.through), textOf(err)), state.data...)
 		return nil
 	})
 	return answer, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -20,13 +21,13 @@ const (
 )
 
 func commitRecord(term uint64, results, state []byte) []byte {
-	return append(appendSized(numbersRecord(recordCommit, term), results), state...)
+	return append(varint.AppendBytes(numbersRecord(recordCommit, term), results), state...)
 }
 
 func usedRecord(term uint64, members []string) []byte {
 	b := numbersRecord(recordUsed, term)
 	for _, uri := range members {
-		b = appendSized(b, []byte(uri))
+		b = varint.AppendBytes(b, uri)
 	}
 	return b
 }
@@ -53,7 +54,7 @@ func (h *history) add(e *fsm.Event) error {
 		return fsm.ErrCorrupt
 	}
 	h.tail += len(e.Data)
-	d := decoder{rest: e.Data[1:]}
+	d := newReader(e.Data[1:])
 	switch kind := recordKind(e.Data[0]); {
 	case isStatePart(e.Data):
 		state, err := h.parts.add(e.Data, h.through)
@@ -62,27 +63,27 @@ func (h *history) add(e *fsm.Event) error {
 		}
 		return err
 	case kind == recordCommit && h.state != nil: // else a later checkpoint has it
-		d.uvarint()
-		if err := h.results.apply(d.sized()); err != nil {
+		d.Uint()
+		if err := h.results.apply(d.Bytes()); err != nil {
 			return err
 		}
-		if len(d.rest) > 0 {
-			h.state = d.rest
+		if d.More() {
+			h.state = d.Rest()
 		}
 		h.through, h.changed = e.Number, true
 	case kind == recordUsed:
 		h.used = nil
-		for d.uvarint(); len(d.rest) > 0; {
-			h.used = append(h.used, string(d.sized()))
+		for d.Uint(); d.More(); {
+			h.used = append(h.used, string(d.Bytes()))
 		}
 	case kind == recordReset:
-		h.used = append(h.used, string(d.rest))
+		h.used = append(h.used, string(d.Rest()))
 	case kind == recordKeyedCall:
 		h.strays = append(h.strays, *e)
 	case kind == 0 || kind > lastRecordKind:
 		return fmt.Errorf("a record of kind %d: %w", kind, versions.ErrNewer)
 	}
-	return d.err
+	return d.Err()
 }
 
 // lastRecordKind is the highest kind that this version has reserved.

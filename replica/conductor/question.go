@@ -3,7 +3,6 @@ package conductor
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 const (
@@ -53,26 +53,18 @@ const messagePrefix = "pyro-conductor/1"
 
 func (q *question) append(b []byte) []byte {
 	b = append(append(b, messagePrefix...), byte(q.kind))
-	b = binary.AppendUvarint(b, uint64(len(q.object)))
-	b = append(b, q.object...)
-	return append(binary.AppendUvarint(b, q.number), q.request...)
+	b = varint.AppendBytes(b, q.object)
+	return append(varint.AppendUint(b, q.number), q.request...)
 }
 
+var errQuestionCut = errors.New("conductor: question of another node is cut off")
+
 func parseQuestion(b []byte) (*question, error) {
-	bad := errors.New("conductor: question of another node is cut off")
-	if len(b) == 0 {
-		return nil, bad
+	r := varint.NewReader(b, errQuestionCut)
+	q := &question{kind: questionKind(r.Byte()), object: string(r.Bytes()), number: r.Uint(), request: r.Rest()}
+	if err := r.Err(); err != nil {
+		return nil, err
 	}
-	q := &question{kind: questionKind(b[0])}
-	length, used := binary.Uvarint(b[1:])
-	if b = b[1:]; used <= 0 || length > uint64(len(b)-used) {
-		return nil, bad
-	}
-	q.object, b = string(b[used:used+int(length)]), b[used+int(length):]
-	if q.number, used = binary.Uvarint(b); used <= 0 {
-		return nil, bad
-	}
-	q.request = b[used:]
 	return q, nil
 }
 
@@ -193,8 +185,7 @@ func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
 	switch {
 	case err == nil:
 		id, first := s.long.keep(answer)
-		b := binary.AppendUvarint([]byte{answered}, id)
-		return append(binary.AppendUvarint(b, uint64(len(answer))), first...), nil
+		return append(varint.AppendUint([]byte{answered}, id, uint64(len(answer))), first...), nil
 	case errors.Is(err, errNotLeading), ctx.Err() != nil: // the other node asks again, if it still wants to know
 		return []byte{notLeading}, nil
 	case errors.Is(err, errOtherMode):
@@ -213,14 +204,13 @@ func (s *Service) askNode(ctx context.Context, node string, q *question) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	id, used := binary.Uvarint(b)
-	size, more := binary.Uvarint(b[max(used, 0):])
-	if used <= 0 || more <= 0 {
+	r := newReader(b)
+	id, size, answer := r.Uint(), r.Uint(), r.Rest()
+	if r.Err() != nil {
 		return nil, fmt.Errorf("conductor: answer of node %s is cut off", node)
 	}
-	answer := b[used+more:]
 	for uint64(len(answer)) < size {
-		rest, err := s.send(ctx, node, &question{kind: askRest, number: id, request: binary.AppendUvarint(nil, uint64(len(answer)))})
+		rest, err := s.send(ctx, node, &question{kind: askRest, number: id, request: varint.AppendUint(nil, uint64(len(answer)))})
 		if err != nil {
 			return nil, err
 		}

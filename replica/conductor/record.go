@@ -1,10 +1,10 @@
 package conductor
 
 import (
-	"encoding/binary"
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // recordKind is the first byte of an event in an object's topic.
@@ -40,73 +40,21 @@ type statePart struct {
 }
 
 func parseStatePart(b []byte) (p statePart, err error) {
-	for _, n := range []*uint64{&p.id, &p.through, &p.part, &p.parts} {
-		value, used := binary.Uvarint(b)
-		if used <= 0 {
-			return p, fmt.Errorf("conductor: part of a state: %w", fsm.ErrCorrupt)
-		}
-		*n, b = value, b[used:]
+	r := newReader(b)
+	p = statePart{id: r.Uint(), through: r.Uint(), part: r.Uint(), parts: r.Uint(), data: r.Rest()}
+	if err := r.Err(); err != nil {
+		return p, fmt.Errorf("conductor: part of a state: %w", err)
 	}
 	if p.part >= p.parts {
 		return p, fmt.Errorf("conductor: part %d of %d of a state: %w", p.part, p.parts, fsm.ErrCorrupt)
 	}
-	p.data = b
 	return p, nil
 }
 
-// decoder reads the fields of a record.  After the first one that is cut off it returns zeros, and
-// err is set.
-type decoder struct {
-	rest []byte
-	err  error
-}
+// newReader returns a reader of the fields of a record.
+func newReader(b []byte) *varint.Reader { return varint.NewReader(b, fsm.ErrCorrupt) }
 
-func (d *decoder) fail() { d.rest, d.err = nil, fsm.ErrCorrupt }
-
-func (d *decoder) uvarint() uint64 {
-	n, used := binary.Uvarint(d.rest)
-	if used <= 0 {
-		d.fail()
-		return 0
-	}
-	d.rest = d.rest[used:]
-	return n
-}
-
-// take returns the next n bytes, which are a part of the record.
-func (d *decoder) take(n uint64) []byte {
-	if n > uint64(len(d.rest)) {
-		d.fail()
-		return nil
-	}
-	b := d.rest[:n:n]
-	d.rest = d.rest[n:]
-	return b
-}
-
-// sized reads what appendSized has written.
-func (d *decoder) sized() []byte { return d.take(d.uvarint()) }
-
-func appendSized(b, data []byte) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(data))), data...)
-}
-
-// numbersRecord is one that has only numbers.
+// numbersRecord returns a record that consists of unsigned varints.
 func numbersRecord(kind recordKind, numbers ...uint64) []byte {
-	b := []byte{byte(kind)}
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
-	}
-	return b
-}
-
-func parseNumbers(b []byte, numbers ...*uint64) error {
-	for _, n := range numbers {
-		value, used := binary.Uvarint(b)
-		if used <= 0 {
-			return fmt.Errorf("conductor: record: %w", fsm.ErrCorrupt)
-		}
-		*n, b = value, b[used:]
-	}
-	return nil
+	return varint.AppendUint([]byte{byte(kind)}, numbers...)
 }

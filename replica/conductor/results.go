@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"container/list"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // Bounds of a table of results.  maxKeySessions and maxKeys decide which calls of a log run: whoever
@@ -182,62 +182,62 @@ func (t *results) size() int {
 // append encodes the table: the number of sessions, id and floor of each, and then the number of
 // keys, and session id, sequence number and reply of each.  Both are in the order of eviction.
 func (t *results) append(b []byte) []byte {
-	b = binary.AppendUvarint(slices.Grow(b, t.size()), uint64(len(t.sessions)))
+	b = varint.AppendUint(slices.Grow(b, t.size()), uint64(len(t.sessions)))
 	for e := t.used.Front(); e != nil; e = e.Next() {
 		s := e.Value.(*keySession)
-		b = binary.AppendUvarint(append(b, s.id[:]...), s.floor)
+		b = varint.AppendUint(append(b, s.id[:]...), s.floor)
 	}
-	b = binary.AppendUvarint(b, uint64(t.keys.Len()))
+	b = varint.AppendUint(b, uint64(t.keys.Len()))
 	for e := t.keys.Front(); e != nil; e = e.Next() {
 		k := e.Value.(*keptKey)
-		b = appendSized(binary.AppendUvarint(append(b, k.session.id[:]...), k.sequence), k.reply)
+		b = varint.AppendBytes(varint.AppendUint(append(b, k.session.id[:]...), k.sequence), k.reply)
 	}
 	return b
 }
 
 // parseResults decodes a table.  It copies the replies, which would else keep all of b in memory.
 func parseResults(b []byte) (*results, error) {
-	t, d := newResults(), decoder{rest: b}
-	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
-		id, floor := d.sessionID(), d.uvarint()
+	t, d := newResults(), newReader(b)
+	for n := d.Uint(); n > 0 && d.Err() == nil; n-- {
+		id, floor := readSessionID(d), d.Uint()
 		if t.sessions[id] != nil {
-			d.fail()
+			d.Fail()
 		}
 		t.addSession(id, floor)
 	}
-	for n := d.uvarint(); n > 0 && d.err == nil; n-- {
-		s, sequence, reply := t.sessions[d.sessionID()], d.uvarint(), d.sized()
+	for n := d.Uint(); n > 0 && d.Err() == nil; n-- {
+		s, sequence, reply := t.sessions[readSessionID(d)], d.Uint(), d.Bytes()
 		if s == nil {
-			d.fail()
+			d.Fail()
 			break
 		}
 		t.addKey(s, sequence, bytes.Clone(reply))
 	}
-	if d.err != nil {
-		return nil, fmt.Errorf("conductor: table of results: %w", d.err)
+	if d.Err() != nil {
+		return nil, fmt.Errorf("conductor: table of results: %w", d.Err())
 	}
 	return t, nil
 }
 
-func (d *decoder) sessionID() (id [16]byte) {
-	copy(id[:], d.take(uint64(len(id))))
+func readSessionID(d *varint.Reader) (id [16]byte) {
+	copy(id[:], d.Take(len(id)))
 	return id
 }
 
 // appendResult appends one call's key and reply to a delta: the changes of a table since some point,
 // which are far smaller than the table.
 func appendResult(delta []byte, k once.Number, reply []byte) []byte {
-	delta = binary.AppendUvarint(append(delta, k.Session[:]...), k.Sequence)
-	return appendSized(binary.AppendUvarint(delta, k.Floor), reply)
+	delta = varint.AppendUint(append(delta, k.Session[:]...), k.Sequence)
+	return varint.AppendBytes(varint.AppendUint(delta, k.Floor), reply)
 }
 
 // apply records the results in a delta, in their order.  It copies the replies.
 func (t *results) apply(delta []byte) error {
-	for d := (decoder{rest: delta}); len(d.rest) > 0; {
-		k := once.Number{Session: d.sessionID(), Sequence: d.uvarint(), Floor: d.uvarint()}
-		reply := d.sized()
-		if d.err != nil {
-			return fmt.Errorf("conductor: results of a commit: %w", d.err)
+	for d := newReader(delta); d.More(); {
+		k := once.Number{Session: readSessionID(d), Sequence: d.Uint(), Floor: d.Uint()}
+		reply := d.Bytes()
+		if d.Err() != nil {
+			return fmt.Errorf("conductor: results of a commit: %w", d.Err())
 		}
 		t.record(k, bytes.Clone(reply))
 	}

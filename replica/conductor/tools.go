@@ -56,10 +56,10 @@ func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 	if err != nil || len(answer) == 0 {
 		return nil, err
 	}
-	d := decoder{rest: answer}
-	through, trouble := d.uvarint(), string(d.sized())
-	reply, err := pipeline.ParseReply(d.rest)
-	if err = errors.Join(d.err, err); err != nil {
+	d := newReader(answer)
+	through, trouble := d.Uint(), string(d.Bytes())
+	reply, err := pipeline.ParseReply(d.Rest())
+	if err = errors.Join(d.Err(), err); err != nil {
 		return nil, python.PyroError.New("the state of %s: %v", name, err)
 	}
 	state, _ := reply.Payload()
