@@ -84,24 +84,24 @@ func (c Client) Call(ctx context.Context, id, method string, out any, args ...an
 	if args == nil {
 		args = []any{}
 	}
-	return c.ask(ctx, id, "call", out, id, method, args)
+	return c.callHost(ctx, id, "call", out, id, method, args)
 }
 
 // Recall ends an agent after its visit, and reads its state into out.  That stays for a day.
 func (c Client) Recall(ctx context.Context, id string, out any) error {
-	return c.ask(ctx, id, "recall", out, id)
+	return c.callHost(ctx, id, "recall", out, id)
 }
 
 // End ends an agent at once, reads the state that was saved last into out, and forgets the agent.
 func (c Client) End(ctx context.Context, id string, out any) error {
-	return c.ask(ctx, id, "end", out, id)
+	return c.callHost(ctx, id, "end", out, id)
 }
 
-// lookAgain is between two looks for an agent that is on its way, or whose host has died.
-const lookAgain = 50 * time.Millisecond
+// pollInterval is between two looks for an agent that is on its way, or whose host has died.
+const pollInterval = 50 * time.Millisecond
 
-// ask calls the host of an agent, wherever that is by then.
-func (c Client) ask(ctx context.Context, id, method string, out any, args ...any) error {
+// callHost calls the host of an agent, wherever that is by then.
+func (c Client) callHost(ctx context.Context, id, method string, out any, args ...any) error {
 	for {
 		a, err := c.Find(ctx, id)
 		if err != nil {
@@ -120,7 +120,7 @@ func (c Client) ask(ctx context.Context, id, method string, out any, args ...any
 		if err == nil || errors.Is(err, core.ErrNotAdmitted) || !isElsewhere && core.OutcomeOf(err) != core.CallNotExecuted {
 			return err
 		}
-		if !deadline.Sleep(ctx, lookAgain) {
+		if !deadline.Sleep(ctx, pollInterval) {
 			return fmt.Errorf("agents: %s() of %s: %w", method, id, err)
 		}
 	}

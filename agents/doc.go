@@ -45,7 +45,7 @@
 //   - State in the entries alone: the name server remembers the last 50,000 changes, with the
 //     entries.  So more than 1 KiB goes to a durable topic, and the entry says where.  Most agents
 //     change little of a large state at each host, and only that is stored again
-//     ([Host.keepState]).
+//     ([Host.storeState]).
 //   - Messages between hosts: with the entries as the only way, there is no moment in which an
 //     agent is at two hosts or at none.
 package agents

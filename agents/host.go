@@ -79,18 +79,18 @@ func (o *Options) setDefaults() {
 
 // Host runs agents.  It is safe for concurrent use.
 type Host struct {
-	name    string
-	names   *naming.Client
-	topics  *events.Client
-	opts    Options
-	runner  sandbox.Runner
-	callers callers
-	queue   *queue
+	name      string
+	names     *naming.Client
+	topics    *events.Client
+	opts      Options
+	runner    sandbox.Runner
+	proxyPool proxyPool
+	queue     *queue
 
-	mu     sync.Mutex // guards what follows
-	grants map[hash]*grant
-	stored map[hash]storedCode
-	tenure *tenure // nil while the host has no lease
+	mu        sync.Mutex // guards what follows
+	grants    map[hash]*grant
+	stored    map[hash]storedCode
+	leaseTerm *leaseTerm // nil while the host has no lease
 }
 
 // storedCode is a module that this host has stored.
@@ -112,8 +112,8 @@ func NewHost(name string, names *naming.Client, topics *events.Client, opts Opti
 	}
 	h := &Host{
 		name: name, names: names, topics: topics, opts: opts, queue: newQueue(opts.Running, opts.Visits),
-		callers: callers{names: names, opts: opts.Calling, open: make(map[callerKey]*caller)},
-		grants:  make(map[hash]*grant), stored: make(map[hash]storedCode),
+		proxyPool: proxyPool{names: names, opts: opts.Calling, open: make(map[proxyKey]*pooledProxy)},
+		grants:    make(map[hash]*grant), stored: make(map[hash]storedCode),
 	}
 	if opts.Runner != nil {
 		h.runner = sandbox.NewProcess(opts.Runner, opts.Logger)
@@ -127,10 +127,10 @@ func NewHost(name string, names *naming.Client, topics *events.Client, opts Opti
 }
 
 // Close ends what Run has left.
-func (h *Host) Close() error { return errors.Join(h.runner.Close(), h.callers.close()) }
+func (h *Host) Close() error { return errors.Join(h.runner.Close(), h.proxyPool.close()) }
 
-// maxHeld is how many modules a host knows the signatures of, and where they are stored.
-const maxHeld = 10_000
+// maxCachedModules is how many modules a host knows the signatures of, and where they are stored.
+const maxCachedModules = 10_000
 
 // granted returns what a module may do.
 func (h *Host) granted(ctx context.Context, r *record) (*grant, error) {
@@ -150,21 +150,21 @@ func (h *Host) granted(ctx context.Context, r *record) (*grant, error) {
 	if g, err = h.opts.Signers.open(code); err != nil {
 		return nil, &sandbox.Stop{Reason: err.Error()}
 	}
-	h.know(r.Module, g)
+	h.cacheGrant(r.Module, g)
 	return g, g.check(r)
 }
 
-func (h *Host) know(module hash, g *grant) {
+func (h *Host) cacheGrant(module hash, g *grant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.grants) >= maxHeld {
+	if len(h.grants) >= maxCachedModules {
 		clear(h.grants) // they are read again
 	}
 	h.grants[module] = g
 }
 
-// keepCode stores a module, unless it was stored a moment ago.
-func (h *Host) keepCode(ctx context.Context, module hash, code []byte) (blob, error) {
+// storeCode stores a module, unless it was stored a moment ago.
+func (h *Host) storeCode(ctx context.Context, module hash, code []byte) (blob, error) {
 	h.mu.Lock()
 	known := h.stored[module]
 	h.mu.Unlock()
@@ -178,7 +178,7 @@ func (h *Host) keepCode(ctx context.Context, module hash, code []byte) (blob, er
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.stored) >= maxHeld {
+	if len(h.stored) >= maxCachedModules {
 		clear(h.stored)
 	}
 	h.stored[module] = storedCode{at, now}
@@ -198,7 +198,7 @@ func (h *Host) Run(ctx context.Context, uri python.URI) error {
 	}
 	waits := false
 	for {
-		err := h.hold(ctx, uri)
+		err := h.runLeaseTerm(ctx, uri)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -209,13 +209,13 @@ func (h *Host) Run(ctx context.Context, uri python.URI) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(registerPause):
+		case <-time.After(registerDelay):
 		}
 	}
 }
 
-// registerPause is between two attempts to register the name of the host.
-const registerPause = 200 * time.Millisecond
+// registerDelay is between two attempts to register the name of the host.
+const registerDelay = 200 * time.Millisecond
 
 // RunAgents runs agents for a [Host] in another process ([Options].Runner), until stdin ends.  It
 // keeps compiled modules in cacheDir, if that is not empty.

@@ -12,8 +12,8 @@ import (
 // most, and a number of visits in a second, so that nobody keeps the agents of others from running,
 // or the nodes busy with agents that move without end.
 type queue struct {
-	places chan struct{} // one for each agent that runs
-	pause  time.Duration // between two visits of one signer's agents, on average
+	slots chan struct{} // one for each agent that runs
+	pause time.Duration // between two visits of one signer's agents, on average
 
 	mu     sync.Mutex // guards what follows
 	shares map[string]*share
@@ -21,8 +21,8 @@ type queue struct {
 
 // share is what a signer has of the queue.
 type share struct {
-	places chan struct{}
-	next   time.Time // when the next visit may begin; up to burst in the past
+	slots chan struct{}
+	next  time.Time // when the next visit may begin; up to burst in the past
 
 	// The lines that its agents have written since a time, also those that were dropped.
 	lines      int
@@ -32,28 +32,28 @@ type share struct {
 // burst is for how long a signer's agents may catch up on visits that they did not make.
 const burst = time.Second
 
-func newQueue(places, visitsPerSecond int) *queue {
-	return &queue{places: make(chan struct{}, places), pause: time.Second / time.Duration(visitsPerSecond), shares: make(map[string]*share)}
+func newQueue(slots, visitsPerSecond int) *queue {
+	return &queue{slots: make(chan struct{}, slots), pause: time.Second / time.Duration(visitsPerSecond), shares: make(map[string]*share)}
 }
 
 // enter waits until an agent of a signer may run.  leave must follow.
 func (q *queue) enter(ctx context.Context, signer string) (leave func(), err error) {
-	s := q.pace(ctx, signer)
-	for i, places := range []chan struct{}{s.places, q.places} {
+	s := q.throttle(ctx, signer)
+	for i, slots := range []chan struct{}{s.slots, q.slots} {
 		select {
-		case places <- struct{}{}:
+		case slots <- struct{}{}:
 		case <-ctx.Done():
 			if i == 1 {
-				<-s.places
+				<-s.slots
 			}
 			return nil, context.Cause(ctx)
 		}
 	}
-	return func() { <-q.places; <-s.places }, nil
+	return func() { <-q.slots; <-s.slots }, nil
 }
 
-// pace waits until the agents of a signer may cause the next write to the name server.
-func (q *queue) pace(ctx context.Context, signer string) *share {
+// throttle waits until the agents of a signer may cause the next write to the name server.
+func (q *queue) throttle(ctx context.Context, signer string) *share {
 	s, begin := q.reserve(signer, time.Now())
 	deadline.Sleep(ctx, time.Until(begin))
 	return s
@@ -75,7 +75,7 @@ func (q *queue) reserve(signer string, now time.Time) (*share, time.Time) {
 func (q *queue) shareLocked(signer string) *share {
 	s := q.shares[signer]
 	if s == nil {
-		s = &share{places: make(chan struct{}, max(cap(q.places)/2, 1))}
+		s = &share{slots: make(chan struct{}, max(cap(q.slots)/2, 1))}
 		q.shares[signer] = s
 	}
 	return s

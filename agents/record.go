@@ -48,7 +48,7 @@ type record struct {
 	Tries  int    `json:"tries,omitempty"` // how many hosts died in this step
 	Saved  int64  `json:"saved"`           // when, in milliseconds since 1970
 	Wake   int64  `json:"wake,omitempty"`  // when a waiting agent goes on by itself
-	State  []byte `json:"state,omitempty"` // unless it is large, see keepState
+	State  []byte `json:"state,omitempty"` // unless it is large, see storeState
 
 	// A large state is at Base, as it was when Saved was Based.  What has changed since is a
 	// patch: State, or what is at Patch if that is large, too.

@@ -35,15 +35,15 @@ func (h *Host) Object() *expose.Servant {
 	}}
 }
 
-// now returns the tenure.  A host without one has neither its name nor agents, so the error is that
+// currentTerm returns the tenure.  A host without one has neither its name nor agents, so the error is that
 // after which callers look a name up again.
-func (h *Host) now() (*tenure, error) {
+func (h *Host) currentTerm() (*leaseTerm, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.tenure == nil {
+	if h.leaseTerm == nil {
 		return nil, python.NamingError.New("the host %s has no lease now: try again", h.name)
 	}
-	return h.tenure, nil
+	return h.leaseTerm, nil
 }
 
 // ownerOf returns the name of the caller, if it has one.
@@ -81,7 +81,7 @@ func (h *Host) send(ctx context.Context, args []any) (_ any, err error) {
 	if err != nil {
 		return nil, python.SecurityError.New("%v", err)
 	}
-	t, err := h.now()
+	t, err := h.currentTerm()
 	if err != nil {
 		return nil, err
 	}
@@ -96,11 +96,11 @@ func (h *Host) send(ctx context.Context, args []any) (_ any, err error) {
 		}
 	}()
 	r := &record{Module: hashOf(module), Signer: g.signer, Owner: ownerOf(ctx), Status: Running, Saved: time.Now().UnixMilli(), at: h.name}
-	h.know(r.Module, g)
-	if r.Code, err = h.keepCode(ctx, r.Module, module); err != nil {
+	h.cacheGrant(r.Module, g)
+	if r.Code, err = h.storeCode(ctx, r.Module, module); err != nil {
 		return nil, err
 	}
-	if _, err := h.keepState(ctx, r, state, nil); err != nil {
+	if _, err := h.storeState(ctx, r, state, nil); err != nil {
 		return nil, err
 	}
 	var begin naming.Transaction
@@ -130,14 +130,14 @@ func stateOf(v any) ([]byte, error) {
 
 // reserve takes one of a signer's places for an agent that is being sent.  The agent arrives only
 // after send has returned, so without this any number could be sent at once.
-func (t *tenure) reserve(id, signer string) error {
+func (t *leaseTerm) reserve(id, signer string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.sent[id]; ok {
 		return python.ValueError.New("there is an agent %s already", id)
 	}
 	n := 0
-	for _, r := range t.residents {
+	for _, r := range t.hosted {
 		if r.signer == signer {
 			n++
 		}
@@ -158,12 +158,12 @@ func errMoved(id string) error { return python.NamingError.New("the agent %s is 
 
 // find returns an agent that is here for a caller who may speak for it, or the entry of one that
 // has ended.
-func (h *Host) find(ctx context.Context, arg any) (r *resident, ended naming.Entry, err error) {
+func (h *Host) find(ctx context.Context, arg any) (r *hostedAgent, ended naming.Entry, err error) {
 	var id string
 	if err := python.Convert(&id, arg); err != nil {
 		return nil, ended, python.ValueError.New("the id of an agent: %v", err)
 	}
-	t, err := h.now()
+	t, err := h.currentTerm()
 	if err != nil {
 		return nil, ended, err
 	}
@@ -184,7 +184,7 @@ func (h *Host) find(ctx context.Context, arg any) (r *resident, ended naming.Ent
 	if known.Status.isFinal() {
 		return nil, e, nil
 	}
-	if r = t.resident(id); r == nil {
+	if r = t.hostedAgent(id); r == nil {
 		return nil, ended, errMoved(id)
 	}
 	return r, ended, nil
@@ -230,7 +230,7 @@ func (h *Host) endNow(ctx context.Context, args []any) (any, error) {
 }
 
 // takeBack ends an agent, whose visit may take a while longer, and returns its state.
-func (h *Host) takeBack(ctx context.Context, arg any, patience time.Duration, forget bool) (any, error) {
+func (h *Host) takeBack(ctx context.Context, arg any, grace time.Duration, forget bool) (any, error) {
 	r, ended, err := h.find(ctx, arg)
 	if err != nil {
 		return nil, err
@@ -244,7 +244,7 @@ func (h *Host) takeBack(ctx context.Context, arg any, patience time.Duration, fo
 	default:
 		return nil, python.RuntimeError.New("somebody else is taking the agent %s back", r.id)
 	}
-	defer time.AfterFunc(patience, func() { r.abort(errWithdrawn) }).Stop()
+	defer time.AfterFunc(grace, func() { r.abort(errWithdrawn) }).Stop()
 	select {
 	case <-w.done:
 	case <-r.gone:
@@ -302,14 +302,14 @@ func parseState(state []byte) (any, error) {
 }
 
 func (h *Host) list(context.Context, []any) (any, error) {
-	t, err := h.now()
+	t, err := h.currentTerm()
 	if err != nil {
 		return nil, err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	ids := []string{}
-	for id := range t.residents {
+	for id := range t.hosted {
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)

@@ -11,13 +11,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// sweepAlways now and then takes agents that nobody has taken, and removes what nobody needs any
+// sweepLoop now and then takes agents that nobody has taken, and removes what nobody needs any
 // more.
-func (t *tenure) sweepAlways(ctx context.Context) error {
+func (t *leaseTerm) sweepLoop(ctx context.Context) error {
 	orphans, rest := time.NewTicker(12*t.opts.TTL), time.NewTicker(t.opts.Sweep)
 	defer orphans.Stop()
 	defer rest.Stop()
-	var last needed
+	var last lowWaterMark
 	for {
 		var err error
 		select {
@@ -34,15 +34,17 @@ func (t *tenure) sweepAlways(ctx context.Context) error {
 	}
 }
 
-// needed is the first event of each topic that an agent needs.
-type needed struct{ code, state uint64 }
+// lowWaterMark is the first event of each topic that an agent needs.
+type lowWaterMark struct{ code, state uint64 }
 
-func (n needed) min(o needed) needed { return needed{min(n.code, o.code), min(n.state, o.state)} }
+func (n lowWaterMark) min(o lowWaterMark) lowWaterMark {
+	return lowWaterMark{min(n.code, o.code), min(n.state, o.state)}
+}
 
 // sweep removes agents that have ended long ago, and purges the topics of what no agent needs.
 // What is stored is needed a moment later: so only that goes which was not needed at the sweep
 // before either.
-func (t *tenure) sweep(ctx context.Context, before needed) (now needed, err error) {
+func (t *leaseTerm) sweep(ctx context.Context, before lowWaterMark) (now lowWaterMark, err error) {
 	for topic, next := range map[string]*uint64{codeTopic: &now.code, stateTopic: &now.state} {
 		status, err := t.topics.TopicStatus(ctx, topic)
 		if err != nil {
@@ -85,11 +87,11 @@ func (t *tenure) sweep(ctx context.Context, before needed) (now needed, err erro
 }
 
 // refresh stores the module and the state of a waiting agent anew.
-func (t *tenure) refresh(ctx context.Context, r *resident) error {
+func (t *leaseTerm) refresh(ctx context.Context, r *hostedAgent) error {
 	next := r.record
 	code, err := load(ctx, t.topics, codeTopic, r.Code)
 	if err == nil {
-		next.Code, err = t.keepCode(ctx, r.Module, code)
+		next.Code, err = t.storeCode(ctx, r.Module, code)
 	}
 	if err != nil {
 		t.opts.Logger.Warn("the module of an agent is not stored anew", slog.String("agent", r.id), slog.Any("error", err))

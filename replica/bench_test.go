@@ -19,7 +19,7 @@ func benchState(b *testing.B, accounts int) *state {
 	if err != nil {
 		b.Fatal(err)
 	}
-	return newState(object, changing(servant), slog.New(slog.DiscardHandler))
+	return newState(object, mutatingMethods(servant), slog.New(slog.DiscardHandler))
 }
 
 // BenchmarkRun is how long a replica takes for a call, which bounds how many an object takes in a

@@ -25,12 +25,12 @@ func appendMember(kind byte, m memberID) []byte { return append([]byte{kind}, m[
 func appendMark(after uint64) []byte { return varint.AppendUint([]byte{kindMark}, after) }
 
 func (v *vote) event() []byte {
-	return varint.AppendUint(appendMember(kindVote, v.member), v.mark, uint64(v.ballot.results), v.ballot.object)
+	return varint.AppendUint(appendMember(kindVote, v.member), v.mark, uint64(v.checksums.results), v.checksums.object)
 }
 
 func readVote(r *varint.Reader) (v vote) {
 	v.member, v.mark = readMember(r), r.Uint()
-	v.ballot = ballot{uint32(r.Uint()), r.Uint()}
+	v.checksums = checksums{uint32(r.Uint()), r.Uint()}
 	return v
 }
 

@@ -96,7 +96,7 @@ func (l *fakeLog) purge(_ context.Context, before uint64) error {
 
 // pausedLog is a journal for a replica that is stopped for a while.
 type pausedLog struct {
-	journal
+	eventLog
 	mu     sync.RWMutex
 	resume chan struct{} // nil while it reads
 }
@@ -109,7 +109,7 @@ func (l *pausedLog) pause() (resume func()) {
 }
 
 func (l *pausedLog) read(ctx context.Context, from uint64) ([]event, error) {
-	events, err := l.journal.read(ctx, from)
+	events, err := l.eventLog.read(ctx, from)
 	l.mu.RLock()
 	resume := l.resume
 	l.mu.RUnlock()
@@ -214,12 +214,12 @@ type site struct {
 type world struct {
 	t              *testing.T
 	log, snapshots *fakeLog
-	marks          marking
+	marks          snapshotThresholds
 	maxAge         time.Duration
 }
 
 func newWorld(t *testing.T) *world {
-	return &world{t: t, log: newFakeLog(), snapshots: newFakeLog(), marks: marking{calls: 1 << 30, bytes: 1 << 30}}
+	return &world{t: t, log: newFakeLog(), snapshots: newFakeLog(), marks: snapshotThresholds{calls: 1 << 30, bytes: 1 << 30}}
 }
 
 func (w *world) start(b *bank) *site {
@@ -227,12 +227,12 @@ func (w *world) start(b *bank) *site {
 	return w.startAt(w.log, b)
 }
 
-func (w *world) startAt(log journal, b *bank) *site {
+func (w *world) startAt(log eventLog, b *bank) *site {
 	w.t.Helper()
 	return w.serve(b, func(s *state) engine { return newMember(s, w.config(log)) })
 }
 
-func (w *world) config(log journal) config {
+func (w *world) config(log eventLog) config {
 	return config{log: log, snapshots: w.snapshots, marks: w.marks, maxAge: w.maxAge, logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))}
 }
 
@@ -242,7 +242,7 @@ func (w *world) serve(b *bank, run func(*state) engine) *site {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	e := run(newState(b, changing(servant), w.config(nil).logger))
+	e := run(newState(b, mutatingMethods(servant), w.config(nil).logger))
 	ctx, cancel := context.WithCancel(w.t.Context())
 	wait := e.start(ctx)
 	stop := sync.OnceValue(func() error { cancel(); return wait() })
@@ -275,7 +275,7 @@ func (s *site) numbered(ctx context.Context, n failover.Number, method string, a
 // accounts returns what the replica has when it has run the whole log.
 func (s *site) accounts(t *testing.T) (accounts map[string]int, calls int) {
 	t.Helper()
-	_, err := s.look(t.Context(), func() (any, error) {
+	_, err := s.read(t.Context(), func() (any, error) {
 		accounts, calls = maps.Clone(s.bank.Accounts), s.bank.Calls
 		return nil, nil
 	})

@@ -29,7 +29,7 @@ func TestEmptiedLog(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				e := engineOf(newState(b, changing(servant), c.logger), c)
+				e := engineOf(newState(b, mutatingMethods(servant), c.logger), c)
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				wait := e.start(ctx)

@@ -22,19 +22,19 @@ import (
 // asking for the time or going through a map.
 var ErrDisagrees = errors.New("replica: the state is not that of the other replicas")
 
-// errStops is what callers get of a replica that stops.  It tells them to go to another one.
-var errStops = python.ConnectionClosedError.New("the replica stops")
+// errStopping is what callers get of a replica that stops.  It tells them to go to another one.
+var errStopping = python.ConnectionClosedError.New("the replica stops")
 
 // config is what a member is told.
 type config struct {
-	log, snapshots journal
-	marks          marking
+	log, snapshots eventLog
+	marks          snapshotThresholds
 	maxAge         time.Duration // of what methods read
 	logger         *slog.Logger
 }
 
-// marking says after how much of the log replicas take a snapshot.
-type marking struct{ calls, bytes int }
+// snapshotThresholds says after how much of the log replicas take a snapshot.
+type snapshotThresholds struct{ calls, bytes int }
 
 // member is a replica: it runs all calls in the log.
 //
@@ -42,10 +42,10 @@ type marking struct{ calls, bytes int }
 // reads the log, and one runs it and tells the callers.
 type member struct {
 	config
-	id     memberID
-	queue  queue
-	asker  asker
-	saving sync.WaitGroup // a snapshot
+	id          memberID
+	queue       queue
+	readIndexer readIndexer
+	saving      sync.WaitGroup // a snapshot
 
 	object sync.RWMutex // held to run calls, and by readers to look; guards state
 	state  *state
@@ -78,8 +78,8 @@ func (p *progress) advance(to uint64) {
 	p.grows.Wake()
 }
 
-// reach waits until the event n was run.
-func (p *progress) reach(ctx context.Context, n uint64) error {
+// waitApplied waits until the event n was run.
+func (p *progress) waitApplied(ctx context.Context, n uint64) error {
 	for {
 		p.mu.Lock()
 		if p.applied >= n {
@@ -91,7 +91,7 @@ func (p *progress) reach(ctx context.Context, n uint64) error {
 		select {
 		case <-grows:
 		case <-p.stopped:
-			return errStops
+			return errStopping
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -101,7 +101,7 @@ func (p *progress) reach(ctx context.Context, n uint64) error {
 // run starts loops, which end with ctx, or together when one fails.  Then end has to tell the
 // callers who wait.  The function that run returns waits for all that, and returns why it came to
 // an end.
-func (p *progress) run(ctx context.Context, a *asker, end func(), loops ...func(context.Context) error) (wait func() error) {
+func (p *progress) run(ctx context.Context, a *readIndexer, end func(), loops ...func(context.Context) error) (wait func() error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	a.life = ctx
 	var running sync.WaitGroup
@@ -130,25 +130,25 @@ func newMember(s *state, c config) *member {
 	m := &member{config: c, state: s, written: make(map[uint64][]*pending)}
 	rand.Read(m.id[:])
 	m.queue.wake = make(chan struct{}, 1)
-	m.asker.log = c.log
+	m.readIndexer.log = c.log
 	m.stopped = make(chan struct{})
 	return m
 }
 
 func (m *member) start(ctx context.Context) (wait func() error) {
 	end := func() {
-		m.queue.stop(errStops)
+		m.queue.stop(errStopping)
 		m.settle(func(*pending) (*outcome, bool) { return nil, true })
 		m.saving.Wait()
 	}
-	return m.run(ctx, &m.asker, end, append(slices.Repeat([]func(context.Context) error{m.write}, writers), m.follow)...)
+	return m.run(ctx, &m.readIndexer, end, append(slices.Repeat([]func(context.Context) error{m.write}, writers), m.follow)...)
 }
 
 // join waits until the replica has run what is in the log, and tells the others of it.
 func (m *member) join(ctx context.Context) error {
 	_, last, err := m.log.bounds(ctx)
 	if err == nil {
-		err = m.reach(ctx, last)
+		err = m.waitApplied(ctx, last)
 	}
 	if err == nil {
 		err = m.log.append(ctx, 0, appendMember(kindJoin, m.id))
@@ -166,12 +166,12 @@ func (m *member) change(ctx context.Context, p *pending) (outcome, error) {
 	return m.queue.wait(ctx, p)
 }
 
-// look calls f, which reads the object, when all calls have run that were answered before, but for
+// read calls f, which reads the object, when all calls have run that were answered before, but for
 // those of the last maxAge.
-func (m *member) look(ctx context.Context, f func() (any, error)) (any, error) {
-	last, err := m.asker.last(ctx, m.maxAge)
+func (m *member) read(ctx context.Context, f func() (any, error)) (any, error) {
+	last, err := m.readIndexer.last(ctx, m.maxAge)
 	if err == nil {
-		err = m.reach(ctx, last)
+		err = m.waitApplied(ctx, last)
 	}
 	if err != nil {
 		return nil, err
@@ -240,7 +240,7 @@ func (m *member) settle(known func(*pending) (*outcome, bool)) {
 			case o != nil:
 				p.finish(*o, nil)
 			case ok:
-				p.finish(outcome{}, errStops)
+				p.finish(outcome{}, errStopping)
 			}
 			return ok
 		})

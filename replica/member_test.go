@@ -44,7 +44,7 @@ func TestReadsAreLinearizable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		log := &pausedLog{journal: w.log}
+		log := &pausedLog{eventLog: w.log}
 		a, b := w.start(&bank{}), w.startAt(log, &bank{})
 		resume := log.pause()
 		if _, err := a.call(t.Context(), "deposit", "irmen", 10); err != nil {
@@ -194,18 +194,18 @@ func TestOlderAnswers(t *testing.T) {
 		w := newWorld(t)
 		w.maxAge = time.Second
 		a := w.start(&bank{})
-		look := func() int {
+		read := func() int {
 			before := w.log.count(&w.log.asked)
 			if _, err := a.call(t.Context(), "balance", "irmen"); err != nil {
 				t.Error(err)
 			}
 			return w.log.count(&w.log.asked) - before
 		}
-		if got := []int{look(), look()}; !reflect.DeepEqual(got, []int{1, 0}) {
+		if got := []int{read(), read()}; !reflect.DeepEqual(got, []int{1, 0}) {
 			t.Errorf("questions of two calls: got %v, want 1 and 0", got)
 		}
 		time.Sleep(time.Second)
-		if got := look(); got != 1 {
+		if got := read(); got != 1 {
 			t.Errorf("questions after a second: got %d, want 1", got)
 		}
 	})
@@ -336,7 +336,7 @@ func TestReplicaFallsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.marks.calls = 10
-		log := &pausedLog{journal: w.log}
+		log := &pausedLog{eventLog: w.log}
 		a, b := w.start(&bank{}), w.startAt(log, &bank{})
 		resume := log.pause()
 		var hung sync.WaitGroup

@@ -14,9 +14,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// errStandsBy is what callers get of a replica that does not work.  It tells them to go to another
+// errStandby is what callers get of a replica that does not work.  It tells them to go to another
 // one.
-var errStandsBy = python.ConnectionClosedError.New("another replica works")
+var errStandby = python.ConnectionClosedError.New("another replica works")
 
 // primary is a replica of an object of which one replica works and the others stand by.
 //
@@ -29,21 +29,21 @@ type primary struct {
 	// isChosen asks whether the name server sends callers here.
 	isChosen func(context.Context) (bool, error)
 
-	id    memberID
-	queue queue
-	asker asker
+	id          memberID
+	queue       queue
+	readIndexer readIndexer
 	progress
-	heard heard
+	observed observed
 
-	turn  chan struct{} // holds a token while somebody uses what follows; unlike a lock it can be given up
+	lock  chan struct{} // holds a token while somebody uses what follows; unlike a lock it can be given up
 	state *state
 	epoch uint64 // number of the claim by which this replica works; zero if it stands by
 	dirty bool   // there are changes that were not saved
 	bytes int    // that were written since events were purged
 }
 
-// heard is what a replica has read in the log.
-type heard struct {
+// observed is what a replica has read in the log.
+type observed struct {
 	sync.Mutex
 	epoch  uint64 // number of the last claim
 	state  []byte // the last one that is complete; nil if there is none
@@ -52,23 +52,23 @@ type heard struct {
 }
 
 func newPrimary(s *state, c config) *primary {
-	p := &primary{config: c, state: s, turn: make(chan struct{}, 1)}
+	p := &primary{config: c, state: s, lock: make(chan struct{}, 1)}
 	rand.Read(p.id[:])
 	p.queue.wake = make(chan struct{}, 1)
-	p.asker.log = c.log
+	p.readIndexer.log = c.log
 	p.stopped = make(chan struct{})
 	return p
 }
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
-	return p.run(ctx, &p.asker, func() { p.queue.stop(errStops) }, p.follow, p.work)
+	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work)
 }
 
 // join waits until the replica has read the log.
 func (p *primary) join(ctx context.Context) error {
 	_, last, err := p.log.bounds(ctx)
 	if err == nil {
-		err = p.reach(ctx, last)
+		err = p.waitApplied(ctx, last)
 	}
 	return err
 }
@@ -84,14 +84,14 @@ func (p *primary) leave(ctx context.Context) error {
 
 func (p *primary) enter(ctx context.Context) error {
 	select {
-	case p.turn <- struct{}{}:
+	case p.lock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-func (p *primary) exit() { <-p.turn }
+func (p *primary) exit() { <-p.lock }
 
 // follow reads the log, for as long as the replica stands by and also while it works.
 func (p *primary) follow(ctx context.Context) error {
@@ -106,21 +106,21 @@ func (p *primary) follow(ctx context.Context) error {
 		}
 		for _, e := range events {
 			next = e.number + 1
-			if err := p.note(e.number, e.data); err != nil {
+			if err := p.observe(e.number, e.data); err != nil {
 				return fmt.Errorf("event %d: %w", e.number, err)
 			}
 		}
 	}
 }
 
-// note takes an event that was read, or that this replica has written.
-func (p *primary) note(number uint64, data []byte) error {
-	p.heard.Lock()
-	defer p.heard.Unlock()
-	if number < p.heard.unread {
+// observe takes an event that was read, or that this replica has written.
+func (p *primary) observe(number uint64, data []byte) error {
+	p.observed.Lock()
+	defer p.observed.Unlock()
+	if number < p.observed.unread {
 		return nil
 	}
-	p.heard.unread = number + 1
+	p.observed.unread = number + 1
 	defer p.advance(number)
 	r := newReader(data)
 	kind := r.Take(1)
@@ -128,18 +128,18 @@ func (p *primary) note(number uint64, data []byte) error {
 	case kind == nil:
 		p.logger.Warn("the event of another program is ignored", slog.Uint64("event", number))
 	case kind[0] == kindClaim:
-		p.heard.epoch, p.heard.parts = number, nil
+		p.observed.epoch, p.observed.parts = number, nil
 	case kind[0] == kindState:
 		epoch, place, parts := r.Uint(), r.Uint(), r.Uint()
 		if r.Err() != nil {
 			return r.Err()
 		}
-		p.heard.epoch = epoch // the claim may have been purged
+		p.observed.epoch = epoch // the claim may have been purged
 		if place == 0 {
-			p.heard.parts = nil
+			p.observed.parts = nil
 		}
-		if p.heard.parts = append(p.heard.parts, r.Rest()...); place == parts-1 {
-			p.heard.state, p.heard.parts = p.heard.parts, nil
+		if p.observed.parts = append(p.observed.parts, r.Rest()...); place == parts-1 {
+			p.observed.state, p.observed.parts = p.observed.parts, nil
 		}
 	default:
 		return errors.New("replica: other replicas have not the option Primary, and this one has")
@@ -147,17 +147,17 @@ func (p *primary) note(number uint64, data []byte) error {
 	return nil
 }
 
-// works reports whether nobody else has taken over, as far as was heard.
-func (p *primary) works() bool {
-	p.heard.Lock()
-	defer p.heard.Unlock()
-	return p.epoch != 0 && p.epoch == p.heard.epoch
+// isActive reports whether nobody else has taken over, as far as was heard.
+func (p *primary) isActive() bool {
+	p.observed.Lock()
+	defer p.observed.Unlock()
+	return p.epoch != 0 && p.epoch == p.observed.epoch
 }
 
 // takeOver makes the replica the one that works, unless it is or the name server has chosen
 // another.
 func (p *primary) takeOver(ctx context.Context) error {
-	for !p.works() {
+	for !p.isActive() {
 		if p.dirty {
 			p.logger.Error("another replica has taken over, and changes are lost that were answered")
 		}
@@ -167,11 +167,11 @@ func (p *primary) takeOver(ctx context.Context) error {
 		case err != nil:
 			return python.ConnectionClosedError.New("it is not known which replica works: %v", err)
 		case !chosen:
-			return errStandsBy
+			return errStandby
 		}
 		_, last, err := p.log.bounds(ctx)
 		if err == nil {
-			err = p.reach(ctx, last)
+			err = p.waitApplied(ctx, last)
 		}
 		if err != nil {
 			return err
@@ -182,12 +182,12 @@ func (p *primary) takeOver(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		if err := p.note(last+1, claim); err != nil {
+		if err := p.observe(last+1, claim); err != nil {
 			return err
 		}
-		p.heard.Lock()
-		state := p.heard.state
-		p.heard.Unlock()
+		p.observed.Lock()
+		state := p.observed.state
+		p.observed.Unlock()
 		p.epoch = last + 1
 		if state == nil { // the first state is the one to return to if the next cannot be saved
 			p.dirty = true
@@ -203,7 +203,7 @@ func (p *primary) takeOver(ctx context.Context) error {
 	return nil
 }
 
-// save writes the state into the log, if it has changed.  The error is errStandsBy if another
+// save writes the state into the log, if it has changed.  The error is errStandby if another
 // replica has taken over.  After any error the replica has to take over again, which brings back
 // the last state that was saved.
 func (p *primary) save(ctx context.Context) (err error) {
@@ -219,11 +219,11 @@ func (p *primary) save(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	p.heard.Lock()
-	first, works := p.heard.unread, p.epoch == p.heard.epoch
-	p.heard.Unlock()
-	if !works {
-		return errStandsBy
+	p.observed.Lock()
+	first, isActive := p.observed.unread, p.epoch == p.observed.epoch
+	p.observed.Unlock()
+	if !isActive {
+		return errStandby
 	}
 	next := first // a claim that comes from now on gets this number, or that of a later part
 	parts := slices.Collect(slices.Chunk(all, maxEventBytes-64))
@@ -231,11 +231,11 @@ func (p *primary) save(ctx context.Context) (err error) {
 		event := varint.AppendUint(append(make([]byte, 0, len(part)+64), kindState), p.epoch, uint64(i), uint64(len(parts)))
 		event = append(event, part...)
 		if err := p.log.append(ctx, next, event); err == errConflict {
-			return errStandsBy
+			return errStandby
 		} else if err != nil {
 			return err
 		}
-		if err := p.note(next, event); err != nil {
+		if err := p.observe(next, event); err != nil {
 			return err
 		}
 		next++
@@ -270,7 +270,7 @@ func (p *primary) work(ctx context.Context) error {
 		if err := p.enter(ctx); err != nil {
 			return err
 		}
-		if p.runQueue(ctx); late && p.works() {
+		if p.runQueue(ctx); late && p.isActive() {
 			if err := p.save(ctx); err != nil {
 				p.logger.Error("changes were lost that were answered", slog.Any("error", err))
 			}
@@ -300,7 +300,7 @@ func (p *primary) runQueue(ctx context.Context) {
 		}
 	}
 	if err != nil && ctx.Err() != nil {
-		err = errStops // the caller asks another replica what became of the call
+		err = errStopping // the caller asks another replica what became of the call
 	}
 	for i, c := range calls {
 		c.finish(outcomes[i], err)
@@ -311,11 +311,11 @@ func (p *primary) change(ctx context.Context, c *pending) (outcome, error) {
 	return p.queue.wait(ctx, c)
 }
 
-// look calls f when it is sure that this replica works, and has saved what f may see.
-func (p *primary) look(ctx context.Context, f func() (any, error)) (any, error) {
-	last, err := p.asker.last(ctx, p.maxAge)
+// read calls f when it is sure that this replica works, and has saved what f may see.
+func (p *primary) read(ctx context.Context, f func() (any, error)) (any, error) {
+	last, err := p.readIndexer.last(ctx, p.maxAge)
 	if err == nil {
-		err = p.reach(ctx, last)
+		err = p.waitApplied(ctx, last)
 	}
 	if err == nil {
 		err = p.enter(ctx)

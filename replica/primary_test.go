@@ -77,7 +77,7 @@ func TestReplacedReplicaIsFenced(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, 0)
-		log := &pausedLog{journal: p.log}
+		log := &pausedLog{eventLog: p.log}
 		p.a = p.serve(&bank{}, func(s *state) engine {
 			e := newPrimary(s, p.config(log))
 			e.isChosen = func(context.Context) (bool, error) { return p.chosen == "a", nil }

@@ -31,18 +31,18 @@ type outcome struct {
 type results struct {
 	sessions map[[16]byte]*list.Element // of *session
 	order    *list.List                 // the least recently used one first
-	holds    *list.Element              // the first in order that has results; nil if none has
+	oldest   *list.Element              // the first in order that has results; nil if none has
 	bytes    int                        // of all results
 }
 
 type session struct {
-	id    [16]byte
-	used  int64
-	floor uint64 // calls with lower numbers are refused
-	kept  []kept // in the order of their numbers
+	id     [16]byte
+	used   int64
+	floor  uint64   // calls with lower numbers are refused
+	cached []cached // in the order of their numbers
 }
 
-type kept struct {
+type cached struct {
 	sequence uint64
 	outcome  outcome
 }
@@ -66,14 +66,14 @@ func (r *results) lookup(id [16]byte, sequence uint64) (*outcome, bool) {
 	if !found {
 		return nil, false
 	}
-	return &s.kept[i].outcome, true
+	return &s.cached[i].outcome, true
 }
 
 func (s *session) find(sequence uint64) (int, bool) {
-	if n := len(s.kept); n > 0 && s.kept[n-1].sequence < sequence { // mostly
+	if n := len(s.cached); n > 0 && s.cached[n-1].sequence < sequence { // mostly
 		return n, false
 	}
-	return slices.BinarySearchFunc(s.kept, sequence, func(k kept, n uint64) int {
+	return slices.BinarySearchFunc(s.cached, sequence, func(k cached, n uint64) int {
 		switch {
 		case k.sequence < n:
 			return -1
@@ -91,8 +91,8 @@ func (r *results) remember(c *call, o outcome, now int64) {
 		e = r.order.PushBack(&session{id: c.session})
 		r.sessions[c.session] = e
 	} else {
-		if r.holds == e {
-			r.holds = e.Next()
+		if r.oldest == e {
+			r.oldest = e.Next()
 		}
 		r.order.MoveToBack(e)
 	}
@@ -100,16 +100,16 @@ func (r *results) remember(c *call, o outcome, now int64) {
 	s.used = now
 	r.raise(s, c.floor)
 	i, _ := s.find(c.sequence)
-	s.kept = slices.Insert(s.kept, i, kept{c.sequence, o})
+	s.cached = slices.Insert(s.cached, i, cached{c.sequence, o})
 	r.bytes += len(o.payload)
-	if r.holds == nil {
-		r.holds = e
+	if r.oldest == nil {
+		r.oldest = e
 	}
-	for r.bytes > maxResultBytes && (r.holds != e || len(s.kept) > 1) {
-		full := r.holds.Value.(*session)
-		r.raise(full, full.kept[0].sequence+1)
-		if len(full.kept) == 0 {
-			r.holds = r.holds.Next()
+	for r.bytes > maxResultBytes && (r.oldest != e || len(s.cached) > 1) {
+		full := r.oldest.Value.(*session)
+		r.raise(full, full.cached[0].sequence+1)
+		if len(full.cached) == 0 {
+			r.oldest = r.oldest.Next()
 		}
 	}
 	for first := r.order.Front(); first != e; first = r.order.Front() {
@@ -127,21 +127,21 @@ func (r *results) raise(s *session, floor uint64) {
 	}
 	s.floor = floor
 	i, _ := s.find(floor)
-	for _, k := range s.kept[:i] {
+	for _, k := range s.cached[:i] {
 		r.bytes -= len(k.outcome.payload)
 	}
-	clear(s.kept[:i])
-	s.kept = s.kept[i:]
+	clear(s.cached[:i])
+	s.cached = s.cached[i:]
 }
 
 // end forgets a session, which is not the last one.
 func (r *results) end(e *list.Element) {
 	s := e.Value.(*session)
-	for _, k := range s.kept {
+	for _, k := range s.cached {
 		r.bytes -= len(k.outcome.payload)
 	}
-	if r.holds == e {
-		r.holds = e.Next()
+	if r.oldest == e {
+		r.oldest = e.Next()
 	}
 	delete(r.sessions, s.id)
 	r.order.Remove(e)
@@ -152,8 +152,8 @@ func (r *results) append(b []byte) []byte {
 	for e := r.order.Front(); e != nil; e = e.Next() {
 		s := e.Value.(*session)
 		b = append(b, s.id[:]...)
-		b = varint.AppendUint(b, uint64(s.used), s.floor, uint64(len(s.kept)))
-		for _, k := range s.kept {
+		b = varint.AppendUint(b, uint64(s.used), s.floor, uint64(len(s.cached)))
+		for _, k := range s.cached {
 			b = varint.AppendUint(b, k.sequence)
 			b = varint.AppendBool(b, k.outcome.raised)
 			b = varint.AppendBytes(b, k.outcome.payload)
@@ -169,14 +169,14 @@ func readResults(r *varint.Reader) *results {
 		copy(s.id[:], r.Take(len(s.id)))
 		s.used, s.floor = int64(r.Uint()), r.Uint()
 		for range r.Count() {
-			k := kept{r.Uint(), outcome{r.Bool(), slices.Clone(r.Bytes())}}
-			s.kept = append(s.kept, k)
+			k := cached{r.Uint(), outcome{r.Bool(), slices.Clone(r.Bytes())}}
+			s.cached = append(s.cached, k)
 			all.bytes += len(k.outcome.payload)
 		}
 		e := all.order.PushBack(s)
 		all.sessions[s.id] = e
-		if all.holds == nil && len(s.kept) > 0 {
-			all.holds = e
+		if all.oldest == nil && len(s.cached) > 0 {
+			all.oldest = e
 		}
 	}
 	return all

@@ -27,8 +27,8 @@ type engine interface {
 	leave(ctx context.Context) error
 	// change runs a call that changes the object.
 	change(ctx context.Context, p *pending) (outcome, error)
-	// look calls f, which reads the object.
-	look(ctx context.Context, f func() (any, error)) (any, error)
+	// read calls f, which reads the object.
+	read(ctx context.Context, f func() (any, error)) (any, error)
 }
 
 // describe returns how callers see an object: by its methods, or as generated code says.
@@ -60,8 +60,8 @@ func describe(object Object, generated *expose.Servant, opts expose.Options) (*e
 	return s, nil
 }
 
-// changing returns the methods of an object that are not declared read-only.
-func changing(s *expose.Servant) map[string]*expose.Method {
+// mutatingMethods returns the methods of an object that are not declared read-only.
+func mutatingMethods(s *expose.Servant) map[string]*expose.Method {
 	methods := make(map[string]*expose.Method)
 	for i := range s.Methods {
 		if m := &s.Methods[i]; m.Contract.Repeat() != expose.ReadOnly {
@@ -80,9 +80,9 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 		m.Direct, m.Together = nil, nil
 		if own.Contract.Repeat() == expose.ReadOnly {
 			m.Func = func(ctx context.Context, args []any) (any, error) {
-				return e.look(ctx, func() (any, error) {
+				return e.read(ctx, func() (any, error) {
 					result, err := own.Run(ctx, args)
-					return apart(ctx, result, err)
+					return detach(ctx, result, err)
 				})
 			}
 			continue
@@ -93,9 +93,9 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 	for i := range f.Attributes {
 		read := s.Attributes[i].Read
 		f.Attributes[i].Read = func(ctx context.Context) (any, error) {
-			return e.look(ctx, func() (any, error) {
+			return e.read(ctx, func() (any, error) {
 				result, err := read(ctx)
-				return apart(ctx, result, err)
+				return detach(ctx, result, err)
 			})
 		}
 	}
@@ -132,9 +132,9 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, method str
 	return o.value(format)
 }
 
-// apart returns a result that does not change with the object: the daemon encodes it when others
+// detach returns a result that does not change with the object: the daemon encodes it when others
 // may run.
-func apart(ctx context.Context, result any, err error) (any, error) {
+func detach(ctx context.Context, result any, err error) (any, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func TestArguments(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := newWorld(t)
-	m := newMember(newState(b, changing(s), w.config(nil).logger), w.config(w.log))
+	m := newMember(newState(b, mutatingMethods(s), w.config(nil).logger), w.config(w.log))
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	wait := m.start(ctx)
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})

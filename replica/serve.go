@@ -55,7 +55,7 @@ const (
 	defaultSnapshotCalls = 100_000
 	snapshotBytes        = 64 << 20
 	leaveTimeout         = time.Second
-	nodeSilence          = 300 * time.Millisecond // for a node that hangs; another one leads by then
+	keepaliveTimeout     = 300 * time.Millisecond // for a node that hangs; another one leads by then
 )
 
 // Serve serves a replica of the object with that name until ctx ends.  All replicas of the name
@@ -85,19 +85,19 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		return err
 	}
 	logger := cmp.Or(opts.Logger, slog.Default()).With(slog.String("object", name))
-	client, err := events.NewClient(opts.Nodes, events.ClientOptions{Proxy: opts.Client.Proxy, FromLeader: true, SameCluster: true, SilenceTimeout: nodeSilence, Logger: logger})
+	client, err := events.NewClient(opts.Nodes, events.ClientOptions{Proxy: opts.Client.Proxy, FromLeader: true, SameCluster: true, SilenceTimeout: keepaliveTimeout, Logger: logger})
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	c := config{maxAge: opts.MaxAge, logger: logger, marks: marking{cmp.Or(opts.SnapshotCalls, defaultSnapshotCalls), snapshotBytes}}
+	c := config{maxAge: opts.MaxAge, logger: logger, marks: snapshotThresholds{cmp.Or(opts.SnapshotCalls, defaultSnapshotCalls), snapshotBytes}}
 	if c.log, err = openTopic(ctx, client, topicOf(name)); err != nil {
 		return err
 	}
 	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+".snapshots"); err != nil {
 		return err
 	}
-	state := newState(object, changing(servant), logger)
+	state := newState(object, mutatingMethods(servant), logger)
 	group := naming.JoinOptions{}
 	if opts.Group != nil {
 		group = *opts.Group

@@ -39,10 +39,10 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 		return nil
 	}
 	m.snapshot = &snapshot{number, after, all}
-	own := vote{number, m.id, ballot{results: m.state.sum}}
+	own := vote{number, m.id, checksums{results: m.state.sum}}
 	if !m.unstable {
 		sum := sha256.Sum256(object)
-		own.ballot.object = binary.BigEndian.Uint64(sum[:])
+		own.checksums.object = binary.BigEndian.Uint64(sum[:])
 	}
 	m.queue.post(own.event())
 	return nil
@@ -86,7 +86,7 @@ func (m *member) countVote(r *varint.Reader) error {
 // that are not far behind need no snapshot.
 func (m *member) save(s snapshot) {
 	m.saving.Go(func() {
-		ctx := m.asker.life
+		ctx := m.readIndexer.life
 		err := writeSnapshot(ctx, m.snapshots, s.mark, s.state)
 		if err == nil {
 			err = m.log.purge(ctx, s.after+1)
@@ -101,7 +101,7 @@ func (m *member) save(s snapshot) {
 // mark, its place, how many there are, and its part.
 
 // writeSnapshot writes a snapshot behind the ones that are there, and then removes those.
-func writeSnapshot(ctx context.Context, log journal, mark uint64, state []byte) error {
+func writeSnapshot(ctx context.Context, log eventLog, mark uint64, state []byte) error {
 	_, last, err := log.bounds(ctx)
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func writeSnapshot(ctx context.Context, log journal, mark uint64, state []byte) 
 }
 
 // readSnapshot returns the newest snapshot that is complete; a nil state if there is none.
-func readSnapshot(ctx context.Context, log journal) (mark uint64, state []byte, err error) {
+func readSnapshot(ctx context.Context, log eventLog) (mark uint64, state []byte, err error) {
 	for read := uint64(0); ; {
 		first, last, err := log.bounds(ctx)
 		if err != nil || last == read {
@@ -132,7 +132,7 @@ func readSnapshot(ctx context.Context, log journal) (mark uint64, state []byte, 
 }
 
 // newestOf is readSnapshot for some of the events.
-func newestOf(ctx context.Context, log journal, first, last uint64) (mark uint64, state []byte, err error) {
+func newestOf(ctx context.Context, log eventLog, first, last uint64) (mark uint64, state []byte, err error) {
 	unfinished := make(map[uint64][]byte)
 	places := make(map[uint64]uint64) // of the next parts
 	for next := first; next <= last && err == nil; {

@@ -24,19 +24,19 @@ type votes struct {
 	bytes   int                 // of events since then
 	members map[memberID]uint64 // when each voted last, or came: the mark before
 	cast    []vote              // for mark
-	agreed  *ballot
+	agreed  *checksums
 }
 
-// ballot is what replicas compare.
-type ballot struct {
+// checksums is what replicas compare.
+type checksums struct {
 	results uint32 // checksum of what all calls have returned
 	object  uint64 // checksum of the object's snapshot; 0 if that is another each time
 }
 
 type vote struct {
-	mark   uint64
-	member memberID
-	ballot ballot
+	mark      uint64
+	member    memberID
+	checksums checksums
 }
 
 // begin begins a vote, unless the mark comes from a replica that did not know of the last one.
@@ -58,34 +58,34 @@ func (v *votes) count(c vote) (decided bool) {
 	v.cast = append(v.cast, c)
 	same := 0
 	for _, other := range v.cast {
-		if other.ballot == c.ballot {
+		if other.checksums == c.checksums {
 			same++
 		}
 	}
 	if v.agreed != nil || same <= len(v.members)/2 {
 		return false
 	}
-	v.agreed = &c.ballot
+	v.agreed = &c.checksums
 	return true
 }
 
 // isDivided reports whether members disagree, and none of them has a majority.
 func (v *votes) isDivided() bool {
-	return v.agreed == nil && slices.ContainsFunc(v.cast, func(c vote) bool { return c.ballot != v.cast[0].ballot })
+	return v.agreed == nil && slices.ContainsFunc(v.cast, func(c vote) bool { return c.checksums != v.cast[0].checksums })
 }
 
 // of returns the vote of a member.
-func (v *votes) of(m memberID) (b ballot, ok bool) {
+func (v *votes) of(m memberID) (b checksums, ok bool) {
 	i := slices.IndexFunc(v.cast, func(c vote) bool { return c.member == m })
 	if i < 0 {
-		return ballot{}, false
+		return checksums{}, false
 	}
-	return v.cast[i].ballot, true
+	return v.cast[i].checksums, true
 }
 
 // saver returns the member that saves the snapshot that a majority has.
 func (v *votes) saver() memberID {
-	i := slices.IndexFunc(v.cast, func(c vote) bool { return c.ballot == *v.agreed })
+	i := slices.IndexFunc(v.cast, func(c vote) bool { return c.checksums == *v.agreed })
 	return v.cast[i].member
 }
 

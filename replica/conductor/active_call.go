@@ -115,9 +115,9 @@ func (c *conductor) settleLocked(to *call, reply *pipeline.Reply) {
 	if reply == nil {
 		return
 	}
-	c.replies, c.kept = append(c.replies, to), c.kept+len(reply.Message)
-	for len(c.replies) > 1 && (c.kept > keptBytes || len(c.replies) > 8*keptCalls) {
-		c.kept -= len(c.replies[0].reply.Message)
+	c.replies, c.replyBytes = append(c.replies, to), c.replyBytes+len(reply.Message)
+	for len(c.replies) > 1 && (c.replyBytes > maxCachedBytes || len(c.replies) > 8*minCachedCalls) {
+		c.replyBytes -= len(c.replies[0].reply.Message)
 		c.replies[0].reply = nil
 		c.replies = c.replies[1:]
 	}
@@ -135,15 +135,15 @@ func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply) {
 	if !to.settled {
 		to.by, s.answers = s.member, max(s.answers, to.number)
 		s.settleLocked(to, reply)
-		nudge(s.saver.wake)
+		signal(s.saver.wake)
 	}
 	if reply.IsStream() { // which the client does not get
 		if closing, err := reply.CloseStream(); err == nil {
-			s.askLocked(&request{Request: closing})
+			s.queueReadLocked(&readRequest{Request: closing})
 		}
 	}
 	s.mu.Unlock()
-	if first != nil && !alike(first, reply) {
+	if first != nil && !equivalent(first, reply) {
 		s.saver.compare(to)
 	}
 }
@@ -181,17 +181,17 @@ func (c *conductor) answerTo(ctx context.Context, number uint64) ([]byte, error)
 			return nil, errAnswerLost
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
-		case <-time.After(memberPatience / 20):
-			if c.isAlone() {
+		case <-time.After(memberTimeout / 20):
+			if c.noMemberReachable() {
 				return nil, python.ConnectionClosedError.New("no member of %s can be reached; the call will run when one is back", c.object)
 			}
 		}
 	}
 }
 
-// isAlone reports whether no member has been connected for memberPatience.
-func (c *conductor) isAlone() bool {
+// noMemberReachable reports whether no member has been connected for memberTimeout.
+func (c *conductor) noMemberReachable() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Since(c.lost) >= memberPatience && !slices.ContainsFunc(c.members, func(m *member) bool { return m.line != nil })
+	return time.Since(c.lost) >= memberTimeout && !slices.ContainsFunc(c.members, func(m *member) bool { return m.conn != nil })
 }

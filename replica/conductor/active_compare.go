@@ -14,7 +14,7 @@ func (s *saver) compare(to *call) {
 
 // vote returns the state that most members have, and the members that have another.  Among as many,
 // the member counts whose disputed answer a client has got.
-func (s *saver) vote(states []dumped) (best dumped, others []*member) {
+func (s *saver) vote(states []stateReply) (best stateReply, others []*member) {
 	if len(states) == 1 {
 		return states[0], nil
 	}

@@ -15,12 +15,12 @@ import (
 const (
 	readBytes = 1 << 20 // of the log at once
 
-	// keptCalls is how many calls are remembered at least, though a checkpoint has them: clients of
+	// minCachedCalls is how many calls are remembered at least, though a checkpoint has them: clients of
 	// other nodes may still ask for an answer.
-	keptCalls = 1024
-	// keptBytes bounds the requests in memory, and so does it the answers.  Older requests are read
+	minCachedCalls = 1024
+	// maxCachedBytes bounds the requests in memory, and so does it the answers.  Older requests are read
 	// from the log again, so the conductor never has to stop reading, however much is unsaved.
-	keptBytes = 16 << 20
+	maxCachedBytes = 16 << 20
 )
 
 var errTooSlow = errors.New("it was too slow")
@@ -66,12 +66,12 @@ func (c *conductor) take(events []fsm.Event) (err error) {
 		}
 		c.read = e.Number
 	}
-	for i, _ := c.findLocked(c.evicted + 1); c.cached > keptBytes; i++ {
+	for i, _ := c.findLocked(c.evicted + 1); c.cached > maxCachedBytes; i++ {
 		old := c.calls[i]
 		c.cached -= old.request.Bytes()
 		old.request, c.evicted = nil, old.number
 	}
-	c.tellLocked()
+	c.notifyLocked()
 	return nil
 }
 
@@ -96,8 +96,8 @@ func (c *conductor) takeRecordLocked(e *fsm.Event) error {
 		if err := d.Err(); err != nil {
 			return fmt.Errorf("conductor: record: %w", err)
 		}
-		c.reign = id
-		if c.reign == c.id && c.begun == 0 {
+		c.writerID = id
+		if c.writerID == c.id && c.begun == 0 {
 			c.beginLocked(e.Number)
 		}
 	case kind == recordSkip:
@@ -133,15 +133,15 @@ func (c *conductor) adoptLocked(state *savedState) {
 	if c.state != nil && state.through < c.state.through {
 		return
 	}
-	c.state, c.passed = state, max(c.passed, state.through)
+	c.state, c.survived = state, max(c.survived, state.through)
 	obsolete := state.through
 	for _, m := range c.members {
-		if m.line != nil {
+		if m.conn != nil {
 			obsolete = min(obsolete, max(m.sent, c.evicted))
 		}
 	}
 	n, _ := c.findLocked(obsolete + 1)
-	if n = min(n, len(c.calls)-keptCalls); n <= 0 {
+	if n = min(n, len(c.calls)-minCachedCalls); n <= 0 {
 		return
 	}
 	for _, old := range c.calls[:n] {

@@ -20,8 +20,8 @@ const (
 	hedgeAgain = 5 * time.Second
 )
 
-// request is one that changes nothing.
-type request struct {
+// readRequest is one that changes nothing.
+type readRequest struct {
 	*pipeline.Request
 	wake chan struct{} // of size 1; nil if nobody waits
 
@@ -32,29 +32,29 @@ type request struct {
 }
 
 // endLocked notes the answer of a member, which is nil if the member was lost.
-func (r *request) endLocked(m *member, reply *pipeline.Reply) {
+func (r *readRequest) endLocked(m *member, reply *pipeline.Reply) {
 	r.at = slices.DeleteFunc(r.at, func(other *member) bool { return other == m })
 	if r.reply == nil {
 		r.reply = reply
 	}
-	nudge(r.wake)
+	signal(r.wake)
 }
 
-func (m *member) askLocked(r *request) {
+func (m *member) queueReadLocked(r *readRequest) {
 	m.asked, r.at = append(m.asked, r), append(r.at, m)
-	nudge(m.wake)
+	signal(m.wake)
 }
 
 // isStalledLocked reports whether the member is slow to answer, or hangs.
 func (m *member) isStalledLocked() bool {
-	_, age := m.line.running()
+	_, age := m.conn.running()
 	return age >= stallAfter
 }
 
 // pickLocked returns a member that has got all answered calls, another one each time, or nil.  It
 // prefers those that are not stalled and have the methods, and returns no other if r is on its way
 // already.  r may be nil.
-func (c *conductor) pickLocked(r *request) (second *member) {
+func (c *conductor) pickLocked(r *readRequest) (second *member) {
 	var methods []string
 	if r != nil {
 		methods = r.Methods()
@@ -62,7 +62,7 @@ func (c *conductor) pickLocked(r *request) (second *member) {
 	c.reads++
 	for i := range c.members {
 		m := c.members[(c.reads+i)%len(c.members)]
-		if !m.inStep || m.leaving || m.sent < c.answers || r != nil && slices.Contains(r.at, m) {
+		if !m.inSync || m.leaving || m.sent < c.answers || r != nil && slices.Contains(r.at, m) {
 			continue
 		}
 		_, lacks := m.lacksLocked(methods)
@@ -77,18 +77,18 @@ func (c *conductor) pickLocked(r *request) (second *member) {
 }
 
 // awaitMember waits until pickLocked finds a member, and gives it r unless that is nil.
-func (c *conductor) awaitMember(ctx context.Context, r *request) (*member, error) {
-	for start := time.Now(); time.Since(start) < memberPatience; {
+func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, error) {
+	for start := time.Now(); time.Since(start) < memberTimeout; {
 		c.mu.Lock()
 		m := c.pickLocked(r)
 		if m != nil && r != nil {
-			m.askLocked(r)
+			m.queueReadLocked(r)
 		}
 		c.mu.Unlock()
 		if m != nil {
 			return m, nil
 		}
-		if !deadline.Sleep(ctx, askPause) {
+		if !deadline.Sleep(ctx, pollInterval) {
 			return nil, context.Cause(ctx)
 		}
 	}
@@ -105,7 +105,7 @@ func (c *conductor) readBy(ctx context.Context, message []byte) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	r := &request{Request: parsed, wake: make(chan struct{}, 1)}
+	r := &readRequest{Request: parsed, wake: make(chan struct{}, 1)}
 	defer c.withdraw(r)
 	hedge := time.NewTimer(stallAfter)
 	defer hedge.Stop()
@@ -141,23 +141,23 @@ func (c *conductor) readBy(ctx context.Context, message []byte) ([]byte, error) 
 }
 
 // hedge gives a read to one more member if one is free, and returns when to try again.
-func (c *conductor) hedge(r *request) time.Duration {
+func (c *conductor) hedge(r *readRequest) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := c.pickLocked(r)
 	if m == nil || r.reply != nil {
 		return stallAfter
 	}
-	m.askLocked(r)
+	m.queueReadLocked(r)
 	return hedgeAgain
 }
 
 // withdraw takes a read from the members to which it was not sent yet.
-func (c *conductor) withdraw(r *request) {
+func (c *conductor) withdraw(r *readRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range r.at {
-		m.asked = slices.DeleteFunc(m.asked, func(other *request) bool { return other == r })
+		m.asked = slices.DeleteFunc(m.asked, func(other *readRequest) bool { return other == r })
 	}
 }
 
@@ -165,7 +165,7 @@ func (c *conductor) withdraw(r *request) {
 // nothing if the request is no read.
 func (c *conductor) skipReadLocked(blocking *pipeline.Request) string {
 	for _, m := range c.members {
-		if i := slices.IndexFunc(m.reading, func(r *request) bool { return r.Request == blocking }); i >= 0 {
+		if i := slices.IndexFunc(m.reading, func(r *readRequest) bool { return r.Request == blocking }); i >= 0 {
 			c.skipRead = m.reading[i]
 			for _, other := range c.skipRead.at {
 				other.resetLocked("it ran a read that was dropped")
@@ -183,7 +183,7 @@ func (c *conductor) offered() core.Metadata {
 	common := func(a, b []string) []string {
 		return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !slices.Contains(b, name) })
 	}
-	members := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.line == nil })
+	members := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.conn == nil })
 	if len(members) == 0 { // the last one was lost a moment ago
 		members = slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.meta.Methods == nil })
 	}

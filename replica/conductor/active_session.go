@@ -45,7 +45,7 @@ func (s *memberSession) catchUp() error {
 			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			s.inStep, s.trouble, s.since, s.done = true, nil, time.Now(), s.sent
+			s.inSync, s.lastErr, s.since, s.done = true, nil, time.Now(), s.sent
 			s.saver.retryLocked()
 			return nil
 		}
@@ -70,45 +70,45 @@ func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err
 	if err != nil {
 		return nil, 0, err
 	}
-	reply, err := s.line.call(set)
+	reply, err := s.conn.call(set)
 	if err != nil {
 		return nil, 0, err
 	}
 	if refused := reply.Err(); refused != nil {
 		return nil, 0, fmt.Errorf("%s: %w", s.definition.Set, refused)
 	}
-	careful, room := s.careful, maxFlying
-	if careful {
+	stepwise, room := s.stepwise, maxInflight
+	if stepwise {
 		room = 1
 	}
-	for s.careful = true; ; {
+	for s.stepwise = true; ; {
 		s.mu.Lock()
 		work, err := s.claimLocked(last, room, func(c *call, r *pipeline.Reply, took time.Duration) {
 			answers, slowest = append(answers, repeated{c, r}), max(slowest, took)
 		})
 		s.mu.Unlock()
 		if err == nil && len(work) == 0 {
-			s.careful = false
+			s.stepwise = false
 			return answers, slowest, nil
 		}
 		if err == nil {
 			err = s.load(s.session, work)
 		}
-		if err == nil && careful {
-			work[0].blame = func() { s.blame(work[0].call, work[0].request) }
+		if err == nil && stepwise {
+			work[0].onCrash = func() { s.countCrash(work[0].call, work[0].request) }
 		}
 		if err == nil {
-			err = s.line.finish(work)
+			err = s.conn.finish(work)
 		}
 		if err == nil {
 			err = context.Cause(s.session)
 		}
 		if err == nil {
-			err = s.confirm(answers[len(answers)-1], careful)
+			err = s.confirm(answers[len(answers)-1], stepwise)
 		}
 		if err != nil {
-			s.line.hangUp()
-			<-s.line.ended // no callback may write to the results any more
+			s.conn.disconnect()
+			<-s.conn.ended // no callback may write to the results any more
 			return nil, 0, err
 		}
 	}
@@ -116,12 +116,12 @@ func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err
 
 // confirm checks that the connection has survived an exception.  Pyro closes it after any exception
 // of a method that is marked as a callback, which the answer does not show.
-func (s *memberSession) confirm(a repeated, careful bool) error {
+func (s *memberSession) confirm(a repeated, stepwise bool) error {
 	if a.reply.Err() == nil {
 		return nil
 	}
 	err := s.ping()
-	if err != nil && careful && s.session.Err() == nil {
+	if err != nil && stepwise && s.session.Err() == nil {
 		s.mu.Lock()
 		s.rejectLocked(a.call, a.reply)
 		s.mu.Unlock()
@@ -134,18 +134,18 @@ func (s *memberSession) confirm(a repeated, careful bool) error {
 func (s *memberSession) ping() error {
 	r, err := pipeline.NewRequest("__getattr__", "pyro cluster ping")
 	if err == nil {
-		_, err = s.line.call(r)
+		_, err = s.conn.call(r)
 	}
 	return err
 }
 
-// heardLocked notes that the member has answered, and so has survived the call before.  It reports
+// ackLocked notes that the member has answered, and so has survived the call before.  It reports
 // whether the answer counts.
-func (s *memberSession) heardLocked() bool {
+func (s *memberSession) ackLocked() bool {
 	if s.session.Err() != nil {
 		return false
 	}
-	s.passed = max(s.passed, s.last)
+	s.survived = max(s.survived, s.last)
 	return true
 }
 
@@ -186,7 +186,7 @@ func (s *memberSession) accept(c *call, r *pipeline.Reply) bool {
 	closes := raised && endsConnection(r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.heardLocked() {
+	if !s.ackLocked() {
 		return false
 	}
 	if closes {
@@ -195,7 +195,7 @@ func (s *memberSession) accept(c *call, r *pipeline.Reply) bool {
 		return false
 	}
 	if s.last = c.number; !raised {
-		s.passed = max(s.passed, c.number)
+		s.survived = max(s.survived, c.number)
 	}
 	return true
 }
@@ -211,11 +211,11 @@ func (s *memberSession) follow() error {
 			err = s.load(s.session, work)
 		}
 		if err == nil {
-			err = s.line.send(work)
+			err = s.conn.send(work)
 		}
 		if d != nil {
 			if err != nil {
-				d.answers <- dumped{member: s.member, err: errLost}
+				d.answers <- stateReply{member: s.member, err: errLost}
 			} else {
 				d.answers <- s.getState()
 			}
@@ -226,8 +226,8 @@ func (s *memberSession) follow() error {
 		if len(work) == 0 && d == nil {
 			select {
 			case <-s.wake:
-			case <-s.line.ended:
-				return s.line.err
+			case <-s.conn.ended:
+				return s.conn.err
 			}
 		}
 	}
@@ -236,7 +236,7 @@ func (s *memberSession) follow() error {
 var errLeaving = errors.New("it is no member any more")
 
 // next returns what is to be sent now, and the dump that is due after that, if any.
-func (s *memberSession) next() (work []job, due *dump, err error) {
+func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leaving {
@@ -247,32 +247,32 @@ func (s *memberSession) next() (work []job, due *dump, err error) {
 	}
 	s.asked, s.reading = nil, append(s.reading, s.asked...)
 	last := s.read
-	if s.dump != nil {
-		last = s.dump.through
+	if s.stateRequest != nil {
+		last = s.stateRequest.through
 	}
-	calls, err := s.claimLocked(last, max(s.line.room(), 1), func(c *call, r *pipeline.Reply, took time.Duration) {
+	calls, err := s.claimLocked(last, max(s.conn.room(), 1), func(c *call, r *pipeline.Reply, took time.Duration) {
 		s.answeredBy(c, r)
 		s.saver.spent.Add(int64(took))
 	})
-	if err == nil && s.dump != nil && s.sent >= last {
-		due, s.dump = s.dump, nil
+	if err == nil && s.stateRequest != nil && s.sent >= last {
+		due, s.stateRequest = s.stateRequest, nil
 	}
 	return append(work, calls...), due, err
 }
 
 // readJob returns the job of a read.  If it is lost, [member.leave] tells its client.
-func (s *memberSession) readJob(r *request) job {
+func (s *memberSession) readJob(r *readRequest) job {
 	return job{
 		request: r.Request,
 		done: func(reply *pipeline.Reply, _ time.Duration) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			if s.heardLocked() {
-				s.reading = slices.DeleteFunc(s.reading, func(other *request) bool { return other == r })
+			if s.ackLocked() {
+				s.reading = slices.DeleteFunc(s.reading, func(other *readRequest) bool { return other == r })
 				r.endLocked(s.member, reply)
 			}
 		},
-		blame: func() {
+		onCrash: func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			r.failures++
@@ -281,13 +281,13 @@ func (s *memberSession) readJob(r *request) job {
 }
 
 // getState returns the member's state after all that was sent, if it can be saved.
-func (s *memberSession) getState() dumped {
-	d := dumped{member: s.member}
+func (s *memberSession) getState() stateReply {
+	d := stateReply{member: s.member}
 	ask := func(r *pipeline.Request) (*pipeline.Reply, error) {
-		reply, err := s.line.call(r)
+		reply, err := s.conn.call(r)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if err != nil || !s.heardLocked() {
+		if err != nil || !s.ackLocked() {
 			return nil, errLost
 		}
 		return reply, nil

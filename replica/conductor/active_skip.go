@@ -17,12 +17,12 @@ var errPoison = python.ConnectionClosedError.New("the call ended each server tha
 
 // dropLocked begins to drop a call, unless a client may have seen its effects.
 func (c *conductor) dropLocked(to *call, verdict *pipeline.Reply) bool {
-	if to.number <= c.passed || to.skipped || to.verdict != nil {
+	if to.number <= c.survived || to.skipped || to.verdict != nil {
 		return false
 	}
 	to.verdict, c.toDrop = verdict, append(c.toDrop, to)
 	c.undoLocked(to)
-	nudge(c.drops)
+	signal(c.drops)
 	return true
 }
 
@@ -45,9 +45,9 @@ func (c *conductor) undoLocked(to *call) {
 	}
 }
 
-// blame counts that a member was lost while it ran a call, and nothing else.  When each member may
+// countCrash counts that a member was lost while it ran a call, and nothing else.  When each member may
 // have tried, and one of them twice, the call is dropped.
-func (c *conductor) blame(to *call, request *pipeline.Request) {
+func (c *conductor) countCrash(to *call, request *pipeline.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if to.failures++; to.failures > len(c.members) && !to.settled {
@@ -66,7 +66,7 @@ func (c *conductor) rejectLocked(to *call, reply *pipeline.Reply) {
 // checkMethodsLocked refuses a new call of a method that only some members have.
 func (c *conductor) checkMethodsLocked(next *call) {
 	for _, m := range c.members {
-		if method, ok := m.lacksLocked(next.methods); ok && m.line != nil && c.isOfferedLocked(method) {
+		if method, ok := m.lacksLocked(next.methods); ok && m.conn != nil && c.isOfferedLocked(method) {
 			c.refuseLocked(next, next.request, python.AttributeError.New("member %s has no method %q: it can be called when all members have it", m.uri, method))
 			return
 		}
@@ -75,7 +75,7 @@ func (c *conductor) checkMethodsLocked(next *call) {
 
 // isOfferedLocked reports whether any connected member has a method.
 func (c *conductor) isOfferedLocked(method string) bool {
-	return slices.ContainsFunc(c.members, func(m *member) bool { return m.line != nil && slices.Contains(m.meta.Methods, method) })
+	return slices.ContainsFunc(c.members, func(m *member) bool { return m.conn != nil && slices.Contains(m.meta.Methods, method) })
 }
 
 // skip implements [engine].
@@ -107,7 +107,7 @@ func (c *conductor) errSkipped() error {
 func (c *conductor) writeRecords(ctx context.Context) {
 	begin := numbersRecord(recordBegin, c.id)
 	for c.write(ctx, begin) != nil {
-		if !deadline.Sleep(ctx, retryPause) {
+		if !deadline.Sleep(ctx, retryDelay) {
 			return
 		}
 	}
@@ -120,7 +120,7 @@ func (c *conductor) writeRecords(ctx context.Context) {
 			if len(record) > maxRecordBytes {
 				record = numbersRecord(recordSkip, c.id, c.toDrop[0].number)
 			}
-			if c.reign != c.id { // the first record of a deposed leader came late
+			if c.writerID != c.id { // the first record of a deposed leader came late
 				record = begin
 			}
 		}
@@ -131,7 +131,7 @@ func (c *conductor) writeRecords(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		} else if c.write(ctx, record) != nil {
-			deadline.Sleep(ctx, retryPause)
+			deadline.Sleep(ctx, retryDelay)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func (c *conductor) takeSkipLocked(record []byte) error {
 	d := newReader(record)
 	by, number := d.Uint(), d.Uint()
 	i, ok := c.findLocked(number)
-	if d.Err() != nil || !ok || by != c.reign && c.reign != 0 || c.calls[i].skipped {
+	if d.Err() != nil || !ok || by != c.writerID && c.writerID != 0 || c.calls[i].skipped {
 		return d.Err()
 	}
 	left := c.calls[i]

@@ -72,7 +72,7 @@ func (a *appender) run() {
 		if c == nil {
 			return
 		}
-		c.last, c.err = a.service.appendAll(a.service.patience, a.object, c.records)
+		c.last, c.err = a.service.appendAll(a.service.retryCtx, a.object, c.records)
 		close(c.done)
 	}
 }

@@ -18,8 +18,8 @@ import (
 // connectTimeout is less than a daemon gives a handshake, so that the client hears why it failed.
 const connectTimeout = 5 * time.Second
 
-// switchPatience is how long a call is sent again while the object changes its mode.
-const switchPatience = 2 * time.Minute
+// switchTimeout is how long a call is sent again while the object changes its mode.
+const switchTimeout = 2 * time.Minute
 
 // forwardFunc is [core.DaemonOptions].Forward.
 type forwardFunc = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error)
@@ -48,7 +48,7 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	answer, err := s.ask(ctx, &question{kind: askOffered, object: v.Object})
+	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestMetadata, object: v.Object})
 	if err != nil {
 		return nil, fmt.Errorf("no member of %s can be reached: %w", v.Object, err)
 	}
@@ -100,13 +100,13 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	var answer []byte
 	if c.definition.reads(methods, c.offered.Contracts) {
 		c.service.counted.reads.Add(1)
-		answer, err = c.ask(ctx, question{kind: askRead, request: message})
+		answer, err = c.callLeader(ctx, leaderRequest{kind: requestRead, request: message})
 	} else {
 		c.service.counted.changes.Add(1)
 		answer, err = c.change(ctx, message, r.IsOneway())
 	}
 	if err != nil || r.IsOneway() {
-		return closed(err)
+		return asException(err)
 	}
 	if err := c.checkReturned(ctx, r.Method(), answer); err != nil {
 		return err
@@ -162,7 +162,7 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 	}
 	for began := time.Now(); ; {
 		answer, err := c.submit(ctx, message, oneway)
-		if !errors.Is(err, errOtherMode) || time.Since(began) > switchPatience || !deadline.Sleep(ctx, askPause) {
+		if !errors.Is(err, errOtherMode) || time.Since(began) > switchTimeout || !deadline.Sleep(ctx, pollInterval) {
 			return answer, err
 		}
 		view, err := c.service.cluster.View(ctx)
@@ -178,7 +178,7 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 // submit sends a call the way of the mode that this node knows.
 func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
 	if c.definition.mode() == ModePrimary { // also a one-way call is awaited, so that the client's next one follows it
-		return c.ask(ctx, question{kind: askCall, request: message})
+		return c.callLeader(ctx, leaderRequest{kind: requestCall, request: message})
 	}
 	record, err := callRecord(message, c.service.cluster.LocalView().Format())
 	if err != nil {
@@ -188,13 +188,13 @@ func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byt
 	if err != nil || oneway {
 		return nil, err
 	}
-	return c.ask(ctx, question{kind: askAnswer, number: number})
+	return c.callLeader(ctx, leaderRequest{kind: requestReply, number: number})
 }
 
-// ask asks the leader about the object, and gives up if that ends.
-func (c *client) ask(ctx context.Context, q question) ([]byte, error) {
+// callLeader asks the leader about the object, and gives up if that ends.
+func (c *client) callLeader(ctx context.Context, q leaderRequest) ([]byte, error) {
 	q.object, q.created = c.object, c.created
-	return c.service.ask(ctx, &q)
+	return c.service.callLeader(ctx, &q)
 }
 
 func errTooLarge(size int) error {
@@ -206,8 +206,8 @@ func notRun(e *python.Exception) error {
 	return e
 }
 
-// closed returns what a client sees of a server that dies, unless err is an exception already.
-func closed(err error) error {
+// asException returns what a client sees of a server that dies, unless err is an exception already.
+func asException(err error) error {
 	if err == nil {
 		return nil
 	}

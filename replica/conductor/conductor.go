@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
-// memberPatience is how long a client waits while no member can be reached.
-const memberPatience = 5 * time.Second
+// memberTimeout is how long a client waits while no member can be reached.
+const memberTimeout = 5 * time.Second
 
 // conductor is the engine of active mode: it sends each call in the log to all members.
 type conductor struct {
@@ -33,31 +33,31 @@ type conductor struct {
 	err     error            // why the log cannot be followed
 	changed notify.Broadcast // woken when read or err change
 
-	read    uint64 // number of the last event that was read
-	reign   uint64 // id of the conductor that wrote what comes now; 0 if its record was purged
-	begun   uint64 // number of the event with which this one began; 0 before
-	sealed  uint64 // number of the last event whose call may run
-	state   *savedState
-	parts   stateReader
-	writing uint64 // through of the checkpoint that the saver is writing; else 0
+	read     uint64 // number of the last event that was read
+	writerID uint64 // id of the conductor that wrote what comes now; 0 if its record was purged
+	begun    uint64 // number of the event with which this one began; 0 before
+	sealed   uint64 // number of the last event whose call may run
+	state    *savedState
+	parts    stateReader
+	writing  uint64 // through of the checkpoint that the saver is writing; else 0
 
-	calls   []*call // those after the checkpoint and some before it, in their order
-	dropped uint64  // number of the last call that is no longer in calls
-	cached  int     // size of the requests in calls
-	evicted uint64  // number of the last call whose request is only on disk
-	logged  int     // size of all calls that were read
-	replies []*call // those with a reply, the oldest first
-	kept    int     // size of replies
-	answers uint64  // number of the last call that a member has answered
-	// passed is the number of the last call that a member has run without losing its connection.
+	calls      []*call // those after the checkpoint and some before it, in their order
+	dropped    uint64  // number of the last call that is no longer in calls
+	cached     int     // size of the requests in calls
+	evicted    uint64  // number of the last call whose request is only on disk
+	logged     int     // size of all calls that were read
+	replies    []*call // those with a reply, the oldest first
+	replyBytes int     // size of replies
+	answers    uint64  // number of the last call that a member has answered
+	// survived is the number of the last call that a member has run without losing its connection.
 	// Clients may have seen its effects, so it is never dropped.
-	passed uint64
-	toDrop []*call // those whose skip record is still to be written
+	survived uint64
+	toDrop   []*call // those whose skip record is still to be written
 
 	keys     *results          // idempotency keys through read; nil before begun
 	awaited  map[callKey]*call // keyed calls without an answer
 	reads    int               // chooses the members that read
-	skipRead *request          // the last read that an operator has dropped
+	skipRead *readRequest      // the last read that an operator has dropped
 }
 
 func newConductor(a *assignment) *conductor {
@@ -65,7 +65,7 @@ func newConductor(a *assignment) *conductor {
 		assignment: a, id: rand.Uint64(), fence: newFence(a.Service, a.object, a.until), drops: make(chan struct{}, 1),
 		lost: time.Now(), sealed: math.MaxUint64, awaited: make(map[callKey]*call),
 	}
-	c.saver = saver{conductor: c, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	c.saver = saver{conductor: c, wake: make(chan struct{}, 1), checkpointLock: make(chan struct{}, 1)}
 	for _, e := range a.endpoints {
 		c.members = append(c.members, newMember(c, e))
 	}
@@ -85,7 +85,7 @@ func (c *conductor) run() error {
 		c.log.Error("conductor: log of a replicated object", "object", c.object, "error", err)
 		c.mu.Lock()
 		c.err = err
-		c.tellLocked()
+		c.notifyLocked()
 		c.mu.Unlock()
 		<-c.ctx.Done()
 	}
@@ -122,11 +122,11 @@ func (c *conductor) conduct() error {
 	}
 }
 
-// tellLocked wakes those who wait for something of the log.
-func (c *conductor) tellLocked() {
+// notifyLocked wakes those who wait for something of the log.
+func (c *conductor) notifyLocked() {
 	c.changed.Wake()
 	for _, m := range c.members {
-		nudge(m.wake)
+		signal(m.wake)
 	}
 }
 
@@ -160,22 +160,22 @@ func (c *conductor) whileRunning(ctx context.Context) (context.Context, context.
 }
 
 // answer implements [engine].
-func (c *conductor) answer(ctx context.Context, q *question) ([]byte, error) {
+func (c *conductor) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	ctx, cancel := c.whileRunning(ctx)
 	defer cancel()
 	switch q.kind {
-	case askAnswer:
+	case requestReply:
 		return c.answerTo(ctx, q.number)
-	case askCall:
+	case requestCall:
 		return nil, errOtherMode
-	case askRead:
+	case requestRead:
 		return c.readBy(ctx, q.request)
-	case askOffered:
+	case requestMetadata:
 		if _, err := c.awaitMember(ctx, nil); err != nil {
 			return nil, err
 		}
 		return json.Marshal(c.offered())
-	case askStatus:
+	case requestStatus:
 		return json.Marshal(activeEngine{c}.status())
 	}
 	return nil, fmt.Errorf("conductor: question %d of a later version", q.kind)
@@ -200,11 +200,11 @@ func (c *conductor) setMembers(ctx context.Context, endpoints []endpoint) {
 	}
 	rest = slices.DeleteFunc(rest, func(m *member) bool { return m.stop == nil }) // never started
 	for _, m := range rest {
-		if !m.inStep {
+		if !m.inSync {
 			m.stop()
 		}
 		m.leaving = true
-		nudge(m.wake)
+		signal(m.wake)
 	}
 	c.members = append(c.members, rest...)
 	c.mu.Unlock()

@@ -143,8 +143,8 @@ func TestMembersDie(t *testing.T) {
 		w.members["x"].kill()
 		start := time.Now()
 		err := p.Call(w.Context(), "deposit", nil, "irmen", 1)
-		if took := time.Since(start); !errors.Is(err, python.ConnectionClosedError) || took > memberPatience+time.Second {
-			t.Errorf("without members: got %v after %v, want a ConnectionClosedError after %v", err, took, memberPatience)
+		if took := time.Since(start); !errors.Is(err, python.ConnectionClosedError) || took > memberTimeout+time.Second {
+			t.Errorf("without members: got %v after %v, want a ConnectionClosedError after %v", err, took, memberTimeout)
 		}
 		if err := p.Call(w.Context(), "deposit", nil, "irmen", 1); err == nil || core.OutcomeOf(err) != core.CallNotExecuted {
 			t.Errorf("without members, again: got %v, want that the call has not run", err)
@@ -269,7 +269,7 @@ func TestMemberHangs(t *testing.T) {
 		w.deposit(p, "deposit", 1, 1)
 		over := make(chan struct{})
 		w.members["x"].hangs.Store(&over)
-		for i := range 2 * maxFlying {
+		for i := range 2 * maxInflight {
 			w.deposit(p, "deposit", 1, i+2)
 			var got int
 			if err := p.Call(w.Context(), "balance", &got, "irmen"); err != nil || got != i+2 {
@@ -278,7 +278,7 @@ func TestMemberHangs(t *testing.T) {
 		}
 		w.members["x"].hangs.Store(nil)
 		close(over)
-		w.agree(2*maxFlying + 1)
+		w.agree(2*maxInflight + 1)
 	})
 }
 

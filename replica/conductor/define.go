@@ -43,7 +43,7 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 	}
 	view, err := s.cluster.View(ctx)
 	if err != nil {
-		return nil, closed(err)
+		return nil, asException(err)
 	}
 	if err := d.checkFree(name, view); err != nil {
 		return nil, python.ValueError.New("%v", err)
@@ -57,7 +57,7 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 	if existed && d.isOnlyMode() { // a switch waits for the members that are in sync now
 		status, err := s.statusOf(ctx, name)
 		if err != nil {
-			return nil, closed(err)
+			return nil, asException(err)
 		}
 		for _, m := range status.Members {
 			if !m.InStep {
@@ -67,14 +67,14 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 	}
 	switch {
 	case existed && view.Format() >= extendedFormat:
-		_, err = s.command(ctx, askDefine, name, &d)
+		_, err = s.command(ctx, requestDefine, name, &d)
 	case d.isOnlyMode():
 		err = unknownObject(name)
 	default:
 		err = s.putSettings(ctx, name, settings{Definition: d})
 	}
 	if err != nil {
-		return nil, closed(err)
+		return nil, asException(err)
 	}
 	status, works, err := s.awaitSync(ctx, name, &d, absent)
 	if !works && !existed {
@@ -130,7 +130,7 @@ func (s *Service) try(ctx context.Context, name string, d *Definition) (absent [
 }
 
 func (s *Service) statusOf(ctx context.Context, name string) (status Status, err error) {
-	answer, err := s.ask(ctx, &question{kind: askStatus, object: name})
+	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestStatus, object: name})
 	if err == nil {
 		err = json.Unmarshal(answer, &status)
 	}
@@ -151,17 +151,17 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 		if err == nil {
 			last = status
 		} else if ctx.Err() == nil || last.Object == "" {
-			return "", true, closed(err)
+			return "", true, asException(err)
 		}
-		var troubles []string
+		var problems []string
 		if last.Trouble != "" {
-			troubles = append(troubles, last.Trouble)
+			problems = append(problems, last.Trouble)
 		}
 		works, all := false, true
 		for _, m := range last.Members {
 			if works = works || m.InStep; !m.InStep {
 				all = all && (d == nil || slices.Contains(absent, m.URI))
-				troubles = append(troubles, m.URI+": "+cmp.Or(m.Trouble, "not in sync"))
+				problems = append(problems, m.URI+": "+cmp.Or(m.Trouble, "not in sync"))
 			}
 		}
 		ours := anyMember || d.isThatOf(&last)
@@ -171,15 +171,15 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 			return string(b), true, err
 		case ours && last.Starting && last.Trouble != "":
 			return "", false, python.ValueError.New("%s cannot start: %s", name, last.Trouble)
-		case deadline.Sleep(ctx, 4*askPause):
+		case deadline.Sleep(ctx, 4*pollInterval):
 		case !ours:
 			return "", true, python.PyroError.New("somebody else has changed the members of %s meanwhile", name)
 		case works:
-			return "", true, python.PyroError.New("%s works, but not all members are in sync: %s", name, strings.Join(troubles, "; "))
+			return "", true, python.PyroError.New("%s works, but not all members are in sync: %s", name, strings.Join(problems, "; "))
 		case last.Starting:
 			return "", false, python.PyroError.New("a member of %s has not told its state in time: it is busy, or needs a longer --timeout", name)
 		default:
-			return "", false, python.PyroError.New("no member of %s takes the state: %s", name, strings.Join(troubles, "; "))
+			return "", false, python.PyroError.New("no member of %s takes the state: %s", name, strings.Join(problems, "; "))
 		}
 	}
 }

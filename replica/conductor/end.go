@@ -52,7 +52,7 @@ func (v *supervisor) handOver(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx)) // a member may hang
 	defer cancel()
-	errs := visitAll(v.endpoints, func(m endpoint) error { return v.leaveState(ctx, m, term, state) })
+	errs := forEachMember(v.endpoints, func(m endpoint) error { return v.leaveState(ctx, m, term, state) })
 	if err := errors.Join(errs...); !slices.Contains(errs, nil) {
 		return err
 	} else if err != nil {
@@ -64,7 +64,7 @@ func (v *supervisor) handOver(ctx context.Context) error {
 // leaveState gives a member the state, and checks that a later connection finds it.
 func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, state *pipeline.Reply) error {
 	d := &v.settings
-	x := v.fence.visit(ctx, m, term, d.Get)
+	x := v.fence.inspect(ctx, m, term, d.Get)
 	defer x.close()
 	if x.err != nil || sameState(x.state, state) {
 		return x.err
@@ -76,7 +76,7 @@ func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, st
 	if err != nil {
 		return err
 	}
-	later := v.fence.visit(ctx, m, term, d.Get)
+	later := v.fence.inspect(ctx, m, term, d.Get)
 	defer later.close()
 	if later.err == nil && (sameState(taken, x.state) || !sameState(taken, later.state)) {
 		return errSessionState
@@ -86,7 +86,7 @@ func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, st
 
 var errSessionState = errors.New(`it does not keep the state for a new connection, as in the instance mode "session"`)
 
-// checkMembersKeep is the check of [supervisor.end] for a cluster whose leader may not know askEnd:
+// checkMembersKeep is the check of [supervisor.end] for a cluster whose leader may not know requestEnd:
 // a new connection to some member has to find the state that the leader reads.
 func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Definition) error {
 	get, err := pipeline.NewRequest(d.Get)
@@ -97,7 +97,7 @@ func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Defini
 	if err != nil {
 		return err
 	}
-	answer, err := s.ask(ctx, &question{kind: askRead, object: object, request: message})
+	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestRead, object: object, request: message})
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Defini
 	if err != nil {
 		return err
 	}
-	errs := visitAll(d.endpointsIn(s.cluster.LocalView(), object), func(m endpoint) error {
+	errs := forEachMember(d.endpointsIn(s.cluster.LocalView(), object), func(m endpoint) error {
 		own, err := s.stateAt(ctx, m.uri, d.Get)
 		if err == nil && !sameState(own, state) {
 			err = errSessionState

@@ -20,7 +20,7 @@ type engine interface {
 	// first one, and starts another engine.
 	run() error
 	// answer answers a question about calls.  The supervisor answers those about the object itself.
-	answer(ctx context.Context, q *question) ([]byte, error)
+	answer(ctx context.Context, q *leaderRequest) ([]byte, error)
 	status() *Status
 	// setMembers replaces the members.  Those that stay are not disturbed; the same URI with another
 	// token is another member.  It returns when the engine no longer uses those that left.  Calls

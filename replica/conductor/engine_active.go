@@ -25,10 +25,10 @@ func (e activeEngine) status() *Status {
 	}
 	for _, m := range e.members {
 		i := slices.IndexFunc(s.Members, func(other MemberStatus) bool { return other.URI == m.uri.String() })
-		if i < 0 || m.leaving || m.line == nil {
+		if i < 0 || m.leaving || m.conn == nil {
 			continue
 		}
-		j, age := m.line.oldest()
+		j, age := m.conn.oldest()
 		hung := age > hungAfter && !e.isAwaitedLocked(j)
 		if hung || age > BlockedAfter {
 			s.Members[i].InStep = s.Members[i].InStep && !hung
@@ -40,7 +40,7 @@ func (e activeEngine) status() *Status {
 
 // isAwaitedLocked reports whether a job is a call that no member has got past.
 func (c *conductor) isAwaitedLocked(j job) bool {
-	return j.call != nil && j.call.number > max(c.passed, c.answers)
+	return j.call != nil && j.call.number > max(c.survived, c.answers)
 }
 
 // blockingLocked returns the request that keeps the others waiting, and for how long it has run: a
@@ -48,11 +48,11 @@ func (c *conductor) isAwaitedLocked(j job) bool {
 func (c *conductor) blockingLocked() (blocking job, longest time.Duration) {
 	awaited, free := false, false
 	for _, m := range c.members {
-		if m.line == nil {
+		if m.conn == nil {
 			continue
 		}
-		j, age := m.line.oldest()
-		free = free || m.inStep && age < stallAfter
+		j, age := m.conn.oldest()
+		free = free || m.inSync && age < stallAfter
 		if is := c.isAwaitedLocked(j); is && !awaited || is == awaited && age > longest {
 			blocking, longest, awaited = j, age, is
 		}

@@ -38,7 +38,7 @@ func (f *fence) pass(ctx context.Context) error {
 				return nil
 			}
 		}
-		if !deadline.Sleep(ctx, askPause) {
+		if !deadline.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)
 		}
 	}
@@ -60,7 +60,7 @@ func (f *fence) guard(ctx context.Context, member python.URI, send func() error)
 
 // reportLate has the present leader resync a member.
 func (f *fence) reportLate(ctx context.Context, member python.URI) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderPatience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
 	defer cancel()
 	log := f.service.log.With("object", f.object, "member", member.String())
 	log.Warn("conductor: this node stood still while it sent calls: the member's state is set again")

@@ -105,14 +105,14 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	}
 	view, err := s.cluster.View(ctx)
 	if err != nil {
-		return nil, closed(err)
+		return nil, asException(err)
 	}
 	leaseEnded := python.NamingError.New("lease has ended: %s", lease)
 	if _, ok := view.Lease(lease); !ok {
 		return nil, leaseEnded
 	}
 	if err := s.openFor(ctx, view, name, uri); err != nil {
-		return nil, closed(err)
+		return nil, asException(err)
 	}
 	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: tokenDocument(name, lease, uri.String()), Settings: token})
 	if err == nil && r.Code == fsm.OK {
@@ -121,7 +121,7 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	}
 	switch {
 	case err != nil:
-		return nil, closed(err)
+		return nil, asException(err)
 	case r.Code == fsm.LeaseEnded:
 		return nil, leaseEnded
 	case r.Code != fsm.OK:
@@ -182,7 +182,7 @@ func (s *Service) callMember(ctx context.Context, args []any) (any, error) {
 	default:
 		status, err := s.statusOf(ctx, name)
 		if err != nil {
-			return nil, closed(err)
+			return nil, asException(err)
 		}
 		r.Member, r.Trouble = true, cmp.Or(status.Trouble, "not connected yet")
 		if i := slices.IndexFunc(status.Members, func(m MemberStatus) bool { return m.URI == uri.String() }); i >= 0 && !status.Starting && !status.Suspended {
@@ -212,12 +212,12 @@ func (s *Service) callLeave(ctx context.Context, args []any) (any, error) {
 	for _, m := range g.Members {
 		if isURI(m.URI, uri) {
 			if _, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindLeave, Name: d.Group, Member: fsm.Member{ID: m.ID}}); err != nil {
-				return nil, closed(err)
+				return nil, asException(err)
 			}
 		}
 	}
-	if _, err := s.command(ctx, askSettle, name, nil); !errors.Is(err, errEnded) {
-		return nil, closed(err)
+	if _, err := s.command(ctx, requestSettle, name, nil); !errors.Is(err, errEnded) {
+		return nil, asException(err)
 	}
 	return nil, nil
 }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	retryPause = 50 * time.Millisecond // after a member was lost; doubles up to maxRetry
-	maxRetry   = 2 * time.Second
+	retryDelay    = 50 * time.Millisecond // after a member was lost; doubles up to maxRetryDelay
+	maxRetryDelay = 2 * time.Second
 )
 
 // errLost is the error of a request whose member was lost, or set anew, before it had answered.
@@ -23,28 +23,28 @@ var errLost = errors.New("conductor: the member was lost")
 type member struct {
 	*conductor
 	endpoint
-	wake    chan struct{} // of size 1; gets a token when there may be something to send
-	ended   chan struct{} // closed when its goroutine has ended
-	careful bool          // it was lost during a replay: now it gets one call at a time, which shows whose fault it is
+	wake     chan struct{} // of size 1; gets a token when there may be something to send
+	ended    chan struct{} // closed when its goroutine has ended
+	stepwise bool          // it was lost during a replay: now it gets one call at a time, which shows whose fault it is
 
 	// The conductor's lock guards the rest.
-	stop    context.CancelFunc      // ends its goroutine; nil before that has started
-	leaving bool                    // it finishes what it has got, and gets no more
-	line    *line                   // nil unless it is connected
-	abort   context.CancelCauseFunc // ends the session of line
-	meta    core.Metadata           // what it offered when it last connected
-	inStep  bool                    // it runs what is in the log, as it comes
-	sent    uint64                  // number of the last call that was sent, or that its state has
-	done    uint64                  // the same for calls that it has answered
-	asked   []*request              // reads to be sent
-	reading []*request              // reads that were sent
-	dump    *dump                   // wants the member's state
-	trouble error                   // why it is not in sync
-	since   time.Time               // when it came into sync, or was lost
+	stop         context.CancelFunc      // ends its goroutine; nil before that has started
+	leaving      bool                    // it finishes what it has got, and gets no more
+	conn         *memberConn             // nil unless it is connected
+	abort        context.CancelCauseFunc // ends the session of line
+	meta         core.Metadata           // what it offered when it last connected
+	inSync       bool                    // it runs what is in the log, as it comes
+	sent         uint64                  // number of the last call that was sent, or that its state has
+	done         uint64                  // the same for calls that it has answered
+	asked        []*readRequest          // reads to be sent
+	reading      []*readRequest          // reads that were sent
+	stateRequest *stateRequest           // wants the member's state
+	lastErr      error                   // why it is not in sync
+	since        time.Time               // when it came into sync, or was lost
 }
 
 func newMember(c *conductor, e endpoint) *member {
-	return &member{conductor: c, endpoint: e, wake: make(chan struct{}, 1), ended: make(chan struct{}), since: time.Now(), trouble: errors.New("not connected yet")}
+	return &member{conductor: c, endpoint: e, wake: make(chan struct{}, 1), ended: make(chan struct{}), since: time.Now(), lastErr: errors.New("not connected yet")}
 }
 
 // startLocked starts the member's goroutine, which waits for those of earlier members with its URI.
@@ -65,7 +65,7 @@ func (m *member) startLocked(earlier []*member) {
 
 // resetLocked has the member resynced.  Nothing that it answers until then counts.
 func (m *member) resetLocked(why string) {
-	if m.line != nil {
+	if m.conn != nil {
 		m.abort(errors.New(why))
 	}
 }
@@ -82,7 +82,7 @@ func (m *member) lacksLocked(methods []string) (string, bool) {
 
 // keepInSync reconnects until ctx ends.
 func (m *member) keepInSync(ctx context.Context) {
-	for retry := backoff.New(retryPause, maxRetry); ; {
+	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		began := time.Now()
 		err := m.serve(ctx)
 		was, leaving := m.leave(err)
@@ -92,7 +92,7 @@ func (m *member) keepInSync(ctx context.Context) {
 		if was {
 			m.logger(m).Warn("conductor: member lost", "error", err)
 		}
-		if was || time.Since(began) > maxRetry {
+		if was || time.Since(began) > maxRetryDelay {
 			retry.Reset()
 		}
 		if !retry.Wait(ctx) {
@@ -105,20 +105,20 @@ func (m *member) keepInSync(ctx context.Context) {
 func (m *member) leave(err error) (was, leaving bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	was, m.inStep, m.trouble = m.inStep, false, err
+	was, m.inSync, m.lastErr = m.inSync, false, err
 	if was {
 		m.since = time.Now()
 	}
-	if m.line != nil {
-		m.line, m.lost = nil, time.Now()
+	if m.conn != nil {
+		m.conn, m.lost = nil, time.Now()
 	}
 	for _, r := range slices.Concat(m.asked, m.reading) {
 		r.endLocked(m, nil)
 	}
 	m.asked, m.reading = nil, nil
-	if m.dump != nil {
-		m.dump.answers <- dumped{member: m, err: errLost}
-		m.dump = nil
+	if m.stateRequest != nil {
+		m.stateRequest.answers <- stateReply{member: m, err: errLost}
+		m.stateRequest = nil
 	}
 	return was, m.leaving
 }
@@ -133,7 +133,7 @@ func (m *member) serve(ctx context.Context) error {
 	}
 	defer l.close()
 	m.mu.Lock()
-	m.line, m.abort, m.meta, m.sent = l, abort, l.conn.Metadata(), m.state.through
+	m.conn, m.abort, m.meta, m.sent = l, abort, l.conn.Metadata(), m.state.through
 	m.mu.Unlock()
 	s := &memberSession{member: m, session: ctx}
 	if err = s.catchUp(); err == nil {

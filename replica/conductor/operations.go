@@ -16,18 +16,18 @@ import (
 // The questions about an object itself, which need [extendedFormat].  Their number is a random id,
 // so that the leader runs each once however often it is asked, and their request is an [order].
 const (
-	askDefine  questionKind = 15 // replace the definition
-	askSettle  questionKind = 16 // answer when the engine has the present members
-	askSuspend questionKind = 17
-	askResume  questionKind = 18
-	askEnd     questionKind = 19
-	askState   questionKind = 20 // the latest checkpoint: through, why it is not up to date, and its data
-	askSave    questionKind = 21
-	askSkip    questionKind = 22 // the answer is the method of the call
+	requestDefine  requestKind = 15 // replace the definition
+	requestSettle  requestKind = 16 // answer when the engine has the present members
+	requestSuspend requestKind = 17
+	requestResume  requestKind = 18
+	requestEnd     requestKind = 19
+	requestState   requestKind = 20 // the latest checkpoint: through, why it is not up to date, and its data
+	requestSave    requestKind = 21
+	requestSkip    requestKind = 22 // the answer is the method of the call
 )
 
-// order has the arguments of an operation.
-type order struct {
+// operationArgs has the arguments of an operation.
+type operationArgs struct {
 	Timeout    time.Duration `json:"timeout"`
 	Definition *Definition   `json:"definition,omitempty"`
 }
@@ -40,8 +40,8 @@ type operation struct {
 	err    error
 }
 
-// operationMemory is how long the result of an operation is kept for a repeated question.
-const operationMemory = 30 * time.Second
+// operationTTL is how long the result of an operation is kept for a repeated question.
+const operationTTL = 30 * time.Second
 
 // errEnded is the result of [Service.command] for an object that has ended meanwhile.
 var errEnded = errors.New("conductor: the object has ended")
@@ -68,8 +68,8 @@ func (s *Service) awaitExtended(ctx context.Context, what string) error {
 }
 
 // command has the leader run an operation on an object that the local view has.
-func (s *Service) command(ctx context.Context, kind questionKind, object string, d *Definition) ([]byte, error) {
-	request, err := json.Marshal(order{budget(ctx), d})
+func (s *Service) command(ctx context.Context, kind requestKind, object string, d *Definition) ([]byte, error) {
+	request, err := json.Marshal(operationArgs{budget(ctx), d})
 	if err != nil {
 		return nil, err
 	}
@@ -84,15 +84,15 @@ func (s *Service) command(ctx context.Context, kind questionKind, object string,
 			}
 		}
 	}()
-	answer, err := s.ask(ctx, &question{kind: kind, object: object, number: rand.Uint64(), request: request})
+	answer, err := s.callLeader(ctx, &leaderRequest{kind: kind, object: object, number: rand.Uint64(), request: request})
 	cancel(nil)
 	<-watched
 	return answer, err
 }
 
 // operate runs the operation of a question, unless it has begun before, and returns its result.
-func (v *supervisor) operate(ctx context.Context, q *question) ([]byte, error) {
-	var o order
+func (v *supervisor) operate(ctx context.Context, q *leaderRequest) ([]byte, error) {
+	var o operationArgs
 	if err := json.Unmarshal(q.request, &o); err != nil {
 		return nil, fmt.Errorf("conductor: question %d: %w", q.kind, err)
 	}
@@ -112,7 +112,7 @@ func (v *supervisor) operate(ctx context.Context, q *question) ([]byte, error) {
 	}
 }
 
-func (v *supervisor) perform(op *operation, id uint64, kind questionKind, o order) {
+func (v *supervisor) perform(op *operation, id uint64, kind requestKind, o operationArgs) {
 	ctx, cancel := context.WithTimeout(v.ctx, o.Timeout)
 	defer cancel()
 	op.run = func() ([]byte, error) {
@@ -122,7 +122,7 @@ func (v *supervisor) perform(op *operation, id uint64, kind questionKind, o orde
 		}
 		return answer, err
 	}
-	if kind >= askState { // these change no settings, and must work while another operation waits
+	if kind >= requestState { // these change no settings, and must work while another operation waits
 		op.answer, op.err = op.run()
 		close(op.done)
 	} else {
@@ -134,7 +134,7 @@ func (v *supervisor) perform(op *operation, id uint64, kind questionKind, o orde
 			close(op.done)
 		}
 	}
-	time.AfterFunc(operationMemory, func() {
+	time.AfterFunc(operationTTL, func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		delete(v.operations, id)
@@ -149,25 +149,25 @@ func plainText(err error) string {
 	return textOf(err)
 }
 
-func (v *supervisor) do(ctx context.Context, kind questionKind, o order) (answer []byte, err error) {
+func (v *supervisor) do(ctx context.Context, kind requestKind, o operationArgs) (answer []byte, err error) {
 	switch kind {
-	case askDefine:
+	case requestDefine:
 		if o.Definition == nil {
 			return nil, errors.New("no definition")
 		}
 		return nil, v.define(ctx, *o.Definition)
-	case askSuspend, askResume:
-		return nil, v.suspend(ctx, kind == askSuspend)
-	case askEnd:
+	case requestSuspend, requestResume:
+		return nil, v.suspend(ctx, kind == requestSuspend)
+	case requestEnd:
 		return nil, v.end(ctx)
-	case askState:
+	case requestState:
 		return v.latestState(ctx)
-	case askSave:
+	case requestSave:
 		err = v.withEngine(ctx, func(e engine) error {
 			_, err := e.save(ctx)
 			return err
 		})
-	case askSkip:
+	case requestSkip:
 		err = v.withEngine(ctx, func(e engine) error {
 			method, err := e.skip(ctx)
 			answer = []byte(method)
@@ -177,7 +177,7 @@ func (v *supervisor) do(ctx context.Context, kind questionKind, o order) (answer
 	return answer, err
 }
 
-// latestState answers askState.  The answer is empty if the object has never had a state.
+// latestState answers requestState.  The answer is empty if the object has never had a state.
 func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error) {
 	if t, _ := v.cluster.LocalView().Topic(topicOf(v.object)); t.First > t.Last {
 		return nil, nil

@@ -31,9 +31,9 @@ type primary struct {
 	work  chan struct{} // size 1: wakes the goroutine that runs batches
 	stale chan struct{} // size 1: a standby may lack the latest state
 
-	// turn, of size 1, is held while the log is read or written.  It is taken before mu, and guards
+	// logLock, of size 1, is held while the log is read or written.  It is taken before mu, and guards
 	// the next two fields.
-	turn     chan struct{}
+	logLock  chan struct{}
 	next     uint64   // number of the next event
 	recorded []string // content of the last recordUsed
 
@@ -48,14 +48,14 @@ type primary struct {
 	sealed   bool // no more batches begin
 	closed   bool // the final checkpoint was begun: nothing may be committed
 	outdated bool // see errOutdated
-	trouble  error
+	lastErr  error
 	changed  notify.Broadcast // woken when a member or the primary changes
 
-	members []*standby
-	doubts  map[string]time.Time // by URI: since when a stock server may run a request that nobody awaits
-	current *standby             // the primary; nil if there is none
-	former  *standby             // the last primary
-	vacant  time.Time            // since when a primary is overdue
+	members     []*standby
+	orphans     map[string]time.Time // by URI: since when a stock server may run a request that nobody awaits
+	current     *standby             // the primary; nil if there is none
+	lastPrimary *standby             // the last primary
+	vacantSince time.Time            // since when a primary is overdue
 
 	queue   []*queuedCall
 	pending map[once.Number]*queuedCall // the calls that are queued, running or being committed; keys without Floor
@@ -66,9 +66,9 @@ type primary struct {
 func newPrimary(a *assignment) *primary {
 	p := &primary{
 		assignment: a, fence: newFence(a.Service, a.object, a.until),
-		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), turn: make(chan struct{}, 1),
-		version: 1, vacant: time.Now(),
-		doubts: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall),
+		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), logLock: make(chan struct{}, 1),
+		version: 1, vacantSince: time.Now(),
+		orphans: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall),
 	}
 	for _, e := range a.endpoints {
 		p.members = append(p.members, newStandby(p, e))
@@ -77,8 +77,8 @@ func newPrimary(a *assignment) *primary {
 }
 
 func (p *primary) run() error {
-	for retry := backoff.New(retryPause, maxRetry); ; {
-		err := p.inTurn(p.ctx, p.beginInTurn)
+	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
+		err := p.withLogLock(p.ctx, p.beginLogLocked)
 		if err == nil {
 			break
 		}
@@ -91,7 +91,7 @@ func (p *primary) run() error {
 		}
 	}
 	p.mu.Lock()
-	p.started, p.trouble, p.vacant = true, nil, time.Now()
+	p.started, p.lastErr, p.vacantSince = true, nil, time.Now()
 	for _, m := range p.members {
 		p.wg.Go(m.run)
 	}
@@ -110,22 +110,22 @@ func (p *primary) run() error {
 	return nil
 }
 
-// beginInTurn reads the log, and appends the record after which no earlier leader can commit.
-func (p *primary) beginInTurn() error {
-	if err := p.catchUpInTurn(); err != nil {
+// beginLogLocked reads the log, and appends the record after which no earlier leader can commit.
+func (p *primary) beginLogLocked() error {
+	if err := p.catchUpLogLocked(); err != nil {
 		return err
 	}
 	if p.history.state == nil {
 		return errNoCheckpoint
 	}
-	return p.recordUseInTurn(true)
+	return p.recordUseLogLocked(true)
 }
 
 // takeOverLocked acts on what other nodes have written into the log.
 func (p *primary) takeOverLocked() {
 	now := time.Now()
 	for i, uri := range p.history.used {
-		p.doubts[uri] = now.Add(time.Duration(i)) // keeps their order
+		p.orphans[uri] = now.Add(time.Duration(i)) // keeps their order
 		for _, m := range p.members {
 			if m.uri.String() == uri && m.token == "" {
 				m.version, m.refresh = 0, true
@@ -151,7 +151,7 @@ func (p *primary) takeOverLocked() {
 // notifyLocked wakes all that wait for a change of the members or of the primary.
 func (p *primary) notifyLocked() {
 	p.changed.Wake()
-	nudge(p.work)
+	signal(p.work)
 }
 
 // await returns when done, which runs under p.mu, reports true.
@@ -173,8 +173,8 @@ func (p *primary) await(ctx context.Context, done func() bool) error {
 	}
 }
 
-// nudge puts a token into a channel of size 1, unless it has one.
-func nudge(c chan<- struct{}) {
+// signal puts a token into a channel of size 1, unless it has one.
+func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -187,30 +187,30 @@ func (p *primary) report(err error) {
 		return
 	}
 	p.mu.Lock()
-	repeated := textOf(p.trouble) == textOf(err)
-	p.trouble = err
+	repeated := textOf(p.lastErr) == textOf(err)
+	p.lastErr = err
 	p.mu.Unlock()
 	if !repeated {
 		p.log.Warn("conductor: commit the state", "object", p.object, "error", err)
 	}
 }
 
-func (p *primary) answer(ctx context.Context, q *question) ([]byte, error) {
+func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	switch q.kind {
-	case askCall, askRead:
-		c, err := newQueuedCall(q.request, q.kind == askRead)
+	case requestCall, requestRead:
+		c, err := newQueuedCall(q.request, q.kind == requestRead)
 		if err != nil {
 			return nil, err
 		}
 		return p.call(ctx, c)
-	case askAnswer: // about a stray call; its key tells whether it has run
+	case requestReply: // about a stray call; its key tells whether it has run
 		if err := p.await(ctx, func() bool { return !p.sealed }); err != nil {
 			return nil, err
 		}
 		return nil, errOtherMode
-	case askOffered:
+	case requestMetadata:
 		return p.offered(ctx)
-	case askStatus:
+	case requestStatus:
 		return json.Marshal(p.status())
 	}
 	return nil, fmt.Errorf("conductor: question %d of a later version", q.kind)
@@ -218,7 +218,7 @@ func (p *primary) answer(ctx context.Context, q *question) ([]byte, error) {
 
 // offered returns the metadata of the primary as JSON.
 func (p *primary) offered(ctx context.Context) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, memberPatience, python.ConnectionClosedError.New("no member of %s can be reached", p.object))
+	ctx, cancel := context.WithTimeoutCause(ctx, memberTimeout, python.ConnectionClosedError.New("no member of %s can be reached", p.object))
 	defer cancel()
 	var link *memberLink
 	err := p.await(ctx, func() bool {
@@ -238,7 +238,7 @@ func (p *primary) status() *Status {
 	defer p.mu.Unlock()
 	h := &p.history
 	s := &Status{
-		Object: p.object, Mode: ModePrimary, Different: []string{}, Trouble: textOf(p.trouble),
+		Object: p.object, Mode: ModePrimary, Different: []string{}, Trouble: textOf(p.lastErr),
 		Changes: h.through, Answered: h.through, Saved: h.through, StateBytes: len(h.state),
 	}
 	for _, m := range p.members {
@@ -263,7 +263,7 @@ func (p *primary) checkpoint(ctx context.Context, final bool) (s *savedState, er
 	case <-p.ctx.Done():
 		return nil, context.Cause(p.ctx)
 	}
-	err = p.inTurn(ctx, func() (err error) {
+	err = p.withLogLock(ctx, func() (err error) {
 		p.mu.Lock()
 		p.closed = p.closed || final
 		p.mu.Unlock()
@@ -271,7 +271,7 @@ func (p *primary) checkpoint(ctx context.Context, final bool) (s *savedState, er
 		if err := p.fence.pass(ctx); err != nil {
 			return err
 		}
-		s, err = p.saveInTurn(final)
+		s, err = p.saveLogLocked(final)
 		return err
 	})
 	return s, err

@@ -15,9 +15,9 @@ const (
 	// probeAfter is how long a request may be unanswered before the engine checks whether the
 	// primary is alive, and how long it waits between two checks.
 	probeAfter = 500 * time.Millisecond
-	// lastSilence is how long the primary may fail these checks during a call's last attempt.  A
+	// isolatedTimeout is how long the primary may fail these checks during a call's last attempt.  A
 	// server with a single thread fails them during any slow call.
-	lastSilence = 30 * time.Second
+	isolatedTimeout = 30 * time.Second
 )
 
 var (
@@ -84,7 +84,7 @@ func (p *primary) runBatches(m *standby) {
 		c := &pendingCommit{done: make(chan struct{})}
 		go func() {
 			defer close(c.done)
-			c.ok = p.conclude(b.calls, o.replies, o.state)
+			c.ok = p.commitBatch(b.calls, o.replies, o.state)
 		}()
 		previous = c
 	}
@@ -118,7 +118,7 @@ func (p *primary) nextBatch(m *standby) *batch {
 func (p *primary) execute(m *standby, b *batch) (o outcome) {
 	result := make(chan outcome, 1)
 	task := func() error {
-		o := p.runOn(b.link.line, b.calls)
+		o := p.runOn(b.link.memberConn, b.calls)
 		result <- o
 		if errors.Is(o.err, errUnsavable) {
 			return nil
@@ -140,7 +140,7 @@ func (p *primary) execute(m *standby, b *batch) (o outcome) {
 }
 
 // runOn sends the calls and the request for the state in one write, and reads the replies.
-func (p *primary) runOn(l *line, calls []*queuedCall) (o outcome) {
+func (p *primary) runOn(l *memberConn, calls []*queuedCall) (o outcome) {
 	began := time.Now()
 	replies := make(chan *pipeline.Reply, len(calls)+1) // the line's goroutine must not block
 	keep := func(r *pipeline.Reply, _ time.Duration) { replies <- r }
@@ -196,20 +196,20 @@ func (p *primary) watch(m *standby, b *batch, result <-chan outcome) outcome {
 		case <-timer.C:
 			verdict := make(chan bool, 1)
 			silent = verdict
-			p.wg.Go(func() { verdict <- p.isSilent(ctx, m) })
-		case isSilent := <-silent:
+			p.wg.Go(func() { verdict <- p.isUnresponsive(ctx, m) })
+		case isUnresponsive := <-silent:
 			timer.Reset(probeAfter)
-			if _, age := b.link.running(); !isSilent || age < probeAfter {
+			if _, age := b.link.running(); !isUnresponsive || age < probeAfter {
 				heard = time.Now()
-			} else if (!b.calls[0].alone || time.Since(heard) > lastSilence) && p.giveUp(m) {
+			} else if (!b.calls[0].isolated || time.Since(heard) > isolatedTimeout) && p.evictHung(m) {
 				return outcome{err: errHung}
 			}
 		}
 	}
 }
 
-// isSilent reports whether a member leaves a new connection unanswered.  A refusal is an answer.
-func (p *primary) isSilent(ctx context.Context, m *standby) bool {
+// isUnresponsive reports whether a member leaves a new connection unanswered.  A refusal is an answer.
+func (p *primary) isUnresponsive(ctx context.Context, m *standby) bool {
 	l, err := p.fence.dial(ctx, m.uri, m.token, p.term)
 	if err == nil {
 		l.close()
@@ -217,9 +217,9 @@ func (p *primary) isSilent(ctx context.Context, m *standby) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
-// conclude commits a batch and answers its calls, or reports false.  Then the calls have failed or
+// commitBatch commits a batch and answers its calls, or reports false.  Then the calls have failed or
 // are queued again, and the primary has to step down.
-func (p *primary) conclude(calls []*queuedCall, replies []*pipeline.Reply, state []byte) bool {
+func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, state []byte) bool {
 	var results []byte
 	for i, c := range calls {
 		if !c.read {
@@ -230,7 +230,7 @@ func (p *primary) conclude(calls []*queuedCall, replies []*pipeline.Reply, state
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if state != nil {
-			p.trouble = nil
+			p.lastErr = nil
 		}
 		for i, c := range calls {
 			p.finishLocked(c, replies[i].Message, nil)
@@ -246,13 +246,13 @@ func (p *primary) conclude(calls []*queuedCall, replies []*pipeline.Reply, state
 			answer()
 		}
 	} else {
-		err = p.inTurn(p.ctx, func() error {
-			compacted, err := p.commitInTurn(results, state)
+		err = p.withLogLock(p.ctx, func() error {
+			compacted, err := p.commitLogLocked(results, state)
 			if err != nil {
 				return err
 			}
 			if answer(); compacted {
-				p.purgeInTurn()
+				p.purgeLogLocked()
 			}
 			return nil
 		})
@@ -292,7 +292,7 @@ func (p *primary) failCommit(calls []*queuedCall, err error) {
 	p.queue = slices.Concat(rest, p.queue)
 	p.outdated = true
 	p.mu.Unlock()
-	nudge(p.work)
+	signal(p.work)
 }
 
 // abort deals with a batch that has no state to commit.  Its changes are rolled back, since the next
@@ -315,7 +315,7 @@ func (p *primary) abort(m *standby, b *batch, o *outcome) {
 	}
 	p.requeue(again)
 	if len(failed) > 0 {
-		p.conclude(failed, replies, nil)
+		p.commitBatch(failed, replies, nil)
 	}
 }
 
@@ -338,8 +338,8 @@ func (p *primary) verdict(m *standby, b *batch, o *outcome, i int) *pipeline.Rep
 		if i == len(o.replies)-1 {
 			return o.replies[i]
 		}
-	case !c.alone:
-		c.alone = true
+	case !c.isolated:
+		c.isolated = true
 	case len(o.replies) > 0 && o.replies[0].Err() != nil: // as after a callback, the server closes after any exception
 		return o.replies[0]
 	default:
@@ -368,6 +368,6 @@ func (p *primary) skip(context.Context) (method string, err error) {
 	if method == "" {
 		return "", errNothingToSkip
 	}
-	b.link.hangUp()
+	b.link.disconnect()
 	return method, nil
 }

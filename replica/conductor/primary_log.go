@@ -28,15 +28,15 @@ const (
 // uncommitted calls have to run again.
 var errOutdated = errors.New("conductor: the state of the primary is outdated")
 
-// inTurn runs f as the only user of the log.  ctx bounds only the wait for the turn: a write that was
+// withLogLock runs f as the only user of the log.  ctx bounds only the wait for the turn: a write that was
 // given up could land later.
-func (p *primary) inTurn(ctx context.Context, f func() error) error {
+func (p *primary) withLogLock(ctx context.Context, f func() error) error {
 	select {
-	case p.turn <- struct{}{}:
+	case p.logLock <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	defer func() { <-p.turn }()
+	defer func() { <-p.logLock }()
 	return f()
 }
 
@@ -45,7 +45,7 @@ func (p *primary) followLog() {
 	for {
 		select {
 		case <-p.logChanged:
-			if err := p.inTurn(p.ctx, p.catchUpInTurn); err != nil {
+			if err := p.withLogLock(p.ctx, p.catchUpLogLocked); err != nil {
 				p.report(err)
 			}
 		case <-p.ctx.Done():
@@ -54,8 +54,8 @@ func (p *primary) followLog() {
 	}
 }
 
-// catchUpInTurn reads the log to its end.
-func (p *primary) catchUpInTurn() error {
+// catchUpLogLocked reads the log to its end.
+func (p *primary) catchUpLogLocked() error {
 	for {
 		t, ok := p.topic()
 		if !ok {
@@ -99,11 +99,11 @@ func (p *primary) absorb(events []fsm.Event) error {
 	return nil
 }
 
-// appendInTurn appends a record directly behind the last one that the engine has read.  If others
+// appendLogLocked appends a record directly behind the last one that the engine has read.  If others
 // have appended meanwhile, it reads their records, appends nothing and returns false.
 //
 // The outcome is always known, unless the engine stops.
-func (p *primary) appendInTurn(record []byte) (bool, error) {
+func (p *primary) appendLogLocked(record []byte) (bool, error) {
 	command := fsm.Command{Kind: fsm.KindAppend, Name: topicOf(p.object), Expect: p.next, Events: []fsm.NewEvent{{Data: record}}}
 	for unsure := false; ; unsure = true {
 		if _, ok := p.topic(); !ok {
@@ -124,7 +124,7 @@ func (p *primary) appendInTurn(record []byte) (bool, error) {
 				p.next++
 				return true, nil
 			}
-			return false, p.catchUpInTurn()
+			return false, p.catchUpLogLocked()
 		case r.Code == fsm.DiskFull:
 			if err = python.PyroError.New("the disk of node %s is full: %s takes no changes", r.Text, p.object); !unsure {
 				return false, err
@@ -133,7 +133,7 @@ func (p *primary) appendInTurn(record []byte) (bool, error) {
 			return false, fmt.Errorf("conductor: append to %s: code %d", p.object, r.Code)
 		}
 		p.report(err)
-		if !deadline.Sleep(p.ctx, retryPause) {
+		if !deadline.Sleep(p.ctx, retryDelay) {
 			return false, context.Cause(p.ctx)
 		}
 	}
@@ -148,9 +148,9 @@ func (p *primary) isInLog(number uint64, record []byte) (bool, error) {
 	return len(events) > 0 && events[0].Number == number && bytes.Equal(events[0].Data, record), err
 }
 
-// insistInTurn appends a record behind whatever others append, for as long as valid, which runs
+// retryAppendLogLocked appends a record behind whatever others append, for as long as valid, which runs
 // under p.mu, returns nil.
-func (p *primary) insistInTurn(record []byte, valid func() error) error {
+func (p *primary) retryAppendLogLocked(record []byte, valid func() error) error {
 	for {
 		p.mu.Lock()
 		err := valid()
@@ -158,7 +158,7 @@ func (p *primary) insistInTurn(record []byte, valid func() error) error {
 		if err != nil {
 			return err
 		}
-		if ok, err := p.appendInTurn(record); ok || err != nil {
+		if ok, err := p.appendLogLocked(record); ok || err != nil {
 			return err
 		}
 	}
@@ -167,10 +167,10 @@ func (p *primary) insistInTurn(record []byte, valid func() error) error {
 // recordUse makes sure that the log names the members that are in use.  The engine calls it before
 // it sends anything to a member that the log does not name.
 func (p *primary) recordUse() error {
-	return p.inTurn(p.ctx, func() error { return p.recordUseInTurn(false) })
+	return p.withLogLock(p.ctx, func() error { return p.recordUseLogLocked(false) })
 }
 
-func (p *primary) recordUseInTurn(evenIfSame bool) error {
+func (p *primary) recordUseLogLocked(evenIfSame bool) error {
 	for {
 		p.mu.Lock()
 		p.takeOverLocked()
@@ -179,7 +179,7 @@ func (p *primary) recordUseInTurn(evenIfSame bool) error {
 		if !evenIfSame && slices.Equal(used, p.recorded) {
 			return nil
 		}
-		ok, err := p.appendInTurn(usedRecord(p.term, used))
+		ok, err := p.appendLogLocked(usedRecord(p.term, used))
 		if ok {
 			p.recorded = used
 		}
@@ -189,9 +189,9 @@ func (p *primary) recordUseInTurn(evenIfSame bool) error {
 	}
 }
 
-// commitInTurn commits the results of a batch, and the state after it unless that is nil.  It
-// reports whether it wrote a checkpoint, after which the caller calls purgeInTurn.
-func (p *primary) commitInTurn(results, state []byte) (compacted bool, err error) {
+// commitLogLocked commits the results of a batch, and the state after it unless that is nil.  It
+// reports whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
+func (p *primary) commitLogLocked(results, state []byte) (compacted bool, err error) {
 	valid := func() error {
 		if p.outdated || p.closed {
 			return errOutdated
@@ -209,11 +209,11 @@ func (p *primary) commitInTurn(results, state []byte) (compacted bool, err error
 			next.data = state
 		}
 		if err = next.results.apply(results); err == nil {
-			err = p.checkpointInTurn(next, valid)
+			err = p.checkpointLogLocked(next, valid)
 		}
 	} else {
 		record := commitRecord(p.term, results, state)
-		if err = p.insistInTurn(record, valid); err == nil {
+		if err = p.retryAppendLogLocked(record, valid); err == nil {
 			p.mu.Lock()
 			err = h.add(&fsm.Event{Number: p.next - 1, Data: record})
 			p.mu.Unlock()
@@ -223,17 +223,17 @@ func (p *primary) commitInTurn(results, state []byte) (compacted bool, err error
 		p.mu.Lock()
 		p.version++
 		p.mu.Unlock()
-		nudge(p.stale)
+		signal(p.stale)
 	}
 	return compacted, err
 }
 
-// checkpointInTurn writes a checkpoint that covers all of the log.  It counts once its last part is
+// checkpointLogLocked writes a checkpoint that covers all of the log.  It counts once its last part is
 // there.
-func (p *primary) checkpointInTurn(s *savedState, valid func() error) error {
+func (p *primary) checkpointLogLocked(s *savedState, valid func() error) error {
 	s.through = p.next - 1
 	for record := range s.records() {
-		if err := p.insistInTurn(record, valid); err != nil {
+		if err := p.retryAppendLogLocked(record, valid); err != nil {
 			return err
 		}
 	}
@@ -243,11 +243,11 @@ func (p *primary) checkpointInTurn(s *savedState, valid func() error) error {
 	return nil
 }
 
-// purgeInTurn drops the log before the checkpoint that was just written.  If that fails, the next
+// purgeLogLocked drops the log before the checkpoint that was just written.  If that fails, the next
 // checkpoint makes up for it.
-func (p *primary) purgeInTurn() {
+func (p *primary) purgeLogLocked() {
 	before := p.history.through + 1
-	err := p.recordUseInTurn(true) // the last such record goes with the others
+	err := p.recordUseLogLocked(true) // the last such record goes with the others
 	if err == nil {
 		_, err = p.cluster.Apply(p.ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(p.object), Number: before})
 	}
@@ -256,23 +256,23 @@ func (p *primary) purgeInTurn() {
 	}
 }
 
-// saveInTurn returns the committed state, and makes sure that it is the log's last checkpoint.  With
+// saveLogLocked returns the committed state, and makes sure that it is the log's last checkpoint.  With
 // final, that checkpoint covers every event.
-func (p *primary) saveInTurn(final bool) (*savedState, error) {
+func (p *primary) saveLogLocked(final bool) (*savedState, error) {
 	h := &p.history
 	s := &savedState{through: h.through, data: h.state, results: h.results.clone()}
 	if !h.changed && !final {
 		return s, nil
 	}
 	through := h.through
-	err := p.checkpointInTurn(s, func() error {
+	err := p.checkpointLogLocked(s, func() error {
 		if h.through != through {
 			return errOutdated
 		}
 		return nil
 	})
 	if err == nil {
-		p.purgeInTurn()
+		p.purgeLogLocked()
 	}
 	return s, err
 }

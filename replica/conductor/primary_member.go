@@ -49,14 +49,14 @@ type standby struct {
 	inUse    bool // it has, or may soon get, requests that change its state
 	leaving  bool
 	failed   bool // its last connection or resync has failed, so no election waits for it
-	trouble  error
+	lastErr  error
 	since    time.Time // when inSync changed
 }
 
 // memberLink is one connection to a member.  A state that was set counts only for that connection:
 // the server may have restarted, and in session mode each connection has its own instance.
 type memberLink struct {
-	*line
+	*memberConn
 	tasks chan func() error // for the member's goroutine; an error ends the connection
 }
 
@@ -70,7 +70,7 @@ func (l *memberLink) hasEnded() bool {
 }
 
 func newStandby(p *primary, e endpoint) *standby {
-	m := &standby{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, trouble: errors.New("not connected yet"), since: time.Now()}
+	m := &standby{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, lastErr: errors.New("not connected yet"), since: time.Now()}
 	m.ctx, m.cancel = context.WithCancel(p.ctx)
 	return m
 }
@@ -80,11 +80,11 @@ func (m *standby) run() {
 	defer close(m.gone)
 	defer m.cancel()
 	p := m.engine
-	for retry := backoff.New(retryPause, maxRetry); ; {
+	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		l, err := p.fence.dial(m.ctx, m.uri, m.token, p.term)
 		abandoned := false
 		if err == nil {
-			err = m.serve(&memberLink{line: l, tasks: make(chan func() error)})
+			err = m.serve(&memberLink{memberConn: l, tasks: make(chan func() error)})
 			l.close()
 			request, _ := l.running()
 			abandoned = request != nil && err != errClosedByCall
@@ -106,9 +106,9 @@ func (m *standby) disconnected(err error, abandoned bool) (wasInSync bool) {
 	defer p.mu.Unlock()
 	switch {
 	case abandoned:
-		p.doubts[m.uri.String()] = time.Now()
+		p.orphans[m.uri.String()] = time.Now()
 	case errors.Is(err, syscall.ECONNREFUSED): // the process has gone, and its calls with it
-		delete(p.doubts, m.uri.String())
+		delete(p.orphans, m.uri.String())
 	}
 	wasInSync = m.inSync
 	m.link, m.version, m.syncing = nil, 0, false
@@ -120,7 +120,7 @@ func (m *standby) failLocked(err error) {
 	if m.inSync {
 		m.since = time.Now()
 	}
-	m.inSync, m.failed, m.trouble = false, true, err
+	m.inSync, m.failed, m.lastErr = false, true, err
 	m.engine.notifyLocked()
 }
 
@@ -133,7 +133,7 @@ func (m *standby) serve(link *memberLink) error {
 		changed := p.changed.Channel()
 		needsState := m != p.current && !m.leaving && !p.sealed && m.version != p.version && (p.current == nil || !m.inSync || m.refresh)
 		var unsettled time.Duration
-		if since, ok := m.doubtLocked(); ok {
+		if since, ok := m.orphanLocked(); ok {
 			unsettled = m.settle - time.Since(since)
 		}
 		m.syncing = needsState && unsettled <= 0
@@ -172,7 +172,7 @@ func (m *standby) resync(link *memberLink) error {
 	}
 	p.mu.Lock()
 	state, version, began := savedState{data: p.history.state}, p.version, time.Now()
-	doubted := p.doubts[m.uri.String()]
+	orphaned := p.orphans[m.uri.String()]
 	p.mu.Unlock()
 	request, err := state.setRequest(p.definition.Set)
 	if err != nil {
@@ -189,14 +189,14 @@ func (m *standby) resync(link *memberLink) error {
 	if !m.inSync {
 		m.since = time.Now()
 	}
-	m.inSync, m.failed, m.trouble = true, false, nil
+	m.inSync, m.failed, m.lastErr = true, false, nil
 	m.syncing, m.inUse = false, false
 	m.synced, m.syncTook = began, time.Since(began)
-	if p.doubts[m.uri.String()].Equal(doubted) { // else a late request was reported meanwhile
+	if p.orphans[m.uri.String()].Equal(orphaned) { // else a late request was reported meanwhile
 		m.version, m.refresh = version, false
 	}
 	if m.version != p.version {
-		nudge(p.stale)
+		signal(p.stale)
 	}
 	p.notifyLocked()
 	p.mu.Unlock()
@@ -206,18 +206,18 @@ func (m *standby) resync(link *memberLink) error {
 	return nil
 }
 
-// doubtLocked reports whether the member may still run a request that nobody awaits: one of an
+// orphanLocked reports whether the member may still run a request that nobody awaits: one of an
 // earlier leader, or of a connection that broke.  A stock server gives no sign of its end.
-func (m *standby) doubtLocked() (since time.Time, ok bool) {
-	since, ok = m.engine.doubts[m.uri.String()]
+func (m *standby) orphanLocked() (since time.Time, ok bool) {
+	since, ok = m.engine.orphans[m.uri.String()]
 	return since, ok && m.token == "" && time.Since(since) < maxSettle
 }
 
 // usedLocked returns the content of a [recordUsed].  Members with a token are not in it: they refuse
 // deposed leaders themselves.
 func (p *primary) usedLocked() []string {
-	maps.DeleteFunc(p.doubts, func(_ string, since time.Time) bool { return time.Since(since) >= maxSettle })
-	used := slices.SortedFunc(maps.Keys(p.doubts), func(a, b string) int { return cmp.Or(p.doubts[a].Compare(p.doubts[b]), cmp.Compare(a, b)) })
+	maps.DeleteFunc(p.orphans, func(_ string, since time.Time) bool { return time.Since(since) >= maxSettle })
+	used := slices.SortedFunc(maps.Keys(p.orphans), func(a, b string) int { return cmp.Or(p.orphans[a].Compare(p.orphans[b]), cmp.Compare(a, b)) })
 	add := func(m *standby) {
 		if uri := m.uri.String(); m.token == "" {
 			used = append(slices.DeleteFunc(used, func(other string) bool { return other == uri }), uri)
@@ -241,9 +241,9 @@ func (p *primary) anyLocked(is func(*standby) bool) bool { return slices.Contain
 func (p *primary) elect() *standby {
 	grace := time.NewTimer(failoverGrace)
 	defer grace.Stop()
-	for patient := true; p.ctx.Err() == nil; {
+	for inGrace := true; p.ctx.Err() == nil; {
 		p.mu.Lock()
-		m, changed := p.chooseLocked(patient), p.changed.Channel()
+		m, changed := p.chooseLocked(inGrace), p.changed.Channel()
 		if m != nil {
 			p.current, p.outdated, m.inUse = m, false, true
 			p.notifyLocked()
@@ -253,7 +253,7 @@ func (p *primary) elect() *standby {
 			select {
 			case <-changed:
 			case <-grace.C:
-				patient = false
+				inGrace = false
 			case <-p.ctx.Done():
 			}
 			continue
@@ -261,10 +261,10 @@ func (p *primary) elect() *standby {
 		if err := p.recordUse(); err != nil {
 			p.report(err)
 			p.stepDown(m)
-			deadline.Sleep(p.ctx, maxRetry)
+			deadline.Sleep(p.ctx, maxRetryDelay)
 			continue
 		}
-		if m != p.former {
+		if m != p.lastPrimary {
 			p.log.Info("conductor: new primary", "object", p.object, "member", m.uri.String())
 		}
 		return m
@@ -277,12 +277,12 @@ func (p *primary) elect() *standby {
 //
 // Members that are in doubt come last, in the order in which they were used.  Among the others the
 // former primary comes first, so that a rollback does not move the calls.
-func (p *primary) chooseLocked(patient bool) *standby {
+func (p *primary) chooseLocked(inGrace bool) *standby {
 	rank := func(m *standby) int64 {
-		if since, ok := m.doubtLocked(); ok {
+		if since, ok := m.orphanLocked(); ok {
 			return since.UnixNano()
 		}
-		if m == p.former {
+		if m == p.lastPrimary {
 			return -1
 		}
 		return 0
@@ -294,7 +294,7 @@ func (p *primary) chooseLocked(patient bool) *standby {
 			best = m
 		}
 	}
-	if best == nil || p.sealed || patient && p.anyLocked(func(m *standby) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
+	if best == nil || p.sealed || inGrace && p.anyLocked(func(m *standby) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
 		return nil
 	}
 	return best
@@ -305,16 +305,16 @@ func (p *primary) chooseLocked(patient bool) *standby {
 func (p *primary) stepDown(m *standby) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.current, p.former, p.vacant = nil, m, time.Now()
-	if since, ok := m.doubtLocked(); ok && since.Add(m.settle).After(p.vacant) {
-		p.vacant = since.Add(m.settle)
+	p.current, p.lastPrimary, p.vacantSince = nil, m, time.Now()
+	if since, ok := m.orphanLocked(); ok && since.Add(m.settle).After(p.vacantSince) {
+		p.vacantSince = since.Add(m.settle)
 	}
 	p.version++
 	p.notifyLocked()
 }
 
-// giveUp takes a hung primary out of service, and reports true, if another member can take over.
-func (p *primary) giveUp(m *standby) bool {
+// evictHung takes a hung primary out of service, and reports true, if another member can take over.
+func (p *primary) evictHung(m *standby) bool {
 	p.mu.Lock()
 	ok := p.anyLocked(func(other *standby) bool { return other != m && other.statusLocked().InStep && !other.leaving })
 	if ok {
@@ -334,7 +334,7 @@ func (p *primary) giveUp(m *standby) bool {
 func (p *primary) mayHaveOverlapped(m *standby, took time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	since, ok := m.doubtLocked()
+	since, ok := m.orphanLocked()
 	if !ok || m.synced.Sub(since) >= 2*took {
 		return false
 	}
@@ -365,7 +365,7 @@ func (p *primary) refreshStandbys() {
 			oldest.refresh = true
 			pause = max(refreshPause, refreshShare*oldest.syncTook)
 			p.notifyLocked()
-			nudge(p.stale)
+			signal(p.stale)
 		}
 		p.mu.Unlock()
 	}
@@ -403,7 +403,7 @@ func (p *primary) setMembers(ctx context.Context, endpoints []endpoint) {
 }
 
 func (m *standby) statusLocked() MemberStatus {
-	s := MemberStatus{URI: m.uri.String(), InStep: m.inSync, Since: m.since, Trouble: textOf(m.trouble), Primary: m == m.engine.current}
+	s := MemberStatus{URI: m.uri.String(), InStep: m.inSync, Since: m.since, Trouble: textOf(m.lastErr), Primary: m == m.engine.current}
 	if m.syncing {
 		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {
 			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"

@@ -13,7 +13,7 @@ import (
 // A batch is bounded, so that it goes to the primary in one write and its first call does not wait
 // for too many others.
 const (
-	maxBatchCalls = maxFlying / 2
+	maxBatchCalls = maxInflight / 2
 	maxBatchBytes = 1 << 20
 )
 
@@ -28,9 +28,9 @@ type queuedCall struct {
 	err   error
 
 	waiters int // guarded by primary.mu
-	// alone says that the call was in a batch whose member failed, and gets one more attempt.  Only
+	// isolated says that the call was in a batch whose member failed, and gets one more attempt.  Only
 	// the goroutine that runs batches uses it.
-	alone bool
+	isolated bool
 }
 
 func newQueuedCall(message []byte, read bool) (*queuedCall, error) {
@@ -59,7 +59,7 @@ func (p *primary) call(ctx context.Context, c *queuedCall) ([]byte, error) {
 	p.mu.Lock()
 	c = p.enqueueLocked(c)
 	p.mu.Unlock()
-	overdue := time.NewTimer(memberPatience)
+	overdue := time.NewTimer(memberTimeout)
 	defer overdue.Stop()
 	for {
 		select {
@@ -75,7 +75,7 @@ func (p *primary) call(ctx context.Context, c *queuedCall) ([]byte, error) {
 				p.leave(c)
 				return nil, err
 			}
-			overdue.Reset(memberPatience / 5)
+			overdue.Reset(memberTimeout / 5)
 		}
 	}
 }
@@ -98,10 +98,10 @@ func (p *primary) checkVacancy() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.current != nil || p.sealed || time.Since(p.vacant) < memberPatience:
+	case p.current != nil || p.sealed || time.Since(p.vacantSince) < memberTimeout:
 		return nil
-	case !p.started && p.trouble != nil:
-		return python.ConnectionClosedError.New("%s cannot start: %v", p.object, p.trouble)
+	case !p.started && p.lastErr != nil:
+		return python.ConnectionClosedError.New("%s cannot start: %v", p.object, p.lastErr)
 	}
 	return python.ConnectionClosedError.New("no member of %s can be reached and takes the state", p.object)
 }
@@ -118,7 +118,7 @@ func (p *primary) enqueueLocked(c *queuedCall) *queuedCall {
 	}
 	c.waiters = 1
 	p.queue = append(p.queue, c)
-	nudge(p.work)
+	signal(p.work)
 	return c
 }
 
@@ -140,7 +140,7 @@ func (p *primary) leave(c *queuedCall) {
 func (p *primary) takeLocked() (calls []*queuedCall) {
 	taken, size := 0, 0
 	for _, c := range p.queue {
-		if len(calls) > 0 && (c.alone || calls[0].alone || len(calls) == maxBatchCalls || size > maxBatchBytes) {
+		if len(calls) > 0 && (c.isolated || calls[0].isolated || len(calls) == maxBatchCalls || size > maxBatchBytes) {
 			break
 		}
 		taken++

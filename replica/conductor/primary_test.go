@@ -147,7 +147,7 @@ func (w *tills) expectError(p *core.Proxy, want, method string, args ...any) {
 func (w *tills) primary() (uri string) {
 	w.Helper()
 	var s Status
-	text, err := w.nodes["b"].service.ask(w.Context(), &question{kind: askStatus, object: "till"})
+	text, err := w.nodes["b"].service.callLeader(w.Context(), &leaderRequest{kind: requestStatus, object: "till"})
 	if err = errors.Join(err, json.Unmarshal(text, &s)); err != nil {
 		w.Fatal(err)
 	}

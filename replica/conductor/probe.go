@@ -16,7 +16,7 @@ const maxProbedBytes = 4 << 10
 // object.  Pyro tells neither, so each member gets a slightly different state for a moment, and then
 // the real one, which has to be in the log.  A batch, which runs on one instance in every instance
 // mode, shows whether the class accepts the variation; if not, nothing is concluded.
-func probe(d *Definition, visits []*visit, state *pipeline.Reply) error {
+func probe(d *Definition, inspections []*inspection, state *pipeline.Reply) error {
 	if len(state.Message) > maxProbedBytes {
 		return nil
 	}
@@ -24,8 +24,8 @@ func probe(d *Definition, visits []*visit, state *pipeline.Reply) error {
 	if err != nil {
 		return nil
 	}
-	given := make([]any, len(visits)) // what each member made of its variation; nil if nothing
-	for i, x := range visits {
+	given := make([]any, len(inspections)) // what each member made of its variation; nil if nothing
+	for i, x := range inspections {
 		varied, ok := vary(value, int64(i+1))
 		if !ok || x.err != nil || x.token != "" {
 			continue
@@ -40,7 +40,7 @@ func probe(d *Definition, visits []*visit, state *pipeline.Reply) error {
 			given[i] = results[1]
 		}
 	}
-	for i, x := range visits {
+	for i, x := range inspections {
 		if given[i] == nil {
 			continue
 		}
@@ -48,7 +48,7 @@ func probe(d *Definition, visits []*visit, state *pipeline.Reply) error {
 		switch j := slices.IndexFunc(given, func(g any) bool { return g != nil && reflect.DeepEqual(g, now) }); {
 		case reflect.DeepEqual(now, given[i]):
 		case j >= 0:
-			return fmt.Errorf("members %s and %s are the same object: list each server once", x.uri, visits[j].uri)
+			return fmt.Errorf("members %s and %s are the same object: list each server once", x.uri, inspections[j].uri)
 		case reflect.DeepEqual(now, valueOf(x.state, nil)):
 			return fmt.Errorf(`member %s forgets its state after each call: use the instance mode "single", not "percall"`, x.uri)
 		}

@@ -51,7 +51,7 @@ func (v *supervisor) tryStateMethods(ctx context.Context, m endpoint, d *Definit
 	if err != nil {
 		return err
 	}
-	x := v.fence.visit(ctx, m, term, d.Get)
+	x := v.fence.inspect(ctx, m, term, d.Get)
 	defer x.close()
 	if x.err != nil {
 		return x.err

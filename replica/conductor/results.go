@@ -34,20 +34,20 @@ const (
 type results struct {
 	sessions map[[16]byte]*keySession
 	used     list.List // of *keySession, the least recently used one first
-	keys     list.List // of *keptKey, the oldest first
-	replies  list.List // of *keptKey that have a reply, the oldest first
+	keys     list.List // of *cachedKey, the oldest first
+	replies  list.List // of *cachedKey that have a reply, the oldest first
 	bytes    int       // size of all replies
 }
 
 // keySession has the keys of one client.
 type keySession struct {
 	id    [16]byte
-	floor uint64     // keys with lower numbers have expired
-	keys  []*keptKey // ordered by sequence number
+	floor uint64       // keys with lower numbers have expired
+	keys  []*cachedKey // ordered by sequence number
 	used  *list.Element
 }
 
-type keptKey struct {
+type cachedKey struct {
 	session           *keySession
 	sequence          uint64
 	reply             []byte // a message; nil if it is not known, or was dropped
@@ -80,7 +80,7 @@ func (t *results) record(k once.Number, reply []byte) {
 		s = t.addSession(k.Session, 0)
 	}
 	if i, ok := s.find(k.Sequence); ok {
-		t.keepReply(s.keys[i], reply)
+		t.cacheReply(s.keys[i], reply)
 		return
 	}
 	if k.Sequence < s.floor {
@@ -90,7 +90,7 @@ func (t *results) record(k once.Number, reply []byte) {
 	t.raise(s, min(k.Floor, k.Sequence))
 	t.addKey(s, k.Sequence, reply)
 	if t.keys.Len() > maxKeys {
-		oldest := t.keys.Front().Value.(*keptKey)
+		oldest := t.keys.Front().Value.(*cachedKey)
 		t.dropKeys(oldest.session, oldest.sequence)
 	}
 	if len(t.sessions) > maxKeySessions {
@@ -103,7 +103,7 @@ func (t *results) record(k once.Number, reply []byte) {
 }
 
 func (s *keySession) find(sequence uint64) (int, bool) {
-	return slices.BinarySearchFunc(s.keys, sequence, func(k *keptKey, n uint64) int { return cmp.Compare(k.sequence, n) })
+	return slices.BinarySearchFunc(s.keys, sequence, func(k *cachedKey, n uint64) int { return cmp.Compare(k.sequence, n) })
 }
 
 func (t *results) addSession(id [16]byte, floor uint64) *keySession {
@@ -113,23 +113,23 @@ func (t *results) addSession(id [16]byte, floor uint64) *keySession {
 }
 
 func (t *results) addKey(s *keySession, sequence uint64, reply []byte) {
-	k := &keptKey{session: s, sequence: sequence}
+	k := &cachedKey{session: s, sequence: sequence}
 	i, _ := s.find(sequence)
 	k.inKeys, s.keys = t.keys.PushBack(k), slices.Insert(s.keys, i, k)
-	t.keepReply(k, reply)
+	t.cacheReply(k, reply)
 }
 
-func (t *results) keepReply(k *keptKey, reply []byte) {
+func (t *results) cacheReply(k *cachedKey, reply []byte) {
 	if k.reply != nil || len(reply) == 0 {
 		return
 	}
 	k.reply, k.inReplies = reply, t.replies.PushBack(k)
 	for t.bytes += len(reply); t.bytes > maxReplyBytes && t.replies.Len() > 1; {
-		t.dropReply(t.replies.Front().Value.(*keptKey))
+		t.dropReply(t.replies.Front().Value.(*cachedKey))
 	}
 }
 
-func (t *results) dropReply(k *keptKey) {
+func (t *results) dropReply(k *cachedKey) {
 	if k.reply != nil {
 		t.replies.Remove(k.inReplies)
 		t.bytes -= len(k.reply)
@@ -165,7 +165,7 @@ func (t *results) clone() *results {
 		c.addSession(s.id, s.floor)
 	}
 	for e := t.keys.Front(); e != nil; e = e.Next() {
-		k := e.Value.(*keptKey)
+		k := e.Value.(*cachedKey)
 		c.addKey(c.sessions[k.session.id], k.sequence, k.reply)
 	}
 	return c
@@ -189,7 +189,7 @@ func (t *results) append(b []byte) []byte {
 	}
 	b = varint.AppendUint(b, uint64(t.keys.Len()))
 	for e := t.keys.Front(); e != nil; e = e.Next() {
-		k := e.Value.(*keptKey)
+		k := e.Value.(*cachedKey)
 		b = varint.AppendBytes(varint.AppendUint(append(b, k.session.id[:]...), k.sequence), k.reply)
 	}
 	return b

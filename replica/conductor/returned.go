@@ -31,12 +31,12 @@ func (c *client) checkReturned(ctx context.Context, method string, answer []byte
 		return nil
 	}
 	var status Status
-	text, err := c.service.ask(ctx, &question{kind: askStatus, object: c.object})
+	text, err := c.service.callLeader(ctx, &leaderRequest{kind: requestStatus, object: c.object})
 	if err == nil {
 		err = json.Unmarshal(text, &status)
 	}
 	if err != nil {
-		return closed(err)
+		return asException(err)
 	}
 	for _, m := range status.Members {
 		member, err := python.ParseURI(m.URI)

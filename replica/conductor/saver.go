@@ -32,13 +32,13 @@ const (
 	comparePause = 5 * time.Second // between two comparisons of states
 )
 
-// dump asks members for their states at the same place in the log.
-type dump struct {
+// stateRequest asks members for their states at the same place in the log.
+type stateRequest struct {
 	through uint64
-	answers chan dumped // has room for one of each member that was asked
+	answers chan stateReply // has room for one of each member that was asked
 }
 
-type dumped struct {
+type stateReply struct {
 	member *member
 	reply  *pipeline.Reply
 	err    error // errLost, or why the state cannot be saved
@@ -48,29 +48,29 @@ type dumped struct {
 // idle.
 type saver struct {
 	*conductor
-	wake      chan struct{} // of size 1
-	turn      chan struct{} // of size 1; holds a token while a checkpoint is made
-	spent     atomic.Int64  // nanoseconds that all members have worked since the last checkpoint
-	requested bool          // save though no call was answered; guarded by the conductor's lock
+	wake           chan struct{} // of size 1
+	checkpointLock chan struct{} // of size 1; holds a token while a checkpoint is made
+	spent          atomic.Int64  // nanoseconds that all members have worked since the last checkpoint
+	requested      bool          // save though no call was answered; guarded by the conductor's lock
 
 	mu        sync.Mutex // guards what follows; taken after the conductor's
 	suspect   *call      // that was answered in different ways; nil if there is none
 	different map[string]int
 	repaired  int // how often a member had another state than the others
-	trouble   error
+	lastErr   error
 }
 
 func (s *saver) requestLocked() {
 	s.requested = true
-	nudge(s.wake)
+	signal(s.wake)
 }
 
 // retryLocked has the saver try again if it has failed: a member has come, perhaps with a mended class.
 func (s *saver) retryLocked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.requested = s.requested || s.trouble != nil
-	nudge(s.wake)
+	s.requested = s.requested || s.lastErr != nil
+	signal(s.wake)
 }
 
 func (s *saver) run(ctx context.Context) {
@@ -84,7 +84,7 @@ func (s *saver) run(ctx context.Context) {
 		s.conductor.mu.Lock()
 		answers, size, members := s.answers, s.logged, len(s.members)
 		toSave, toCompare := answers > saved || s.requested, answers > compared && members > 1
-		able := slices.ContainsFunc(s.members, func(m *member) bool { return m.inStep }) && !s.isSealedLocked()
+		able := slices.ContainsFunc(s.members, func(m *member) bool { return m.inSync }) && !s.isSealedLocked()
 		s.conductor.mu.Unlock()
 		if !able || !toSave && !toCompare {
 			select {
@@ -127,19 +127,19 @@ func (s *saver) run(ctx context.Context) {
 // told so or if one member gives no good state within limit.
 func (s *saver) renew(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (err error) {
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.checkpointLock <- struct{}{}:
+		defer func() { <-s.checkpointLock }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	defer func() {
 		if ctx.Err() == nil && !errors.Is(err, errLost) {
 			s.mu.Lock()
-			s.trouble = err
+			s.lastErr = err
 			s.mu.Unlock()
 		}
 	}()
-	var states []dumped
+	var states []stateReply
 	var through uint64
 	if !all {
 		states, through, err = s.collect(ctx, atLeast, false, limit)
@@ -162,26 +162,26 @@ var errStateLate = errors.New("the state is not saved: no member has returned it
 
 // collect returns the good states of one member or all, at the same place in the log.  Once it has
 // one, it does not wait long for a member that hangs.
-func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (states []dumped, through uint64, err error) {
+func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (states []stateReply, through uint64, err error) {
 	s.conductor.mu.Lock()
 	var asked []*member
 	if all {
-		asked = slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return !m.inStep })
+		asked = slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return !m.inSync })
 	} else if m := s.pickLocked(nil); m != nil {
 		asked = append(asked, m)
 	}
-	d := &dump{through: max(atLeast, s.state.through), answers: make(chan dumped, len(asked))}
+	d := &stateRequest{through: max(atLeast, s.state.through), answers: make(chan stateReply, len(asked))}
 	for _, m := range asked {
-		d.through, m.dump = max(d.through, m.sent), d
-		nudge(m.wake)
+		d.through, m.stateRequest = max(d.through, m.sent), d
+		signal(m.wake)
 	}
 	s.conductor.mu.Unlock()
 	defer func() {
 		s.conductor.mu.Lock()
 		defer s.conductor.mu.Unlock()
 		for _, m := range asked {
-			m.dump = nil
-			nudge(m.wake)
+			m.stateRequest = nil
+			signal(m.wake)
 		}
 	}()
 	start, timeout := time.Now(), time.NewTimer(limit)
@@ -278,7 +278,7 @@ func (c *conductor) seal(ctx context.Context) (*savedState, error) {
 	var resets []fsm.NewEvent
 	c.mu.Lock()
 	for _, m := range c.members {
-		if !m.inStep || c.hasCallsLocked(m.done, c.sealed) {
+		if !m.inSync || c.hasCallsLocked(m.done, c.sealed) {
 			resets = append(resets, fsm.NewEvent{Data: append([]byte{byte(recordReset)}, m.uri.String()...)})
 		}
 	}
@@ -314,7 +314,7 @@ func (c *conductor) saveNow(ctx context.Context, seal bool) (*savedState, error)
 		}
 		if err = c.saver.renew(ctx, last, true, 0); errors.Is(err, errLost) {
 			err = nil
-			deadline.Sleep(ctx, retryPause)
+			deadline.Sleep(ctx, retryDelay)
 		}
 	}
 }

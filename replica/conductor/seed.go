@@ -17,28 +17,28 @@ import (
 // seedTimeout is how long members may take to tell their first states.
 const seedTimeout = time.Minute
 
-// refusal is a reason not to start an object that lasts until its members change.
-type refusal struct{ error }
+// permanentError is a reason not to start an object that lasts until its members change.
+type permanentError struct{ error }
 
-// visit is a connection to a member outside of an engine, and the state that it had.
-type visit struct {
+// inspection is a connection to a member outside of an engine, and the state that it had.
+type inspection struct {
 	endpoint
-	line  *line // nil if the member could not be reached
+	conn  *memberConn // nil if the member could not be reached
 	state *pipeline.Reply
 	err   error
 }
 
-// visit connects to a member and reads its state.  The caller closes the result.
-func (f *fence) visit(ctx context.Context, m endpoint, term uint64, get string) *visit {
-	x := &visit{endpoint: m}
-	if x.line, x.err = f.dial(ctx, m.uri, m.token, term); x.err == nil {
+// inspect connects to a member and reads its state.  The caller closes the result.
+func (f *fence) inspect(ctx context.Context, m endpoint, term uint64, get string) *inspection {
+	x := &inspection{endpoint: m}
+	if x.conn, x.err = f.dial(ctx, m.uri, m.token, term); x.err == nil {
 		x.state, x.err = x.invoke(get)
 	}
 	return x
 }
 
 // invoke calls a method of the member.  An exception is an error.
-func (x *visit) invoke(method string, args ...any) (*pipeline.Reply, error) {
+func (x *inspection) invoke(method string, args ...any) (*pipeline.Reply, error) {
 	request, err := pipeline.NewRequest(method, args...)
 	if err != nil {
 		return nil, err
@@ -46,8 +46,8 @@ func (x *visit) invoke(method string, args ...any) (*pipeline.Reply, error) {
 	return x.send(request)
 }
 
-func (x *visit) send(request *pipeline.Request) (*pipeline.Reply, error) {
-	reply, err := x.line.call(request)
+func (x *inspection) send(request *pipeline.Request) (*pipeline.Reply, error) {
+	reply, err := x.conn.call(request)
 	if err == nil {
 		err = reply.Err()
 	}
@@ -58,7 +58,7 @@ func (x *visit) send(request *pipeline.Request) (*pipeline.Reply, error) {
 }
 
 // give sets the member's state.
-func (x *visit) give(set string, state *pipeline.Reply) error {
+func (x *inspection) give(set string, state *pipeline.Reply) error {
 	request, err := state.PassTo(set)
 	if err == nil {
 		_, err = x.send(request)
@@ -66,33 +66,33 @@ func (x *visit) give(set string, state *pipeline.Reply) error {
 	return err
 }
 
-func (x *visit) close() {
-	if x.line != nil {
-		x.line.close()
+func (x *inspection) close() {
+	if x.conn != nil {
+		x.conn.close()
 	}
 }
 
 // seed writes the first checkpoint.  It changes no member before that is in the log.
 func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint, term uint64) error {
 	if len(members) == 0 {
-		return refusal{errors.New("it has no member yet, whose state it starts with")}
+		return permanentError{errors.New("it has no member yet, whose state it starts with")}
 	}
 	ctx, cancel := context.WithTimeout(ctx, seedTimeout)
 	defer cancel()
-	var visits []*visit
+	var inspections []*inspection
 	defer func() {
-		for _, x := range visits {
+		for _, x := range inspections {
 			x.close()
 		}
 	}()
-	var source *visit
+	var source *inspection
 	var absent []error
 	for _, m := range members {
 		if d.From != "" && !isURI(d.From, m.uri) {
 			continue
 		}
-		x := v.fence.visit(ctx, m, term, d.Get)
-		visits = append(visits, x)
+		x := v.fence.inspect(ctx, m, term, d.Get)
+		inspections = append(inspections, x)
 		switch {
 		case errors.Is(x.err, syscall.ECONNREFUSED): // a server that does not run has no state
 			absent = append(absent, fmt.Errorf("member %s: %w", m.uri, x.err))
@@ -101,7 +101,7 @@ func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint
 		case source == nil:
 			source = x
 		case !sameState(source.state, x.state):
-			return refusal{errStatesDiffer(source.uri, m.uri)}
+			return permanentError{errStatesDiffer(source.uri, m.uri)}
 		}
 		if source != nil && d.Group != "" {
 			break
@@ -110,7 +110,7 @@ func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint
 	if source == nil {
 		return errors.Join(append(absent, errors.New("no member to take the first state from is running"))...)
 	}
-	if err := checkState(source.state, d.Get, source.line.call); err != nil {
+	if err := checkState(source.state, d.Get, source.conn.call); err != nil {
 		return fmt.Errorf("member %s: %w", source.uri, err)
 	}
 	if err := v.fence.pass(ctx); err != nil {
@@ -120,11 +120,11 @@ func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint
 	if err != nil {
 		return err
 	}
-	if err := probe(d, visits, source.state); err != nil { // the members have their state back
+	if err := probe(d, inspections, source.state); err != nil { // the members have their state back
 		if _, failed := v.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(v.object), Number: last + 1}); failed != nil {
 			err = errors.Join(err, failed)
 		}
-		return refusal{err}
+		return permanentError{err}
 	}
 	return nil
 }
@@ -178,8 +178,8 @@ func (s *Service) stateAt(ctx context.Context, uri python.URI, method string) (*
 	return state, state.Err()
 }
 
-// visitAll calls f for all members at once, and returns its errors.
-func visitAll(members []endpoint, f func(endpoint) error) []error {
+// forEachMember calls f for all members at once, and returns its errors.
+func forEachMember(members []endpoint, f func(endpoint) error) []error {
 	errs := make([]error, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {

@@ -94,7 +94,7 @@ func (s *Service) objectFor(ctx context.Context, action string, arg any) (name s
 		return "", nil, d, err
 	}
 	if view, err = s.cluster.View(ctx); err != nil {
-		return "", nil, d, closed(err)
+		return "", nil, d, asException(err)
 	}
 	t, ok := view.Topic(topicOf(name))
 	if !ok {
@@ -109,8 +109,8 @@ func (s *Service) callStatus(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := s.ask(ctx, &question{kind: askStatus, object: name})
-	return string(answer), closed(err)
+	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestStatus, object: name})
+	return string(answer), asException(err)
 }
 
 func (s *Service) callList(ctx context.Context, _ []any) (any, error) {
@@ -119,7 +119,7 @@ func (s *Service) callList(ctx context.Context, _ []any) (any, error) {
 	}
 	view, err := s.cluster.View(ctx)
 	if err != nil {
-		return nil, closed(err)
+		return nil, asException(err)
 	}
 	allowed, err := s.opts.Guard.Allowed(ctx, lookupAction)
 	if err != nil {
@@ -143,15 +143,15 @@ func (s *Service) callEnd(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	case python.Truth(args[1]):
 	case s.isExtended():
-		if _, err = s.command(ctx, askEnd, name, nil); errors.Is(err, errEnded) {
+		if _, err = s.command(ctx, requestEnd, name, nil); errors.Is(err, errEnded) {
 			err = nil
 		}
-		return true, closed(err)
+		return true, asException(err)
 	default:
 		if err := s.checkMembersKeep(ctx, name, &d); err != nil {
 			return nil, notEnded(name, err)
 		}
 	}
 	ended, err := s.remove(ctx, name)
-	return ended, closed(err)
+	return ended, asException(err)
 }

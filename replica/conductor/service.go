@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// askPause is how long to wait before something is looked at again that changes soon.
-const askPause = 5 * time.Millisecond
+// pollInterval is how long to wait before something is looked at again that changes soon.
+const pollInterval = 5 * time.Millisecond
 
 // Cluster is what a [Service] needs of the node that it belongs to; *cluster.Node has it.
 type Cluster interface {
@@ -64,12 +64,12 @@ type Service struct {
 	log     *slog.Logger
 	started chan struct{} // closed when cluster is set
 	cluster Cluster
-	long    longAnswers
+	chunked chunkedReplies
 	late    sync.WaitGroup // goroutines that may take longer than a term
 	counted counters
 
-	patience context.Context // with nodes of which none leads; it ends when this node stops, and perhaps all
-	giveUp   context.CancelFunc
+	retryCtx    context.Context // with nodes of which none leads; it ends when this node stops, and perhaps all
+	stopRetries context.CancelFunc
 
 	mu         sync.Mutex             // guards what follows
 	conductors map[string]*supervisor // by object; empty unless this node leads
@@ -78,12 +78,12 @@ type Service struct {
 
 // New returns a service that refuses calls until [Service.Run] is called.
 func New(opts Options) *Service {
-	patience, giveUp := context.WithCancel(context.Background())
+	retryCtx, stopRetries := context.WithCancel(context.Background())
 	if opts.Guard == nil {
 		opts.Guard = openGuard{}
 	}
 	return &Service{
-		patience: patience, giveUp: giveUp,
+		retryCtx: retryCtx, stopRetries: stopRetries,
 		opts: opts, log: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)), started: make(chan struct{}),
 		conductors: make(map[string]*supervisor), appenders: make(map[string]*appender),
 	}
@@ -92,7 +92,7 @@ func New(opts Options) *Service {
 // Run connects the service with its cluster and works until ctx ends.  It can be called once.
 func (s *Service) Run(ctx context.Context, c Cluster) error {
 	defer s.late.Wait()
-	defer s.giveUp()
+	defer s.stopRetries()
 	s.cluster = c
 	close(s.started)
 	for ctx.Err() == nil {
@@ -147,14 +147,14 @@ func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Ti
 			if v.text != t.Settings {
 				d, _ := definitionIn(&t) // the supervisor reports the error
 				v.text, v.group = t.Settings, d.Group
-				nudge(v.changed)
+				signal(v.changed)
 			}
-			nudge(v.logChanged)
+			signal(v.logChanged)
 		}
 		for group := range view.ChangedGroups(earlier) {
 			for _, v := range running {
 				if v.group == group {
-					nudge(v.changed)
+					signal(v.changed)
 				}
 			}
 		}
@@ -187,7 +187,7 @@ var errNotLeading = errors.New("conductor: this node does not lead")
 const drainTime = time.Second
 
 // Drain has calls give up soon if no node leads.
-func (s *Service) Drain() { time.AfterFunc(drainTime, s.giveUp) }
+func (s *Service) Drain() { time.AfterFunc(drainTime, s.stopRetries) }
 
 func (s *Service) isRunning() bool {
 	select {

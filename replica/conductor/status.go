@@ -63,21 +63,21 @@ func (c *conductor) status() *Status {
 	for method := range c.saver.different {
 		s.Different = append(s.Different, method)
 	}
-	trouble := c.saver.trouble
+	lastErr := c.saver.lastErr
 	c.saver.mu.Unlock()
 	slices.Sort(s.Different)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
-		trouble = c.err
+		lastErr = c.err
 	}
-	s.Trouble, s.Changes, s.Answered = textOf(trouble), c.read, c.answers
+	s.Trouble, s.Changes, s.Answered = textOf(lastErr), c.read, c.answers
 	if c.state != nil {
 		s.Saved, s.StateBytes = c.state.through, len(c.state.data)
 	}
 	for _, m := range c.members {
 		next, _ := c.findLocked(m.done + 1)
-		s.Members = append(s.Members, MemberStatus{URI: m.uri.String(), InStep: m.inStep, Behind: len(c.calls) - next, Since: m.since, Trouble: textOf(m.trouble)})
+		s.Members = append(s.Members, MemberStatus{URI: m.uri.String(), InStep: m.inSync, Behind: len(c.calls) - next, Since: m.since, Trouble: textOf(m.lastErr)})
 	}
 	return s
 }

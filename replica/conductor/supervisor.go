@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// enginePatience is how long a question waits for an object to start.  It is below
+	// startTimeout is how long a question waits for an object to start.  It is below
 	// connectTimeout, so that the client hears the reason.
-	enginePatience = 4 * time.Second
+	startTimeout = 4 * time.Second
 	// leaveGrace is how long a member that leaves may take to finish its calls.
 	leaveGrace = 5 * time.Second
 )
@@ -40,12 +40,12 @@ type supervisor struct {
 	mu         sync.Mutex // guards what follows, which only the goroutine of run replaces
 	settings   settings
 	endpoints  []endpoint
-	current    *stint
+	current    *engineRun
 	operations map[uint64]*operation // the recent ones, by id
 }
 
-// stint is the time of one engine, including the attempts to start it.
-type stint struct {
+// engineRun is the time of one engine, including the attempts to start it.
+type engineRun struct {
 	ctx   context.Context
 	stop  context.CancelFunc
 	retry chan struct{} // size 1; gets a token when the members have changed
@@ -55,7 +55,7 @@ type stint struct {
 
 	// The supervisor's lock guards the rest.
 	engine  engine // nil while the object starts
-	trouble error  // why it has not started
+	lastErr error  // why it has not started
 }
 
 func newSupervisor(ctx context.Context, s *Service, t *fsm.Topic, until func(context.Context) (time.Time, error)) *supervisor {
@@ -115,14 +115,14 @@ func (v *supervisor) reconcile() {
 	restart := r == nil || r.ctx.Err() != nil || err != nil || !next.sameEngine(&v.settings)
 	if restart {
 		v.halt()
-		r = &stint{retry: make(chan struct{}, 1), ready: make(chan struct{}), ended: make(chan struct{}), since: time.Now(), trouble: err}
+		r = &engineRun{retry: make(chan struct{}, 1), ready: make(chan struct{}), ended: make(chan struct{}), since: time.Now(), lastErr: err}
 		r.ctx, r.stop = context.WithCancel(v.ctx)
 	}
 	v.mu.Lock()
 	e, moved := r.engine, !slices.Equal(members, v.endpoints)
 	v.settings, v.endpoints, v.current = next, members, r
 	if moved && err == nil {
-		r.trouble = nil
+		r.lastErr = nil
 	}
 	v.mu.Unlock()
 	switch {
@@ -135,7 +135,7 @@ func (v *supervisor) reconcile() {
 		defer cancel()
 		e.setMembers(ctx, members)
 	case moved:
-		nudge(r.retry)
+		signal(r.retry)
 	}
 }
 
@@ -148,10 +148,10 @@ func (v *supervisor) halt() {
 }
 
 // keepRunning starts the engine of a stint, and retries until that works.
-func (v *supervisor) keepRunning(r *stint) {
+func (v *supervisor) keepRunning(r *engineRun) {
 	defer close(r.ended)
 	var err error
-	for retry := backoff.New(retryPause, maxRetry); ; {
+	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		err = v.runEngine(r, errors.Is(err, errNoCheckpoint))
 		if r.ctx.Err() != nil {
 			return
@@ -159,12 +159,12 @@ func (v *supervisor) keepRunning(r *stint) {
 		v.mu.Lock()
 		r.engine = nil
 		if !errors.Is(err, errNoCheckpoint) {
-			r.trouble = cmp.Or(err, errors.New("its engine has stopped"))
+			r.lastErr = cmp.Or(err, errors.New("its engine has stopped"))
 		}
 		v.mu.Unlock()
 		wait := retry.Next()
 		var again <-chan time.Time
-		if _, final := errors.AsType[refusal](err); !final {
+		if _, final := errors.AsType[permanentError](err); !final {
 			again = time.After(wait)
 		}
 		select {
@@ -176,7 +176,7 @@ func (v *supervisor) keepRunning(r *stint) {
 	}
 }
 
-func (v *supervisor) runEngine(r *stint, unsaved bool) error {
+func (v *supervisor) runEngine(r *engineRun, unsaved bool) error {
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
 	term, err := v.newTerm(ctx)
@@ -192,7 +192,7 @@ func (v *supervisor) runEngine(r *stint, unsaved bool) error {
 	s, members := v.settings, v.endpoints
 	v.mu.Unlock()
 	if !latest.sameEngine(&s) { // the view was behind
-		nudge(v.changed)
+		signal(v.changed)
 		<-ctx.Done()
 		return context.Cause(ctx)
 	}
@@ -220,7 +220,7 @@ func (v *supervisor) runEngine(r *stint, unsaved bool) error {
 	} else {
 		e = newActive(a)
 	}
-	r.engine, r.trouble = e, nil
+	r.engine, r.lastErr = e, nil
 	v.mu.Unlock()
 	select {
 	case <-r.ready:
@@ -250,7 +250,7 @@ func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) err
 	if e == nil {
 		select {
 		case <-r.ready:
-		case <-time.After(enginePatience):
+		case <-time.After(startTimeout):
 		case <-r.ctx.Done():
 			return errNotLeading
 		case <-ctx.Done():
@@ -258,7 +258,7 @@ func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) err
 		}
 		v.mu.Lock()
 		e = r.engine
-		why := cmp.Or(textOf(r.trouble), "it is starting")
+		why := cmp.Or(textOf(r.lastErr), "it is starting")
 		v.mu.Unlock()
 		if e == nil {
 			return python.ConnectionClosedError.New("%s has not started: %s", v.object, why)
@@ -271,13 +271,13 @@ func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) err
 	return err
 }
 
-func (v *supervisor) answer(ctx context.Context, q *question) (answer []byte, err error) {
+func (v *supervisor) answer(ctx context.Context, q *leaderRequest) (answer []byte, err error) {
 	switch {
-	case q.kind == askStatus && v.isOutdated():
+	case q.kind == requestStatus && v.isOutdated():
 		return nil, errNotLeading
-	case q.kind == askStatus:
+	case q.kind == requestStatus:
 		return json.Marshal(v.status())
-	case q.kind >= askDefine && q.kind <= askSkip:
+	case q.kind >= requestDefine && q.kind <= requestSkip:
 		return v.operate(ctx, q)
 	}
 	v.mu.Lock()
@@ -287,7 +287,7 @@ func (v *supervisor) answer(ctx context.Context, q *question) (answer []byte, er
 		return nil, python.ConnectionClosedError.New("%s is %s", v.object, suspendedText(v.object))
 	}
 	err = v.withEngine(ctx, func(e engine) (err error) {
-		if q.kind == askCall && v.modeNow() == ModeActive {
+		if q.kind == requestCall && v.modeNow() == ModeActive {
 			return errOtherMode
 		}
 		answer, err = e.answer(ctx, q)
@@ -316,9 +316,9 @@ func suspendedText(object string) string {
 func (v *supervisor) status() *Status {
 	v.mu.Lock()
 	r, d, members := v.current, v.settings, v.endpoints
-	e, trouble := r.engine, r.trouble
+	e, lastErr := r.engine, r.lastErr
 	v.mu.Unlock()
-	s := &Status{Object: v.object, Different: []string{}, Starting: true, Trouble: textOf(trouble)}
+	s := &Status{Object: v.object, Different: []string{}, Starting: true, Trouble: textOf(lastErr)}
 	if e != nil {
 		s = e.status()
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// tool has the leader run an operation for a caller who may change the object.
-func (s *Service) tool(ctx context.Context, action string, kind questionKind, arg any) (name string, answer []byte, err error) {
+// runAdmin has the leader run an operation for a caller who may change the object.
+func (s *Service) runAdmin(ctx context.Context, action string, kind requestKind, arg any) (name string, answer []byte, err error) {
 	if name, _, _, err = s.objectFor(ctx, action, arg); err != nil {
 		return "", nil, err
 	}
@@ -19,30 +19,30 @@ func (s *Service) tool(ctx context.Context, action string, kind questionKind, ar
 	if answer, err = s.command(ctx, kind, name, nil); errors.Is(err, errEnded) {
 		err = unknownObject(name)
 	}
-	return name, answer, closed(err)
+	return name, answer, asException(err)
 }
 
 func (s *Service) callSave(ctx context.Context, args []any) (any, error) {
-	name, _, err := s.tool(ctx, registerAction, askSave, args[0])
+	name, _, err := s.runAdmin(ctx, registerAction, requestSave, args[0])
 	if err != nil {
 		return nil, err
 	}
-	answer, err := s.ask(ctx, &question{kind: askStatus, object: name})
-	return string(answer), closed(err)
+	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestStatus, object: name})
+	return string(answer), asException(err)
 }
 
 func (s *Service) callSkip(ctx context.Context, args []any) (any, error) {
-	_, method, err := s.tool(ctx, registerAction, askSkip, args[0])
+	_, method, err := s.runAdmin(ctx, registerAction, requestSkip, args[0])
 	return string(method), err
 }
 
 func (s *Service) callSuspend(ctx context.Context, args []any) (any, error) {
-	_, _, err := s.tool(ctx, removeAction, askSuspend, args[0])
+	_, _, err := s.runAdmin(ctx, removeAction, requestSuspend, args[0])
 	return nil, err
 }
 
 func (s *Service) callResume(ctx context.Context, args []any) (any, error) {
-	name, _, err := s.tool(ctx, registerAction, askResume, args[0])
+	name, _, err := s.runAdmin(ctx, registerAction, requestResume, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (s *Service) callResume(ctx context.Context, args []any) (any, error) {
 
 // callState needs the permission to register: whoever has it can add a member, which gets the state.
 func (s *Service) callState(ctx context.Context, args []any) (any, error) {
-	name, answer, err := s.tool(ctx, registerAction, askState, args[0])
+	name, answer, err := s.runAdmin(ctx, registerAction, requestState, args[0])
 	if err != nil || len(answer) == 0 {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 	if trouble != "" {
 		for e, err := range s.eventsOf(ctx, name, through+1) {
 			if err != nil {
-				return nil, closed(err)
+				return nil, asException(err)
 			}
 			if len(e.Data) > 0 && (recordKind(e.Data[0]) == recordCall || recordKind(e.Data[0]) == recordKeyedCall) {
 				calls = append(calls, e.Data[1:])

@@ -15,9 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// resident is an agent that this host has.  The fields from record on belong to the
+// hostedAgent is an agent that this host has.  The fields from record on belong to the
 // goroutine that runs it, latest to tenure.mu, and the others do not change.
-type resident struct {
+type hostedAgent struct {
 	id, signer string
 	abort      context.CancelCauseFunc // ends the visit, and all later ones
 	record
@@ -33,8 +33,8 @@ type resident struct {
 	gone      chan struct{}    // closed when it is not here any more
 }
 
-func newResident(id string, r record, revision uint64, abort context.CancelCauseFunc) *resident {
-	return &resident{
+func newHostedAgent(id string, r record, revision uint64, abort context.CancelCauseFunc) *hostedAgent {
+	return &hostedAgent{
 		id: id, signer: r.Signer, abort: abort, record: r, revision: revision, fence: revision,
 		requests: make(chan *request), withdrawn: make(chan *withdrawal, 1), gone: make(chan struct{}),
 	}
@@ -68,17 +68,17 @@ var errWithdrawn = errors.New("agents: the agent was called back or ended")
 
 // The pause after a failure that was not the agent's.  It doubles with each further one.
 const (
-	retryPause    = 100 * time.Millisecond
-	maxRetryPause = 10 * time.Second
+	retryDelay    = 100 * time.Millisecond
+	maxRetryDelay = 10 * time.Second
 )
 
-// live runs an agent until it has left, ended, or the host has lost it.  visits ends earlier than
+// runAgent runs an agent until it has left, ended, or the host has lost it.  visits ends earlier than
 // ctx if the agent is taken away.
-func (t *tenure) live(ctx, visits context.Context, r *resident) {
+func (t *leaseTerm) runAgent(ctx, visits context.Context, r *hostedAgent) {
 	if err := t.fetchState(ctx, r); err != nil {
 		return
 	}
-	retry := backoff.New(retryPause, maxRetryPause)
+	retry := backoff.New(retryDelay, maxRetryDelay)
 	for ctx.Err() == nil {
 		var asked *request
 		if r.Status == Waiting {
@@ -130,7 +130,7 @@ func (t *tenure) live(ctx, visits context.Context, r *resident) {
 	}
 }
 
-func answerOf(r *resident, o sandbox.Outcome, err error) ([]byte, error) {
+func answerOf(r *hostedAgent, o sandbox.Outcome, err error) ([]byte, error) {
 	switch {
 	case err != nil:
 		return nil, python.RuntimeError.New("the agent has failed: %s", r.Reason)
@@ -142,8 +142,8 @@ func answerOf(r *resident, o sandbox.Outcome, err error) ([]byte, error) {
 
 // fetchState reads the state with which an agent has come.  It tries until it has it: nobody else
 // does.
-func (t *tenure) fetchState(ctx context.Context, r *resident) (err error) {
-	for retry := backoff.New(retryPause, maxRetryPause); ctx.Err() == nil; {
+func (t *leaseTerm) fetchState(ctx context.Context, r *hostedAgent) (err error) {
+	for retry := backoff.New(retryDelay, maxRetryDelay); ctx.Err() == nil; {
 		if r.state, r.base, err = t.loadState(ctx, &r.record); err == nil {
 			return nil
 		}
@@ -155,7 +155,7 @@ func (t *tenure) fetchState(ctx context.Context, r *resident) (err error) {
 
 // await waits until an agent is called, its time has come, it is taken away, or what it has stored
 // is old.
-func (r *resident) await(ctx context.Context, old time.Duration) (*request, *withdrawal) {
+func (r *hostedAgent) await(ctx context.Context, old time.Duration) (*request, *withdrawal) {
 	var wake <-chan time.Time
 	if r.Wake != 0 {
 		timer := time.NewTimer(time.Until(time.UnixMilli(r.Wake)))
@@ -177,7 +177,7 @@ func (r *resident) await(ctx context.Context, old time.Duration) (*request, *wit
 }
 
 // visit runs an agent once.
-func (t *tenure) visit(ctx context.Context, r *resident, asked *request) (sandbox.Outcome, error) {
+func (t *leaseTerm) visit(ctx context.Context, r *hostedAgent, asked *request) (sandbox.Outcome, error) {
 	g, err := t.granted(ctx, &r.record)
 	if err != nil {
 		return sandbox.Outcome{}, err
@@ -198,7 +198,7 @@ func (t *tenure) visit(ctx context.Context, r *resident, asked *request) (sandbo
 	outcome, err := t.runner.Run(ctx, sandbox.Visit{
 		Hash: r.Module, About: text, State: r.state, Alone: r.crashes > 0,
 		Limits: sandbox.Limits{Memory: t.opts.Memory, Time: t.opts.Time, Calls: t.opts.Calls, Message: t.opts.Message},
-	}, &errand{tenure: t, resident: r, grant: g, made: make(map[string]uint64)})
+	}, &invocation{leaseTerm: t, hostedAgent: r, grant: g, made: make(map[string]uint64)})
 	if _, stopped := errors.AsType[*sandbox.Stop](err); err == nil || stopped {
 		r.crashes = 0
 	} else if errors.Is(err, sandbox.ErrGone) {
@@ -215,7 +215,7 @@ func (t *tenure) visit(ctx context.Context, r *resident, asked *request) (sandbo
 const maxCrashes = 3
 
 // settle writes down what an agent wants to do next, or why it has failed.
-func (t *tenure) settle(ctx context.Context, r *resident, o sandbox.Outcome, failure error) error {
+func (t *leaseTerm) settle(ctx context.Context, r *hostedAgent, o sandbox.Outcome, failure error) error {
 	next := r.record
 	next.Wake, next.Reason = 0, ""
 	state := o.State
@@ -247,14 +247,14 @@ var (
 
 // commit writes the next record of an agent, with a state.  It is on condition that the host still
 // has its name, and the agent.  It tries until it knows the outcome, or the host has lost its name.
-func (t *tenure) commit(ctx context.Context, r *resident, next record, state []byte) error {
+func (t *leaseTerm) commit(ctx context.Context, r *hostedAgent, next record, state []byte) error {
 	next.Step++
 	next.Tries, next.Saved = 0, time.Now().UnixMilli()
 	base, isKept := r.base, bytes.Equal(state, r.state) && (r.Base == nil || !t.isOld(r.Based))
-	for retry := backoff.New(retryPause, maxRetryPause); ; {
+	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		err := t.check(ctx)
 		if err == nil && !isKept {
-			base, err = t.keepState(ctx, &next, state, r.base)
+			base, err = t.storeState(ctx, &next, state, r.base)
 			isKept = err == nil
 		}
 		var revision uint64
@@ -280,7 +280,7 @@ func (t *tenure) commit(ctx context.Context, r *resident, next record, state []b
 }
 
 // write writes the record of an agent once.
-func (t *tenure) write(ctx context.Context, r *resident, next *record) (revision uint64, err error) {
+func (t *leaseTerm) write(ctx context.Context, r *hostedAgent, next *record) (revision uint64, err error) {
 	var change naming.Transaction
 	change.If(t.name, t.revision)
 	change.If(prefix+r.id, r.revision)
@@ -300,18 +300,18 @@ func (t *tenure) write(ctx context.Context, r *resident, next *record) (revision
 	}
 	revision, err = t.names.Transact(ctx, &change)
 	if errors.Is(err, naming.ErrConflict) {
-		return t.explain(ctx, r, next)
+		return t.resolveConflict(ctx, r, next)
 	}
 	return revision, err
 }
 
-// explain finds out why a record was not written, or that it was: the answer to the first attempt
+// resolveConflict finds out why a record was not written, or that it was: the answer to the first attempt
 // may be lost.
-func (t *tenure) explain(ctx context.Context, r *resident, next *record) (uint64, error) {
+func (t *leaseTerm) resolveConflict(ctx context.Context, r *hostedAgent, next *record) (uint64, error) {
 	own, err := t.names.Lookup(ctx, t.name)
 	if errors.Is(err, naming.ErrUnknownName) || err == nil && own.Revision != t.revision {
-		t.end(errLost)
-		return 0, errLost
+		t.end(errLeaseLost)
+		return 0, errLeaseLost
 	}
 	if err != nil {
 		return 0, err
@@ -334,7 +334,7 @@ func (t *tenure) explain(ctx context.Context, r *resident, next *record) (uint64
 }
 
 // readHost reads anew where a host is.
-func (t *tenure) readHost(ctx context.Context, name string) error {
+func (t *leaseTerm) readHost(ctx context.Context, name string) error {
 	e, err := t.names.Lookup(ctx, name)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -349,7 +349,7 @@ func (t *tenure) readHost(ctx context.Context, name string) error {
 	return fmt.Errorf("the host %s was started again", name)
 }
 
-func (t *tenure) siteOf(name string) (site, bool) {
+func (t *leaseTerm) siteOf(name string) (site, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s, known := t.sites[name]
@@ -357,7 +357,7 @@ func (t *tenure) siteOf(name string) (site, bool) {
 }
 
 // withdraw ends an agent, and hands over its state.
-func (t *tenure) withdraw(ctx context.Context, r *resident, w *withdrawal) {
+func (t *leaseTerm) withdraw(ctx context.Context, r *hostedAgent, w *withdrawal) {
 	defer close(w.done)
 	next := r.record
 	next.Status, next.Wake = Ended, 0

@@ -15,53 +15,53 @@ import (
 
 const (
 	// A question is asked again when another node leads, which is checked every leaderPoll.  The
-	// same leader gets it again only after lastAttempt, and then twice as long each time: the method
+	// same leader gets it again only after attemptTimeout, and then twice as long each time: the method
 	// may be slow, and a read would run once more.
-	leaderPoll     = 50 * time.Millisecond
-	lastAttempt    = 30 * time.Second
-	firstAttempt   = 500 * time.Millisecond // an attempt that lasts longer has reached a leader
-	leaderPatience = 10 * time.Second       // without a node that leads
+	leaderPoll       = 50 * time.Millisecond
+	attemptTimeout   = 30 * time.Second
+	contactThreshold = 500 * time.Millisecond // an attempt that lasts longer has reached a leader
+	leaderTimeout    = 10 * time.Second       // without a node that leads
 )
 
-// maxQuestionBytes is the limit of [Cluster.Send].
-const maxQuestionBytes = 512 << 10
+// maxRequestBytes is the limit of [Cluster.Send].
+const maxRequestBytes = 512 << 10
 
-// question is what a node asks the one that leads.
-type question struct {
-	kind    questionKind
+// leaderRequest is what a node asks the one that leads.
+type leaderRequest struct {
+	kind    requestKind
 	object  string
 	number  uint64 // of a call
-	request []byte // for askRead and askCall
+	request []byte // for requestRead and requestCall
 	// created is [fsm.Topic].Created of the object that a client has called, or 0.  It is not sent.
 	created uint64
 }
 
-type questionKind byte
+type requestKind byte
 
 const (
-	askAnswer  questionKind = 1 // to the call with that number, as soon as there is one
-	askRead    questionKind = 2 // the answer of a member to a request that changes nothing
-	askOffered questionKind = 3 // what the object offers: core.Metadata as JSON
-	askStatus  questionKind = 4 // Status as JSON
-	askRest    questionKind = 5 // more of a long answer, whose id is the number
-	askCall    questionKind = 6 // the reply to a request with an idempotency key, once it is committed in primary mode
+	requestReply    requestKind = 1 // to the call with that number, as soon as there is one
+	requestRead     requestKind = 2 // the answer of a member to a request that changes nothing
+	requestMetadata requestKind = 3 // what the object offers: core.Metadata as JSON
+	requestStatus   requestKind = 4 // Status as JSON
+	requestChunk    requestKind = 5 // more of a long answer, whose id is the number
+	requestCall     requestKind = 6 // the reply to a request with an idempotency key, once it is committed in primary mode
 )
 
 // messagePrefix begins the messages of a [Service] between nodes, to tell them from those of
 // others. It is as long as the random id with which the messages of the event servers begin.
 const messagePrefix = "pyro-conductor/1"
 
-func (q *question) append(b []byte) []byte {
+func (q *leaderRequest) append(b []byte) []byte {
 	b = append(append(b, messagePrefix...), byte(q.kind))
 	b = varint.AppendBytes(b, q.object)
 	return append(varint.AppendUint(b, q.number), q.request...)
 }
 
-var errQuestionCut = errors.New("conductor: question of another node is cut off")
+var errRequestTruncated = errors.New("conductor: question of another node is cut off")
 
-func parseQuestion(b []byte) (*question, error) {
-	r := varint.NewReader(b, errQuestionCut)
-	q := &question{kind: questionKind(r.Byte()), object: string(r.Bytes()), number: r.Uint(), request: r.Rest()}
+func parseLeaderRequest(b []byte) (*leaderRequest, error) {
+	r := varint.NewReader(b, errRequestTruncated)
+	q := &leaderRequest{kind: requestKind(r.Byte()), object: string(r.Bytes()), number: r.Uint(), request: r.Rest()}
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
@@ -71,20 +71,20 @@ func parseQuestion(b []byte) (*question, error) {
 // An answer to another node begins with how it ended.  Then comes a text, or the id and the length
 // of the whole answer, and its beginning.
 const (
-	answered    = 0
-	notLeading  = 1
-	failed      = 2 // followed by the text of a ConnectionClosedError
-	refused     = 3 // followed by that of a PyroError
-	otherMode   = 4 // errOtherMode; only in a cluster of extendedFormat, as is the next
-	notExecuted = 5 // followed by the text of a PyroError about a call that has not run
+	statusOK          = 0
+	statusNotLeader   = 1
+	statusClosed      = 2 // followed by the text of a ConnectionClosedError
+	statusError       = 3 // followed by that of a PyroError
+	statusOtherMode   = 4 // errOtherMode; only in a cluster of extendedFormat, as is the next
+	statusNotExecuted = 5 // followed by the text of a PyroError about a call that has not run
 )
 
-// errOtherMode answers askCall in active mode and askAnswer in primary mode.  The asking node sends
+// errOtherMode answers requestCall in active mode and requestReply in primary mode.  The asking node sends
 // the call again, with the same key.
 var errOtherMode = errors.New("conductor: the object is changing its mode")
 
 // answer answers a question if this node leads.
-func (s *Service) answer(ctx context.Context, q *question) ([]byte, error) {
+func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	s.mu.Lock()
 	c := s.conductors[q.object]
 	s.mu.Unlock()
@@ -98,9 +98,9 @@ func (s *Service) answer(ctx context.Context, q *question) ([]byte, error) {
 	return answer, err
 }
 
-// ask asks the node that leads, which may change meanwhile.  All questions can be asked again.
-func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
-	contact, attempt := time.Now(), lastAttempt
+// callLeader asks the node that leads, which may change meanwhile.  All questions can be asked again.
+func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, error) {
+	contact, attempt := time.Now(), attemptTimeout
 	for {
 		// In the log of the next object with that name, the number would be another client's call.
 		if t, _ := s.cluster.LocalView().Topic(topicOf(q.object)); q.created != 0 && t.Created != q.created {
@@ -109,9 +109,9 @@ func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
 		began := time.Now()
 		answer, err := s.answer(ctx, q)
 		if errors.Is(err, errNotLeading) {
-			answer, err = s.askLeader(ctx, q, attempt)
+			answer, err = s.forwardToLeader(ctx, q, attempt)
 		}
-		if time.Since(began) > firstAttempt {
+		if time.Since(began) > contactThreshold {
 			contact = time.Now()
 		}
 		switch {
@@ -123,18 +123,18 @@ func (s *Service) ask(ctx context.Context, q *question) ([]byte, error) {
 			attempt *= 2
 		case !errors.Is(err, errNotLeading):
 			return nil, err
-		case time.Since(contact) > leaderPatience, s.patience.Err() != nil:
+		case time.Since(contact) > leaderTimeout, s.retryCtx.Err() != nil:
 			return nil, python.ConnectionClosedError.New("no node leads")
 		default:
-			if !deadline.Sleep(ctx, askPause) {
+			if !deadline.Sleep(ctx, pollInterval) {
 				return nil, context.Cause(ctx)
 			}
 		}
 	}
 }
 
-// askLeader asks another node, if that leads.
-func (s *Service) askLeader(ctx context.Context, q *question, limit time.Duration) ([]byte, error) {
+// forwardToLeader asks another node, if that leads.
+func (s *Service) forwardToLeader(ctx context.Context, q *leaderRequest, limit time.Duration) ([]byte, error) {
 	address := s.cluster.LeaderAddress()
 	if address == "" {
 		return nil, errNotLeading
@@ -143,14 +143,14 @@ func (s *Service) askLeader(ctx context.Context, q *question, limit time.Duratio
 		if n.PyroAddress == address {
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
-			ctx, giveUp := context.WithCancelCause(ctx)
-			defer giveUp(nil)
+			ctx, abandon := context.WithCancelCause(ctx)
+			defer abandon(nil)
 			defer time.AfterFunc(leaderPoll, func() {
 				for s.cluster.LeaderAddress() == address && deadline.Sleep(ctx, leaderPoll) {
 				}
-				giveUp(errNotLeading)
+				abandon(errNotLeading)
 			}).Stop()
-			return s.askNode(ctx, n.ID, q)
+			return s.callNode(ctx, n.ID, q)
 		}
 	}
 	return nil, errNotLeading
@@ -162,44 +162,44 @@ type messageFunc = func(ctx context.Context, from string, body []byte) ([]byte, 
 // Message returns what answers the services of other nodes, and leaves other messages to others.
 func (s *Service) Message(others messageFunc) messageFunc {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		if question, ok := bytes.CutPrefix(body, []byte(messagePrefix)); ok {
-			return s.message(ctx, question)
+		if leaderRequest, ok := bytes.CutPrefix(body, []byte(messagePrefix)); ok {
+			return s.message(ctx, leaderRequest)
 		}
 		return others(ctx, from, body)
 	}
 }
 
 func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
-	q, err := parseQuestion(body)
+	q, err := parseLeaderRequest(body)
 	if err != nil {
 		return nil, err
 	}
-	if q.kind == askRest {
-		rest, ok := s.long.rest(q.number, q.request)
+	if q.kind == requestChunk {
+		rest, ok := s.chunked.rest(q.number, q.request)
 		if !ok {
-			return []byte{notLeading}, nil
+			return []byte{statusNotLeader}, nil
 		}
-		return append([]byte{answered}, rest...), nil
+		return append([]byte{statusOK}, rest...), nil
 	}
 	answer, err := s.answer(ctx, q)
 	switch {
 	case err == nil:
-		id, first := s.long.keep(answer)
-		return append(varint.AppendUint([]byte{answered}, id, uint64(len(answer))), first...), nil
+		id, first := s.chunked.keep(answer)
+		return append(varint.AppendUint([]byte{statusOK}, id, uint64(len(answer))), first...), nil
 	case errors.Is(err, errNotLeading), ctx.Err() != nil: // the other node asks again, if it still wants to know
-		return []byte{notLeading}, nil
+		return []byte{statusNotLeader}, nil
 	case errors.Is(err, errOtherMode):
-		return []byte{otherMode}, nil
+		return []byte{statusOtherMode}, nil
 	case core.OutcomeOf(err) == core.CallNotExecuted && s.isExtended():
-		return append([]byte{notExecuted}, python.ExceptionOf(err).Text()...), nil
+		return append([]byte{statusNotExecuted}, python.ExceptionOf(err).Text()...), nil
 	case errors.Is(err, python.ConnectionClosedError):
-		return append([]byte{failed}, python.ExceptionOf(err).Text()...), nil
+		return append([]byte{statusClosed}, python.ExceptionOf(err).Text()...), nil
 	}
-	return append([]byte{refused}, python.ExceptionOf(err).Text()...), nil
+	return append([]byte{statusError}, python.ExceptionOf(err).Text()...), nil
 }
 
-// askNode asks another node.
-func (s *Service) askNode(ctx context.Context, node string, q *question) ([]byte, error) {
+// callNode asks another node.
+func (s *Service) callNode(ctx context.Context, node string, q *leaderRequest) ([]byte, error) {
 	b, err := s.send(ctx, node, q)
 	if err != nil {
 		return nil, err
@@ -210,7 +210,7 @@ func (s *Service) askNode(ctx context.Context, node string, q *question) ([]byte
 		return nil, fmt.Errorf("conductor: answer of node %s is cut off", node)
 	}
 	for uint64(len(answer)) < size {
-		rest, err := s.send(ctx, node, &question{kind: askRest, number: id, request: varint.AppendUint(nil, uint64(len(answer)))})
+		rest, err := s.send(ctx, node, &leaderRequest{kind: requestChunk, number: id, request: varint.AppendUint(nil, uint64(len(answer)))})
 		if err != nil {
 			return nil, err
 		}
@@ -222,9 +222,9 @@ func (s *Service) askNode(ctx context.Context, node string, q *question) ([]byte
 	return answer, nil
 }
 
-func (s *Service) send(ctx context.Context, node string, q *question) ([]byte, error) {
+func (s *Service) send(ctx context.Context, node string, q *leaderRequest) ([]byte, error) {
 	body := q.append(nil)
-	if len(body) > maxQuestionBytes {
+	if len(body) > maxRequestBytes {
 		return nil, errTooLarge(len(q.request))
 	}
 	b, err := s.cluster.Send(ctx, node, body)
@@ -235,15 +235,15 @@ func (s *Service) send(ctx context.Context, node string, q *question) ([]byte, e
 		return nil, errNotLeading // it has gone
 	}
 	switch text := string(b[1:]); b[0] {
-	case answered:
+	case statusOK:
 		return b[1:], nil
-	case notLeading:
+	case statusNotLeader:
 		return nil, errNotLeading
-	case otherMode:
+	case statusOtherMode:
 		return nil, errOtherMode
-	case notExecuted:
+	case statusNotExecuted:
 		return nil, notRun(python.PyroError.New("%s", text))
-	case failed:
+	case statusClosed:
 		return nil, python.ConnectionClosedError.New("%s", text)
 	default:
 		return nil, python.PyroError.New("%s", text)

@@ -8,43 +8,43 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// maxCalled is how many proxies a host keeps open, unless agents call more at the same
+// maxProxies is how many proxies a host keeps open, unless agents call more at the same
 // time.
-const maxCalled = 256
+const maxProxies = 256
 
 // calledAs is the annotation of each connection with the name that the agent calls.  Nodes refuse
 // connections to their own services under other names: whoever may register a name could reach them
 // with the host's rights.
 const calledAs = "PCAS"
 
-// callers are the proxies of the objects that agents call.  Only agents of one signer share a proxy:
+// proxyPool are the proxies of the objects that agents call.  Only agents of one signer share a proxy:
 // a session instance belongs to a connection, and one signer must not see what another left there.
-type callers struct {
+type proxyPool struct {
 	names failover.Resolver
 	opts  failover.Options
 
 	mu    sync.Mutex // guards what follows
-	open  map[callerKey]*caller
+	open  map[proxyKey]*pooledProxy
 	clock uint64 // counts uses
 }
 
-type callerKey struct{ signer, object string }
+type proxyKey struct{ signer, object string }
 
-type caller struct {
+type pooledProxy struct {
 	*failover.Proxy
 	users int
 	used  uint64
 }
 
-func (all *callers) enter(signer, object string) *caller {
+func (all *proxyPool) enter(signer, object string) *pooledProxy {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	key := callerKey{signer, object}
+	key := proxyKey{signer, object}
 	c := all.open[key]
 	if c == nil {
 		opts := all.opts
 		opts.Proxy.ConnectAnnotations = core.Annotations{calledAs: []byte(object)}
-		c = &caller{Proxy: failover.New(object, all.names, opts)}
+		c = &pooledProxy{Proxy: failover.New(object, all.names, opts)}
 		all.open[key] = c
 	}
 	all.clock++
@@ -53,12 +53,12 @@ func (all *callers) enter(signer, object string) *caller {
 }
 
 // leave gives a caller back, and closes the one that was not used for longest if there are many.
-func (all *callers) leave(c *caller) {
+func (all *proxyPool) leave(c *pooledProxy) {
 	all.mu.Lock()
 	c.users--
-	var oldest *caller
-	var oldestKey callerKey
-	if len(all.open) > maxCalled {
+	var oldest *pooledProxy
+	var oldestKey proxyKey
+	if len(all.open) > maxProxies {
 		for key, other := range all.open {
 			if other.users == 0 && (oldest == nil || other.used < oldest.used) {
 				oldest, oldestKey = other, key
@@ -72,7 +72,7 @@ func (all *callers) leave(c *caller) {
 	}
 }
 
-func (all *callers) close() error {
+func (all *proxyPool) close() error {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	var errs []error

@@ -7,8 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
-// journal is an ordered log that is on the disks of a majority of the nodes.
-type journal interface {
+// eventLog is an ordered log that is on the disks of a majority of the nodes.
+type eventLog interface {
 	// append adds an event of at most maxEventBytes.  It tries until it knows that the event is
 	// there, or cannot be, or until ctx ends.  If next is not 0 and the event would get another
 	// number, the error is errConflict.
@@ -82,7 +82,7 @@ func (l topicLog) read(ctx context.Context, from uint64) ([]event, error) {
 func (l topicLog) bounds(ctx context.Context) (first, last uint64, err error) {
 	s, err := l.client.TopicStatus(ctx, l.topic)
 	if err == events.ErrOtherCluster {
-		err = errStops // read says why
+		err = errStopping // read says why
 	}
 	return s.First, s.Last, err
 }

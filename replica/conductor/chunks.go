@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// maxPiece bounds a part of a long answer.
-const maxPiece = 400 << 10
+// maxChunkBytes bounds a part of a long answer.
+const maxChunkBytes = 400 << 10
 
-// longAnswers are those of which another node still has to fetch a part.
-type longAnswers struct {
+// chunkedReplies are those of which another node still has to fetch a part.
+type chunkedReplies struct {
 	mu   sync.Mutex // guards what follows
 	last uint64
 	all  map[uint64][]byte
 }
 
-// longAnswerTime is for how long they are kept.
-const longAnswerTime = 10 * time.Second
+// chunkTTL is for how long they are kept.
+const chunkTTL = 10 * time.Second
 
 // keep returns the first part of an answer, and an id if there is more.
-func (l *longAnswers) keep(answer []byte) (id uint64, first []byte) {
-	if len(answer) <= maxPiece {
+func (l *chunkedReplies) keep(answer []byte) (id uint64, first []byte) {
+	if len(answer) <= maxChunkBytes {
 		return 0, answer
 	}
 	l.mu.Lock()
@@ -32,16 +32,16 @@ func (l *longAnswers) keep(answer []byte) (id uint64, first []byte) {
 	l.last++
 	id = l.last
 	l.all[id] = answer
-	time.AfterFunc(longAnswerTime, func() {
+	time.AfterFunc(chunkTTL, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		delete(l.all, id)
 	})
-	return id, answer[:maxPiece]
+	return id, answer[:maxChunkBytes]
 }
 
 // rest returns the next part of an answer from an offset on.
-func (l *longAnswers) rest(id uint64, offset []byte) ([]byte, bool) {
+func (l *chunkedReplies) rest(id uint64, offset []byte) ([]byte, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	answer := l.all[id]
@@ -49,5 +49,5 @@ func (l *longAnswers) rest(id uint64, offset []byte) ([]byte, bool) {
 	if used <= 0 || from >= uint64(len(answer)) {
 		return nil, false
 	}
-	return answer[from:min(from+maxPiece, uint64(len(answer)))], true
+	return answer[from:min(from+maxChunkBytes, uint64(len(answer)))], true
 }

@@ -18,10 +18,10 @@ func TestWithdrawAfterLeaseLoss(t *testing.T) {
 	}
 	defer names.Close()
 	ctx, loseLease := context.WithCancelCause(t.Context())
-	loseLease(errLost)
+	loseLease(errLeaseLost)
 
-	host := &tenure{Host: &Host{name: "site", names: names}}
-	agent := &resident{id: "a"}
+	host := &leaseTerm{Host: &Host{name: "site", names: names}}
+	agent := &hostedAgent{id: "a"}
 	agent.at = "site"
 	w := &withdrawal{forget: true, done: make(chan struct{})}
 	host.withdraw(ctx, agent, w)

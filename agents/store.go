@@ -41,9 +41,9 @@ const (
 // inlineBytes is how large a state may be, or a patch, that is in the agent's entry.
 const inlineBytes = 1024
 
-// worthPatch is the part of a state that may be in a patch.  With more in it the state is stored
+// patchDivisor is the part of a state that may be in a patch.  With more in it the state is stored
 // anew.
-const worthPatch = 8
+const patchDivisor = 8
 
 // refreshAfter returns how old what an agent has in the topics may get.  Events are purged from the
 // oldest one on, so an agent that waits for months would keep them all.
@@ -54,16 +54,16 @@ func (h *Host) isOld(stored int64) bool {
 	return time.Since(time.UnixMilli(stored)) >= h.refreshAfter()
 }
 
-// keepState puts a state into a record.  If it is large, the topic gets it, or only a patch if
+// storeState puts a state into a record.  If it is large, the topic gets it, or only a patch if
 // base, which is what r.Base has, is known and not old.  It returns what r.Base has then.
-func (h *Host) keepState(ctx context.Context, r *record, state, base []byte) ([]byte, error) {
+func (h *Host) storeState(ctx context.Context, r *record, state, base []byte) ([]byte, error) {
 	r.State, r.Patch = nil, nil
 	if len(state) <= inlineBytes {
 		r.State, r.Base, r.Based = state, nil, 0
 		return nil, nil
 	}
 	if base != nil && !h.isOld(r.Based) {
-		if patch, ok := diff(base, state, len(state)/worthPatch); ok && len(patch) <= inlineBytes {
+		if patch, ok := diff(base, state, len(state)/patchDivisor); ok && len(patch) <= inlineBytes {
 			r.State = patch
 			return base, nil
 		} else if ok {
@@ -105,15 +105,15 @@ const partBytes = 1<<20 - 4096
 // them, in order.
 type blob []uint64
 
-// rooms has memory for compress.  Append copies what it gets.
-var rooms = sync.Pool{New: func() any { return new([]byte) }}
+// compressBuffers has memory for compress.  Append copies what it gets.
+var compressBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func store(ctx context.Context, c *events.Client, topic string, data []byte) (blob, error) {
 	var b blob
-	room := rooms.Get().(*[]byte)
-	defer rooms.Put(room)
-	data, err := compress(*room, data) // every node writes what there is
-	*room = data
+	buf := compressBuffers.Get().(*[]byte)
+	defer compressBuffers.Put(buf)
+	data, err := compress(*buf, data) // every node writes what there is
+	*buf = data
 	if err != nil {
 		return nil, err
 	}
@@ -132,11 +132,11 @@ func store(ctx context.Context, c *events.Client, topic string, data []byte) (bl
 
 // compress returns data as one block, in the memory of room if that is enough.  MinLZ takes two
 // thirds of the time of S2, and has no blocks as large as a module may be.
-func compress(room, data []byte) ([]byte, error) {
+func compress(buf, data []byte) ([]byte, error) {
 	if len(data) > minlz.MaxBlockSize {
 		return s2.Encode(nil, data), nil
 	}
-	return minlz.Encode(room, data, minlz.LevelSuperFast)
+	return minlz.Encode(buf, data, minlz.LevelSuperFast)
 }
 
 // expand returns what a block of compress has.

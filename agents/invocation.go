@@ -13,21 +13,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// errand is a visit of an agent, as it sees the world.  It belongs to one goroutine.
-type errand struct {
-	*tenure
-	*resident
+// invocation is a visit of an agent, as it sees the world.  It belongs to one goroutine.
+type invocation struct {
+	*leaseTerm
+	*hostedAgent
 	grant *grant
 	made  map[string]uint64 // calls since the state was saved, by object and method
 }
 
 // Module implements [sandbox.World].
-func (e *errand) Module(ctx context.Context) ([]byte, error) {
+func (e *invocation) Module(ctx context.Context) ([]byte, error) {
 	return load(ctx, e.topics, codeTopic, e.Code)
 }
 
 // Call implements [sandbox.World].
-func (e *errand) Call(ctx context.Context, object, method string, args []byte) ([]byte, error) {
+func (e *invocation) Call(ctx context.Context, object, method string, args []byte) ([]byte, error) {
 	switch {
 	case strings.HasPrefix(object, "Pyro."):
 		return nil, &sandbox.Stop{Reason: fmt.Sprintf("it called %s.%s(), and the services of nodes are not for agents", object, method)}
@@ -48,8 +48,8 @@ func (e *errand) Call(ctx context.Context, object, method string, args []byte) (
 	if err := e.check(ctx); err != nil {
 		return nil, err
 	}
-	c := e.callers.enter(e.grant.signer, object)
-	defer e.callers.leave(c)
+	c := e.proxyPool.enter(e.grant.signer, object)
+	defer e.proxyPool.leave(c)
 	var result any
 	if err := c.Call(number.Context(ctx), method, &result, list...); err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ const maxCalls = 1<<16 - 1
 // number returns the number of the next call.  It is the same when the step is run again, also if
 // the agent makes other calls in between then.  The floor tells the object that the agent has left
 // earlier steps behind.
-func (e *errand) number(object, method string) failover.Number {
+func (e *invocation) number(object, method string) failover.Number {
 	what := object + "." + method
 	e.made[what]++
 	session := hashOf([]byte(prefix + e.id + " " + what))
@@ -74,9 +74,9 @@ func (e *errand) number(object, method string) failover.Number {
 }
 
 // Save implements [sandbox.World].
-func (e *errand) Save(ctx context.Context, state []byte) error {
-	e.queue.pace(ctx, e.Signer)
-	if err := e.commit(ctx, e.resident, e.record, state); err != nil {
+func (e *invocation) Save(ctx context.Context, state []byte) error {
+	e.queue.throttle(ctx, e.Signer)
+	if err := e.commit(ctx, e.hostedAgent, e.record, state); err != nil {
 		return err
 	}
 	clear(e.made)
@@ -84,7 +84,7 @@ func (e *errand) Save(ctx context.Context, state []byte) error {
 }
 
 // Leads implements [sandbox.World].
-func (e *errand) Leads(ctx context.Context, site string) error {
+func (e *invocation) Leads(ctx context.Context, site string) error {
 	if _, known := e.siteOf(site); known {
 		return nil
 	}
@@ -95,7 +95,7 @@ func (e *errand) Leads(ctx context.Context, site string) error {
 }
 
 // Log implements [sandbox.World].
-func (e *errand) Log(line string) {
+func (e *invocation) Log(line string) {
 	switch n := e.queue.countLine(e.Signer, time.Now()); {
 	case n <= maxLines:
 		e.opts.Logger.Info("an agent says", slog.String("agent", e.id), slog.String("signer", e.Signer), slog.String("text", line))

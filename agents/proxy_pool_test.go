@@ -34,7 +34,7 @@ func TestSignersShareNoSession(t *testing.T) {
 	}
 	served.Go(func() { d.Serve(context.Background()) })
 
-	all := callers{names: failover.Static(uri), opts: failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute}, open: make(map[callerKey]*caller)}
+	all := proxyPool{names: failover.Static(uri), opts: failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute}, open: make(map[proxyKey]*pooledProxy)}
 	defer all.close()
 	for i, call := range []struct {
 		signer string

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// maxFlying is how many unanswered requests a member may have.
-	maxFlying   = 128
+	// maxInflight is how many unanswered requests a member may have.
+	maxInflight = 128
 	dialTimeout = 2 * time.Second
-	// lastWords is how long answers may still arrive after a write has failed.
-	lastWords = 250 * time.Millisecond
+	// lingerTimeout is how long answers may still arrive after a write has failed.
+	lingerTimeout = 250 * time.Millisecond
 )
 
 // job is a request on its way to a member.  Exactly one of done and lost is called.  The callbacks
@@ -28,20 +28,20 @@ type job struct {
 	request *pipeline.Request
 	done    func(reply *pipeline.Reply, took time.Duration)
 	lost    func() // may be nil
-	// blame is called before lost if the connection broke while this was the oldest unanswered
+	// onCrash is called before lost if the connection broke while this was the oldest unanswered
 	// request, unless this node closed it or the previous answer announced the end.  It may be nil.
-	blame func()
-	call  *call // in the log, in active mode; else nil
+	onCrash func()
+	call    *call // in the log, in active mode; else nil
 }
 
-// line is a pipelined connection to a member.  One goroutine sends and closes; running and hangUp
+// memberConn is a pipelined connection to a member.  One goroutine sends and closes; running and disconnect
 // are safe for any goroutine.
-type line struct {
+type memberConn struct {
 	ctx      context.Context // its end closes the connection
 	uri      python.URI
 	fence    *fence
 	conn     *pipeline.Conn
-	flying   chan job // of size maxFlying: the unanswered requests
+	inflight chan job // of size maxInflight: the unanswered requests
 	closing  atomic.Bool
 	release  func() bool
 	receiver sync.WaitGroup
@@ -65,45 +65,45 @@ func (s *Service) memberOptions(token string, term uint64) core.ProxyOptions {
 
 // dial connects to a member, whose token may be empty.  The line lives until it is closed or ctx
 // ends; the caller closes it in either case.
-func (f *fence) dial(ctx context.Context, uri python.URI, token string, term uint64) (*line, error) {
+func (f *fence) dial(ctx context.Context, uri python.URI, token string, term uint64) (*memberConn, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := pipeline.Dial(dialing, uri, f.service.memberOptions(token, term))
 	if err != nil {
 		return nil, err
 	}
-	l := &line{ctx: ctx, uri: uri, fence: f, conn: conn, flying: make(chan job, maxFlying), ended: make(chan struct{})}
+	l := &memberConn{ctx: ctx, uri: uri, fence: f, conn: conn, inflight: make(chan job, maxInflight), ended: make(chan struct{})}
 	l.receiver.Go(l.receive)
-	l.release = context.AfterFunc(ctx, l.hangUp) // a write to a hung member would block for long
+	l.release = context.AfterFunc(ctx, l.disconnect) // a write to a hung member would block for long
 	return l, nil
 }
 
-// hangUp breaks the connection without blaming a request.
-func (l *line) hangUp() {
+// disconnect breaks the connection without blaming a request.
+func (l *memberConn) disconnect() {
 	l.closing.Store(true)
 	l.conn.Close()
 }
 
 // close ends the connection, and returns when all that was sent is either done or lost.
-func (l *line) close() {
+func (l *memberConn) close() {
 	l.release()
-	l.hangUp()
-	close(l.flying)
+	l.disconnect()
+	close(l.inflight)
 	l.receiver.Wait()
 }
 
 // room returns how many requests can be sent without a wait for answers.
-func (l *line) room() int { return cap(l.flying) - len(l.flying) }
+func (l *memberConn) room() int { return cap(l.inflight) - len(l.inflight) }
 
 // running returns the oldest unanswered request and for how long the member has had to run it, or
 // nil if the member is idle.
-func (l *line) running() (*pipeline.Request, time.Duration) {
+func (l *memberConn) running() (*pipeline.Request, time.Duration) {
 	j, age := l.oldest()
 	return j.request, age
 }
 
 // oldest is running for the whole job, which is zero if the member is idle.
-func (l *line) oldest() (job, time.Duration) {
+func (l *memberConn) oldest() (job, time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.pending) == 0 {
@@ -114,14 +114,14 @@ func (l *line) oldest() (job, time.Duration) {
 
 // send sends requests under the leader's lease, in one write if there is room.  After an error the
 // line is of no more use.
-func (l *line) send(work []job) error {
+func (l *memberConn) send(work []job) error {
 	for len(work) > 0 {
 		n := min(max(l.room(), 1), len(work))
 		part, rest := work[:n], work[n:]
 		work = rest
 		for i := range part {
 			select {
-			case l.flying <- part[i]:
+			case l.inflight <- part[i]:
 			case <-l.ended:
 				loseAll(part[i:])
 				loseAll(rest)
@@ -132,7 +132,7 @@ func (l *line) send(work []job) error {
 			// A server that answers and then closes makes the write fail.  Its answer still counts.
 			select {
 			case <-l.ended:
-			case <-time.After(lastWords):
+			case <-time.After(lingerTimeout):
 			}
 			loseAll(rest)
 			return err
@@ -141,7 +141,7 @@ func (l *line) send(work []job) error {
 	return nil
 }
 
-func (l *line) write(work []job) error {
+func (l *memberConn) write(work []job) error {
 	requests := make([]*pipeline.Request, len(work))
 	for i := range work {
 		requests[i] = work[i].request
@@ -164,7 +164,7 @@ func loseAll(work []job) {
 }
 
 // finish sends requests, and waits until all of them are answered.
-func (l *line) finish(work []job) error {
+func (l *memberConn) finish(work []job) error {
 	if len(work) == 0 {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (l *line) finish(work []job) error {
 }
 
 // call sends one request and returns its answer, which may be an exception.
-func (l *line) call(r *pipeline.Request) (*pipeline.Reply, error) {
+func (l *memberConn) call(r *pipeline.Request) (*pipeline.Reply, error) {
 	answer := make(chan *pipeline.Reply, 1)
 	if err := l.finish([]job{{request: r, done: func(reply *pipeline.Reply, _ time.Duration) { answer <- reply }}}); err != nil {
 		return nil, err
@@ -201,13 +201,13 @@ func (l *line) call(r *pipeline.Request) (*pipeline.Reply, error) {
 }
 
 // receive reads the answers, and notices the end of the connection.
-func (l *line) receive() {
+func (l *memberConn) receive() {
 	var previous *pipeline.Reply
 	for {
 		err := l.conn.Wait()
 		var j job
 		select {
-		case j = <-l.flying:
+		case j = <-l.inflight:
 		default:
 			err = cmp.Or(err, errUnasked)
 		}
@@ -217,8 +217,8 @@ func (l *line) receive() {
 		}
 		if err != nil {
 			l.err = err
-			if j.blame != nil && !l.closing.Load() && (previous == nil || !endsConnection(previous)) {
-				j.blame()
+			if j.onCrash != nil && !l.closing.Load() && (previous == nil || !endsConnection(previous)) {
+				j.onCrash()
 			}
 			loseAll([]job{j})
 			close(l.ended)
@@ -229,13 +229,13 @@ func (l *line) receive() {
 		}
 		j.done(reply, l.answered())
 	}
-	for j := range l.flying {
+	for j := range l.inflight {
 		loseAll([]job{j})
 	}
 }
 
 // answered notes that the oldest request has its answer, and returns how long it took.
-func (l *line) answered() time.Duration {
+func (l *memberConn) answered() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()

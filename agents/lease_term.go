@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// tenure is a time in which a host has its name, and with it the right to run agents.
-type tenure struct {
+// leaseTerm is a time in which a host has its name, and with it the right to run agents.
+type leaseTerm struct {
 	*Host
 	uri      python.URI
 	lease    *naming.Lease
@@ -24,11 +24,11 @@ type tenure struct {
 	end      context.CancelCauseFunc
 	visits   sync.WaitGroup // the residents
 
-	mu        sync.Mutex // guards what follows
-	sites     map[string]site
-	residents map[string]*resident
-	sent      map[string]string // agents that send has taken and the watch has not brought yet, and their signers
-	left      map[string]uint64 // agents that have left, and the revision at which, until the watch has come to that
+	mu     sync.Mutex // guards what follows
+	sites  map[string]site
+	hosted map[string]*hostedAgent
+	sent   map[string]string // agents that send has taken and the watch has not brought yet, and their signers
+	left   map[string]uint64 // agents that have left, and the revision at which, until the watch has come to that
 }
 
 // site is a host that has its name.
@@ -37,11 +37,11 @@ type site struct {
 	uri      string
 }
 
-// errLost is why visits end that the host has no right to any more.
-var errLost = errors.New("agents: the host has lost its name")
+// errLeaseLost is why visits end that the host has no right to any more.
+var errLeaseLost = errors.New("agents: the host has lost its name")
 
-// hold registers the name, and runs agents until it is lost or ctx ends.
-func (h *Host) hold(ctx context.Context, uri python.URI) (err error) {
+// runLeaseTerm registers the name, and runs agents until it is lost or ctx ends.
+func (h *Host) runLeaseTerm(ctx context.Context, uri python.URI) (err error) {
 	lease, err := h.names.Grant(ctx, h.opts.TTL)
 	if err != nil {
 		return err
@@ -66,16 +66,16 @@ func (h *Host) hold(ctx context.Context, uri python.URI) (err error) {
 	held, cancel := lease.Context(ctx)
 	defer cancel()
 	held, end := context.WithCancelCause(held)
-	t := &tenure{
+	t := &leaseTerm{
 		Host: h, uri: uri, lease: lease, revision: revision, end: end,
-		sites: make(map[string]site), residents: make(map[string]*resident), left: make(map[string]uint64),
+		sites: make(map[string]site), hosted: make(map[string]*hostedAgent), left: make(map[string]uint64),
 		sent: make(map[string]string),
 	}
-	h.setTenure(t)
-	defer h.setTenure(nil)
+	h.setLeaseTerm(t)
+	defer h.setLeaseTerm(nil)
 	h.opts.Logger.Info("the host runs agents", slog.String("host", h.name))
 	var loops sync.WaitGroup
-	for _, loop := range []func(context.Context) error{t.followAgents, t.followHosts, t.sweepAlways} {
+	for _, loop := range []func(context.Context) error{t.followAgents, t.followHosts, t.sweepLoop} {
 		loops.Go(func() { end(loop(held)) })
 	}
 	loops.Wait()
@@ -83,27 +83,27 @@ func (h *Host) hold(ctx context.Context, uri python.URI) (err error) {
 	return context.Cause(held)
 }
 
-func (h *Host) setTenure(t *tenure) {
+func (h *Host) setLeaseTerm(t *leaseTerm) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.tenure = t
+	h.leaseTerm = t
 }
 
 // check returns an error if the host may not act for its agents any more.  It looks at the clock:
 // after a pause of the whole process, this may be the first thing that runs.
-func (t *tenure) check(ctx context.Context) error {
+func (t *leaseTerm) check(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if t.lease.Left() == 0 {
-		t.end(errLost)
-		return errLost
+		t.end(errLeaseLost)
+		return errLeaseLost
 	}
 	return nil
 }
 
 // followAgents takes the agents that come, and first those that the name had before.
-func (t *tenure) followAgents(ctx context.Context) error {
+func (t *leaseTerm) followAgents(ctx context.Context) error {
 	t.visits.Go(func() { t.inherit(ctx, t.name) })
 	for change, err := range t.names.Watch(ctx, naming.WatchOptions{Tag: atTag + t.name, After: t.revision, FromLeader: true}) {
 		if err != nil {
@@ -117,11 +117,11 @@ func (t *tenure) followAgents(ctx context.Context) error {
 }
 
 // changed is called for each change of an agent that is here, or was before the change.
-func (t *tenure) changed(ctx context.Context, id string, change naming.Change) {
+func (t *leaseTerm) changed(ctx context.Context, id string, change naming.Change) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.sent, id)
-	if r := t.residents[id]; r != nil {
+	if r := t.hosted[id]; r != nil {
 		r.latest = change // mostly the agent's own; it may have left and come back
 		return
 	}
@@ -135,7 +135,7 @@ func (t *tenure) changed(ctx context.Context, id string, change naming.Change) {
 }
 
 // arriveLocked runs an agent, if the change has brought one here.
-func (t *tenure) arriveLocked(ctx context.Context, id string, change naming.Change) {
+func (t *leaseTerm) arriveLocked(ctx context.Context, id string, change naming.Change) {
 	if change.URI == "" || ctx.Err() != nil {
 		return
 	}
@@ -148,21 +148,21 @@ func (t *tenure) arriveLocked(ctx context.Context, id string, change naming.Chan
 		return
 	}
 	visits, abort := context.WithCancelCause(ctx)
-	r := newResident(id, *record, change.Revision, abort)
-	t.residents[id] = r
+	r := newHostedAgent(id, *record, change.Revision, abort)
+	t.hosted[id] = r
 	t.visits.Go(func() {
 		defer abort(nil)
-		t.live(ctx, visits, r)
+		t.runAgent(ctx, visits, r)
 		t.depart(ctx, r)
 	})
 }
 
 // depart forgets an agent that has left or ended.
-func (t *tenure) depart(ctx context.Context, r *resident) {
+func (t *leaseTerm) depart(ctx context.Context, r *hostedAgent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	close(r.gone)
-	delete(t.residents, r.id)
+	delete(t.hosted, r.id)
 	switch {
 	case r.latest.Revision > r.revision:
 		t.arriveLocked(ctx, r.id, r.latest)
@@ -171,15 +171,15 @@ func (t *tenure) depart(ctx context.Context, r *resident) {
 	}
 }
 
-func (t *tenure) resident(id string) *resident {
+func (t *leaseTerm) hostedAgent(id string) *hostedAgent {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.residents[id]
+	return t.hosted[id]
 }
 
 // followHosts learns of hosts that come and go, and takes its part of the agents of those that
 // went.
-func (t *tenure) followHosts(ctx context.Context) error {
+func (t *leaseTerm) followHosts(ctx context.Context) error {
 	revision, err := t.readHosts(ctx)
 	if err != nil {
 		return err
@@ -197,7 +197,7 @@ func (t *tenure) followHosts(ctx context.Context) error {
 		t.mu.Unlock()
 		switch {
 		case change.Name == t.name && change.Revision > t.revision:
-			return errLost // somebody has removed or replaced the entry of this host
+			return errLeaseLost // somebody has removed or replaced the entry of this host
 		case change.URI == "":
 			t.visits.Go(func() { t.inherit(ctx, change.Name) })
 		}
@@ -208,7 +208,7 @@ func (t *tenure) followHosts(ctx context.Context) error {
 // inherit takes this host's part of the agents of one that has died, or all if that had its name.
 // A while later it looks for agents whose hosts are gone: those that were to take them may have
 // died, too, or there was none.
-func (t *tenure) inherit(ctx context.Context, from string) {
+func (t *leaseTerm) inherit(ctx context.Context, from string) {
 	warn := func(err error) {
 		if err != nil && ctx.Err() == nil {
 			t.opts.Logger.Warn("agents of a host that has died may be taken over later", slog.String("host", from), slog.Any("error", err))
@@ -221,10 +221,10 @@ func (t *tenure) inherit(ctx context.Context, from string) {
 
 // findOrphans takes the agents whose hosts have been gone for a while: others may not know their
 // signers.  It also takes those that the name of this host had before, and that inherit has missed.
-func (t *tenure) findOrphans(ctx context.Context) error {
+func (t *leaseTerm) findOrphans(ctx context.Context) error {
 	return t.adopt(ctx, agentTag, func(a Agent) bool {
 		if a.At == t.name {
-			return t.resident(a.ID) == nil
+			return t.hostedAgent(a.ID) == nil
 		}
 		_, lives := t.siteOf(a.At)
 		return !lives
@@ -233,7 +233,7 @@ func (t *tenure) findOrphans(ctx context.Context) error {
 
 // readHosts reads which hosts there are, and returns a revision after which changes are to be
 // followed.
-func (t *tenure) readHosts(ctx context.Context) (uint64, error) {
+func (t *leaseTerm) readHosts(ctx context.Context) (uint64, error) {
 	revision, err := t.names.Revision(ctx)
 	if err != nil {
 		return 0, err
@@ -259,7 +259,7 @@ func (t *tenure) readHosts(ctx context.Context) (uint64, error) {
 
 // isMine reports whether this host is the one to take an agent whose host has died.  The hosts
 // divide them by rendezvous hashing, so that they do not all try to take the same ones.
-func (t *tenure) isMine(id string) bool {
+func (t *leaseTerm) isMine(id string) bool {
 	t.mu.Lock()
 	sites := slices.Collect(maps.Keys(t.sites))
 	t.mu.Unlock()
@@ -277,7 +277,7 @@ const adoptAtOnce = 32
 
 // adopt takes over the agents with a tag that are wanted.  Those that have ended come last.  They
 // do not run again, but their names must lead to a host that can tell their states.
-func (t *tenure) adopt(ctx context.Context, tag string, isWanted func(Agent) bool) error {
+func (t *leaseTerm) adopt(ctx context.Context, tag string, isWanted func(Agent) bool) error {
 	entries, err := t.names.List(ctx, naming.Query{All: []string{tag}})
 	if err != nil {
 		return err
@@ -309,7 +309,7 @@ func (t *tenure) adopt(ctx context.Context, tag string, isWanted func(Agent) boo
 
 // adoptOne takes over an agent, if it is still where it was.  Unless it has ended, it begins to run
 // when the watch tells of it.
-func (t *tenure) adoptOne(ctx context.Context, id, from string) error {
+func (t *leaseTerm) adoptOne(ctx context.Context, id, from string) error {
 	e, err := t.names.Lookup(ctx, prefix+id)
 	if errors.Is(err, naming.ErrUnknownName) {
 		return nil

@@ -36,10 +36,10 @@ func openLogs(t *testing.T) (log, snapshots topicLog) {
 	}
 	t.Cleanup(func() { client.Close() })
 	for _, to := range []struct {
-		journal *topicLog
-		topic   string
+		eventLog *topicLog
+		topic    string
 	}{{&log, topicOf("Bank")}, {&snapshots, topicOf("Bank") + ".snapshots"}} {
-		if *to.journal, err = openTopic(t.Context(), client, to.topic); err != nil {
+		if *to.eventLog, err = openTopic(t.Context(), client, to.topic); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -86,7 +86,7 @@ func TestReplicasOfATopic(t *testing.T) {
 	log, snapshots := openLogs(t)
 	w := newWorld(t)
 	run := func(s *state) engine {
-		return newMember(s, config{log: log, snapshots: snapshots, marks: marking{calls: 10, bytes: 1 << 30}, logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+		return newMember(s, config{log: log, snapshots: snapshots, marks: snapshotThresholds{calls: 10, bytes: 1 << 30}, logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	}
 	a, b := w.serve(&bank{}, run), w.serve(&bank{}, run)
 	for i := range 50 {

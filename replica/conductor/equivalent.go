@@ -9,9 +9,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// alike reports whether two answers mean the same.  Tracebacks, the order of sets and that of dicts
+// equivalent reports whether two answers mean the same.  Tracebacks, the order of sets and that of dicts
 // do not count.
-func alike(a, b *pipeline.Reply) bool {
+func equivalent(a, b *pipeline.Reply) bool {
 	if a.Same(b) {
 		return true
 	}
