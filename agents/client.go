@@ -12,19 +12,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// ErrUnknownAgent is returned for an agent that is not there, or not any more.
+// ErrUnknownAgent is returned for an agent that does not exist, or no longer does.
 var ErrUnknownAgent = errors.New("agents: there is no such agent")
 
-// Client is for those who send agents.  It finds them wherever they are.
+// Client sends agents to hosts, and finds and calls them wherever they are.
 type Client struct {
 	Names *naming.Client
-	Proxy core.ProxyOptions // for the connections to hosts
+	Proxy core.ProxyOptions // options for the connections to hosts
 	// ProxyFor replaces Proxy if it is set, for credentials that differ from host to host.
 	ProxyFor func(host python.URI) (core.ProxyOptions, error)
 }
 
 // Send sends a signed module ([Sign]) to a host, with a state that may be nil, and returns the id
-// of the agent. An empty id makes a new one.
+// of the agent.  If id is empty, the host generates one.
 func (c Client) Send(ctx context.Context, host string, module []byte, state any, id string) (string, error) {
 	e, err := c.Names.Lookup(ctx, host)
 	if err != nil {
@@ -49,7 +49,7 @@ func (c Client) proxy(host python.URI) (p *core.Proxy, err error) {
 	return core.NewProxy(host, opts), nil
 }
 
-// Find returns where an agent is, and what it does.
+// Find returns the host and the status of an agent.
 func (c Client) Find(ctx context.Context, id string) (Agent, error) {
 	e, err := c.Names.Lookup(ctx, prefix+id)
 	if errors.Is(err, naming.ErrUnknownName) {
@@ -61,7 +61,7 @@ func (c Client) Find(ctx context.Context, id string) (Agent, error) {
 	return agentOf(e)
 }
 
-// All returns all agents, in the order of their ids.
+// All returns all agents, sorted by id.
 func (c Client) All(ctx context.Context) ([]Agent, error) {
 	entries, err := c.Names.List(ctx, naming.Query{All: []string{agentTag}})
 	if err != nil {
@@ -78,8 +78,8 @@ func (c Client) All(ctx context.Context) ([]Agent, error) {
 	return all, nil
 }
 
-// Call calls a method of an agent.  It waits until the agent takes calls, and reads the answer into
-// out.
+// Call calls a method of an agent.  It waits until the agent accepts calls, and decodes the result
+// into out.
 func (c Client) Call(ctx context.Context, id, method string, out any, args ...any) error {
 	if args == nil {
 		args = []any{}
@@ -87,20 +87,21 @@ func (c Client) Call(ctx context.Context, id, method string, out any, args ...an
 	return c.callHost(ctx, id, "call", out, id, method, args)
 }
 
-// Recall ends an agent after its visit, and reads its state into out.  That stays for a day.
+// Recall ends an agent after its current visit, and decodes its state into out.  The state is
+// retained for [Options].Keep, a day by default.
 func (c Client) Recall(ctx context.Context, id string, out any) error {
 	return c.callHost(ctx, id, "recall", out, id)
 }
 
-// End ends an agent at once, reads the state that was saved last into out, and forgets the agent.
+// End ends an agent immediately, decodes its last saved state into out, and removes the agent.
 func (c Client) End(ctx context.Context, id string, out any) error {
 	return c.callHost(ctx, id, "end", out, id)
 }
 
-// pollInterval is between two looks for an agent that is on its way, or whose host has died.
+// pollInterval is the delay between lookups of an agent that is moving, or whose host has died.
 const pollInterval = 50 * time.Millisecond
 
-// callHost calls the host of an agent, wherever that is by then.
+// callHost calls the current host of an agent, and retries if the agent has moved.
 func (c Client) callHost(ctx context.Context, id, method string, out any, args ...any) error {
 	for {
 		a, err := c.Find(ctx, id)

@@ -1,51 +1,51 @@
 // Package agents hosts mobile agents: programs that are sent to a host, do their work there, and
-// move on to the next one with what they have found out.
+// move on to the next one with their results.
 //
-// An agent is a WebAssembly module with a state.  It begins anew at each host, with the state that
-// it took along: the stack of a running module cannot be moved ("weak mobility"; Fuggetta, Picco
-// and Vigna, Understanding Code Mobility, 1998).  Package agents/agent is for those who write
-// agents in Go.
+// An agent is a WebAssembly module with a state.  It restarts at each host, with the state that it
+// carries, because the stack of a running module cannot be moved ("weak mobility"; Fuggetta, Picco
+// and Vigna, Understanding Code Mobility, 1998).  One such run is a visit.  Package agents/agent is
+// the library for writing agents in Go.
 //
-// A [Host] is an object that a [core.Daemon] serves, beside others if you like:
+// A [Host] is an object that a [core.Daemon] serves, alongside others if you like:
 //
 //	host, err := agents.NewHost("site.a", names, topics, agents.Options{Signers: signers})
 //	uri, err := daemon.Register("site.a", host.Object(), expose.Options{})
 //	go daemon.Serve(ctx)
 //	err = host.Run(ctx, uri) // until ctx ends
 //
-// Agents run in this process then, where one that computes takes the processors from your other
-// objects.  With [Options].Runner they run in a process of their own, which leaves the processors
-// to others.  "pyro-cluster agent host" does that.
+// Agents then run in this process, and compete with your other objects for the CPU.  With
+// [Options].Runner they run in a separate process at a low priority, as "pyro-cluster agent host"
+// does.
 //
 // # Where an agent is
 //
-// The name server has an entry for each agent, agent.ID, with its host, its state and how often
-// that was saved (record).  Whoever changes it says which revision it knows, so only one host can:
-// the one that wrote it, or that it was written for.  The revision from which on a host has an
-// agent is its fence.
+// The name server has an entry for each agent, agent.ID, with its host, its state and the number of
+// saved states (record).  Every update is a compare-and-swap on the entry's revision, so only one
+// host can make it: the one that wrote the entry, or that it names.  The revision at which a host
+// got the agent is its fencing token.
 //
-// A hop is one such change.  A host learns of agents that come by watching the entries that name
-// it.  There is no other way for an agent to begin to run.
+// A hop is one such update.  A host learns of arriving agents by watching the entries that name it.
+// An agent starts in no other way.
 //
-// The name of a host is kept by a lease.  When the lease ends the name goes, and the other hosts
-// see that.  They divide its agents among themselves, and each begins again with the state that was
-// saved last.  The change is made on condition that the name of the old host is gone.  A host looks
-// at its lease before each call of an agent.  One that has lost it ends all visits, and begins anew
-// as if it had just been started.
+// A host holds its name under a lease.  When the lease expires, the name is removed and the other
+// hosts see that.  They divide its agents among themselves, and restart each from its last saved
+// state.  That update is conditional on the old host's name being absent.  A host checks its lease
+// before each call that an agent makes.  If it has lost the lease, it aborts all visits and starts
+// over.
 //
-// # Calls that are made again
+// # Repeated calls
 //
-// An agent that begins again repeats the calls that it has made since its state was saved.  So its
-// calls have numbers ([failover.Number]) that are the same then: made of the agent, the object, the
-// method, the count of saved states, and how many such calls there were since.  Objects that know
-// calls by their number run each once, and refuse those that an agent has left behind.
+// A restarted agent repeats the calls that it has made since its state was saved.  So its calls
+// carry deterministic idempotency keys ([failover.Number]), derived from the agent, the object, the
+// method, the number of saved states, and the count of such calls since.  Objects that deduplicate
+// run each call once, and refuse calls of earlier steps.
 //
-// # What was decided against
+// # Rejected designs
 //
-//   - State in the entries alone: the name server remembers the last 50,000 changes, with the
-//     entries.  So more than 1 KiB goes to a durable topic, and the entry says where.  Most agents
-//     change little of a large state at each host, and only that is stored again
+//   - State only in the entries: the name server retains the last 50,000 changes, with their
+//     entries. So a state above 1 KiB goes to a durable topic, and the entry points to it. Most
+//     agents change little of a large state at each host, so only a patch is stored
 //     ([Host.storeState]).
-//   - Messages between hosts: with the entries as the only way, there is no moment in which an
+//   - Messages between hosts: with the entries as the only channel, there is no moment at which an
 //     agent is at two hosts or at none.
 package agents

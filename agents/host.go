@@ -18,47 +18,50 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Options set up a [Host].  All but Signers are useful when zero.
+// Options configure a [Host].  All fields but Signers are useful when zero.
 type Options struct {
-	// Signers are those whose modules the host takes.  Memory, Time and Calls bound each visit.
-	// Running, Visits and PerSigner bound what the agents of one signer have together.
+	// Signers are the keys whose modules the host accepts.  Memory, Time and Calls limit each
+	// visit.  Running, Visits and PerSigner limit the agents of one signer together.
 	Signers Signers
-	// May is what agents may do here at most, such as "call:stock.*".  Nil means to call everything
-	// that their signers allow.  The services of nodes, whose names begin with "Pyro.", are never
-	// for agents.
+	// May restricts the permissions of all agents at this host, such as "call:stock.*".  Nil allows
+	// every call that their signers allow.  Agents can never call the services of nodes, whose
+	// names begin with "Pyro.".
 	May []string
-	// TTL is how long the agents of this host wait after its death until others take them.  Zero
-	// means 5 s.
+	// TTL is the TTL of the host's lease: how long after its death other hosts take over its
+	// agents.  Zero means 5 s.
 	TTL time.Duration
-	// Memory is what a running agent may have, in bytes; zero means 64 MiB.
+	// Memory is the memory limit of a running agent, in bytes; zero means 64 MiB.
 	Memory int
-	// Time is how long an agent may compute in one visit; waiting for answers does not count.  Zero
+	// Time is how long an agent may compute in one visit; waiting for replies does not count.  Zero
 	// means 10 s.  It may sleep for 60 times as long.
 	Time time.Duration
 	// Calls is how many calls an agent may make in one visit; zero means 1,000.
 	Calls int
 	// Message bounds a state, the arguments of a call and a result, in bytes; zero means 4 MiB.
 	Message int
-	// Running is how many agents run at the same time; the others wait.  One signer has half of it
-	// at most. Zero means eight for each processor.
+	// Running is how many agents run concurrently; the others wait.  One signer gets at most half
+	// of the slots.  Zero means eight for each processor.
 	Running int
-	// Visits is how many visits the agents of a signer may begin in a second; zero means 200.  Each
-	// ends with a write to the name server.  A state that is saved in between counts as a visit.
+	// Visits is the rate limit of a signer's agents, in visits per second; zero means 200.  Each
+	// visit ends with a write to the name server.  Saving the state during a visit counts as
+	// another visit.
 	Visits int
-	// PerSigner is how many agents of a signer the host takes by send; zero means 1,000.
+	// PerSigner is the number of a signer's agents at this host from which send is refused; zero
+	// means 1,000.
 	PerSigner int
-	// Keep is how long the state of an agent that has ended can be asked for; zero means a day.
+	// Keep is the retention of the state of an agent that has ended; zero means a day.
 	Keep time.Duration
-	// Sweep is how often the host looks for what no agent needs any more.  Zero means ten minutes.
+	// Sweep is the interval of the garbage collection of unused modules and states.  Zero means ten
+	// minutes.
 	Sweep time.Duration
-	// Calling are the options for the calls of agents.
+	// Calling are the options for the calls that agents make.
 	Calling failover.Options
-	// Runner returns a command that calls [RunAgents] with a socket.  Agents run in that process
-	// then.  On Linux, those that compute for long get the processors when nobody else wants them.
-	// With nil they run in this process, where an agent that computes takes as much of the
-	// processors as a goroutine of yours, and no second limit ends one whose compiling takes long.
+	// Runner returns a command that calls [RunAgents] with a socket.  Agents then run in that
+	// process.  On Linux, those that compute for long drop to idle priority.  With nil they run in
+	// this process, where an agent gets as much CPU as any of your goroutines, and nothing can stop
+	// a compilation that takes too long.
 	Runner func(ctx context.Context, socket string) *exec.Cmd
-	// CacheDir keeps compiled modules, when Runner is nil.
+	// CacheDir is the directory for compiled modules when Runner is nil.
 	CacheDir string
 	Logger   *slog.Logger // nil discards
 }
@@ -99,8 +102,8 @@ type storedCode struct {
 	used time.Time
 }
 
-// NewHost returns a host with that name.  names and topics are clients of the cluster; they stay
-// the caller's. Close the host after Run.
+// NewHost returns a host with the given name.  names and topics are clients of the cluster, which
+// the caller closes.  Close the host after Run has returned.
 func NewHost(name string, names *naming.Client, topics *events.Client, opts Options) (*Host, error) {
 	opts.setDefaults()
 	if opts.May == nil {
@@ -126,13 +129,13 @@ func NewHost(name string, names *naming.Client, topics *events.Client, opts Opti
 	return h, nil
 }
 
-// Close ends what Run has left.
+// Close releases the host's runner and proxies.
 func (h *Host) Close() error { return errors.Join(h.runner.Close(), h.proxyPool.close()) }
 
-// maxCachedModules is how many modules a host knows the signatures of, and where they are stored.
+// maxCachedModules bounds the caches of verified signatures and of stored modules.
 const maxCachedModules = 10_000
 
-// granted returns what a module may do.
+// granted verifies the signature of an agent's module, and returns its permissions.
 func (h *Host) granted(ctx context.Context, r *record) (*grant, error) {
 	h.mu.Lock()
 	g := h.grants[r.Module]
@@ -185,11 +188,11 @@ func (h *Host) storeCode(ctx context.Context, module hash, code []byte) (blob, e
 	return at, nil
 }
 
-// errNameTaken says that another program is the host of this name.
+// errNameTaken means that another program holds the host's name.
 var errNameTaken = errors.New("another program is the host of this name, or was until a moment ago")
 
-// Run registers the host under its name, with the address that its object has, and runs agents
-// until ctx ends. While another program has the name, it waits.
+// Run registers uri, the address of the host's object, under the host's name, and runs agents until
+// ctx ends.  It waits while another program holds the name.
 func (h *Host) Run(ctx context.Context, uri python.URI) error {
 	for _, topic := range []string{codeTopic, stateTopic} {
 		if err := h.topics.CreateTopic(ctx, topic, events.TopicOptions{}); err != nil {
@@ -214,9 +217,9 @@ func (h *Host) Run(ctx context.Context, uri python.URI) error {
 	}
 }
 
-// registerDelay is between two attempts to register the name of the host.
+// registerDelay is the delay between attempts to register the host's name.
 const registerDelay = 200 * time.Millisecond
 
-// RunAgents runs agents for a [Host] in another process ([Options].Runner), until stdin ends.  It
-// keeps compiled modules in cacheDir, if that is not empty.
+// RunAgents runs agents for a [Host] in another process ([Options].Runner), until stdin is closed.
+// It caches compiled modules in cacheDir, unless that is empty.
 var RunAgents = sandbox.Serve

@@ -15,22 +15,22 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// hostedAgent is an agent that this host has.  The fields from record on belong to the
-// goroutine that runs it, latest to tenure.mu, and the others do not change.
+// hostedAgent is an agent at this host.  The fields from record on belong to the goroutine that
+// runs it, except that leaseTerm.mu guards latest.  The others do not change.
 type hostedAgent struct {
 	id, signer string
 	abort      context.CancelCauseFunc // ends the visit, and all later ones
 	record
-	revision uint64 // of its entry, as this host knows it
-	fence    uint64 // the revision from which on this host has it
-	state    []byte // the saved one
-	base     []byte // what is at record.Base, or nil if nobody needs it
-	crashes  int    // visits, one after the other, that ended with the process that ran them
+	revision uint64 // last known revision of the agent's entry
+	fence    uint64 // fencing token: the revision at which this host got the agent
+	state    []byte // the saved state
+	base     []byte // the content of record.Base, or nil if it is not needed
+	crashes  int    // consecutive visits during which the runner process died
 
-	latest    naming.Change    // the last one that the watch told of while it was here
-	requests  chan *request    // calls of its owner
-	withdrawn chan *withdrawal // size 1: it is to be taken away
-	gone      chan struct{}    // closed when it is not here any more
+	latest    naming.Change    // the last change that the watch reported while the agent was here
+	requests  chan *request    // calls from the agent's owner
+	withdrawn chan *withdrawal // size 1; a request to end the agent
+	gone      chan struct{}    // closed when the agent has left this host
 }
 
 func newHostedAgent(id string, r record, revision uint64, abort context.CancelCauseFunc) *hostedAgent {
@@ -40,12 +40,12 @@ func newHostedAgent(id string, r record, revision uint64, abort context.CancelCa
 	}
 }
 
-// request is a call of an agent.
+// request is a call to an agent.
 type request struct {
 	called []byte // JSON
 	result []byte
 	err    error
-	done   chan struct{} // closed when result and err are there
+	done   chan struct{} // closed when result and err are set
 }
 
 func (q *request) finish(result []byte, err error) {
@@ -55,25 +55,25 @@ func (q *request) finish(result []byte, err error) {
 	}
 }
 
-// withdrawal is what ends an agent from outside.
+// withdrawal is a request to end an agent.
 type withdrawal struct {
-	forget bool // the entry goes, too
+	forget bool // remove the entry too
 	state  []byte
 	err    error
-	done   chan struct{} // closed when state and err are there
+	done   chan struct{} // closed when state and err are set
 }
 
-// errWithdrawn ends the visit of an agent that is taken away.
+// errWithdrawn aborts the visit of an agent that is recalled or ended.
 var errWithdrawn = errors.New("agents: the agent was called back or ended")
 
-// The pause after a failure that was not the agent's.  It doubles with each further one.
+// Bounds of the exponential backoff after a failure that the agent did not cause.
 const (
 	retryDelay    = 100 * time.Millisecond
 	maxRetryDelay = 10 * time.Second
 )
 
-// runAgent runs an agent until it has left, ended, or the host has lost it.  visits ends earlier than
-// ctx if the agent is taken away.
+// runAgent runs an agent until it moves, ends, or the host loses it.  visits ends before ctx if the
+// agent is withdrawn.
 func (t *leaseTerm) runAgent(ctx, visits context.Context, r *hostedAgent) {
 	if err := t.fetchState(ctx, r); err != nil {
 		return
@@ -140,8 +140,8 @@ func answerOf(r *hostedAgent, o sandbox.Outcome, err error) ([]byte, error) {
 	return o.Answer, nil
 }
 
-// fetchState reads the state with which an agent has come.  It tries until it has it: nobody else
-// does.
+// fetchState loads the state of an agent that has arrived.  It retries until ctx ends, since no
+// other host will run the agent.
 func (t *leaseTerm) fetchState(ctx context.Context, r *hostedAgent) (err error) {
 	for retry := backoff.New(retryDelay, maxRetryDelay); ctx.Err() == nil; {
 		if r.state, r.base, err = t.loadState(ctx, &r.record); err == nil {
@@ -153,8 +153,8 @@ func (t *leaseTerm) fetchState(ctx context.Context, r *hostedAgent) (err error) 
 	return context.Cause(ctx)
 }
 
-// await waits until an agent is called, its time has come, it is taken away, or what it has stored
-// is old.
+// await waits until the agent is called or withdrawn, its timer fires, or its stored data is due
+// for a refresh.
 func (r *hostedAgent) await(ctx context.Context, old time.Duration) (*request, *withdrawal) {
 	var wake <-chan time.Time
 	if r.Wake != 0 {
@@ -210,11 +210,12 @@ func (t *leaseTerm) visit(ctx context.Context, r *hostedAgent, asked *request) (
 	return outcome, err
 }
 
-// maxCrashes is how often the process may end that runs an agent.  The first time any of its agents
-// may be why.  Then each has a process of its own.
+// maxCrashes is how often the runner process may die under an agent before the agent fails.  The
+// first time, any agent in the process may be the cause.  After that each gets a process of its
+// own.
 const maxCrashes = 3
 
-// settle writes down what an agent wants to do next, or why it has failed.
+// settle commits the outcome of a visit: the agent's next step, or why it has failed.
 func (t *leaseTerm) settle(ctx context.Context, r *hostedAgent, o sandbox.Outcome, failure error) error {
 	next := r.record
 	next.Wake, next.Reason = 0, ""
@@ -222,7 +223,7 @@ func (t *leaseTerm) settle(ctx context.Context, r *hostedAgent, o sandbox.Outcom
 	switch {
 	case failure != nil:
 		next.Status, next.Reason, state = Failed, failure.Error(), r.state
-		next.Reason = next.Reason[:min(len(next.Reason), maxReasonBytes)] // the module may have part in it
+		next.Reason = next.Reason[:min(len(next.Reason), maxReasonBytes)] // the module may control the text
 		t.opts.Logger.Warn("an agent has failed", slog.String("agent", r.id), slog.String("signer", r.Signer), slog.String("reason", next.Reason))
 	case o.Then == sandbox.End:
 		next.Status = Ended
@@ -245,8 +246,8 @@ var (
 	errNoSite    = errors.New("there is no such host now")
 )
 
-// commit writes the next record of an agent, with a state.  It is on condition that the host still
-// has its name, and the agent.  It tries until it knows the outcome, or the host has lost its name.
+// commit writes the next record of an agent, with a state, on condition that the host still holds
+// its name and the agent.  It retries until the outcome is known, or the host has lost its name.
 func (t *leaseTerm) commit(ctx context.Context, r *hostedAgent, next record, state []byte) error {
 	next.Step++
 	next.Tries, next.Saved = 0, time.Now().UnixMilli()
@@ -264,12 +265,12 @@ func (t *leaseTerm) commit(ctx context.Context, r *hostedAgent, next record, sta
 		switch {
 		case err == nil:
 			if next.Status == Waiting {
-				base = nil // it may wait for long, and memory is worth more than a patch
+				base = nil // the agent may wait for long, and memory is worth more than a patch
 			}
 			r.record, r.revision, r.state, r.base = next, revision, state, base
 			return nil
 		case errors.Is(err, errNoSite):
-			next.at = t.name // it goes on here, as it does elsewhere if a host dies when it has just come
+			next.at = t.name // continue here, as if the target had died just after the hop
 		case errors.Is(err, errMovedAway) || ctx.Err() != nil:
 			return err
 		default:
@@ -279,7 +280,7 @@ func (t *leaseTerm) commit(ctx context.Context, r *hostedAgent, next record, sta
 	}
 }
 
-// write writes the record of an agent once.
+// write makes one attempt to write the record of an agent.
 func (t *leaseTerm) write(ctx context.Context, r *hostedAgent, next *record) (revision uint64, err error) {
 	var change naming.Transaction
 	change.If(t.name, t.revision)
@@ -305,8 +306,8 @@ func (t *leaseTerm) write(ctx context.Context, r *hostedAgent, next *record) (re
 	return revision, err
 }
 
-// resolveConflict finds out why a record was not written, or that it was: the answer to the first attempt
-// may be lost.
+// resolveConflict finds out why a transaction conflicted.  The record may have been written after
+// all, if the reply to an earlier attempt was lost.
 func (t *leaseTerm) resolveConflict(ctx context.Context, r *hostedAgent, next *record) (uint64, error) {
 	own, err := t.names.Lookup(ctx, t.name)
 	if errors.Is(err, naming.ErrUnknownName) || err == nil && own.Revision != t.revision {
@@ -333,7 +334,8 @@ func (t *leaseTerm) resolveConflict(ctx context.Context, r *hostedAgent, next *r
 	return 0, t.readHost(ctx, next.at)
 }
 
-// readHost reads anew where a host is.
+// readHost refreshes the cached entry of a host.  It always returns an error: errNoSite if the host
+// is gone.
 func (t *leaseTerm) readHost(ctx context.Context, name string) error {
 	e, err := t.names.Lookup(ctx, name)
 	t.mu.Lock()
@@ -368,6 +370,6 @@ func (t *leaseTerm) withdraw(ctx context.Context, r *hostedAgent, w *withdrawal)
 		}
 	}
 	if w.err != nil && ctx.Err() != nil || errors.Is(w.err, errMovedAway) {
-		w.err = errMoved(r.id) // this host has lost its lease or the agent: callers ask the next one
+		w.err = errMoved(r.id) // this host has lost its lease or the agent, so callers retry at the next host
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// invocation is a visit of an agent, as it sees the world.  It belongs to one goroutine.
+// invocation is the [sandbox.World] of one visit of an agent.  It belongs to one goroutine.
 type invocation struct {
 	*leaseTerm
 	*hostedAgent
@@ -60,9 +60,9 @@ func (e *invocation) Call(ctx context.Context, object, method string, args []byt
 // maxCalls is how many calls of a method an agent can make in one step.
 const maxCalls = 1<<16 - 1
 
-// number returns the number of the next call.  It is the same when the step is run again, also if
-// the agent makes other calls in between then.  The floor tells the object that the agent has left
-// earlier steps behind.
+// number returns the idempotency key of the next call.  It is the same when the step is run again,
+// even if the agent then makes other calls in between.  The floor lets the object refuse calls of
+// earlier steps.
 func (e *invocation) number(object, method string) failover.Number {
 	what := object + "." + method
 	e.made[what]++

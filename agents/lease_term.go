@@ -15,39 +15,39 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// leaseTerm is a time in which a host has its name, and with it the right to run agents.
+// leaseTerm is a period during which a host holds its name, and so may run agents.
 type leaseTerm struct {
 	*Host
 	uri      python.URI
 	lease    *naming.Lease
-	revision uint64 // of the entry of the host
+	revision uint64 // revision of the host's entry
 	end      context.CancelCauseFunc
-	visits   sync.WaitGroup // the residents
+	visits   sync.WaitGroup // the goroutines of hosted agents and of takeovers
 
 	mu     sync.Mutex // guards what follows
 	sites  map[string]site
 	hosted map[string]*hostedAgent
-	sent   map[string]string // agents that send has taken and the watch has not brought yet, and their signers
-	left   map[string]uint64 // agents that have left, and the revision at which, until the watch has come to that
+	sent   map[string]string // signers of the agents that send has accepted and the watch has not reported yet
+	left   map[string]uint64 // revisions at which agents have left, until the watch has caught up
 }
 
-// site is a host that has its name.
+// site is the entry of a live host.
 type site struct {
 	revision uint64
 	uri      string
 }
 
-// errLeaseLost is why visits end that the host has no right to any more.
+// errLeaseLost aborts the visits of a host that has lost its name.
 var errLeaseLost = errors.New("agents: the host has lost its name")
 
-// runLeaseTerm registers the name, and runs agents until it is lost or ctx ends.
+// runLeaseTerm registers the host's name, and runs agents until the name is lost or ctx ends.
 func (h *Host) runLeaseTerm(ctx context.Context, uri python.URI) (err error) {
 	lease, err := h.names.Grant(ctx, h.opts.TTL)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		// If it fails, the name server ends the lease when its time is over.
+		// If this fails, the lease expires by itself.
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.opts.TTL)
 		defer cancel()
 		_ = lease.Revoke(late)
@@ -89,8 +89,8 @@ func (h *Host) setLeaseTerm(t *leaseTerm) {
 	h.leaseTerm = t
 }
 
-// check returns an error if the host may not act for its agents any more.  It looks at the clock:
-// after a pause of the whole process, this may be the first thing that runs.
+// check returns an error if the host may no longer act for its agents.  It reads the clock, because
+// after a pause of the whole process it may run before any timer.
 func (t *leaseTerm) check(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -102,12 +102,12 @@ func (t *leaseTerm) check(ctx context.Context) error {
 	return nil
 }
 
-// followAgents takes the agents that come, and first those that the name had before.
+// followAgents starts the agents that arrive, and those of an earlier host with this name.
 func (t *leaseTerm) followAgents(ctx context.Context) error {
 	t.visits.Go(func() { t.inherit(ctx, t.name) })
 	for change, err := range t.names.Watch(ctx, naming.WatchOptions{Tag: atTag + t.name, After: t.revision, FromLeader: true}) {
 		if err != nil {
-			return err // changes are missing: the next tenure finds all agents
+			return err // changes were missed; the next lease term finds all agents
 		}
 		if id, ok := strings.CutPrefix(change.Name, prefix); ok {
 			t.changed(ctx, id, change)
@@ -122,7 +122,7 @@ func (t *leaseTerm) changed(ctx context.Context, id string, change naming.Change
 	defer t.mu.Unlock()
 	delete(t.sent, id)
 	if r := t.hosted[id]; r != nil {
-		r.latest = change // mostly the agent's own; it may have left and come back
+		r.latest = change // usually the agent's own write, but it may have left and come back
 		return
 	}
 	if change.Revision >= t.left[id] {
@@ -177,8 +177,7 @@ func (t *leaseTerm) hostedAgent(id string) *hostedAgent {
 	return t.hosted[id]
 }
 
-// followHosts learns of hosts that come and go, and takes its part of the agents of those that
-// went.
+// followHosts tracks the live hosts, and takes over this host's share of the agents of dead ones.
 func (t *leaseTerm) followHosts(ctx context.Context) error {
 	revision, err := t.readHosts(ctx)
 	if err != nil {
@@ -205,9 +204,9 @@ func (t *leaseTerm) followHosts(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// inherit takes this host's part of the agents of one that has died, or all if that had its name.
-// A while later it looks for agents whose hosts are gone: those that were to take them may have
-// died, too, or there was none.
+// inherit takes over this host's share of a dead host's agents, or all of them if that host had the
+// same name.  After one TTL it looks for orphans: the hosts that should have taken them may have
+// died too, or there were none.
 func (t *leaseTerm) inherit(ctx context.Context, from string) {
 	warn := func(err error) {
 		if err != nil && ctx.Err() == nil {
@@ -219,8 +218,8 @@ func (t *leaseTerm) inherit(ctx context.Context, from string) {
 	warn(t.findOrphans(ctx))
 }
 
-// findOrphans takes the agents whose hosts have been gone for a while: others may not know their
-// signers.  It also takes those that the name of this host had before, and that inherit has missed.
+// findOrphans takes over all agents whose hosts are gone, since the other hosts may not know their
+// signers.  It also takes those of an earlier host with this name that inherit has missed.
 func (t *leaseTerm) findOrphans(ctx context.Context) error {
 	return t.adopt(ctx, agentTag, func(a Agent) bool {
 		if a.At == t.name {
@@ -231,8 +230,7 @@ func (t *leaseTerm) findOrphans(ctx context.Context) error {
 	})
 }
 
-// readHosts reads which hosts there are, and returns a revision after which changes are to be
-// followed.
+// readHosts loads the live hosts, and returns the revision after which to watch for changes.
 func (t *leaseTerm) readHosts(ctx context.Context) (uint64, error) {
 	revision, err := t.names.Revision(ctx)
 	if err != nil {
@@ -257,8 +255,8 @@ func (t *leaseTerm) readHosts(ctx context.Context) (uint64, error) {
 	return revision, nil
 }
 
-// isMine reports whether this host is the one to take an agent whose host has died.  The hosts
-// divide them by rendezvous hashing, so that they do not all try to take the same ones.
+// isMine reports whether this host should take over an agent whose host has died.  The hosts divide
+// the agents by rendezvous hashing, so that they do not all compete for the same ones.
 func (t *leaseTerm) isMine(id string) bool {
 	t.mu.Lock()
 	sites := slices.Collect(maps.Keys(t.sites))
@@ -275,8 +273,8 @@ func (t *leaseTerm) isMine(id string) bool {
 // adoptAtOnce is how many agents are taken over at the same time.
 const adoptAtOnce = 32
 
-// adopt takes over the agents with a tag that are wanted.  Those that have ended come last.  They
-// do not run again, but their names must lead to a host that can tell their states.
+// adopt takes over the agents that have the tag and satisfy isWanted.  Ended agents come last.
+// They do not run again, but their names must lead to a host that can return their states.
 func (t *leaseTerm) adopt(ctx context.Context, tag string, isWanted func(Agent) bool) error {
 	entries, err := t.names.List(ctx, naming.Query{All: []string{tag}})
 	if err != nil {
@@ -307,8 +305,8 @@ func (t *leaseTerm) adopt(ctx context.Context, tag string, isWanted func(Agent) 
 	return nil
 }
 
-// adoptOne takes over an agent, if it is still where it was.  Unless it has ended, it begins to run
-// when the watch tells of it.
+// adoptOne takes over an agent, if it is still at from.  Unless it has ended, it starts when the
+// watch reports the change.
 func (t *leaseTerm) adoptOne(ctx context.Context, id, from string) error {
 	e, err := t.names.Lookup(ctx, prefix+id)
 	if errors.Is(err, naming.ErrUnknownName) {
@@ -349,7 +347,8 @@ func (t *leaseTerm) adoptOne(ctx context.Context, id, from string) error {
 	return err
 }
 
-// maxTries is how many hosts may die in one step of an agent: it may be what kills them.
+// maxTries is how many hosts may die during one step of an agent before it fails: it may be what
+// kills them.
 const maxTries = 50
 
 func register(t *naming.Transaction, id string, r *record, uri python.URI) error {

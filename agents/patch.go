@@ -7,30 +7,29 @@ import (
 	"math/bits"
 )
 
-// A patch makes a new text out of an old one.  It has these three things, again and again:
+// A patch is a delta encoding of a new text against an old one.  It is a sequence of edits:
 //
-//	uvarint, bytes    what is new
-//	uvarint           where the old text goes on
-//	uvarint           for how many bytes
+//	uvarint, bytes   literal bytes
+//	uvarint          offset of a copy from the old text
+//	uvarint          length of that copy
 //
-// diff finds them as LZ77 does, but looks for repetitions only in the old text, which has most of
-// the new one.
+// diff finds them as LZ77 does, but looks for matches only in the old text, which has most of the
+// new one.
 
 const (
-	minCopy   = 32 // bytes that are worth a copy
-	indexStep = 64 // between the places of the old text that can be found
+	minCopy   = 32 // shortest match that is worth a copy
+	indexStep = 64 // distance between the indexed offsets of the old text
 )
 
-// diff returns a patch that makes text out of old.  ok is false if it would have more than
-// maxBytes.
+// diff returns a patch that turns old into text.  ok is false if it would exceed maxBytes.
 func diff(old, text []byte, maxBytes int) (patch []byte, ok bool) {
 	var places *index   // nil until it is needed
-	done, ahead := 0, 0 // what the patch makes already; how far the last copy was moved
+	done, ahead := 0, 0 // bytes of text that the patch covers; shift of the last copy
 	for i := 0; i < len(text); {
 		if len(patch)+i-done > maxBytes {
 			return nil, false
 		}
-		from, n := i-ahead, 0 // after a change in place, the old text goes on where it was
+		from, n := i-ahead, 0 // after an edit in place, the old text continues at the same shift
 		if from >= 0 && from < len(old) {
 			n = common(old[from:], text[i:])
 		}
@@ -42,8 +41,8 @@ func diff(old, text []byte, maxBytes int) (patch []byte, ok bool) {
 			n = common(old[from:], text[i:])
 		}
 		if n < minCopy {
-			// The more there is that is new, the larger the steps.  They are odd, so that they do
-			// not miss all places that can be found.
+			// The step grows with the length of the literal.  It is odd, so that it cannot miss all
+			// indexed offsets.
 			i += 1 + 2*((i-done)/256)
 			continue
 		}
@@ -66,7 +65,7 @@ func appendEdit(patch, text []byte, from, n int) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(patch, uint64(from)), uint64(n))
 }
 
-// index knows where eight bytes are in a text, among others: it has one place for each hash.
+// index is a hash table from eight bytes to one offset at which they may occur in a text.
 type index struct {
 	places []int32
 	shift  int
@@ -88,7 +87,7 @@ func (x *index) hash(b []byte) uint64 {
 
 func (x *index) find(b []byte) int { return int(x.places[x.hash(b)]) }
 
-// common returns how many bytes two texts have in common at their beginning.
+// common returns the length of the common prefix of a and b.
 func common(a, b []byte) int {
 	const block = 1 << 10 // bytes.Equal compares more at a time than the loop below it
 	n, i := min(len(a), len(b)), 0
@@ -108,7 +107,7 @@ func common(a, b []byte) int {
 
 var errPatch = errors.New("agents: a patch that does not fit")
 
-// apply returns what a patch makes out of an old text.
+// apply applies a patch to an old text, and returns the new one.
 func apply(old, patch []byte) ([]byte, error) {
 	text := make([]byte, 0, len(old)+len(patch))
 	number := func() int {

@@ -8,24 +8,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// maxProxies is how many proxies a host keeps open, unless agents call more at the same
-// time.
+// maxProxies bounds the idle proxies of a host.  More are open while agents use them.
 const maxProxies = 256
 
-// calledAs is the annotation of each connection with the name that the agent calls.  Nodes refuse
-// connections to their own services under other names: whoever may register a name could reach them
-// with the host's rights.
+// calledAs is the annotation that carries, on each connection, the name that the agent calls.
+// Nodes refuse connections to their own services under other names: otherwise anybody who may
+// register a name could reach them with the host's permissions.
 const calledAs = "PCAS"
 
-// proxyPool are the proxies of the objects that agents call.  Only agents of one signer share a proxy:
-// a session instance belongs to a connection, and one signer must not see what another left there.
+// proxyPool holds the proxies of the objects that agents call.  Only agents of one signer share a
+// proxy: a session instance belongs to a connection, and one signer must not see what another left
+// there.
 type proxyPool struct {
 	names failover.Resolver
 	opts  failover.Options
 
 	mu    sync.Mutex // guards what follows
 	open  map[proxyKey]*pooledProxy
-	clock uint64 // counts uses
+	clock uint64 // logical clock for LRU eviction
 }
 
 type proxyKey struct{ signer, object string }
@@ -52,7 +52,8 @@ func (all *proxyPool) enter(signer, object string) *pooledProxy {
 	return c
 }
 
-// leave gives a caller back, and closes the one that was not used for longest if there are many.
+// leave releases a proxy, and closes the least recently used idle one if the pool is over its
+// limit.
 func (all *proxyPool) leave(c *pooledProxy) {
 	all.mu.Lock()
 	c.users--

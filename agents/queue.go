@@ -8,35 +8,34 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// queue decides when agents run.  Some run at the same time.  A signer has half of the places at
-// most, and a number of visits in a second, so that nobody keeps the agents of others from running,
-// or the nodes busy with agents that move without end.
+// queue is the admission control of visits.  A signer gets at most half of the slots, and a rate
+// limit, so that its agents can neither starve others nor keep the nodes busy by moving endlessly.
 type queue struct {
-	slots chan struct{} // one for each agent that runs
-	pause time.Duration // between two visits of one signer's agents, on average
+	slots chan struct{} // semaphore with one slot for each running agent
+	pause time.Duration // mean interval between the visits of one signer's agents
 
 	mu     sync.Mutex // guards what follows
 	shares map[string]*share
 }
 
-// share is what a signer has of the queue.
+// share is one signer's quota.
 type share struct {
 	slots chan struct{}
 	next  time.Time // when the next visit may begin; up to burst in the past
 
-	// The lines that its agents have written since a time, also those that were dropped.
+	// Log lines of the signer's agents since linesSince, including dropped ones.
 	lines      int
 	linesSince time.Time
 }
 
-// burst is for how long a signer's agents may catch up on visits that they did not make.
+// burst is the time for which a signer may save up unused visits.
 const burst = time.Second
 
 func newQueue(slots, visitsPerSecond int) *queue {
 	return &queue{slots: make(chan struct{}, slots), pause: time.Second / time.Duration(visitsPerSecond), shares: make(map[string]*share)}
 }
 
-// enter waits until an agent of a signer may run.  leave must follow.
+// enter waits until an agent of a signer may run.  The caller must call leave afterwards.
 func (q *queue) enter(ctx context.Context, signer string) (leave func(), err error) {
 	s := q.throttle(ctx, signer)
 	for i, slots := range []chan struct{}{s.slots, q.slots} {
@@ -52,7 +51,7 @@ func (q *queue) enter(ctx context.Context, signer string) (leave func(), err err
 	return func() { <-q.slots; <-s.slots }, nil
 }
 
-// throttle waits until the agents of a signer may cause the next write to the name server.
+// throttle waits until the signer's rate limit allows another write to the name server.
 func (q *queue) throttle(ctx context.Context, signer string) *share {
 	s, begin := q.reserve(signer, time.Now())
 	deadline.Sleep(ctx, time.Until(begin))
@@ -87,8 +86,7 @@ const (
 	linePeriod = time.Minute
 )
 
-// countLine counts a line that an agent of a signer has written, and returns which one of this
-// period it is, from 1.
+// countLine counts a log line of a signer's agent, and returns the count in this period so far.
 func (q *queue) countLine(signer string, now time.Time) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()

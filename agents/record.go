@@ -13,20 +13,20 @@ import (
 
 // The entries of the name server, and their tags.
 const (
-	prefix    = "agent."         // of the names of agents
-	agentTag  = "agents:agent"   // each agent has it
-	hostTag   = "agents:host"    // each host has it
-	atTag     = "agents:at:"     // with the name of the host
-	recordTag = "agents:record:" // with the record as JSON
+	prefix    = "agent."         // prefix of the names of agents
+	agentTag  = "agents:agent"   // on every agent
+	hostTag   = "agents:host"    // on every host
+	atTag     = "agents:at:"     // followed by the name of the host
+	recordTag = "agents:record:" // followed by the record as JSON
 )
 
-// Status is what an agent does.
+// Status is the lifecycle state of an agent.
 type Status string
 
-// What an agent can do.
+// The states of an agent.
 const (
-	Running Status = "running" // or soon
-	Waiting Status = "waiting" // until somebody calls it, or some time has passed
+	Running Status = "running" // running, or queued to run
+	Waiting Status = "waiting" // waiting for a call or a timer
 	Ended   Status = "ended"
 	Failed  Status = "failed" // see [Agent].Reason
 )
@@ -36,27 +36,27 @@ func (s Status) isFinal() bool { return s == Ended || s == Failed }
 // recordVersion is the format of a record, and of what it refers to in the topics.
 const recordVersion = 1
 
-// record is what the cluster knows of an agent.
+// record is the stored description of an agent.
 type record struct {
 	Module hash   `json:"module"`
 	Code   blob   `json:"code"`
 	Signer string `json:"signer"`          // who has signed the module
-	Owner  string `json:"owner,omitempty"` // the name of the program that has sent it, if that has one
+	Owner  string `json:"owner,omitempty"` // name of the client that sent the agent, if it has one
 	Status Status `json:"status"`
 	Reason string `json:"reason,omitempty"`
-	Step   uint64 `json:"step"`            // counts the saved states
+	Step   uint64 `json:"step"`            // number of saved states
 	Tries  int    `json:"tries,omitempty"` // how many hosts died in this step
-	Saved  int64  `json:"saved"`           // when, in milliseconds since 1970
-	Wake   int64  `json:"wake,omitempty"`  // when a waiting agent goes on by itself
-	State  []byte `json:"state,omitempty"` // unless it is large, see storeState
+	Saved  int64  `json:"saved"`           // time of the last save, in milliseconds since 1970
+	Wake   int64  `json:"wake,omitempty"`  // time at which a waiting agent's timer fires
+	State  []byte `json:"state,omitempty"` // the state, unless it is large; see storeState
 
-	// A large state is at Base, as it was when Saved was Based.  What has changed since is a
-	// patch: State, or what is at Patch if that is large, too.
+	// A large state is stored at Base, as of the time Based.  The changes since then are a patch,
+	// which is in State, or at Patch if it is large too.
 	Base  blob  `json:"base,omitzero"`
 	Based int64 `json:"based,omitempty"`
 	Patch blob  `json:"patch,omitzero"`
 
-	at string // the host, which has a tag of its own
+	at string // the host; stored in a tag of its own
 }
 
 func (r *record) tags() ([]string, error) {
@@ -89,15 +89,15 @@ func parseRecord(tags []string) (*record, error) {
 	return r, nil
 }
 
-// Agent is what everybody can know of an agent.
+// Agent is the public status of an agent.
 type Agent struct {
 	ID     string    `json:"id"`
-	At     string    `json:"at"` // the host that has it
+	At     string    `json:"at"` // the agent's current host
 	Status Status    `json:"status"`
 	Reason string    `json:"reason"` // why it has failed
 	Signer string    `json:"signer"`
-	Step   uint64    `json:"step"`  // counts the saved states
-	Saved  time.Time `json:"saved"` // when the last one was saved
+	Step   uint64    `json:"step"`  // number of saved states
+	Saved  time.Time `json:"saved"` // time of the last save
 }
 
 func agentOf(e naming.Entry) (Agent, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Object returns the object by which programs send agents to the host, and speak with them.
+// Object returns the Pyro object through which programs send agents to the host and call them.
 // docs/agents.md lists its methods.
 func (h *Host) Object() *expose.Servant {
 	id := expose.Param{Name: "agent"}
@@ -35,8 +35,8 @@ func (h *Host) Object() *expose.Servant {
 	}}
 }
 
-// currentTerm returns the tenure.  A host without one has neither its name nor agents, so the error is that
-// after which callers look a name up again.
+// currentTerm returns the current lease term.  Without one the host has neither its name nor
+// agents, so the error is a NamingError, after which callers look the name up again.
 func (h *Host) currentTerm() (*leaseTerm, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -128,8 +128,8 @@ func stateOf(v any) ([]byte, error) {
 	return b, nil
 }
 
-// reserve takes one of a signer's places for an agent that is being sent.  The agent arrives only
-// after send has returned, so without this any number could be sent at once.
+// reserve counts an agent that is being sent against its signer's limit.  The agent arrives only
+// after send has returned, so concurrent sends could otherwise exceed the limit.
 func (t *leaseTerm) reserve(id, signer string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -156,8 +156,8 @@ func (t *leaseTerm) reserve(id, signer string) error {
 
 func errMoved(id string) error { return python.NamingError.New("the agent %s is not here", id) }
 
-// find returns an agent that is here for a caller who may speak for it, or the entry of one that
-// has ended.
+// find checks that the caller owns an agent, and returns it if it is here, or its entry if it has
+// ended.
 func (h *Host) find(ctx context.Context, arg any) (r *hostedAgent, ended naming.Entry, err error) {
 	var id string
 	if err := python.Convert(&id, arg); err != nil {
@@ -229,7 +229,7 @@ func (h *Host) endNow(ctx context.Context, args []any) (any, error) {
 	return h.takeBack(ctx, args[0], 0, true)
 }
 
-// takeBack ends an agent, whose visit may take a while longer, and returns its state.
+// takeBack ends an agent, whose visit gets a grace period to finish, and returns its state.
 func (h *Host) takeBack(ctx context.Context, arg any, grace time.Duration, forget bool) (any, error) {
 	r, ended, err := h.find(ctx, arg)
 	if err != nil {

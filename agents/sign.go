@@ -28,23 +28,23 @@ const (
 	signatureName    = string(rune(len(signatureSection))) + signatureSection // as the section begins
 )
 
-// signature says who stands for a module, and what it may do.
+// signature names the signer of a module and the permissions that it grants.
 type signature struct {
 	Signer    string   `json:"signer"`
 	May       []string `json:"may"`
-	Signature []byte   `json:"signature"` // of all that, and of the module before the section
+	Signature []byte   `json:"signature"` // covers the other fields, and the module before the section
 }
 
-// signed returns what the signature is about.
+// signed returns the bytes that are signed.
 func (s signature) signed(module []byte) []byte {
 	s.Signature = nil
-	about, _ := json.Marshal(s) // of texts alone, which always works
+	about, _ := json.Marshal(s) // cannot fail: it has only strings
 	hash := sha256.Sum256(module)
 	return fmt.Appendf(nil, "pyro-cluster agent\n%s\n%x", about, hash)
 }
 
-// Sign returns a module that hosts take if they know the key.  The module may do what the
-// permissions say, such as "call:stock.*".  A signature that the module has already is replaced.
+// Sign returns a signed module, which hosts accept if they know the key.  may lists its
+// permissions, such as "call:stock.*".  An existing signature is replaced.
 func Sign(module []byte, key Key, may ...string) ([]byte, error) {
 	if err := permissions(may).check(); err != nil {
 		return nil, err
@@ -62,7 +62,7 @@ func Sign(module []byte, key Key, may ...string) ([]byte, error) {
 	return wasm.AppendSection(bytes.Clone(module), wasm.CustomSection, append([]byte(signatureName), text...)), nil
 }
 
-// cutSignature returns a module without its signature, and the section with that; nil if there is
+// cutSignature splits a module into the rest and its signature section, which is nil if there is
 // none.
 func cutSignature(module []byte) (rest, section []byte, err error) {
 	sections, err := wasm.Sections(module)
@@ -77,7 +77,7 @@ func cutSignature(module []byte) (rest, section []byte, err error) {
 	return module, nil, nil
 }
 
-// grant is what a host knows of a module.
+// grant is the verified signer of a module, with its permissions.
 type grant struct {
 	signer string
 	may    permissions
@@ -91,16 +91,16 @@ func (g *grant) check(r *record) error {
 	return nil
 }
 
-// IsSigned reports whether a module has a signature, of whomever.
+// IsSigned reports whether a module has a signature.  It does not verify it.
 func IsSigned(module []byte) bool {
 	_, section, err := cutSignature(module)
 	return err == nil && section != nil
 }
 
-// Signers are the keys of those whose modules a host takes, by name.
+// Signers are the public keys whose modules a host accepts, by name.
 type Signers map[string]ed25519.PublicKey
 
-// open returns what a module may do.  The error says why the host does not take it.
+// open verifies the signature of a module, and returns its grant.
 func (s Signers) open(module []byte) (*grant, error) {
 	rest, section, err := cutSignature(module)
 	if err != nil {
@@ -123,8 +123,8 @@ func (s Signers) open(module []byte) (*grant, error) {
 	return &grant{sig.Signer, sig.May}, nil
 }
 
-// permissions say which methods may be called, such as "call:stock.*".  A star stands for any text,
-// dots included.
+// permissions are patterns of the methods that may be called, such as "call:stock.*".  A star
+// matches any text, dots included.
 type permissions []string
 
 func (p permissions) check() error {
@@ -149,13 +149,13 @@ func checkName(name string) error {
 	return nil
 }
 
-// Key is the private key of somebody who signs modules.
+// Key is the private key of a signer.
 type Key struct {
-	Name    string // by which hosts know the key
+	Name    string // name by which hosts know the key
 	private ed25519.PrivateKey
 }
 
-// NewKey makes a key.
+// NewKey generates an Ed25519 key.
 func NewKey(signer string) (Key, error) {
 	if err := checkName(signer); err != nil {
 		return Key{}, err
@@ -164,13 +164,13 @@ func NewKey(signer string) (Key, error) {
 	return Key{signer, private}, err
 }
 
-// Line returns the line by which hosts know the key, for [ParseSigners].
+// Line returns the name and the public key as a line for [ParseSigners].
 func (k Key) Line() string {
 	return k.Name + " " + base64.StdEncoding.EncodeToString(k.private.Public().(ed25519.PublicKey)) + "\n"
 }
 
-// MarshalText returns the key for a file: the name, and the key as PEM.  Programs that read PEM
-// pass over the name.
+// MarshalText returns the content of a key file: the name, and the private key as PEM.  PEM parsers
+// ignore the name.
 func (k Key) MarshalText() ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(k.private)
 	if err != nil {

@@ -32,30 +32,30 @@ func (h *hash) UnmarshalText(text []byte) error {
 	return err
 }
 
-// The durable topics for what is too large for the entries of the name server.
+// The durable topics for data that is too large for the entries of the name server.
 const (
 	codeTopic  = "agents.code"
 	stateTopic = "agents.state"
 )
 
-// inlineBytes is how large a state may be, or a patch, that is in the agent's entry.
+// inlineBytes is the largest state or patch that is stored in the agent's entry.
 const inlineBytes = 1024
 
-// patchDivisor is the part of a state that may be in a patch.  With more in it the state is stored
-// anew.
+// patchDivisor bounds a patch to this fraction of the state.  Beyond it the whole state is stored.
 const patchDivisor = 8
 
-// refreshAfter returns how old what an agent has in the topics may get.  Events are purged from the
-// oldest one on, so an agent that waits for months would keep them all.
+// refreshAfter returns the age at which an agent's data is stored again.  Topics are purged from
+// the oldest event on, so an agent that waits for months would block the purge.
 func (h *Host) refreshAfter() time.Duration { return 12 * h.opts.Sweep }
 
-// isOld reports whether what was stored then, in milliseconds since 1970, is to be stored anew.
+// isOld reports whether data stored at that time, in milliseconds since 1970, is due for a refresh.
 func (h *Host) isOld(stored int64) bool {
 	return time.Since(time.UnixMilli(stored)) >= h.refreshAfter()
 }
 
-// storeState puts a state into a record.  If it is large, the topic gets it, or only a patch if
-// base, which is what r.Base has, is known and not old.  It returns what r.Base has then.
+// storeState puts a state into a record.  A large state goes to the topic: as a patch if base, the
+// content of r.Base, is known and not old, and otherwise whole.  It returns the new content of
+// r.Base.
 func (h *Host) storeState(ctx context.Context, r *record, state, base []byte) ([]byte, error) {
 	r.State, r.Patch = nil, nil
 	if len(state) <= inlineBytes {
@@ -80,7 +80,7 @@ func (h *Host) storeState(ctx context.Context, r *record, state, base []byte) ([
 	return state, nil
 }
 
-// loadState returns the state that a record has, and what is at r.Base.
+// loadState returns the state of a record, and the content of r.Base.
 func (h *Host) loadState(ctx context.Context, r *record) (state, base []byte, err error) {
 	if r.Base == nil {
 		return r.State, nil, nil
@@ -98,21 +98,20 @@ func (h *Host) loadState(ctx context.Context, r *record) (state, base []byte, er
 	return state, base, err
 }
 
-// partBytes is how much goes into one event, with room for what else that has.
+// partBytes is the payload of one event, with room for its header.
 const partBytes = 1<<20 - 4096
 
-// blob is where some bytes are in a durable topic, compressed: the numbers of events that have
-// them, in order.
+// blob locates compressed bytes in a durable topic: the numbers of their events, in order.
 type blob []uint64
 
-// compressBuffers has memory for compress.  Append copies what it gets.
+// compressBuffers pools the buffers of compress.  Append copies its argument.
 var compressBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 func store(ctx context.Context, c *events.Client, topic string, data []byte) (blob, error) {
 	var b blob
 	buf := compressBuffers.Get().(*[]byte)
 	defer compressBuffers.Put(buf)
-	data, err := compress(*buf, data) // every node writes what there is
+	data, err := compress(*buf, data) // every node stores the result
 	*buf = data
 	if err != nil {
 		return nil, err
@@ -130,8 +129,8 @@ func store(ctx context.Context, c *events.Client, topic string, data []byte) (bl
 	}
 }
 
-// compress returns data as one block, in the memory of room if that is enough.  MinLZ takes two
-// thirds of the time of S2, and has no blocks as large as a module may be.
+// compress returns data as one block, in buf if that is large enough.  MinLZ takes two thirds of
+// the time of S2, but its blocks are smaller than the largest module.
 func compress(buf, data []byte) ([]byte, error) {
 	if len(data) > minlz.MaxBlockSize {
 		return s2.Encode(nil, data), nil
@@ -139,9 +138,9 @@ func compress(buf, data []byte) ([]byte, error) {
 	return minlz.Encode(buf, data, minlz.LevelSuperFast)
 }
 
-// expand returns what a block of compress has.
+// expand decompresses a block of compress.
 func expand(block []byte) ([]byte, error) {
-	if len(block) > 0 && block[0] == 0 { // one of S2 begins with its length
+	if len(block) > 0 && block[0] == 0 { // an S2 block begins with its length, which is not 0
 		return minlz.Decode(nil, block)
 	}
 	return s2.Decode(nil, block)
@@ -162,7 +161,7 @@ func load(ctx context.Context, c *events.Client, topic string, b blob) ([]byte, 
 			return nil, fmt.Errorf("agents: read event %d of the topic %s: %w", n, topic, err)
 		}
 		if data == nil {
-			data = part // mostly the only one
+			data = part // usually the only part
 		} else {
 			data = append(data, part...)
 		}

@@ -11,8 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// sweepLoop now and then takes agents that nobody has taken, and removes what nobody needs any
-// more.
+// sweepLoop periodically adopts orphaned agents, and collects garbage.
 func (t *leaseTerm) sweepLoop(ctx context.Context) error {
 	orphans, rest := time.NewTicker(12*t.opts.TTL), time.NewTicker(t.opts.Sweep)
 	defer orphans.Stop()
@@ -34,16 +33,16 @@ func (t *leaseTerm) sweepLoop(ctx context.Context) error {
 	}
 }
 
-// lowWaterMark is the first event of each topic that an agent needs.
+// lowWaterMark is the first event of each topic that any agent needs.
 type lowWaterMark struct{ code, state uint64 }
 
 func (n lowWaterMark) min(o lowWaterMark) lowWaterMark {
 	return lowWaterMark{min(n.code, o.code), min(n.state, o.state)}
 }
 
-// sweep removes agents that have ended long ago, and purges the topics of what no agent needs.
-// What is stored is needed a moment later: so only that goes which was not needed at the sweep
-// before either.
+// sweep removes ended agents whose retention is over, and purges the events that no agent needs.
+// An event is stored a moment before a record refers to it, so only events that the previous sweep
+// also found unused are purged.
 func (t *leaseTerm) sweep(ctx context.Context, before lowWaterMark) (now lowWaterMark, err error) {
 	for topic, next := range map[string]*uint64{codeTopic: &now.code, stateTopic: &now.state} {
 		status, err := t.topics.TopicStatus(ctx, topic)
@@ -86,7 +85,8 @@ func (t *leaseTerm) sweep(ctx context.Context, before lowWaterMark) (now lowWate
 	return now, err
 }
 
-// refresh stores the module and the state of a waiting agent anew.
+// refresh stores the module and the state of a waiting agent again, so that older events can be
+// purged.
 func (t *leaseTerm) refresh(ctx context.Context, r *hostedAgent) error {
 	next := r.record
 	code, err := load(ctx, t.topics, codeTopic, r.Code)

@@ -11,13 +11,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// call is a call that changes the object, as the log has it.
+// call is a call that changes the object, as stored in the log.
 type call struct {
-	session    [16]byte // that the caller numbers its calls in
+	session    [16]byte // session of the idempotency key, with sequence and floor
 	sequence   uint64
-	floor      uint64 // the caller sends no calls with lower numbers again
+	floor      uint64 // the caller will not retry calls with lower sequence numbers
 	method     string
-	serializer uint8 // of the arguments and of the result: that of the caller
+	serializer uint8 // id of the caller's serializer, for the arguments and the result
 	from       Client
 	args       []byte // an encoded list
 }
@@ -61,14 +61,14 @@ func clientOf(info *core.CallInfo) (c Client) {
 	return c
 }
 
-// orderedCall is the context of a method that changes the object.  It never ends, since the
-// replicas would not agree on when, and has nothing of the replica that it belongs to.
+// orderedCall is the context of a method that changes the object.  It is never canceled, since the
+// replicas would not agree on when, and holds nothing that differs between replicas.
 type orderedCall struct {
 	context.Context
 	now  time.Time
 	from Client
 	seed [32]byte
-	rand *rand.Rand // made when the method asks for it
+	rand *rand.Rand // created on first use
 }
 
 type orderedKey struct{}
@@ -80,7 +80,7 @@ func (c *orderedCall) Value(key any) any {
 	return nil
 }
 
-// seedOf returns the seed of a call, of the one that its event has and its place there.
+// seedOf derives the random seed of a call from the seed of its event and its index there.
 func seedOf(event [16]byte, place int) (seed [32]byte) {
 	copy(seed[:], event[:])
 	binary.BigEndian.PutUint64(seed[16:], uint64(place))
@@ -88,8 +88,8 @@ func seedOf(event [16]byte, place int) (seed [32]byte) {
 }
 
 // Now returns the time of the call that ctx belongs to, in UTC.  It is the same on all replicas,
-// and never earlier than that of the call before.  In a method that only reads, and outside of
-// calls, it is [time.Now].
+// and never earlier than that of the previous call.  In a read-only method, and outside of calls,
+// it is [time.Now].
 func Now(ctx context.Context) time.Time {
 	if c, ok := ctx.Value(orderedKey{}).(*orderedCall); ok {
 		return c.now
@@ -97,10 +97,10 @@ func Now(ctx context.Context) time.Time {
 	return time.Now()
 }
 
-// Rand returns random numbers for the call that ctx belongs to.  They are the same on all replicas,
-// and others for each call.  Nobody can tell them before the call is made, but whoever reads the
-// log can afterwards: do not make secrets of them.  In a method that only reads, and outside of
-// calls, they are random.
+// Rand returns a deterministic random source for the call that ctx belongs to.  It yields the same
+// numbers on all replicas, and different ones for each call.  They are unpredictable before the
+// call, but anybody who reads the log can compute them afterwards: do not use them for secrets.  In
+// a read-only method, and outside of calls, the source is seeded randomly.
 func Rand(ctx context.Context) *rand.Rand {
 	c, ok := ctx.Value(orderedKey{}).(*orderedCall)
 	if !ok {
@@ -113,7 +113,7 @@ func Rand(ctx context.Context) *rand.Rand {
 }
 
 // Caller returns the client that made the call that ctx belongs to.  It is the same on all
-// replicas.  Of a client that a node passes on it is the node.
+// replicas.  For a call that a node forwards, it is the node.
 func Caller(ctx context.Context) Client {
 	if c, ok := ctx.Value(orderedKey{}).(*orderedCall); ok {
 		return c.from

@@ -1,29 +1,30 @@
-// Package replica keeps a Go object on several machines.  Callers see one object, which survives
-// the loss of all but one of the machines, and of all of them if one comes back.
+// Package replica replicates a Go object across several machines, for high availability.  Callers
+// see one object.  It survives the loss of all but one of the machines, and of all of them if one
+// comes back.
 //
 //	err := replica.Serve(ctx, "bank", &Bank{}, replica.Options{})
 //
-// The object is an ordinary value with methods, and with Snapshot and Restore ([Object]).  Each
-// program that serves it is a replica, and a member of the object group of that name.  So package
-// failover and stock Pyro clients call any of them.
+// The object is an ordinary value with methods, plus Snapshot and Restore ([Object]).  Each program
+// that serves it is a replica, and a member of the object group of that name.  So package failover
+// and stock Pyro clients can call any of them.
 //
-// A call that changes the object goes into a log, a durable topic of the cluster.  Every replica
-// runs the calls in the order of the log (state machine replication), and the one that was called
-// answers.  Go clients number their calls ([expose.Numbered]), and what the numbers came to is a
-// part of the state.  So a call that is sent again, to whichever replica, gets the result of the
-// first time.
+// A call that changes the object is appended to a log, a durable topic of the cluster.  Every
+// replica runs the calls in log order (state machine replication), and the one that was called
+// replies.  Go clients send idempotency keys ([expose.Numbered]), and the reply cache is part of
+// the replicated state.  So a call that is retried, at any replica, gets its first result.
 //
-// Replicas stay equal only if a method does the same wherever it runs.  It gets the time, random
-// numbers and the caller from [Now], [Rand] and [Caller], and asks nobody else.  For objects that
-// cannot do so, [Options].Primary has one replica work while the others get its state.
+// Methods must be deterministic.  They get the time, random numbers and the caller from [Now],
+// [Rand] and [Caller], and use no other outside input.  For other objects, [Options].Primary
+// selects active/standby: one replica runs the calls, and the others receive its state.
 //
 // docs/replicas.md has the rules, and what callers notice of failures.
 //
 // # How it works
 //
-//	caller ─► front ─► queue ─► log ─► state.run ─► caller   changes: member.write, member.follow
-//	caller ─► front ─► asker ─► reach ─► method ─► caller    what only reads: member.look
+//	caller ─► front ─► queue ─► log ─► state.run ─► caller           changes: member.write, member.follow
+//	caller ─► front ─► readIndexer ─► waitApplied ─► method ─► caller  reads: member.read
 //
-// Now and then the replicas compare their states, and one of them saves a snapshot in a second
-// topic (votes).  Then the log before it is purged.  A new replica begins with the snapshot.
+// Periodically the replicas compare checksums of their states (votes), and one of them saves a
+// snapshot in a second topic.  The log before it is then purged.  A new replica starts from the
+// snapshot.
 package replica

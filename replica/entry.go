@@ -2,15 +2,15 @@ package replica
 
 import "github.com/pyro-cluster/pyro-cluster/internal/varint"
 
-// An event of the log begins with its kind.
+// The first byte of an event in the log is its kind.
 const (
 	kindCalls = iota + 1 // calls, which all replicas run
-	kindJoin             // a replica came
-	kindLeave            // a replica went
+	kindJoin             // a replica has joined
+	kindLeave            // a replica has left
 	kindMark             // replicas compare their states here
-	kindVote             // what a replica has there
-	kindClaim            // a replica works from here on, and the others stand by
-	kindState            // what the one that works has now
+	kindVote             // a replica's checksums at a mark
+	kindClaim            // a replica becomes the active one, and the others stand by
+	kindState            // a part of the active replica's state
 )
 
 func readMember(r *varint.Reader) (m memberID) {
@@ -20,8 +20,8 @@ func readMember(r *varint.Reader) (m memberID) {
 
 func appendMember(kind byte, m memberID) []byte { return append([]byte{kind}, m[:]...) }
 
-// appendMark returns the event that marks where replicas compare their states, after the last such
-// one.
+// appendMark returns a mark: the event at which replicas compare their states.  after is the number
+// of the previous mark.
 func appendMark(after uint64) []byte { return varint.AppendUint([]byte{kindMark}, after) }
 
 func (v *vote) event() []byte {
@@ -36,9 +36,9 @@ func readVote(r *varint.Reader) (v vote) {
 
 // callsHead begins an event with calls.
 type callsHead struct {
-	member memberID // that wrote it
-	batch  uint64   // of the member's events with calls
-	seed   [16]byte // of random numbers
+	member memberID // the replica that wrote the event
+	batch  uint64   // sequence number among that replica's batches
+	seed   [16]byte // seed for [Rand]
 }
 
 func (h *callsHead) append(b []byte) []byte {

@@ -7,17 +7,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
-// eventLog is an ordered log that is on the disks of a majority of the nodes.
+// eventLog is an ordered log that is stored on a quorum of the nodes.
 type eventLog interface {
-	// append adds an event of at most maxEventBytes.  It tries until it knows that the event is
-	// there, or cannot be, or until ctx ends.  If next is not 0 and the event would get another
-	// number, the error is errConflict.
+	// append adds an event of at most maxEventBytes.  It retries until the event is committed or
+	// refused, or ctx ends.  If next is not 0 and the event would get another number, the error is
+	// errConflict.
 	append(ctx context.Context, next uint64, data []byte) error
-	// read returns events with the number from and later ones, in their order.  It waits for one.
-	// If from was purged, they begin later.
+	// read returns events in order, starting at from, and waits until there is one.  If from was
+	// purged, they start later.
 	read(ctx context.Context, from uint64) ([]event, error)
-	// bounds returns the numbers of the oldest event and of the newest, as of a moment after the
-	// call began.  Without an event, first is last + 1.
+	// bounds returns the numbers of the oldest and the newest event, by a linearizable read.  If
+	// the log is empty, first is last + 1.
 	bounds(ctx context.Context) (first, last uint64, err error)
 	// purge drops the events before a number.
 	purge(ctx context.Context, before uint64) error
@@ -29,26 +29,26 @@ type event struct {
 	data   []byte // nil if another program has published it, which replicas ignore
 }
 
-// errConflict says that somebody else has appended an event.
+// errConflict is the error of a conditional append that another replica has preceded.
 var errConflict = errors.New("replica: another replica has appended an event")
 
 // maxEventBytes bounds an event of the log.
 const maxEventBytes = events.MaxDurableBytes - 16
 
-// eventKey is that of the events that replicas write.
+// eventKey is the key of the events that replicas write.
 const eventKey = "replica"
 
-// topicLog is the journal in a durable topic.
+// topicLog is an eventLog in a durable topic.
 type topicLog struct {
 	client *events.Client
 	topic  string
 }
 
-// openTopic returns the journal of that name for an object, and makes its topic if there is none.
+// openTopic returns the log in a topic, and creates the topic if necessary.
 func openTopic(ctx context.Context, client *events.Client, topic string) (topicLog, error) {
-	err := client.CreateTopic(ctx, topic, events.TopicOptions{Settings: events.ObjectLog}) // without limits: nothing else has the state
+	err := client.CreateTopic(ctx, topic, events.TopicOptions{Settings: events.ObjectLog}) // unlimited retention: the state exists nowhere else
 	if err == nil {
-		_, err = client.TopicStatus(ctx, topic) // from now on the client stays in this cluster
+		_, err = client.TopicStatus(ctx, topic) // pins the client to this cluster
 	}
 	return topicLog{client, topic}, err
 }
@@ -82,7 +82,7 @@ func (l topicLog) read(ctx context.Context, from uint64) ([]event, error) {
 func (l topicLog) bounds(ctx context.Context) (first, last uint64, err error) {
 	s, err := l.client.TopicStatus(ctx, l.topic)
 	if err == events.ErrOtherCluster {
-		err = errStopping // read says why
+		err = errStopping // read reports the cause
 	}
 	return s.First, s.Last, err
 }

@@ -17,58 +17,58 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// ErrDisagrees means that the object has another state here than on most replicas, although it ran
-// the same calls.  A method did what differs from run to run or from machine to machine, such as
-// asking for the time or going through a map.
+// ErrDisagrees means that this replica's state has diverged from that of the majority, although it
+// ran the same calls.  A method is not deterministic: for example, it reads the clock or iterates
+// over a map.
 var ErrDisagrees = errors.New("replica: the state is not that of the other replicas")
 
-// errStopping is what callers get of a replica that stops.  It tells them to go to another one.
+// errStopping is what callers get from a replica that is shutting down.  It makes them fail over.
 var errStopping = python.ConnectionClosedError.New("the replica stops")
 
-// config is what a member is told.
+// config is the configuration that both kinds of replica share.
 type config struct {
 	log, snapshots eventLog
 	marks          snapshotThresholds
-	maxAge         time.Duration // of what methods read
+	maxAge         time.Duration // staleness that reads accept
 	logger         *slog.Logger
 }
 
-// snapshotThresholds says after how much of the log replicas take a snapshot.
+// snapshotThresholds are the amounts of log after which replicas take a snapshot.
 type snapshotThresholds struct{ calls, bytes int }
 
-// member is a replica: it runs all calls in the log.
+// member is a replica that runs all calls in the log.
 //
-// Callers put theirs into the queue. Some goroutines write what is there into the log, another
-// reads the log, and one runs it and tells the callers.
+// Callers add their calls to the queue.  Several goroutines append the queue to the log, one reads
+// the log, and one applies it and wakes the callers.
 type member struct {
 	config
 	id          memberID
 	queue       queue
 	readIndexer readIndexer
-	saving      sync.WaitGroup // a snapshot
+	saving      sync.WaitGroup // the goroutines that save snapshots
 
-	object sync.RWMutex // held to run calls, and by readers to look; guards state
+	object sync.RWMutex // guards state; write-locked to run calls, read-locked by reads
 	state  *state
 
 	progress
 
-	batches atomic.Uint64 // number of the last event with calls; some are not used
-	asked   atomic.Uint64 // the mark after which this replica has asked for the next one, plus 1
+	batches atomic.Uint64 // last batch number; the sequence has gaps
+	asked   atomic.Uint64 // 1 + the mark after which this replica has requested the next one
 
 	writing sync.Mutex            // guards what follows
 	written map[uint64][]*pending // calls that may be in the log, by batch
 
-	// Only the goroutine that runs the log uses these.
-	snapshot *snapshot // of the last mark, until it is known who saves it
-	unstable bool      // equal states give other snapshots
+	// Only the goroutine that applies the log uses these.
+	snapshot *snapshot // taken at the last mark; held until the vote decides who saves it
+	unstable bool      // Snapshot is not deterministic
 }
 
-// progress is how much of the log was run.
+// progress tracks how much of the log was applied.
 type progress struct {
 	mu      sync.Mutex
 	applied uint64           // number of the last event
 	grows   notify.Broadcast // woken when applied grows
-	stopped chan struct{}    // closed when it never does again
+	stopped chan struct{}    // closed when applied will never grow again
 }
 
 func (p *progress) advance(to uint64) {
@@ -78,7 +78,7 @@ func (p *progress) advance(to uint64) {
 	p.grows.Wake()
 }
 
-// waitApplied waits until the event n was run.
+// waitApplied waits until the event n was applied.
 func (p *progress) waitApplied(ctx context.Context, n uint64) error {
 	for {
 		p.mu.Lock()
@@ -98,9 +98,8 @@ func (p *progress) waitApplied(ctx context.Context, n uint64) error {
 	}
 }
 
-// run starts loops, which end with ctx, or together when one fails.  Then end has to tell the
-// callers who wait.  The function that run returns waits for all that, and returns why it came to
-// an end.
+// run starts the loops, which stop when ctx ends or one of them fails.  It then calls end, which
+// must fail the waiting callers.  The returned function waits for all that, and returns the cause.
 func (p *progress) run(ctx context.Context, a *readIndexer, end func(), loops ...func(context.Context) error) (wait func() error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	a.life = ctx
@@ -144,7 +143,7 @@ func (m *member) start(ctx context.Context) (wait func() error) {
 	return m.run(ctx, &m.readIndexer, end, append(slices.Repeat([]func(context.Context) error{m.write}, writers), m.follow)...)
 }
 
-// join waits until the replica has run what is in the log, and tells the others of it.
+// join waits until the replica has caught up with the log, and then announces it to the others.
 func (m *member) join(ctx context.Context) error {
 	_, last, err := m.log.bounds(ctx)
 	if err == nil {
@@ -161,13 +160,13 @@ func (m *member) leave(ctx context.Context) error {
 	return m.log.append(ctx, 0, appendMember(kindLeave, m.id))
 }
 
-// change has all replicas run a call, and returns what it came to here.
+// change replicates a call, and returns its outcome on this replica.
 func (m *member) change(ctx context.Context, p *pending) (outcome, error) {
 	return m.queue.wait(ctx, p)
 }
 
-// read calls f, which reads the object, when all calls have run that were answered before, but for
-// those of the last maxAge.
+// read calls f, which reads the object, once this replica has applied all calls that were answered
+// more than maxAge ago.
 func (m *member) read(ctx context.Context, f func() (any, error)) (any, error) {
 	last, err := m.readIndexer.last(ctx, m.maxAge)
 	if err == nil {
@@ -181,12 +180,12 @@ func (m *member) read(ctx context.Context, f func() (any, error)) (any, error) {
 	return f()
 }
 
-// writers is how many goroutines of a replica write into the log.  A call need not wait until the
-// one before is on disk, and calls that come together still share an event.  With 64 callers, 8
-// made 1.2 times as many calls as one.
+// writers is the number of goroutines that append to the log.  A call need not wait until the
+// previous one is on disk, and concurrent calls still share an event.  With 64 callers, 8 writers
+// had 1.2 times the throughput of one.
 const writers = 8
 
-// write puts what is in the queue into the log.
+// write appends the queue to the log until ctx ends.
 func (m *member) write(ctx context.Context) error {
 	for {
 		batch := m.batches.Add(1)
@@ -220,7 +219,7 @@ func (m *member) write(ctx context.Context) error {
 	}
 }
 
-// takeWritten returns the calls of a batch whose callers wait, and forgets them.
+// takeWritten removes and returns the pending calls of a batch.
 func (m *member) takeWritten(batch uint64) []*pending {
 	m.writing.Lock()
 	defer m.writing.Unlock()
@@ -229,7 +228,8 @@ func (m *member) takeWritten(batch uint64) []*pending {
 	return calls
 }
 
-// settle ends calls of which the replica will not read what they came to, as far as known tells.
+// settle finishes the written calls that this replica will not see in the log.  known selects them,
+// and returns their outcome if there is one.
 func (m *member) settle(known func(*pending) (*outcome, bool)) {
 	m.writing.Lock()
 	defer m.writing.Unlock()
@@ -247,11 +247,11 @@ func (m *member) settle(known func(*pending) (*outcome, bool)) {
 	}
 }
 
-// errGap says that events were purged before the replica has read them.
+// errGap means that events were purged before the replica read them.
 var errGap = errors.New("replica: events were purged that no snapshot replaces")
 
-// follow runs the log, from the newest snapshot on.  It begins there again when it reads so slowly
-// that others have purged what it needs.
+// follow applies the log, starting from the newest snapshot.  It restores a snapshot again if it
+// lags so far that the events it needs were purged.
 func (m *member) follow(ctx context.Context) error {
 	for first := true; ; first = false {
 		restored, err := m.restore(ctx)
@@ -267,11 +267,10 @@ func (m *member) follow(ctx context.Context) error {
 	}
 }
 
-// replay runs the events after those that were run, and returns errGap if there is a gap between
-// them.
+// replay applies the events after m.applied, and returns errGap if some are missing.
 func (m *member) replay(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	arrived := make(chan []event, 1) // the next ones are on their way while these run
+	arrived := make(chan []event, 1) // read-ahead while the previous events are applied
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer cancel(nil)
@@ -315,7 +314,7 @@ func (m *member) replay(ctx context.Context) error {
 	}
 }
 
-// apply runs an event.
+// apply applies one event.
 func (m *member) apply(e event) error {
 	r := newReader(e.data)
 	kind := r.Take(1)
@@ -346,7 +345,7 @@ func (m *member) apply(e event) error {
 	return r.End()
 }
 
-// runCalls runs the calls of an event, and tells the callers if they wait here.
+// runCalls runs the calls of an event, and wakes their callers if this replica wrote it.
 func (m *member) runCalls(r *varint.Reader) error {
 	var head callsHead
 	head.read(r)

@@ -14,19 +14,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// errStandby is what callers get of a replica that does not work.  It tells them to go to another
-// one.
+// errStandby is what callers get from a standby replica.  It makes them fail over.
 var errStandby = python.ConnectionClosedError.New("another replica works")
 
-// primary is a replica of an object of which one replica works and the others stand by.
+// primary is a replica in active/standby mode.
 //
-// The log has the states of the object. The one that works writes them, each with the number that
-// the next event must have. Another one that takes over writes a claim. From then on the first one
-// can write nothing, and refuses the calls whose changes it could not save.
+// The log holds the states of the object.  The active replica writes them by compare-and-append.  A
+// replica that takes over appends a claim, which fences off its predecessor: that can write nothing
+// more, and fails the calls whose changes it could not save.
 type primary struct {
 	config
 	saveEvery time.Duration // zero: after each change
-	// isChosen asks whether the name server sends callers here.
+	// isChosen reports whether the name server directs callers to this replica.
 	isChosen func(context.Context) (bool, error)
 
 	id          memberID
@@ -35,20 +34,20 @@ type primary struct {
 	progress
 	observed observed
 
-	lock  chan struct{} // holds a token while somebody uses what follows; unlike a lock it can be given up
+	lock  chan struct{} // semaphore of size 1 that guards what follows; unlike a mutex, its wait can be canceled
 	state *state
-	epoch uint64 // number of the claim by which this replica works; zero if it stands by
-	dirty bool   // there are changes that were not saved
-	bytes int    // that were written since events were purged
+	epoch uint64 // number of this replica's claim; zero while it is a standby
+	dirty bool   // there are unsaved changes
+	bytes int    // bytes written since the last purge
 }
 
 // observed is what a replica has read in the log.
 type observed struct {
 	sync.Mutex
 	epoch  uint64 // number of the last claim
-	state  []byte // the last one that is complete; nil if there is none
-	parts  []byte // of the next one
-	unread uint64 // number of the event that may be the next part
+	state  []byte // the last complete state; nil if there is none
+	parts  []byte // the parts of the next state so far
+	unread uint64 // number of the next event
 }
 
 func newPrimary(s *state, c config) *primary {
@@ -73,7 +72,7 @@ func (p *primary) join(ctx context.Context) error {
 	return err
 }
 
-// leave saves what was not saved.
+// leave saves any unsaved changes.
 func (p *primary) leave(ctx context.Context) error {
 	if err := p.enter(ctx); err != nil {
 		return err
@@ -93,7 +92,7 @@ func (p *primary) enter(ctx context.Context) error {
 
 func (p *primary) exit() { <-p.lock }
 
-// follow reads the log, for as long as the replica stands by and also while it works.
+// follow reads the log, whether the replica is active or a standby.
 func (p *primary) follow(ctx context.Context) error {
 	// Replicas never purge the latest state.  If bounds fails, the read below tells why.
 	if first, last, err := p.log.bounds(ctx); err == nil && last > 0 && first > last {
@@ -113,7 +112,7 @@ func (p *primary) follow(ctx context.Context) error {
 	}
 }
 
-// observe takes an event that was read, or that this replica has written.
+// observe applies an event that was read, or that this replica has written.
 func (p *primary) observe(number uint64, data []byte) error {
 	p.observed.Lock()
 	defer p.observed.Unlock()
@@ -147,14 +146,14 @@ func (p *primary) observe(number uint64, data []byte) error {
 	return nil
 }
 
-// isActive reports whether nobody else has taken over, as far as was heard.
+// isActive reports whether this replica has the latest claim that it knows of.
 func (p *primary) isActive() bool {
 	p.observed.Lock()
 	defer p.observed.Unlock()
 	return p.epoch != 0 && p.epoch == p.observed.epoch
 }
 
-// takeOver makes the replica the one that works, unless it is or the name server has chosen
+// takeOver makes the replica the active one, unless it is already or the name server has chosen
 // another.
 func (p *primary) takeOver(ctx context.Context) error {
 	for !p.isActive() {
@@ -189,7 +188,7 @@ func (p *primary) takeOver(ctx context.Context) error {
 		state := p.observed.state
 		p.observed.Unlock()
 		p.epoch = last + 1
-		if state == nil { // the first state is the one to return to if the next cannot be saved
+		if state == nil { // save the initial state, to roll back to if the next cannot be saved
 			p.dirty = true
 			err = p.save(ctx)
 		} else if err = p.state.restore(state); err != nil {
@@ -203,9 +202,9 @@ func (p *primary) takeOver(ctx context.Context) error {
 	return nil
 }
 
-// save writes the state into the log, if it has changed.  The error is errStandby if another
-// replica has taken over.  After any error the replica has to take over again, which brings back
-// the last state that was saved.
+// save appends the state to the log, if it has changed.  The error is errStandby if another replica
+// has taken over.  After any error the replica must take over again, which rolls back to the last
+// saved state.
 func (p *primary) save(ctx context.Context) (err error) {
 	if !p.dirty {
 		return nil
@@ -225,7 +224,7 @@ func (p *primary) save(ctx context.Context) (err error) {
 	if !isActive {
 		return errStandby
 	}
-	next := first // a claim that comes from now on gets this number, or that of a later part
+	next := first // a concurrent claim takes this number, or that of a later part
 	parts := slices.Collect(slices.Chunk(all, maxEventBytes-64))
 	for i, part := range parts {
 		event := varint.AppendUint(append(make([]byte, 0, len(part)+64), kindState), p.epoch, uint64(i), uint64(len(parts)))
@@ -279,8 +278,8 @@ func (p *primary) work(ctx context.Context) error {
 	}
 }
 
-// runQueue runs the calls in the queue.  Their callers learn what came of them when the state is
-// saved, or at once if it is saved now and then.
+// runQueue runs the calls in the queue.  Their callers get the results once the state is saved, or
+// immediately if saveEvery is set.
 func (p *primary) runQueue(ctx context.Context) {
 	calls := p.queue.takeAll()
 	if len(calls) == 0 {
@@ -300,7 +299,7 @@ func (p *primary) runQueue(ctx context.Context) {
 		}
 	}
 	if err != nil && ctx.Err() != nil {
-		err = errStopping // the caller asks another replica what became of the call
+		err = errStopping // the caller retries at another replica
 	}
 	for i, c := range calls {
 		c.finish(outcomes[i], err)
@@ -311,7 +310,8 @@ func (p *primary) change(ctx context.Context, c *pending) (outcome, error) {
 	return p.queue.wait(ctx, c)
 }
 
-// read calls f when it is sure that this replica works, and has saved what f may see.
+// read calls f after confirming that this replica is the active one, and that no batch is being
+// saved.
 func (p *primary) read(ctx context.Context, f func() (any, error)) (any, error) {
 	last, err := p.readIndexer.last(ctx, p.maxAge)
 	if err == nil {

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 )
 
-// pending is a call whose caller waits here.
+// pending is a call whose caller waits at this replica.
 type pending struct {
 	call
-	end   func()        // of a number that was given here; nil of one that the caller gave
-	taken atomic.Bool   // by the queue's reader, or by the caller who gave it up
+	end   func()        // releases an idempotency key that was made here; nil if the caller sent one
+	taken atomic.Bool   // claimed by the queue's reader, or by the caller who canceled it
 	done  chan struct{} // closed when there is a result
 	outcome
 	err error // in place of an outcome
@@ -30,13 +30,13 @@ func (p *pending) finish(o outcome, err error) {
 type queue struct {
 	mu      sync.Mutex
 	calls   []*pending
-	left    int           // calls in there whose callers gave up, at most half of them
+	left    int           // canceled calls still in calls; at most half of them
 	others  [][]byte      // events without calls
-	stopped error         // why it takes no more
-	wake    chan struct{} // has room for one signal
+	stopped error         // error for new calls; nil while the queue is open
+	wake    chan struct{} // size 1
 }
 
-// wait puts a call into the queue and waits for what it comes to.
+// wait adds a call to the queue, and waits for its outcome.
 func (q *queue) wait(ctx context.Context, p *pending) (outcome, error) {
 	q.mu.Lock()
 	stopped := q.stopped
@@ -60,8 +60,8 @@ func (q *queue) wait(ctx context.Context, p *pending) (outcome, error) {
 	}
 }
 
-// leave is called when a caller has given up a call that is in the queue.  While the log takes
-// nothing, such calls must not pile up.
+// leave records that a queued call was canceled.  It compacts the queue, so that such calls do not
+// pile up while the log is unavailable.
 func (q *queue) leave() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -86,17 +86,17 @@ func (q *queue) signal() {
 	}
 }
 
-// batchBytes is how large an event with several calls gets.
+// batchBytes bounds an event with several calls.
 const batchBytes = 256 << 10
 
-// take returns the next event: one without calls, or one with many and those calls.  It is nil if
-// the queue is empty.
+// take returns the next event: a posted one, or a batch of calls together with those calls.  The
+// event is nil if the queue is empty.
 func (q *queue) take(member memberID, batch uint64) (event []byte, calls []*pending) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	defer func() {
 		if len(q.calls)+len(q.others) > 0 {
-			q.signal() // another one can go on with the rest
+			q.signal() // another writer can take the rest
 		}
 	}()
 	if len(q.others) > 0 {
@@ -136,7 +136,7 @@ func (q *queue) takeAll() []*pending {
 	return calls
 }
 
-// stop refuses calls from now on, with the error that those in the queue get.
+// stop fails the queued calls, and all later ones, with err.
 func (q *queue) stop(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// maxRequests is how many questions are under way at once.  With more than one, most calls need
-// not wait for the end of another question before theirs begins.
+// maxRequests bounds the requests in flight.  With more than one, most reads need not wait for an
+// earlier request to finish before theirs is sent.
 const maxRequests = 4
 
-// readIndexer finds out how far the log goes, for methods that only read.  All that begin while questions
-// are under way share the next one (read index, Raft thesis 6.4).
+// readIndexer fetches the end of the log for linearizable reads (read index, Raft thesis 6.4).
+// Reads that begin while requests are in flight share the next request.
 type readIndexer struct {
 	log  eventLog
-	life context.Context // of the questions, since each serves many callers
+	life context.Context // context of the requests, since each serves many callers
 	work sync.WaitGroup
 
 	mu    sync.Mutex
-	next  *request  // that has yet to be sent; nil if nobody waits for one
-	busy  int       // questions under way
-	known readIndex // of the last question
+	next  *request  // the request to send next; nil if nobody waits for one
+	busy  int       // number of requests in flight
+	known readIndex // result of the most recent request
 }
 
 type request struct {
@@ -29,13 +29,13 @@ type request struct {
 	err error
 }
 
-// readIndex says that the log ended with the event last at some moment after asked.
+// readIndex records that last was the end of the log at some moment after sentAt.
 type readIndex struct {
 	last   uint64
 	sentAt time.Time
 }
 
-// last returns the number of the last event that there was at a time maxAge ago, or later.
+// last returns the number of the log's last event, as of at most maxAge ago.
 func (a *readIndexer) last(ctx context.Context, maxAge time.Duration) (uint64, error) {
 	a.mu.Lock()
 	if a.life.Err() != nil {
@@ -63,7 +63,7 @@ func (a *readIndexer) last(ctx context.Context, maxAge time.Duration) (uint64, e
 	}
 }
 
-// send sends questions while there are some.
+// send sends requests until none is waiting.
 func (a *readIndexer) send() {
 	for {
 		a.mu.Lock()
@@ -85,7 +85,7 @@ func (a *readIndexer) send() {
 	}
 }
 
-// wait returns when no question is under way.  Its life has ended before.
+// wait returns when no request is in flight.  a.life must have ended.
 func (a *readIndexer) wait() {
 	a.mu.Lock()
 	//lint:ignore SA2001 whoever gets the lock later sees that life has ended, and begins no question

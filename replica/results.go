@@ -8,38 +8,41 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// Bounds of what the results of calls take.  They are part of the replicated state: whoever changes
-// one makes replicas of the old version and of the new one disagree.
+// Bounds of the reply cache.  They determine the replicated state: changing one makes replicas of
+// the old and the new version diverge.
 const (
 	sessionIdle    = int64(time.Hour)
 	maxSessions    = 100_000
 	maxResultBytes = 64 << 20
 )
 
-// outcome is what a call came to.
+// outcome is the result or the exception of a call.
 type outcome struct {
 	raised  bool   // the payload is an exception
 	payload []byte // encoded with the serializer of the call; never changed
 }
 
-// results remembers what calls came to, so that a call which is sent again gets the first result
-// and does not run again.  Each client numbers its calls in a session ([failover.Numbers]), and
-// says below which number it sends none again: results below that floor go.
+// results is the reply cache, by which a retried call gets its first result and does not run again.
+// Each client numbers its calls within a session ([failover.Numbers]), and sends a floor below
+// which it will not retry.  Results below the floor are evicted.
 //
-// Sessions that nobody has used for an hour end.  Results beyond 64 MiB go, those of the session
-// that was used least recently first: a call that is sent again later is refused.
+// A session expires after an hour without calls.  Beyond 64 MiB, single results are evicted,
+// starting with the least recently used session; a retry of such a call is refused.
+//
+// Eviction is part of the replicated state and uses only the log's time.  That is why this is not
+// the table of package once, which evicts whole sessions by the local clock.
 type results struct {
 	sessions map[[16]byte]*list.Element // of *session
 	order    *list.List                 // the least recently used one first
-	oldest   *list.Element              // the first in order that has results; nil if none has
-	bytes    int                        // of all results
+	oldest   *list.Element              // the first session in order that has results; nil if none has
+	bytes    int                        // total size of the results
 }
 
 type session struct {
 	id     [16]byte
 	used   int64
 	floor  uint64   // calls with lower numbers are refused
-	cached []cached // in the order of their numbers
+	cached []cached // sorted by sequence number
 }
 
 type cached struct {
@@ -51,8 +54,8 @@ func newResults() *results {
 	return &results{sessions: make(map[[16]byte]*list.Element), order: list.New()}
 }
 
-// lookup returns what a call came to.  It is false if the call did not run.  A nil outcome says
-// that it ran, or that its caller gave it up, and that the result is gone.
+// lookup returns the outcome of a call, or false if the call has not run.  A nil outcome with true
+// means that the call is below the floor: it ran and was evicted, or its caller gave it up.
 func (r *results) lookup(id [16]byte, sequence uint64) (*outcome, bool) {
 	e := r.sessions[id]
 	if e == nil {
@@ -70,7 +73,7 @@ func (r *results) lookup(id [16]byte, sequence uint64) (*outcome, bool) {
 }
 
 func (s *session) find(sequence uint64) (int, bool) {
-	if n := len(s.cached); n > 0 && s.cached[n-1].sequence < sequence { // mostly
+	if n := len(s.cached); n > 0 && s.cached[n-1].sequence < sequence { // the common case
 		return n, false
 	}
 	return slices.BinarySearchFunc(s.cached, sequence, func(k cached, n uint64) int {
@@ -84,7 +87,7 @@ func (s *session) find(sequence uint64) (int, bool) {
 	})
 }
 
-// remember stores what a call came to that lookup did not know, at the time now.
+// remember caches the outcome of a call that lookup did not know.  now is the log's time.
 func (r *results) remember(c *call, o outcome, now int64) {
 	e := r.sessions[c.session]
 	if e == nil {
@@ -134,7 +137,7 @@ func (r *results) raise(s *session, floor uint64) {
 	s.cached = s.cached[i:]
 }
 
-// end forgets a session, which is not the last one.
+// end removes a session, which must not be the most recent one.
 func (r *results) end(e *list.Element) {
 	s := e.Value.(*session)
 	for _, k := range s.cached {

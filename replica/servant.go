@@ -16,13 +16,12 @@ import (
 
 // engine runs calls on all replicas, or on one.
 type engine interface {
-	// start makes the replica run until ctx ends, or it cannot go on.  The function that it returns
-	// waits until all goroutines have ended, and returns why.
+	// start runs the replica until ctx ends or it fails.  The returned function waits until all
+	// goroutines have ended, and returns the cause.
 	start(ctx context.Context) (wait func() error)
-	// ended is closed when it does not run any more.
+	// ended is closed when the replica has stopped.
 	ended() <-chan struct{}
-	// join returns when the replica has what the others have, and leave when they can do without
-	// it.
+	// join returns when the replica has caught up, and leave when the others no longer need it.
 	join(ctx context.Context) error
 	leave(ctx context.Context) error
 	// change runs a call that changes the object.
@@ -31,12 +30,12 @@ type engine interface {
 	read(ctx context.Context, f func() (any, error)) (any, error)
 }
 
-// describe returns how callers see an object: by its methods, or as generated code says.
+// describe returns the servant of an object, from its exported methods or from generated code.
 func describe(object Object, generated *expose.Servant, opts expose.Options) (*expose.Servant, error) {
 	if opts.Lock != nil || opts.Serial {
 		return nil, errors.New("replica: options Lock and Serial are not needed: calls that change the object run one after the other, and none while others read")
 	}
-	opts.Serial = len(opts.Readable)+len(opts.Writable) > 0 // or else they are refused
+	opts.Serial = len(opts.Readable)+len(opts.Writable) > 0 // Describe refuses attributes otherwise
 	like := any(generated)
 	if generated == nil {
 		names := map[string]string{"Snapshot": "-", "Restore": "-"}
@@ -71,7 +70,7 @@ func mutatingMethods(s *expose.Servant) map[string]*expose.Method {
 	return methods
 }
 
-// front returns the object that a daemon serves in place of s: its calls go to e.
+// front returns the servant that a daemon serves in place of s.  It routes all calls through e.
 func front(s *expose.Servant, e engine) *expose.Servant {
 	f := &expose.Servant{Class: s.Class, Doc: s.Doc, Methods: slices.Clone(s.Methods), Attributes: slices.Clone(s.Attributes)}
 	numbers := new(failover.Numbers)
@@ -102,8 +101,8 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 	return f
 }
 
-// submit has a call run that changes the object.  Calls without a number get one here, so that they
-// run once if the replica has to write them into the log twice.
+// submit runs a call that changes the object.  A call without an idempotency key gets one here, so
+// that it runs once even if the replica has to append it twice.
 func submit(ctx context.Context, e engine, numbers *failover.Numbers, method string, args []any) (any, error) {
 	info := core.CallInfoFrom(ctx)
 	p := &pending{done: make(chan struct{})}
@@ -132,8 +131,8 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, method str
 	return o.value(format)
 }
 
-// detach returns a result that does not change with the object: the daemon encodes it when others
-// may run.
+// detach returns a deep copy of a result, since the daemon encodes it while other calls may change
+// the object.
 func detach(ctx context.Context, result any, err error) (any, error) {
 	if err != nil {
 		return nil, err

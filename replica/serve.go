@@ -19,35 +19,33 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Options set up [Serve]; the zero value is useful.
+// Options configure [Serve].  The zero value is useful.
 type Options struct {
-	// ServeOptions say where the object is served and what its methods promise.  Declare those
-	// [expose.ReadOnly] in Object.Contracts that change nothing: they run on one replica, and many
-	// at the same time.  All others run on all replicas, one after the other, and exactly once for
-	// Go clients.
+	// ServeOptions say where the object is served, and the contracts of its methods.  Declare
+	// methods that change nothing as [expose.ReadOnly] in Object.Contracts: they run concurrently,
+	// on one replica.  All others run sequentially on all replicas, exactly once for Go clients.
 	naming.ServeOptions
-	// Servant is how callers see the object, as generated code has it (docs/gen.md):
-	// BankServant(bank). Nil means by the exported methods.
+	// Servant is the generated description of the object (docs/gen.md), such as BankServant(bank).
+	// Nil exposes its exported methods.
 	Servant *expose.Servant
-	// MaxAge lets methods that only read miss changes that are younger than MaxAge.  They
-	// answer sooner then, and often without asking the nodes.  Zero means that they see each change
-	// that was answered before they were called.
+	// MaxAge allows stale reads: read-only methods may miss changes younger than MaxAge.  They are
+	// faster then, and often need no request to the nodes.  Zero means that reads are linearizable.
 	MaxAge time.Duration
-	// SnapshotCalls is after how many calls that change the object the replicas compare their
-	// states, and one of them saves a snapshot; zero means 100,000.  They do so after 64 MiB of
-	// calls in any case.  Calls wait while Snapshot runs.  A replica that starts runs the calls
-	// after the snapshot.
+	// SnapshotCalls is the number of changing calls after which the replicas compare their states,
+	// and one of them saves a snapshot.  Zero means 100,000.  They also do so after 64 MiB of
+	// calls.  Calls wait while Snapshot runs.  A replica that starts replays the calls after the
+	// snapshot.
 	SnapshotCalls int
-	// Primary has one replica work, and the others stand by: for objects that are not
-	// deterministic, or whose calls cost much.  The others get the state after each change, so it
-	// should be small.  Callers go to the replica that works.  When that dies, they wait until the
-	// name server has noticed.  All replicas of an object need the same here.
+	// Primary selects active/standby mode, for objects that are not deterministic or whose calls
+	// are expensive.  One replica runs the calls, and the others receive the state after each
+	// change, so it should be small.  When the active replica dies, callers wait until the name
+	// server has noticed.  All replicas of an object must use the same value.
 	Primary bool
-	// SaveEvery is how often the others get the state, if there are changes.  Calls are answered
-	// sooner then, but what was changed since is lost when the replica that works dies.  Zero means
-	// after each change, and before it is answered.  It is not used without Primary.
+	// SaveEvery, with Primary, replicates the state asynchronously at this interval.  Calls are
+	// faster then, but changes since the last save are lost when the active replica dies.  Zero
+	// saves each change before its reply.
 	SaveEvery time.Duration
-	// Logger gets what happens to the replica, and panics of methods; nil means [slog.Default].
+	// Logger receives events of the replica, and panics of methods; nil means [slog.Default].
 	Logger *slog.Logger
 }
 
@@ -55,18 +53,17 @@ const (
 	defaultSnapshotCalls = 100_000
 	snapshotBytes        = 64 << 20
 	leaveTimeout         = time.Second
-	keepaliveTimeout     = 300 * time.Millisecond // for a node that hangs; another one leads by then
+	keepaliveTimeout     = 300 * time.Millisecond // detects a hung node; another one is the leader by then
 )
 
-// Serve serves a replica of the object with that name until ctx ends.  All replicas of the name
-// begin with equal objects and run the same program.  When it returns, the object has the state
-// that the replica had last, and nobody else uses it.
+// Serve serves a replica of the named object until ctx ends.  All replicas of the name must start
+// with equal objects and run the same program.  When Serve returns, the object has the replica's
+// last state, and no goroutine uses it.
 //
-// The replica takes calls when it has run what the others have.  It is a member of the object group
-// name. The error is ErrDisagrees if the replica has left because its state differs from that of
-// most others, and [events.ErrOtherCluster] if the nodes were restored from a backup, which may
-// lack calls that the replica has run.  Start the program again then: it begins with the state of
-// the others.
+// The replica accepts calls once it has caught up with the log.  It is a member of the object group
+// name.  The error is [ErrDisagrees] if the replica has left because its state diverged from that
+// of the majority, and [events.ErrOtherCluster] if the nodes were restored from a backup, which may
+// lack calls that the replica has run.  In both cases restart the program, which resyncs it.
 func Serve(ctx context.Context, name string, object Object, opts Options) (err error) {
 	defer func() {
 		if errors.Is(err, errGap) {
@@ -120,7 +117,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 
 // serve serves a replica that e runs.
 func serve(ctx context.Context, name string, servant *expose.Servant, e engine, opts naming.ServeOptions, logger *slog.Logger) error {
-	running, stop := context.WithCancel(context.WithoutCancel(ctx)) // until the calls under way have ended
+	running, stop := context.WithCancel(context.WithoutCancel(ctx)) // outlives ctx until the calls in flight have ended
 	defer stop()
 	wait := e.start(running)
 	serving, withdraw := context.WithCancel(ctx)
@@ -131,7 +128,7 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	}()
 	err := e.join(serving)
 	if err == nil {
-		opts.Object = expose.Options{} // front has all of it
+		opts.Object = expose.Options{} // the servant of front includes them
 		err = naming.Serve(serving, map[string]any{name: front(servant, e)}, opts)
 		leaving, cancel := context.WithTimeout(running, leaveTimeout)
 		defer cancel()
@@ -149,8 +146,8 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	return err
 }
 
-// chosen returns a function that asks the name server whether the replica is the one of its group
-// that gets calls.  It learns the address of the replica by opts.Ready.
+// chosen returns a function that asks the name server whether this replica is the active member of
+// its group.  It wraps opts.Ready to learn the replica's address.
 func chosen(ns *naming.Client, name string, opts *naming.ServeOptions) func(context.Context) (bool, error) {
 	var own atomic.Pointer[python.URI]
 	ready := opts.Ready
@@ -181,7 +178,7 @@ func findNodes(ctx context.Context, opts naming.ServeOptions) ([]string, error) 
 	return addressesOf(known), err
 }
 
-// addressesOf leaves out nodes that have just joined, and have not said yet where they are.
+// addressesOf returns the addresses of the nodes.  Nodes that have just joined may have none yet.
 func addressesOf(nodes []naming.NodeInfo) (addresses []string) {
 	for _, n := range nodes {
 		if n.PyroAddress != "" {
@@ -191,8 +188,8 @@ func addressesOf(nodes []naming.NodeInfo) (addresses []string) {
 	return addresses
 }
 
-// topicOf returns the topic with the calls of an object.  Topics do not tell upper case from lower
-// case, and names do.
+// topicOf returns the topic of an object's log.  It escapes upper case, since names are
+// case-sensitive and topics are not.
 func topicOf(name string) string {
 	var topic strings.Builder
 	topic.WriteString("replica.")

@@ -14,7 +14,7 @@ import (
 // snapshot is the state right after a mark.
 type snapshot struct {
 	mark  uint64
-	after uint64 // the mark before
+	after uint64 // the previous mark
 	state []byte
 }
 
@@ -48,8 +48,8 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 	return nil
 }
 
-// isComparable reports whether Snapshot returns the same bytes for the same state.  If it does not,
-// the replica compares no more than results from now on.
+// isComparable reports whether Snapshot is deterministic.  If not, the replica compares only the
+// results of calls from now on.
 func (m *member) isComparable() bool {
 	if !m.unstable && !m.state.isStable() {
 		m.unstable = true
@@ -58,8 +58,8 @@ func (m *member) isComparable() bool {
 	return !m.unstable
 }
 
-// countVote counts a vote.  The replica saves its snapshot if that is up to it, and leaves if a
-// majority has another state.
+// countVote counts a vote.  The replica saves its snapshot if it is the one chosen, and stops if
+// the majority has another state.
 func (m *member) countVote(r *varint.Reader) error {
 	cast := readVote(r)
 	if err := r.End(); err != nil {
@@ -82,8 +82,8 @@ func (m *member) countVote(r *varint.Reader) error {
 	return nil
 }
 
-// save saves a snapshot beside other work, and purges the log before the mark before.  So replicas
-// that are not far behind need no snapshot.
+// save saves a snapshot in the background, and purges the log up to the previous mark.  So replicas
+// that lag only a little need no snapshot.
 func (m *member) save(s snapshot) {
 	m.saving.Go(func() {
 		ctx := m.readIndexer.life
@@ -97,10 +97,10 @@ func (m *member) save(s snapshot) {
 	})
 }
 
-// A snapshot is in several events, since it may be larger than one.  Each has the number of the
-// mark, its place, how many there are, and its part.
+// A snapshot is split into several events.  Each has the number of the mark, the index of the part,
+// the number of parts, and the part's bytes.
 
-// writeSnapshot writes a snapshot behind the ones that are there, and then removes those.
+// writeSnapshot appends a snapshot, and then purges the earlier ones.
 func writeSnapshot(ctx context.Context, log eventLog, mark uint64, state []byte) error {
 	_, last, err := log.bounds(ctx)
 	if err != nil {
@@ -116,7 +116,7 @@ func writeSnapshot(ctx context.Context, log eventLog, mark uint64, state []byte)
 	return log.purge(ctx, last+1)
 }
 
-// readSnapshot returns the newest snapshot that is complete; a nil state if there is none.
+// readSnapshot returns the newest complete snapshot, or a nil state if there is none.
 func readSnapshot(ctx context.Context, log eventLog) (mark uint64, state []byte, err error) {
 	for read := uint64(0); ; {
 		first, last, err := log.bounds(ctx)
@@ -131,10 +131,10 @@ func readSnapshot(ctx context.Context, log eventLog) (mark uint64, state []byte,
 	}
 }
 
-// newestOf is readSnapshot for some of the events.
+// newestOf is readSnapshot for the events from first through last.
 func newestOf(ctx context.Context, log eventLog, first, last uint64) (mark uint64, state []byte, err error) {
 	unfinished := make(map[uint64][]byte)
-	places := make(map[uint64]uint64) // of the next parts
+	places := make(map[uint64]uint64) // index of the next part, by mark
 	for next := first; next <= last && err == nil; {
 		var events []event
 		if events, err = log.read(ctx, next); err != nil {
@@ -164,7 +164,7 @@ func newestOf(ctx context.Context, log eventLog, first, last uint64) (mark uint6
 	return mark, state, err
 }
 
-// restore begins with the newest snapshot, if that has more than was run here.
+// restore restores the newest snapshot, if it is ahead of this replica.
 func (m *member) restore(ctx context.Context) (restored bool, err error) {
 	mark, state, err := readSnapshot(ctx, m.snapshots)
 	if err != nil || mark <= m.applied {

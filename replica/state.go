@@ -17,28 +17,27 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// Object is a Go value that package replica keeps on several machines.  The methods of this
-// interface are not exposed.
+// Object is a Go value that package replica can replicate.  The methods of this interface are not
+// exposed.
 type Object interface {
-	// Snapshot returns the whole state.  Equal states give equal bytes, by which replicas find out
-	// that they still agree: [encoding/json] sorts maps, and [encoding/gob] does not.  No other
-	// method runs meanwhile.
+	// Snapshot returns the whole state.  Equal states should give equal bytes, since replicas
+	// compare them to detect divergence: [encoding/json] sorts maps, and [encoding/gob] does not.
+	// No other method runs meanwhile.
 	Snapshot() ([]byte, error)
-	// Restore replaces the state by one that Snapshot returned, perhaps on another machine.  It
-	// must not keep the bytes.
+	// Restore replaces the state with one that Snapshot returned, perhaps on another machine.  It
+	// must not retain the slice.
 	Restore(state []byte) error
 }
 
-// state is what all replicas have in common: the object, and what its calls came to.  It is a
-// function of the log.
+// state is the replicated state: the object and its reply cache.  It is a function of the log.
 type state struct {
 	object  Object
-	methods map[string]*expose.Method // that change the object
+	methods map[string]*expose.Method // the methods that change the object
 	logger  *slog.Logger
 
 	results *results
-	time    int64  // of the last event, in nanoseconds since 1970
-	sum     uint32 // of the results of all calls
+	time    int64  // time of the last event, in nanoseconds since 1970
+	sum     uint32 // checksum of the results of all calls
 	votes   votes
 }
 
@@ -46,13 +45,12 @@ func newState(object Object, methods map[string]*expose.Method, logger *slog.Log
 	return &state{object: object, methods: methods, logger: logger, results: newResults(), votes: votes{members: make(map[memberID]uint64)}}
 }
 
-// tick sets the time to that of an event.  A new leader's clock may be behind that of the one
-// before.
+// tick advances the time to that of an event.  It never goes back, though a new leader's clock may.
 func (s *state) tick(now int64) { s.time = max(s.time, now) }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// run runs a call, unless it ran before, and returns what it came to.
+// run runs a call, unless it is a duplicate, and returns its outcome.
 func (s *state) run(c *call, seed [32]byte) outcome {
 	if o, known := s.results.lookup(c.session, c.sequence); o != nil {
 		return *o
@@ -102,10 +100,10 @@ func (c *call) format() python.Serializer {
 	return python.Msgpack{}
 }
 
-// outcome encodes what a method returned, before another one changes it.
+// outcome encodes what a method returned, before another call can change it.
 func (c *call) outcome(result any, err error) (o outcome) {
 	defer func() {
-		if p := recover(); p != nil { // a method of the value, asked for its text
+		if p := recover(); p != nil { // in a method of the value that the encoder has called
 			o = c.outcome(nil, python.RuntimeError.New("panic: %v", p))
 		}
 	}()
@@ -117,7 +115,7 @@ func (c *call) outcome(result any, err error) (o outcome) {
 		err = python.SerializeError.New("result of %s() cannot be sent: %v", c.method, encodeErr)
 	}
 	e := *python.ExceptionOf(err)
-	e.Traceback = nil // replicas may be built in different places
+	e.Traceback = nil // file paths may differ between replicas
 	payload, err := c.format().AppendValue(nil, &e)
 	if err != nil {
 		payload, _ = c.format().AppendValue(nil, python.PyroError.New("%s (its arguments cannot be sent: %v)", e.Error(), err))
@@ -140,7 +138,7 @@ func (o outcome) value(s python.Serializer) (any, error) {
 // stateFormat begins a snapshot.
 const stateFormat = 1
 
-// snapshot returns the state of the object, and all of the state in a form that restore takes.
+// snapshot returns the object's own snapshot, and the whole state in the form that restore takes.
 func (s *state) snapshot() (object, all []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {

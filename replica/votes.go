@@ -8,29 +8,27 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// memberID is a replica from its start to its end.
+// memberID identifies a replica for the lifetime of one Serve.
 type memberID [16]byte
 
-// votes is how replicas find out whether they still agree, and which snapshot new ones can begin
-// with.
+// votes is how replicas detect divergence, and agree on the snapshot that new ones start from.
 //
-// Now and then a replica puts a mark into the log. There all replicas take a snapshot, and vote
-// with its checksum. Once a majority of them has cast the same, the first one of these saves its
-// snapshot, and those with another checksum leave. A replica that did not vote since the last mark
-// does not count.
+// Periodically a replica appends a mark to the log.  At the mark all replicas take a snapshot, and
+// vote with its checksum.  Once a majority has voted alike, the first of them saves its snapshot,
+// and replicas with another checksum stop.  A replica that missed the previous vote does not count.
 type votes struct {
 	mark    uint64              // number of the last mark
-	calls   int                 // since then
-	bytes   int                 // of events since then
-	members map[memberID]uint64 // when each voted last, or came: the mark before
-	cast    []vote              // for mark
+	calls   int                 // calls since the mark
+	bytes   int                 // bytes of events since the mark
+	members map[memberID]uint64 // the mark at which each member last voted, or after which it joined
+	cast    []vote              // votes for mark
 	agreed  *checksums
 }
 
-// checksums is what replicas compare.
+// checksums are what replicas compare.
 type checksums struct {
 	results uint32 // checksum of what all calls have returned
-	object  uint64 // checksum of the object's snapshot; 0 if that is another each time
+	object  uint64 // checksum of the object's snapshot; 0 if Snapshot is not deterministic
 }
 
 type vote struct {
@@ -39,7 +37,7 @@ type vote struct {
 	checksums checksums
 }
 
-// begin begins a vote, unless the mark comes from a replica that did not know of the last one.
+// begin starts a vote, unless the mark's writer did not know of the previous mark.
 func (v *votes) begin(number, after uint64) bool {
 	if after != v.mark {
 		return false
@@ -49,7 +47,7 @@ func (v *votes) begin(number, after uint64) bool {
 	return true
 }
 
-// count counts a vote, and reports whether there is a majority from now on.
+// count counts a vote, and reports whether it completes a majority.
 func (v *votes) count(c vote) (decided bool) {
 	if c.mark != v.mark {
 		return false
@@ -69,7 +67,7 @@ func (v *votes) count(c vote) (decided bool) {
 	return true
 }
 
-// isDivided reports whether members disagree, and none of them has a majority.
+// isDivided reports whether the votes differ, and none has a majority.
 func (v *votes) isDivided() bool {
 	return v.agreed == nil && slices.ContainsFunc(v.cast, func(c vote) bool { return c.checksums != v.cast[0].checksums })
 }
@@ -83,13 +81,13 @@ func (v *votes) of(m memberID) (b checksums, ok bool) {
 	return v.cast[i].checksums, true
 }
 
-// saver returns the member that saves the snapshot that a majority has.
+// saver returns the member that saves the majority's snapshot.
 func (v *votes) saver() memberID {
 	i := slices.IndexFunc(v.cast, func(c vote) bool { return c.checksums == *v.agreed })
 	return v.cast[i].member
 }
 
-// append appends what there is of v right after a mark.
+// append encodes v.  It is valid only right after a mark, when no votes are cast.
 func (v *votes) append(b []byte) []byte {
 	b = varint.AppendUint(b, v.mark, uint64(len(v.members)))
 	for _, m := range slices.SortedFunc(maps.Keys(v.members), func(a, b memberID) int { return bytes.Compare(a[:], b[:]) }) {

@@ -11,25 +11,25 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// call is one in the log.
+// call is a client's call in the object's log.
 type call struct {
 	number   uint64
 	method   string
-	methods  []string      // those of a batch, or method
+	methods  []string      // the methods of a batch, or just method
 	key      *once.Number  // nil unless the call is deduplicated
 	answered chan struct{} // closed when settled
 
 	// The conductor's lock guards the rest.
-	request  *pipeline.Request // nil if it is only on disk
+	request  *pipeline.Request // nil if the request was evicted from memory
 	settled  bool
-	reply    *pipeline.Reply // the first answer; nil before, and when it was too long ago
-	err      error           // the answer, if there is no reply
-	by       *member         // whose answer it is
-	original *call           // an earlier call with the same key, whose answer is also this one's
-	skipped  bool            // no member is to run it
-	verdict  *pipeline.Reply // its answer once it is skipped; until then members wait before it
-	known    bool            // a member that has its methods has got it
-	failures int             // how often it has ended a member's connection
+	reply    *pipeline.Reply // the first reply; nil before it arrives, and after its eviction
+	err      error           // the result, if there is no reply
+	by       *member         // the member that sent reply
+	original *call           // an earlier call with the same key, whose reply this one shares
+	skipped  bool            // no member may run the call
+	verdict  *pipeline.Reply // reply to send once the call is skipped; while set, members stop before the call
+	known    bool            // the call was sent to a member that has its methods
+	failures int             // number of member connections that the call has broken
 }
 
 // callKey identifies the attempts at one call.
@@ -40,7 +40,7 @@ type callKey struct {
 
 func (c *call) id() callKey { return callKey{c.key.Session, c.key.Sequence} }
 
-// callIn returns the call in an event, or nil if that has another record.
+// callIn returns the call in an event, or nil if the event is another kind of record.
 func callIn(e *fsm.Event) (*call, error) {
 	if len(e.Data) == 0 {
 		return nil, fsm.ErrCorrupt
@@ -50,7 +50,7 @@ func callIn(e *fsm.Event) (*call, error) {
 		return nil, nil
 	}
 	r, err := pipeline.ParseRequest(e.Data[1:])
-	if err != nil { // the node that took it has read it
+	if err != nil { // unexpected: the node that appended it has parsed it
 		return nil, err
 	}
 	c := &call{number: e.Number, method: r.Method(), methods: r.Methods(), request: r, answered: make(chan struct{})}
@@ -65,14 +65,14 @@ func callIn(e *fsm.Event) (*call, error) {
 }
 
 // admitLocked records the key of a call, or skips the call as a duplicate.  It sees all calls after
-// a checkpoint in their order, so every leader decides alike.
+// a checkpoint in log order, so every leader makes the same decision.
 func (c *conductor) admitLocked(next *call) {
 	if next.key == nil {
 		return
 	}
 	if _, seen := c.keys.lookup(*next.key); !seen {
 		var reply []byte
-		if next.reply != nil { // an earlier leader has dropped it
+		if next.reply != nil { // an earlier leader has skipped the call
 			reply = next.reply.Message
 		}
 		c.keys.record(*next.key, reply)
@@ -88,18 +88,19 @@ func (c *conductor) admitLocked(next *call) {
 	}
 }
 
-// recallLocked settles a call that does not run, with the reply that its key has, if any.
+// recallLocked settles a call that will not run, with the cached reply of its key, if any.
 func (c *conductor) recallLocked(old *call) {
 	var reply *pipeline.Reply
 	if old.key != nil {
 		if message, _ := c.keys.lookup(*old.key); message != nil {
-			reply, _ = pipeline.ParseReply(message) // else the answer is lost
+			reply, _ = pipeline.ParseReply(message) // on error the reply counts as lost
 		}
 	}
 	c.settleLocked(old, reply)
 }
 
-// settleLocked gives a call its answer, unless it has one.  reply may be nil.
+// settleLocked sets the reply of a call and wakes its waiters, unless it is settled.  reply may be
+// nil.
 func (c *conductor) settleLocked(to *call, reply *pipeline.Reply) {
 	if to.settled {
 		return
@@ -123,10 +124,10 @@ func (c *conductor) settleLocked(to *call, reply *pipeline.Reply) {
 	}
 }
 
-// answeredBy notes the answer of a member to a call.
+// answeredBy records the member's reply to a call, and compares it with the first reply.
 func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply) {
 	s.mu.Lock()
-	if s.session.Err() != nil { // its state no longer counts
+	if s.session.Err() != nil { // the member is about to be resynced
 		s.mu.Unlock()
 		return
 	}
@@ -137,7 +138,7 @@ func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply) {
 		s.settleLocked(to, reply)
 		signal(s.saver.wake)
 	}
-	if reply.IsStream() { // which the client does not get
+	if reply.IsStream() { // clients get no item streams, so release it
 		if closing, err := reply.CloseStream(); err == nil {
 			s.queueReadLocked(&readRequest{Request: closing})
 		}
@@ -150,7 +151,7 @@ func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply) {
 
 var errAnswerLost = python.ConnectionClosedError.New("the call has run, and its answer is lost")
 
-// answerTo returns the answer to a call as soon as there is one.
+// answerTo waits for the reply to the call with the given event number.
 func (c *conductor) answerTo(ctx context.Context, number uint64) ([]byte, error) {
 	var asked *call
 	if err := c.await(ctx, func() bool {
@@ -174,7 +175,7 @@ func (c *conductor) answerTo(ctx context.Context, number uint64) ([]byte, error)
 			c.mu.Unlock()
 			switch {
 			case reply != nil:
-				return reply.Message, c.fence.pass(ctx) // if another node leads, it has set the members anew
+				return reply.Message, c.fence.pass(ctx) // a new leader would have resynced the members
 			case err != nil:
 				return nil, err
 			}

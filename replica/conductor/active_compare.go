@@ -1,6 +1,7 @@
 package conductor
 
-// compare notes that members have answered a call differently.
+// compare records that members have replied differently to a call, which triggers a comparison of
+// their states.
 func (s *saver) compare(to *call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -12,8 +13,8 @@ func (s *saver) compare(to *call) {
 	s.suspect = to
 }
 
-// vote returns the state that most members have, and the members that have another.  Among as many,
-// the member counts whose disputed answer a client has got.
+// vote returns the most common state, and the members that have another.  A tie goes to the member
+// whose disputed reply a client has received.
 func (s *saver) vote(states []stateReply) (best stateReply, others []*member) {
 	if len(states) == 1 {
 		return states[0], nil

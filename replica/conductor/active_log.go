@@ -13,13 +13,14 @@ import (
 )
 
 const (
-	readBytes = 1 << 20 // of the log at once
+	readBytes = 1 << 20 // size of one read of the log
 
-	// minCachedCalls is how many calls are remembered at least, though a checkpoint has them: clients of
-	// other nodes may still ask for an answer.
+	// minCachedCalls is the minimum number of calls that stay in memory although a checkpoint
+	// covers them: other nodes may still request their replies.
 	minCachedCalls = 1024
-	// maxCachedBytes bounds the requests in memory, and so does it the answers.  Older requests are read
-	// from the log again, so the conductor never has to stop reading, however much is unsaved.
+	// maxCachedBytes bounds the requests in memory, and separately the replies.  Evicted requests
+	// are read from the log again, so the conductor keeps reading however long ago the last
+	// checkpoint was.
 	maxCachedBytes = 16 << 20
 )
 
@@ -42,7 +43,7 @@ func (c *conductor) readLog() error {
 	}
 }
 
-// take takes events of the log over.
+// take applies events of the log, and evicts the oldest requests if the cache is full.
 func (c *conductor) take(events []fsm.Event) (err error) {
 	calls := make([]*call, len(events))
 	for i := range events {
@@ -83,7 +84,7 @@ func (c *conductor) takeRecordLocked(e *fsm.Event) error {
 			atLeast = max(atLeast, c.state.through)
 		}
 		if c.begun > 0 {
-			atLeast++ // the saver has its own checkpoints already
+			atLeast++ // the saver has adopted its own checkpoints already
 		}
 		state, err := c.parts.add(e.Data, atLeast)
 		if state != nil {
@@ -108,15 +109,15 @@ func (c *conductor) takeRecordLocked(e *fsm.Event) error {
 				m.resetLocked("it may have got a call from a node that does not lead any more")
 			}
 		}
-	case kind.isControl(), kind >= 10 && kind <= 14: // the latter are those of primary mode
+	case kind.isControl(), kind >= 10 && kind <= 14: // 10 to 14 are reserved for primary mode
 	default:
 		return fmt.Errorf("a record of kind %d: %w", kind, versions.ErrNewer)
 	}
 	return nil
 }
 
-// beginLocked decides which of the earlier calls run, now that the last checkpoint of the earlier
-// leaders is known.
+// beginLocked deduplicates the calls before this conductor's begin record, now that the last
+// checkpoint of earlier leaders is known.
 func (c *conductor) beginLocked(number uint64) {
 	c.begun, c.keys = number, c.state.results.clone()
 	for _, old := range c.calls {
@@ -128,7 +129,8 @@ func (c *conductor) beginLocked(number uint64) {
 	}
 }
 
-// adoptLocked takes a checkpoint that is in the log, and forgets calls that nobody needs any more.
+// adoptLocked makes a committed checkpoint the current one, and releases the calls that no member
+// needs any more.
 func (c *conductor) adoptLocked(state *savedState) {
 	if c.state != nil && state.through < c.state.through {
 		return
@@ -153,13 +155,13 @@ func (c *conductor) adoptLocked(state *savedState) {
 	c.dropped, c.calls = c.calls[n-1].number, slices.Clone(c.calls[n:])
 }
 
-// findLocked returns where the first call with that number or a later one is, and whether it has
-// that number.
+// findLocked returns the index of the first call with at least the given number, and whether it has
+// exactly that number.
 func (c *conductor) findLocked(number uint64) (int, bool) {
 	return slices.BinarySearchFunc(c.calls, number, func(c *call, number uint64) int { return cmp.Compare(c.number, number) })
 }
 
-// load reads the requests of jobs from the log, where they are no longer in memory.
+// load reads the evicted requests of jobs from the log.
 func (c *conductor) load(ctx context.Context, work []job) (err error) {
 	var events []fsm.Event
 	for i, j := range work {
@@ -175,7 +177,7 @@ func (c *conductor) load(ctx context.Context, work []job) (err error) {
 			}
 		}
 		if len(events) == 0 || events[0].Number != j.call.number {
-			return errTooSlow // a checkpoint has replaced the call
+			return errTooSlow // the call was purged after a checkpoint
 		}
 		if work[i].request, err = pipeline.ParseRequest(events[0].Data[1:]); err != nil {
 			return err

@@ -14,24 +14,25 @@ import (
 )
 
 const (
-	// stallAfter is how long a member may take for a request until reads avoid it, and until a read
-	// is sent to a second member.  hedgeAgain is how long it is until each further member gets it.
+	// stallAfter is how long a member may take for a request before reads avoid it, and before a
+	// read is hedged to a second member.  hedgeAgain is the delay before each further member gets
+	// the read.
 	stallAfter = 500 * time.Millisecond
 	hedgeAgain = 5 * time.Second
 )
 
-// readRequest is one that changes nothing.
+// readRequest is a request that does not change the object, and so bypasses the log.
 type readRequest struct {
 	*pipeline.Request
-	wake chan struct{} // of size 1; nil if nobody waits
+	wake chan struct{} // size 1; nil if nobody waits
 
 	// The conductor's lock guards the rest.
-	at       []*member       // those that have it, and have not answered
-	reply    *pipeline.Reply // the first one
-	failures int             // how often a member was lost while it ran the request
+	at       []*member       // members that have the request and have not replied
+	reply    *pipeline.Reply // the first reply
+	failures int             // number of members that were lost while they ran the request
 }
 
-// endLocked notes the answer of a member, which is nil if the member was lost.
+// endLocked records the reply of a member, or nil if the member was lost.
 func (r *readRequest) endLocked(m *member, reply *pipeline.Reply) {
 	r.at = slices.DeleteFunc(r.at, func(other *member) bool { return other == m })
 	if r.reply == nil {
@@ -51,9 +52,9 @@ func (m *member) isStalledLocked() bool {
 	return age >= stallAfter
 }
 
-// pickLocked returns a member that has got all answered calls, another one each time, or nil.  It
-// prefers those that are not stalled and have the methods, and returns no other if r is on its way
-// already.  r may be nil.
+// pickLocked returns, round-robin, a member that has been sent all answered calls, or nil.  It
+// prefers members that are not stalled and have the methods, and returns only those if r is already
+// in flight.  r may be nil.
 func (c *conductor) pickLocked(r *readRequest) (second *member) {
 	var methods []string
 	if r != nil {
@@ -76,7 +77,7 @@ func (c *conductor) pickLocked(r *readRequest) (second *member) {
 	return second
 }
 
-// awaitMember waits until pickLocked finds a member, and gives it r unless that is nil.
+// awaitMember waits until pickLocked finds a member, and queues r there unless r is nil.
 func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, error) {
 	for start := time.Now(); time.Since(start) < memberTimeout; {
 		c.mu.Lock()
@@ -95,11 +96,11 @@ func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, e
 	return nil, python.ConnectionClosedError.New("no member of %s can be reached", c.object)
 }
 
-// readBy has a member run a request that changes nothing.  The member runs it after all calls that
-// were answered before, and no other node has led when it answers: the read is linearizable.
+// readBy has one member run a read-only request.  The read is linearizable: the member runs it
+// after all calls that were answered before, and the lease is checked after its reply.
 //
-// A slow member cannot be told from a hung one.  So a read that takes long also goes to another
-// member, and the first answer counts (a hedged request).
+// A slow member cannot be told from a hung one.  So a slow read is also sent to another member, and
+// the first reply wins (a hedged request).
 func (c *conductor) readBy(ctx context.Context, message []byte) ([]byte, error) {
 	parsed, err := pipeline.ParseRequest(message)
 	if err != nil {
@@ -140,7 +141,8 @@ func (c *conductor) readBy(ctx context.Context, message []byte) ([]byte, error) 
 	}
 }
 
-// hedge gives a read to one more member if one is free, and returns when to try again.
+// hedge sends a read to one more member if one is free, and returns the delay before the next
+// attempt.
 func (c *conductor) hedge(r *readRequest) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -152,7 +154,7 @@ func (c *conductor) hedge(r *readRequest) time.Duration {
 	return hedgeAgain
 }
 
-// withdraw takes a read from the members to which it was not sent yet.
+// withdraw removes a read from the queues of the members that have not been sent it yet.
 func (c *conductor) withdraw(r *readRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,8 +163,8 @@ func (c *conductor) withdraw(r *readRequest) {
 	}
 }
 
-// skipReadLocked fails a read that blocks, resyncs its members, and returns its method.  It returns
-// nothing if the request is no read.
+// skipReadLocked fails a blocking read, resyncs its members, and returns its method.  It returns ""
+// if the request is not a read.
 func (c *conductor) skipReadLocked(blocking *pipeline.Request) string {
 	for _, m := range c.members {
 		if i := slices.IndexFunc(m.reading, func(r *readRequest) bool { return r.Request == blocking }); i >= 0 {
@@ -176,7 +178,7 @@ func (c *conductor) skipReadLocked(blocking *pipeline.Request) string {
 	return ""
 }
 
-// offered returns what all connected members offer.
+// offered returns the metadata that all connected members have in common.
 func (c *conductor) offered() core.Metadata {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// settleTime is how long a call that an earlier connection has left behind has to end, before
-	// the state of its member is set.  See [memberSession.catchUp].
+	// settleTime is how long an orphaned call of an earlier connection gets to finish before its
+	// member is resynced.  See [memberSession.catchUp].
 	settleTime = 50 * time.Millisecond
 	maxSettle  = time.Minute
 )
@@ -21,15 +21,16 @@ const (
 // memberSession is one connection to a member, from its resync to its loss.
 type memberSession struct {
 	*member
-	session context.Context // ends, under the conductor's lock, when the member's state stops counting
-	last    uint64          // number of the last call that it has answered; guarded by that lock
+	session context.Context // canceled, under the conductor's lock, when the member's state becomes invalid
+	last    uint64          // number of the last call that the member answered; guarded by that lock
 }
 
-// catchUp gives the member the last checkpoint, and has it run the calls after that.
+// catchUp resyncs the member: it sets the last checkpoint, and replays the calls after it.
 //
-// An earlier connection may have left a call behind that still runs, and that ends after the state
-// was set.  So there is a pause first, and what is run afterwards shows whether it was long enough:
-// if no call takes longer than half of it, a call that was left behind has ended.
+// An earlier connection may have left an orphaned call that is still running, and that would change
+// the state after it was set.  So catchUp waits first, and the replay shows whether it waited long
+// enough: if no call takes more than half of the wait, an orphan has finished.  Otherwise it waits
+// longer and starts again.
 func (s *memberSession) catchUp() error {
 	for wait := settleTime; ; {
 		if !deadline.Sleep(s.session, wait) {
@@ -53,14 +54,14 @@ func (s *memberSession) catchUp() error {
 	}
 }
 
-// repeated is the answer to a call that was run again.
+// repeated is the reply to a replayed call.
 type repeated struct {
 	call  *call
 	reply *pipeline.Reply
 }
 
-// replay sets the state, runs the calls after it, and returns the answers and how long the slowest
-// call took.  Then the member is in sync, except for calls that came meanwhile.
+// replay sets the state and runs the calls after it.  It returns their replies and the duration of
+// the slowest.  The member is then in sync, except for calls that arrived meanwhile.
 func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err error) {
 	s.mu.Lock()
 	state, last := s.state, s.read
@@ -115,7 +116,7 @@ func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err
 }
 
 // confirm checks that the connection has survived an exception.  Pyro closes it after any exception
-// of a method that is marked as a callback, which the answer does not show.
+// of a method that is marked as a callback, and the reply does not show that.
 func (s *memberSession) confirm(a repeated, stepwise bool) error {
 	if a.reply.Err() == nil {
 		return nil
@@ -129,8 +130,8 @@ func (s *memberSession) confirm(a repeated, stepwise bool) error {
 	return err
 }
 
-// ping returns when the member has answered all that it has got.  It asks for an attribute that no
-// class has, which runs none of its code.
+// ping returns when the member has answered all earlier requests.  It reads an attribute that no
+// class has, so none of the member's own code runs.
 func (s *memberSession) ping() error {
 	r, err := pipeline.NewRequest("__getattr__", "pyro cluster ping")
 	if err == nil {
@@ -139,8 +140,8 @@ func (s *memberSession) ping() error {
 	return err
 }
 
-// ackLocked notes that the member has answered, and so has survived the call before.  It reports
-// whether the answer counts.
+// ackLocked records that the member has replied, and so has survived the previous call.  It reports
+// whether the reply is valid, which it is not once the session is aborted.
 func (s *memberSession) ackLocked() bool {
 	if s.session.Err() != nil {
 		return false
@@ -149,8 +150,8 @@ func (s *memberSession) ackLocked() bool {
 	return true
 }
 
-// claimLocked returns the next calls through a number, at most room of them.  Their requests may have
-// to be loaded.  done gets the answers that count.
+// claimLocked returns jobs for up to room unsent calls with numbers through last.  Their requests
+// may still need [conductor.load].  done receives the valid replies.
 func (s *memberSession) claimLocked(last uint64, room int, done func(*call, *pipeline.Reply, time.Duration)) (work []job, err error) {
 	if s.sent < s.dropped {
 		return nil, errTooSlow
@@ -180,7 +181,7 @@ func (s *memberSession) claimLocked(last uint64, room int, done func(*call, *pip
 	return work, nil
 }
 
-// accept reports whether the member's answer to a call counts.
+// accept reports whether the member's reply to a call is valid.
 func (s *memberSession) accept(c *call, r *pipeline.Reply) bool {
 	raised := r.Err() != nil
 	closes := raised && endsConnection(r)
@@ -200,7 +201,7 @@ func (s *memberSession) accept(c *call, r *pipeline.Reply) bool {
 	return true
 }
 
-// follow sends the member calls and reads as they come.
+// follow sends the member calls and reads as they arrive.
 func (s *memberSession) follow() error {
 	for {
 		work, d, err := s.next()
@@ -235,7 +236,7 @@ func (s *memberSession) follow() error {
 
 var errLeaving = errors.New("it is no member any more")
 
-// next returns what is to be sent now, and the dump that is due after that, if any.
+// next returns the jobs to send now, and the request for the state that is due after them, if any.
 func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -260,7 +261,7 @@ func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 	return append(work, calls...), due, err
 }
 
-// readJob returns the job of a read.  If it is lost, [member.leave] tells its client.
+// readJob returns the job of a read.  If the member is lost, [member.leave] notifies the client.
 func (s *memberSession) readJob(r *readRequest) job {
 	return job{
 		request: r.Request,
@@ -280,7 +281,7 @@ func (s *memberSession) readJob(r *readRequest) job {
 	}
 }
 
-// getState returns the member's state after all that was sent, if it can be saved.
+// getState returns the member's state after all calls sent so far, or why it cannot be saved.
 func (s *memberSession) getState() stateReply {
 	d := stateReply{member: s.member}
 	ask := func(r *pipeline.Request) (*pipeline.Reply, error) {

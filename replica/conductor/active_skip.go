@@ -9,13 +9,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// A call is dropped in two steps.  First members stop before it, and those that have got it are
-// resynced.  When its skip record is in the log, so that all later leaders agree, its client gets the
-// verdict and the members go on.  The record ends with that verdict, which older nodes ignore.
+// A call is skipped in two steps.  First the members stop before it, and those that have received
+// it are resynced.  Once its skip record is committed, so that all later leaders agree, its client
+// gets the verdict and the members continue.  The record ends with that verdict, which older nodes
+// ignore.
 
 var errPoison = python.ConnectionClosedError.New("the call ended each server that ran it")
 
-// dropLocked begins to drop a call, unless a client may have seen its effects.
+// dropLocked begins to skip a call, unless a client may have seen its effects.
 func (c *conductor) dropLocked(to *call, verdict *pipeline.Reply) bool {
 	if to.number <= c.survived || to.skipped || to.verdict != nil {
 		return false
@@ -36,7 +37,7 @@ func (c *conductor) refuseLocked(to *call, request *pipeline.Request, why error)
 	return c.dropLocked(to, verdict)
 }
 
-// undoLocked resyncs the members that have got a call.
+// undoLocked resyncs the members that have received a call.
 func (c *conductor) undoLocked(to *call) {
 	for _, m := range c.members {
 		if m.sent >= to.number {
@@ -45,8 +46,8 @@ func (c *conductor) undoLocked(to *call) {
 	}
 }
 
-// countCrash counts that a member was lost while it ran a call, and nothing else.  When each member may
-// have tried, and one of them twice, the call is dropped.
+// countCrash records that a member was lost while it ran only this call.  The call is skipped when
+// the count exceeds the number of members: each may have tried it, and one twice.
 func (c *conductor) countCrash(to *call, request *pipeline.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,8 +56,8 @@ func (c *conductor) countCrash(to *call, request *pipeline.Request) {
 	}
 }
 
-// rejectLocked counts that a member has answered a call with an exception and closed the connection.
-// No member could replay that call and then the later ones, so it is dropped.
+// rejectLocked records that a member has answered a call with an exception and closed the
+// connection.  No member could replay that call and then the later ones, so it is skipped.
 func (c *conductor) rejectLocked(to *call, reply *pipeline.Reply) {
 	if to.failures++; to.failures >= len(c.members) {
 		c.dropLocked(to, reply)
@@ -103,7 +104,7 @@ func (c *conductor) errSkipped() error {
 	return python.PyroError.New("the call blocked %s, and was dropped by replicate skip", c.object)
 }
 
-// writeRecords writes the record with which this conductor begins, and then the skip records.
+// writeRecords writes this conductor's begin record, and then the skip records.
 func (c *conductor) writeRecords(ctx context.Context) {
 	begin := numbersRecord(recordBegin, c.id)
 	for c.write(ctx, begin) != nil {
@@ -120,7 +121,7 @@ func (c *conductor) writeRecords(ctx context.Context) {
 			if len(record) > maxRecordBytes {
 				record = numbersRecord(recordSkip, c.id, c.toDrop[0].number)
 			}
-			if c.writerID != c.id { // the first record of a deposed leader came late
+			if c.writerID != c.id { // the begin record of a deposed leader came late
 				record = begin
 			}
 		}
@@ -148,10 +149,10 @@ func (c *conductor) write(ctx context.Context, record []byte) error {
 	return c.await(ctx, func() bool { return c.read >= number })
 }
 
-// takeSkipLocked follows a skip record, unless a deposed leader wrote it.
+// takeSkipLocked applies a skip record, unless a deposed leader wrote it.
 //
-// If the latest begin record was purged, the checkpoint is past it.  A call after the checkpoint is
-// then later than that record, and no earlier leader can have judged it.
+// If the latest begin record was purged, the checkpoint is past it.  Any call after the checkpoint
+// is then later than that record, so no earlier leader can have skipped it.
 func (c *conductor) takeSkipLocked(record []byte) error {
 	d := newReader(record)
 	by, number := d.Uint(), d.Uint()

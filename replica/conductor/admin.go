@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// runAdmin has the leader run an operation for a caller who may change the object.
+// runAdmin checks the caller's permission, and has the leader run an administrative operation.
 func (s *Service) runAdmin(ctx context.Context, action string, kind requestKind, arg any) (name string, answer []byte, err error) {
 	if name, _, _, err = s.objectFor(ctx, action, arg); err != nil {
 		return "", nil, err
@@ -50,7 +50,8 @@ func (s *Service) callResume(ctx context.Context, args []any) (any, error) {
 	return text, err
 }
 
-// callState needs the permission to register: whoever has it can add a member, which gets the state.
+// callState needs the permission to register, since that already allows adding a member, which gets
+// the state.
 func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 	name, answer, err := s.runAdmin(ctx, registerAction, requestState, args[0])
 	if err != nil || len(answer) == 0 {

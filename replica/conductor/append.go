@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// appender puts the calls of a node into the log of an object.  Those that come while others are on
-// their way go together (group commit), which costs the disks and the other nodes as much as one.
+// appender appends the calls of one node to the log of one object.  Calls that arrive while a
+// command is in flight share the next one (group commit), and so one disk write and one round trip.
 type appender struct {
 	service *Service
 	object  string
@@ -20,7 +20,7 @@ type appender struct {
 	running bool
 }
 
-// commit is one command with the records of several callers.
+// commit is one Raft command with the records of several callers.
 type commit struct {
 	records []fsm.NewEvent
 	bytes   int
@@ -29,11 +29,11 @@ type commit struct {
 	err     error
 }
 
-// append puts a record into the log, once, and returns its number.  The caller may not wait for the
-// end: the record may be in the log all the same.
+// append appends a record at most once, and returns its event number.  If ctx ends first, the
+// record may still be committed.
 func (a *appender) append(ctx context.Context, record []byte) (uint64, error) {
 	a.mu.Lock()
-	for a.next != nil && a.next.bytes+len(record) > maxRecordBytes { // seldom: calls are small
+	for a.next != nil && a.next.bytes+len(record) > maxRecordBytes { // rare: calls are small
 		full := a.next
 		a.mu.Unlock()
 		select {
@@ -62,7 +62,7 @@ func (a *appender) append(ctx context.Context, record []byte) (uint64, error) {
 	}
 }
 
-// run commits until nobody waits.
+// run commits batches until no caller waits.
 func (a *appender) run() {
 	for {
 		a.mu.Lock()
@@ -77,13 +77,13 @@ func (a *appender) run() {
 	}
 }
 
-// append puts a record into the log of an object, once, and returns its number.
+// append appends a record to the log of an object at most once, and returns its event number.
 func (s *Service) append(ctx context.Context, object string, record []byte) (uint64, error) {
 	return s.appendAll(ctx, object, []fsm.NewEvent{{Data: record}})
 }
 
-// appendAll puts records into the log of an object, and returns the number of the last one.  It
-// tries for ten seconds if ctx has no deadline.
+// appendAll appends records to the log of an object, and returns the number of the last one.  It
+// retries for ten seconds if ctx has no deadline.
 func (s *Service) appendAll(ctx context.Context, object string, records []fsm.NewEvent) (uint64, error) {
 	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindAppend, Name: topicOf(object), Events: records})
 	if err != nil {

@@ -11,15 +11,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// savedState is a checkpoint: all that an object remembers after the calls through a number.  Both
-// modes store it in the same records.  It is immutable.
+// savedState is a checkpoint: the object's state and idempotency keys after the calls through an
+// event number.  Both modes store it in the same records.  It is immutable.
 type savedState struct {
-	through uint64   // number of the last event whose call is in it
-	data    []byte   // a message: the answer of the method that returns the state
+	through uint64   // number of the last event that the checkpoint covers
+	data    []byte   // the reply of the state getter, as a Pyro message
 	results *results // idempotency keys of these calls; nil if there are none
 }
 
-// setRequest returns the call that gives the state to a member.  It shares the memory of s.
+// setRequest returns the call that sets a member to this state.  It shares the memory of s.
 func (s *savedState) setRequest(method string) (*pipeline.Request, error) {
 	reply, err := pipeline.ParseReply(s.data)
 	if err != nil {
@@ -28,8 +28,8 @@ func (s *savedState) setRequest(method string) (*pipeline.Request, error) {
 	return reply.PassTo(method)
 }
 
-// records returns the records of the checkpoint, one part at a time.  Without keys they are those
-// that nodes of log format 3 read.
+// records yields the records of the checkpoint, one for each part.  A checkpoint without keys uses
+// the record that nodes of log format 3 can read.
 func (s *savedState) records() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		kind, table, data := recordState, []byte(nil), s.data
@@ -50,7 +50,7 @@ func (s *savedState) records() iter.Seq[[]byte] {
 }
 
 // saveState appends a checkpoint to the log of an object, and returns the numbers of its first and
-// last record.  It drops nothing.  The state has to have passed [checkState].
+// last record.  It purges nothing.  The state must have passed [checkState].
 func (s *Service) saveState(ctx context.Context, object string, state *savedState) (first, last uint64, err error) {
 	for record := range state.records() {
 		if last, err = s.append(ctx, object, record); err != nil {
@@ -68,8 +68,8 @@ func isStatePart(record []byte) bool {
 	return len(record) > 0 && (recordKind(record[0]) == recordState || recordKind(record[0]) == recordKeyedState)
 }
 
-// stateReader puts checkpoints together from their parts, between which the log may have other
-// records, and parts that a deposed leader wrote.  The zero value is ready.
+// stateReader reassembles checkpoints from their parts.  Other records, and parts that a deposed
+// leader wrote, may lie between them.  The zero value is ready.
 type stateReader struct {
 	partial map[uint64]*partialState // by id
 }
@@ -83,8 +83,8 @@ type partialState struct {
 const maxReserved = 1 << 30
 
 // add takes the next record for which [isStatePart] holds.  It returns the checkpoint if the record
-// completes one, and else nil.  It ignores checkpoints through a number below atLeast, and those
-// whose first parts were dropped from the log: a later one has replaced them.
+// completes one, and otherwise nil.  It ignores checkpoints that cover less than atLeast, and those
+// whose first parts were purged: a later one has replaced them.
 func (r *stateReader) add(record []byte, atLeast uint64) (*savedState, error) {
 	p, err := parseStatePart(record[1:])
 	if err != nil || p.through < atLeast {

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// maxChunkBytes bounds a part of a long answer.
+// maxChunkBytes bounds one chunk of a large reply to another node.
 const maxChunkBytes = 400 << 10
 
-// chunkedReplies are those of which another node still has to fetch a part.
+// chunkedReplies holds large replies while other nodes fetch their remaining chunks.
 type chunkedReplies struct {
 	mu   sync.Mutex // guards what follows
 	last uint64
 	all  map[uint64][]byte
 }
 
-// chunkTTL is for how long they are kept.
+// chunkTTL is how long a large reply is held.
 const chunkTTL = 10 * time.Second
 
-// keep returns the first part of an answer, and an id if there is more.
+// keep returns the first chunk of a reply, and a nonzero id if more chunks follow.
 func (l *chunkedReplies) keep(answer []byte) (id uint64, first []byte) {
 	if len(answer) <= maxChunkBytes {
 		return 0, answer
@@ -40,7 +40,7 @@ func (l *chunkedReplies) keep(answer []byte) (id uint64, first []byte) {
 	return id, answer[:maxChunkBytes]
 }
 
-// rest returns the next part of an answer from an offset on.
+// rest returns the chunk of a reply that begins at offset, which is an unsigned varint.
 func (l *chunkedReplies) rest(id uint64, offset []byte) ([]byte, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

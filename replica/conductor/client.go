@@ -15,17 +15,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// connectTimeout is less than a daemon gives a handshake, so that the client hears why it failed.
+// connectTimeout is shorter than a daemon's handshake timeout, so that the client learns why the
+// connection failed.
 const connectTimeout = 5 * time.Second
 
-// switchTimeout is how long a call is sent again while the object changes its mode.
+// switchTimeout is how long a call is retried while the object changes its mode.
 const switchTimeout = 2 * time.Minute
 
 // forwardFunc is [core.DaemonOptions].Forward.
 type forwardFunc = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error)
 
-// Forward returns what takes the calls of clients to replicated objects, and leaves those to other
-// objects to others, which may be nil.
+// Forward returns a function for [core.DaemonOptions].Forward that handles connections to
+// replicated objects.  Connections to other objects go to others, which may be nil.
 func (s *Service) Forward(others forwardFunc) forwardFunc {
 	keys := new(keyPool)
 	return func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
@@ -59,14 +60,15 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 	return c, nil
 }
 
-// client is one whose daemon this node is.  Its calls come one after the other.
+// client is a client's connection to a replicated object through this node.  Its calls are
+// sequential.
 type client struct {
 	service    *Service
 	calls      *appender
 	keys       *keyPool
 	object     string
 	created    uint64 // [fsm.Topic].Created
-	settings   string // of the topic, from which the next two were read
+	settings   string // the topic's settings, parsed into the next two fields
 	definition Definition
 	suspended  bool
 	offered    core.Metadata
@@ -114,7 +116,7 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	return r.Answer(answer)
 }
 
-// refresh reads the object's definition again if it has changed, as by a switch of modes.
+// refresh reloads the object's definition if it has changed, as after a switch of modes.
 func (c *client) refresh(view *fsm.View) error {
 	t, ok := view.Topic(topicOf(c.object))
 	if !ok {
@@ -134,13 +136,13 @@ func (c *client) follow(t *fsm.Topic) error {
 	return err
 }
 
-// isReserved reports whether only the nodes may call a method: the one that sets the state, and the
-// one by which servers of the Python package hand out their pickled object.
+// isReserved reports whether only the nodes may call a method: the state setter, and the getter by
+// which servers of the Python package return their pickled object.
 func (c *client) isReserved(method string) bool {
 	return method == c.definition.Set || method == c.definition.Get && method == "pc_get_state"
 }
 
-// change runs a call that may change the object, once, in whichever mode the object has.
+// change runs a call that may change the object, at most once, in the object's current mode.
 func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
 	if len(message) > maxRecordBytes {
 		return nil, errTooLarge(len(message))
@@ -175,9 +177,9 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 	}
 }
 
-// submit sends a call the way of the mode that this node knows.
+// submit sends a call by the path of the mode that this node last saw.
 func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
-	if c.definition.mode() == ModePrimary { // also a one-way call is awaited, so that the client's next one follows it
+	if c.definition.mode() == ModePrimary { // wait for one-way calls too, to keep the client's calls in order
 		return c.callLeader(ctx, leaderRequest{kind: requestCall, request: message})
 	}
 	record, err := callRecord(message, c.service.cluster.LocalView().Format())
@@ -191,7 +193,7 @@ func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byt
 	return c.callLeader(ctx, leaderRequest{kind: requestReply, number: number})
 }
 
-// callLeader asks the leader about the object, and gives up if that ends.
+// callLeader sends the leader a request about the object.  It fails if the object has ended.
 func (c *client) callLeader(ctx context.Context, q leaderRequest) ([]byte, error) {
 	q.object, q.created = c.object, c.created
 	return c.service.callLeader(ctx, &q)
@@ -206,7 +208,8 @@ func notRun(e *python.Exception) error {
 	return e
 }
 
-// asException returns what a client sees of a server that dies, unless err is an exception already.
+// asException turns err into a ConnectionClosedError, which is what a client sees when a server
+// dies.  Exceptions and nil are returned unchanged.
 func asException(err error) error {
 	if err == nil {
 		return nil

@@ -23,41 +23,41 @@ type conductor struct {
 	id    uint64 // random
 	fence *fence
 	saver saver
-	drops chan struct{} // of size 1; gets a token when toDrop grows
+	drops chan struct{} // size 1; signaled when toDrop grows
 	wg    sync.WaitGroup
 
 	mu      sync.Mutex      // guards what follows, and parts of calls and members
-	life    context.Context // of the goroutines; nil unless run is starting or has started them
+	life    context.Context // context of the goroutines; nil unless conduct is running
 	members []*member
 	lost    time.Time        // when a member was last connected
-	err     error            // why the log cannot be followed
+	err     error            // error that stopped the reading of the log
 	changed notify.Broadcast // woken when read or err change
 
 	read     uint64 // number of the last event that was read
-	writerID uint64 // id of the conductor that wrote what comes now; 0 if its record was purged
-	begun    uint64 // number of the event with which this one began; 0 before
+	writerID uint64 // id in the latest begin record; 0 if that was purged
+	begun    uint64 // number of this conductor's begin record; 0 until it is read
 	sealed   uint64 // number of the last event whose call may run
 	state    *savedState
 	parts    stateReader
-	writing  uint64 // through of the checkpoint that the saver is writing; else 0
+	writing  uint64 // through of the checkpoint that the saver is writing, or 0
 
-	calls      []*call // those after the checkpoint and some before it, in their order
+	calls      []*call // all calls after the checkpoint and some before it, in log order
 	dropped    uint64  // number of the last call that is no longer in calls
 	cached     int     // size of the requests in calls
-	evicted    uint64  // number of the last call whose request is only on disk
+	evicted    uint64  // number of the last call whose request was evicted
 	logged     int     // size of all calls that were read
-	replies    []*call // those with a reply, the oldest first
+	replies    []*call // calls with a cached reply, the oldest first
 	replyBytes int     // size of replies
 	answers    uint64  // number of the last call that a member has answered
 	// survived is the number of the last call that a member has run without losing its connection.
-	// Clients may have seen its effects, so it is never dropped.
+	// Clients may have seen its effects, so it is never skipped.
 	survived uint64
-	toDrop   []*call // those whose skip record is still to be written
+	toDrop   []*call // calls whose skip record is still to be written
 
 	keys     *results          // idempotency keys through read; nil before begun
-	awaited  map[callKey]*call // keyed calls without an answer
-	reads    int               // chooses the members that read
-	skipRead *readRequest      // the last read that an operator has dropped
+	awaited  map[callKey]*call // keyed calls that have no reply yet
+	reads    int               // round-robin counter for reads
+	skipRead *readRequest      // the last read that an operator has skipped
 }
 
 func newConductor(a *assignment) *conductor {
@@ -92,7 +92,7 @@ func (c *conductor) run() error {
 	return nil
 }
 
-// conduct keeps the members in sync until the log cannot be followed, or the engine stops.
+// conduct keeps the members in sync until reading the log fails, or the engine stops.
 func (c *conductor) conduct() error {
 	life, stop := context.WithCancel(c.ctx)
 	c.mu.Lock()
@@ -122,7 +122,7 @@ func (c *conductor) conduct() error {
 	}
 }
 
-// notifyLocked wakes those who wait for something of the log.
+// notifyLocked wakes the goroutines that wait for the log.
 func (c *conductor) notifyLocked() {
 	c.changed.Wake()
 	for _, m := range c.members {
@@ -130,7 +130,7 @@ func (c *conductor) notifyLocked() {
 	}
 }
 
-// await waits until a condition on the log holds, which it checks under the lock.
+// await waits until holds, which runs under c.mu, reports true.
 func (c *conductor) await(ctx context.Context, holds func() bool) error {
 	for {
 		c.mu.Lock()

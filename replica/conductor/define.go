@@ -27,7 +27,7 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 	if err := d.check(); err != nil {
 		return nil, python.ValueError.New("%v", err)
 	}
-	if d.Group != "" { // its servers get their states set
+	if d.Group != "" { // the nodes will overwrite the states of the group's servers
 		if err := s.opts.Guard.Check(ctx, registerAction, d.Group); err != nil {
 			return nil, err
 		}
@@ -83,20 +83,20 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 	return status, err
 }
 
-// forget removes an object that has never worked, unless somebody has defined it anew meanwhile.
+// forget removes an object that has never started, unless it was redefined meanwhile.
 func (s *Service) forget(ctx context.Context, name string, d *Definition) {
 	view, err := s.cluster.View(ctx)
 	if err != nil {
 		return // status says what is wrong with the object
 	}
-	text, _ := json.Marshal(settings{Definition: *d}) // as in putSettings, where it has worked
+	text, _ := json.Marshal(settings{Definition: *d}) // cannot fail: putSettings has encoded the same
 	if t, ok := view.Topic(topicOf(name)); ok && t.Settings == string(text) {
 		s.remove(ctx, name)
 	}
 }
 
-// try connects to the members, and checks that they have the methods and are different servers.  It
-// returns those that cannot be reached, which must not be all of a list.
+// try connects to the members, and checks that they have the methods and are distinct servers.  It
+// returns the unreachable ones, and fails if all listed members are unreachable.
 func (s *Service) try(ctx context.Context, name string, d *Definition) (absent []string, err error) {
 	members, last := d.endpointsIn(s.cluster.LocalView(), name), error(nil)
 	seen := make(map[string]python.URI) // by object and IP address
@@ -137,10 +137,9 @@ func (s *Service) statusOf(ctx context.Context, name string) (status Status, err
 	return status, err
 }
 
-// awaitSync returns the status of an object when all its members are in sync, except the absent
-// ones.  They have to be the members that the definition names, if any; without a definition, one
-// in sync is enough.
-// works is true unless the object is known to have no member in sync.
+// awaitSync waits until all members except the absent ones are in sync, and returns the object's
+// status.  They must be the members that d names; if d is nil, one member in sync is enough.  works
+// is false only if the object is known to have no member in sync.
 func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, absent []string) (text string, works bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
 	defer cancel()

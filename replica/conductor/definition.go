@@ -15,33 +15,33 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Definition says which servers are an object together, and how to keep them alike.
+// Definition says which servers form a replicated object, and how their state is replicated.
 type Definition struct {
 	Members []string `json:"members" pyro:"members"` // URIs of objects of the same class
-	// Get is the method that returns the object's state, as plain data.  Set makes its argument,
-	// which Get of any member has returned, the state.
+	// Get names the method that returns the object's state, as plain data.  Set names the method
+	// that replaces the state with a result of Get from any member.
 	Get string `json:"get" pyro:"get"`
 	Set string `json:"set" pyro:"set"`
-	// Read are methods that change nothing, besides those of which the members say so themselves.
-	// One member runs them.
+	// Read lists read-only methods, in addition to those that the members declare themselves.  Only
+	// one member runs such a call.
 	Read []string `json:"read" pyro:"read"`
-	// Mode is how the members are kept alike.  Empty is [ModeActive] for a new object, and leaves
-	// the mode of an existing one as it is.
+	// Mode is the replication mode.  Empty means [ModeActive] for a new object, and keeps the mode
+	// of an existing one.
 	Mode Mode `json:"mode,omitempty" pyro:"mode"`
 	// Group names the object group whose servers are the members, in place of Members.
 	Group string `json:"group,omitempty" pyro:"group"`
-	// From is the member whose state a new object starts with.  Without it, listed members must
-	// have the same state, and that of a group's first member counts.
+	// From is the member whose state a new object starts with.  Without it, listed members must all
+	// have the same state, and a group starts with that of its first member.
 	From string `json:"from,omitempty" pyro:"from"`
 }
 
-// settings are what the topic of an object stores.
+// settings are stored, as JSON, in the settings of the object's topic.
 type settings struct {
 	Definition
 	// NextMode is the mode that the object is switching to, and Switch the random id of that switch.
 	NextMode Mode   `json:"next_mode,omitempty"`
 	Switch   uint64 `json:"switch,omitempty"`
-	// Suspended keeps the nodes from using the members.  Package backups sets it in a restore.
+	// Suspended keeps the nodes from using the members.  Package backups sets it during a restore.
 	Suspended bool `json:"suspended,omitempty"`
 }
 
@@ -67,13 +67,15 @@ func isURI(text string, uri python.URI) bool {
 	return err == nil && parsed == uri
 }
 
-// Mode is a way to replicate an object.
+// Mode is a replication mode.
 type Mode string
 
 const (
-	// ModeActive runs each call on every member.  The class must be deterministic.
+	// ModeActive is state machine replication: every member runs every call.  The class must be
+	// deterministic.
 	ModeActive Mode = "active"
-	// ModePrimary runs each call on one member, and commits the state that results.
+	// ModePrimary is primary-backup replication: one member runs each call, and the resulting state
+	// is committed.
 	ModePrimary Mode = "primary"
 )
 
@@ -83,10 +85,10 @@ func (d *Definition) mode() Mode { return cmp.Or(d.Mode, ModeActive) }
 // definitionVersion is the format of a stored definition.
 const definitionVersion = 1
 
-// maxMembers bounds how many servers the leading node sends each call to.
+// maxMembers bounds the number of servers to which the leader sends each call.
 const maxMembers = 16
 
-// check says what is wrong with the definition, if anything is.
+// check validates the definition.
 func (d *Definition) check() error {
 	switch {
 	case d.mode() != ModeActive && d.mode() != ModePrimary:
@@ -122,9 +124,9 @@ func (d *Definition) check() error {
 	return nil
 }
 
-// checkFree returns an error if another object has one of the members.  Each of the two would undo
-// what the calls of the other have changed there.  It also refuses to replace the definition of a
-// newer version.
+// checkFree returns an error if one of the members belongs to another object, since each object's
+// resyncs would undo the other's calls.  It also refuses to replace a definition that a newer
+// version wrote.
 func (d *Definition) checkFree(name string, view *fsm.View) error {
 	for t := range view.Topics(topicOf("")) {
 		other, err := definitionIn(&t)
@@ -147,8 +149,8 @@ func (d *Definition) checkFree(name string, view *fsm.View) error {
 	return nil
 }
 
-// reads reports whether a call of these methods, of which there are none if it reads an attribute,
-// changes nothing.
+// reads reports whether a call of these methods is read-only.  Reading an attribute has no methods,
+// and is read-only.
 func (d *Definition) reads(methods []string, contracts map[string]expose.Contract) bool {
 	return !slices.ContainsFunc(methods, func(method string) bool {
 		return method != d.Get && !slices.Contains(d.Read, method) && contracts[method].Repeat() != expose.ReadOnly
@@ -157,7 +159,7 @@ func (d *Definition) reads(methods []string, contracts map[string]expose.Contrac
 
 func topicOf(object string) string { return naming.ReplicatedPrefix + object }
 
-// definitionIn returns the definition that the settings of a topic have.
+// definitionIn parses the definition in the settings of a topic.
 func definitionIn(t *fsm.Topic) (Definition, error) {
 	s, err := settingsIn(t)
 	return s.Definition, err

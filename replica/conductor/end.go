@@ -61,7 +61,7 @@ func (v *supervisor) handOver(ctx context.Context) error {
 	return nil
 }
 
-// leaveState gives a member the state, and checks that a later connection finds it.
+// leaveState sets a member to the state, and checks that a new connection still finds it.
 func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, state *pipeline.Reply) error {
 	d := &v.settings
 	x := v.fence.inspect(ctx, m, term, d.Get)
@@ -86,8 +86,8 @@ func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, st
 
 var errSessionState = errors.New(`it does not keep the state for a new connection, as in the instance mode "session"`)
 
-// checkMembersKeep is the check of [supervisor.end] for a cluster whose leader may not know requestEnd:
-// a new connection to some member has to find the state that the leader reads.
+// checkMembersKeep is the check of [supervisor.end] for a cluster whose leader may not know
+// requestEnd: a new connection to some member must find the state that the leader reads.
 func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Definition) error {
 	get, err := pipeline.NewRequest(d.Get)
 	if err != nil {
@@ -118,10 +118,10 @@ func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Defini
 	return fmt.Errorf("%w (--force needs all nodes upgraded)", errors.Join(errs...))
 }
 
-// remove deletes an object and its state, and reports whether there was one.  Servers that joined
-// with a token leave first, since the name would lead clients to them.
+// remove deletes an object and its state, and reports whether it existed.  Servers that joined with
+// a token are first removed from the group, since its name would lead clients to them.
 func (s *Service) remove(ctx context.Context, object string) (bool, error) {
-	ctx = context.WithoutCancel(ctx) // the leader's ends with the object; Apply has a timeout
+	ctx = context.WithoutCancel(ctx) // the leader's context ends with the object; Apply has its own timeout
 	view := s.cluster.LocalView()
 	g, _ := view.Group(object)
 	for _, m := range g.Members {

@@ -16,25 +16,25 @@ import (
 // An engine skips the records of the other mode and those of the supervisor ([recordKind.isControl]).
 type engine interface {
 	// run works until the context of its assignment ends, and returns when it no longer uses any
-	// member.  It returns errNoCheckpoint if the whole log has none: the supervisor then writes the
-	// first one, and starts another engine.
+	// member.  It returns errNoCheckpoint if the log has no checkpoint: the supervisor then writes
+	// the first one, and starts another engine.
 	run() error
-	// answer answers a question about calls.  The supervisor answers those about the object itself.
+	// answer serves a request about calls.  The supervisor serves those about the object itself.
 	answer(ctx context.Context, q *leaderRequest) ([]byte, error)
 	status() *Status
 	// setMembers replaces the members.  Those that stay are not disturbed; the same URI with another
 	// token is another member.  It returns when the engine no longer uses those that left.  Calls
 	// that they are running may finish first, until ctx ends.
 	setMembers(ctx context.Context, members []endpoint)
-	// save makes sure that the log has a checkpoint with all calls that were answered, and returns
-	// it.  If that fails, it returns the latest checkpoint, if there is one, with the error.
+	// save makes sure that the log has a checkpoint that covers all answered calls, and returns it.
+	// On failure it returns the error together with the latest checkpoint, if there is one.
 	save(ctx context.Context) (*savedState, error)
-	// skip drops the call that keeps the others waiting, and returns the name of its method.  It
-	// returns errNothingToSkip if there is none.
+	// skip drops the call that blocks the others, and returns the name of its method.  It returns
+	// errNothingToSkip if there is none.
 	skip(ctx context.Context) (method string, err error)
-	// seal is save, after which the engine runs no more calls.  The checkpoint is one that an engine
-	// of either mode starts from, and contains every call that has run.  Later calls get no answer
-	// until the engine stops, and then go to the next one.  Even a seal that fails is final.
+	// seal is save, after which the engine runs no more calls.  The checkpoint covers every call
+	// that has run, and an engine of either mode can start from it.  Later calls wait until the
+	// engine stops, and then go to the next one.  A seal is final even if it fails.
 	seal(ctx context.Context) (*savedState, error)
 }
 
@@ -43,10 +43,10 @@ var (
 	errNothingToSkip = python.ValueError.New("no call is waiting")
 )
 
-// endpoint is a member as the nodes connect to it.
+// endpoint is the address and credential of a member.
 type endpoint struct {
 	uri   python.URI
-	token string // that the server gave when it joined; empty for a stock server
+	token string // secret that the server supplied when it joined; empty for a stock server
 }
 
 // assignment is what an engine gets from its supervisor.
@@ -57,12 +57,13 @@ type assignment struct {
 	created    uint64     // [fsm.Topic].Created of the object's log
 	definition Definition // its Members are not kept up to date: see endpoints
 	endpoints  []endpoint // the first members, perhaps none; see [engine.setMembers]
-	// term is higher than that of every earlier engine of the object, on any node.  Members with a
-	// token refuse lower ones.  The local view has all that was committed before the term began.
+	// term is a fencing token: it is higher than that of every earlier engine of the object, on any
+	// node, and members with a token refuse lower ones.  The local view includes all that was
+	// committed before the term began.
 	term  uint64
 	until func(context.Context) (time.Time, error) // see [Cluster.Lead]
-	// logChanged has size 1, and gets a token after the object's topic has changed.  It is for one
-	// goroutine of the engine.
+	// logChanged has size 1, and is signaled after the object's topic has changed.  Only one
+	// goroutine of the engine may receive from it.
 	logChanged <-chan struct{}
 }
 
@@ -72,8 +73,8 @@ func (a *assignment) topic() (fsm.Topic, bool) {
 	return t, ok && t.Created == a.created
 }
 
-// extendedFormat is the log format from which all nodes know primary mode, groups and the records
-// and questions that came with them.
+// extendedFormat is the log format from which all nodes know primary mode, groups, and their
+// records and requests.
 const extendedFormat = 4
 
 // isExtended reports whether the cluster has [extendedFormat].

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// hungAfter is how long a member may be stuck behind the others, or in a read, until the status says
-// that it is not in sync.
+// hungAfter is how long a member may be stuck behind the others, or in a read, before the status
+// reports it as out of sync.
 const hungAfter = 5 * time.Second
 
 // newActive returns the engine of [ModeActive].
 func newActive(a *assignment) engine { return activeEngine{newConductor(a)} }
 
-// activeEngine adds to the status of a conductor what its members are running.
+// activeEngine is a conductor whose status also reports blocked calls and hung members.
 type activeEngine struct{ *conductor }
 
 func (e activeEngine) status() *Status {
@@ -38,13 +38,13 @@ func (e activeEngine) status() *Status {
 	return s
 }
 
-// isAwaitedLocked reports whether a job is a call that no member has got past.
+// isAwaitedLocked reports whether a job is a call that no member has finished.
 func (c *conductor) isAwaitedLocked(j job) bool {
 	return j.call != nil && j.call.number > max(c.survived, c.answers)
 }
 
-// blockingLocked returns the request that keeps the others waiting, and for how long it has run: a
-// call that no member has got past, or else the oldest request if all members are stalled.
+// blockingLocked returns the request that blocks the others, and how long it has run: a call that
+// no member has finished, or else the oldest request if all members are stalled.
 func (c *conductor) blockingLocked() (blocking job, longest time.Duration) {
 	awaited, free := false, false
 	for _, m := range c.members {

@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// equivalent reports whether two answers mean the same.  Tracebacks, the order of sets and that of dicts
-// do not count.
+// equivalent reports whether two replies mean the same.  It ignores tracebacks and the order of
+// sets and dicts.
 func equivalent(a, b *pipeline.Reply) bool {
 	if a.Same(b) {
 		return true
@@ -72,7 +72,7 @@ func pairs(d python.Dict) []any {
 	return list
 }
 
-// equalSets compares lists whatever their order is.  Mostly it is the same.
+// equalSets compares two lists regardless of their order.
 func equalSets(a, b []any) bool {
 	if len(a) != len(b) {
 		return false
@@ -98,7 +98,7 @@ func equalSets(a, b []any) bool {
 	return true
 }
 
-// key returns a text that equal members of a set have in common.
+// key returns a hash key that is the same for equal members of a set.
 func key(v any) string {
 	if t, ok := v.(python.Tuple); ok && len(t) > 0 {
 		v = t[0] // the key of a dict's item

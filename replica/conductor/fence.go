@@ -15,7 +15,7 @@ type fence struct {
 	service *Service
 	object  string
 	until   func(context.Context) (time.Time, error) // of [Cluster.Lead]
-	known   atomic.Pointer[time.Time]                // end of the lease; nil at first
+	known   atomic.Pointer[time.Time]                // expiry of the lease as last seen; nil at first
 }
 
 func newFence(s *Service, object string, until func(context.Context) (time.Time, error)) *fence {
@@ -28,8 +28,8 @@ func (f *fence) holds() bool {
 	return t != nil && time.Now().Before(*t)
 }
 
-// pass returns nil when no other node leads, nor has led since this node's term began.  A deposed
-// leader waits until ctx ends.
+// pass waits until this node holds the lease, which proves that no other node has led since its
+// term began.  A deposed leader waits until ctx ends.
 func (f *fence) pass(ctx context.Context) error {
 	for !f.holds() {
 		if t, err := f.until(ctx); err == nil {
@@ -58,7 +58,7 @@ func (f *fence) guard(ctx context.Context, member python.URI, send func() error)
 	return err
 }
 
-// reportLate has the present leader resync a member.
+// reportLate makes the current leader resync a member.
 func (f *fence) reportLate(ctx context.Context, member python.URI) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
 	defer cancel()

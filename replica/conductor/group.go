@@ -18,8 +18,8 @@ const (
 	joinedSet = "pc_set_state"
 )
 
-// tokenDocuments begins the names of the documents with an object's tokens.  Clients cannot read
-// documents.
+// tokenDocuments returns the name prefix of the documents that hold an object's tokens.  Clients
+// cannot read documents.
 func tokenDocuments(object string) string { return "replicated-token/" + object + " " }
 
 func tokenDocument(object, lease, uri string) string {
@@ -57,7 +57,7 @@ func (d *Definition) endpointsIn(view *fsm.View, object string) (members []endpo
 	return members
 }
 
-// dropTokensOf deletes the tokens of an object whose leases have ended, or all.
+// dropTokensOf deletes the tokens of an object whose leases have expired, or all of its tokens.
 func (s *Service) dropTokensOf(ctx context.Context, object string, all bool) {
 	view := s.cluster.LocalView()
 	for doc := range view.Documents(tokenDocuments(object)) {
@@ -130,7 +130,8 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	return nil, nil
 }
 
-// openFor makes sure that name is an object which a server can join with a token.
+// openFor makes sure that name is an object that a server can join with a token, and creates it if
+// necessary.
 func (s *Service) openFor(ctx context.Context, view *fsm.View, name string, uri python.URI) error {
 	g, isGroup := view.Group(name)
 	if _, isEntry := view.Entry(name); isEntry {
@@ -158,7 +159,7 @@ func (s *Service) openFor(ctx context.Context, view *fsm.View, name string, uri 
 	return nil
 }
 
-// memberReport is the answer of the method member.
+// memberReport is the result of the remote method "member".
 type memberReport struct {
 	Member  bool   `json:"member"`
 	InSync  bool   `json:"in_sync"`

@@ -7,15 +7,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 )
 
-// keyPool makes idempotency keys for calls that have none, so that a node can send a call to a new
-// leader again.  A session has one call at a time and is then reused.  So an object remembers one
+// keyPool makes idempotency keys for calls that have none, so that a node can retry a call with a
+// new leader.  A session serves one call at a time and is then reused.  So an object caches one
 // reply for each concurrent call of a node, however many clients come and go.
 type keyPool struct {
 	mu   sync.Mutex    // guards what follows
 	idle []once.Number // the last key of each session
 }
 
-// take returns a new key, which the caller gives back when it no longer sends the call.
+// take returns a new key.  The caller gives it back when it no longer retries the call.
 func (p *keyPool) take() (k once.Number) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

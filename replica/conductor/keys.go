@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// errKeyExpired answers a call that [results.lookup] has seen, and has no reply to.  It is no
-// CommunicationError, since clients would send the call again.
+// errKeyExpired answers a duplicate whose reply is no longer cached.  It is not a
+// CommunicationError, since clients would retry that.
 var errKeyExpired = python.PyroError.New("the idempotency key of the call has expired: it may have run before, and was not run again")
 
 // keyOf returns the idempotency key of a request, if it has one.  The error is an exception for the
@@ -27,7 +27,7 @@ func keyOf(r *pipeline.Request) (k once.Number, ok bool, err error) {
 	return k, err == nil, err
 }
 
-// withKey returns a copy of a request's message that has this key.
+// withKey returns a copy of a request's message, annotated with the key.
 func withKey(message []byte, k once.Number) ([]byte, error) {
 	data := binary.BigEndian.AppendUint64(k.Session[:], k.Sequence)
 	return pipeline.Annotate(message, once.Annotation, binary.BigEndian.AppendUint64(data, k.Floor))
@@ -51,9 +51,10 @@ func callRecord(message []byte, format uint8) ([]byte, error) {
 	return append([]byte{byte(kind)}, message...), nil
 }
 
-// announce returns what clients are told of an object whose members offer meta.  Proxies may send
-// reads again after a failure.  The other methods are numbered once all nodes honor keys, so that
-// proxies send those again, too.  So are attributes, for their assignment.  Deadlines stay.
+// announce returns the metadata that clients get for an object whose members offer meta.  Reads
+// become idempotent, so proxies may retry them.  Once all nodes deduplicate, the other methods
+// become [expose.Numbered], so proxies retry those too; so do attributes, for their assignment.
+// Deadlines are preserved.
 func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
 	contracts := make(map[string]expose.Contract, len(meta.Methods))
 	maps.Copy(contracts, meta.Contracts)
@@ -61,11 +62,11 @@ func (d *Definition) announce(meta core.Metadata, format uint8) core.Metadata {
 		own := meta.Contracts[method]
 		switch {
 		case own.Repeat() == expose.ReadOnly:
-		case d.reads([]string{method}, nil): // proxies would hedge a read-only one, and a slow read would run twice
+		case d.reads([]string{method}, nil): // not ReadOnly: proxies would hedge it, and a slow read would run twice
 			contracts[method] = expose.Idempotent.Within(own.Deadline())
 		case format >= extendedFormat && !slices.Contains(meta.Oneway, method):
 			contracts[method] = expose.Numbered.Within(own.Deadline())
-		case own.Repeat() == expose.Once: // the nodes cannot ask a member what became of a call
+		case own.Repeat() == expose.Once: // the nodes cannot query a member for the outcome of a call
 			contracts[method] = expose.Plain.Within(own.Deadline())
 		}
 	}

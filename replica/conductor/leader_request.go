@@ -14,24 +14,24 @@ import (
 )
 
 const (
-	// A question is asked again when another node leads, which is checked every leaderPoll.  The
-	// same leader gets it again only after attemptTimeout, and then twice as long each time: the method
-	// may be slow, and a read would run once more.
+	// A request is retried when the leader changes, which is checked every leaderPoll.  The same
+	// leader gets it again only after attemptTimeout, which doubles each time: the method may be
+	// slow, and a read would run once more.
 	leaderPoll       = 50 * time.Millisecond
 	attemptTimeout   = 30 * time.Second
 	contactThreshold = 500 * time.Millisecond // an attempt that lasts longer has reached a leader
-	leaderTimeout    = 10 * time.Second       // without a node that leads
+	leaderTimeout    = 10 * time.Second       // how long a request is retried while there is no leader
 )
 
 // maxRequestBytes is the limit of [Cluster.Send].
 const maxRequestBytes = 512 << 10
 
-// leaderRequest is what a node asks the one that leads.
+// leaderRequest is a request about a replicated object, from any node to the leader.
 type leaderRequest struct {
 	kind    requestKind
 	object  string
-	number  uint64 // of a call
-	request []byte // for requestRead and requestCall
+	number  uint64 // event number of a call, or id of an operation or of a chunked reply
+	request []byte // payload; a Pyro message for requestRead and requestCall
 	// created is [fsm.Topic].Created of the object that a client has called, or 0.  It is not sent.
 	created uint64
 }
@@ -39,16 +39,16 @@ type leaderRequest struct {
 type requestKind byte
 
 const (
-	requestReply    requestKind = 1 // to the call with that number, as soon as there is one
-	requestRead     requestKind = 2 // the answer of a member to a request that changes nothing
-	requestMetadata requestKind = 3 // what the object offers: core.Metadata as JSON
-	requestStatus   requestKind = 4 // Status as JSON
-	requestChunk    requestKind = 5 // more of a long answer, whose id is the number
-	requestCall     requestKind = 6 // the reply to a request with an idempotency key, once it is committed in primary mode
+	requestReply    requestKind = 1 // wait for the reply to the call with that number
+	requestRead     requestKind = 2 // run a read-only request on a member
+	requestMetadata requestKind = 3 // return the object's core.Metadata as JSON
+	requestStatus   requestKind = 4 // return its Status as JSON
+	requestChunk    requestKind = 5 // return the next chunk of the reply whose id is the number
+	requestCall     requestKind = 6 // run and commit a request with an idempotency key, in primary mode
 )
 
-// messagePrefix begins the messages of a [Service] between nodes, to tell them from those of
-// others. It is as long as the random id with which the messages of the event servers begin.
+// messagePrefix marks the messages of a [Service] among all messages between nodes.  It is as long
+// as the random id with which the messages of the event brokers begin.
 const messagePrefix = "pyro-conductor/1"
 
 func (q *leaderRequest) append(b []byte) []byte {
@@ -68,22 +68,22 @@ func parseLeaderRequest(b []byte) (*leaderRequest, error) {
 	return q, nil
 }
 
-// An answer to another node begins with how it ended.  Then comes a text, or the id and the length
-// of the whole answer, and its beginning.
+// A response to another node begins with a status byte.  After statusOK come the id and the total
+// length of the reply, and its first chunk.
 const (
 	statusOK          = 0
 	statusNotLeader   = 1
 	statusClosed      = 2 // followed by the text of a ConnectionClosedError
-	statusError       = 3 // followed by that of a PyroError
+	statusError       = 3 // followed by the text of a PyroError
 	statusOtherMode   = 4 // errOtherMode; only in a cluster of extendedFormat, as is the next
 	statusNotExecuted = 5 // followed by the text of a PyroError about a call that has not run
 )
 
-// errOtherMode answers requestCall in active mode and requestReply in primary mode.  The asking node sends
-// the call again, with the same key.
+// errOtherMode answers requestCall in active mode and requestReply in primary mode.  The requesting
+// node resends the call with the same key.
 var errOtherMode = errors.New("conductor: the object is changing its mode")
 
-// answer answers a question if this node leads.
+// answer serves a request locally, or returns errNotLeading.
 func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	s.mu.Lock()
 	c := s.conductors[q.object]
@@ -98,11 +98,12 @@ func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 	return answer, err
 }
 
-// callLeader asks the node that leads, which may change meanwhile.  All questions can be asked again.
+// callLeader sends a request to the leader, and retries it if the leader changes.  All requests are
+// safe to retry.
 func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	contact, attempt := time.Now(), attemptTimeout
 	for {
-		// In the log of the next object with that name, the number would be another client's call.
+		// If the object was recreated, the number would refer to another client's call.
 		if t, _ := s.cluster.LocalView().Topic(topicOf(q.object)); q.created != 0 && t.Created != q.created {
 			return nil, python.ConnectionClosedError.New("the replicated object %s has ended", q.object)
 		}
@@ -119,7 +120,7 @@ func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, err
 			return answer, nil
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
-		case errors.Is(err, context.DeadlineExceeded): // a node that hangs is replaced sooner: the method is slow
+		case errors.Is(err, context.DeadlineExceeded): // the method is slow: a hung leader is replaced sooner
 			attempt *= 2
 		case !errors.Is(err, errNotLeading):
 			return nil, err
@@ -133,7 +134,8 @@ func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, err
 	}
 }
 
-// forwardToLeader asks another node, if that leads.
+// forwardToLeader sends a request to the current leader, and returns errNotLeading if the leader
+// changes meanwhile.
 func (s *Service) forwardToLeader(ctx context.Context, q *leaderRequest, limit time.Duration) ([]byte, error) {
 	address := s.cluster.LeaderAddress()
 	if address == "" {
@@ -159,7 +161,8 @@ func (s *Service) forwardToLeader(ctx context.Context, q *leaderRequest, limit t
 // messageFunc is [cluster.Options].Message.
 type messageFunc = func(ctx context.Context, from string, body []byte) ([]byte, error)
 
-// Message returns what answers the services of other nodes, and leaves other messages to others.
+// Message returns a handler of messages between nodes.  It serves the requests of other nodes'
+// services, and passes all other messages to others.
 func (s *Service) Message(others messageFunc) messageFunc {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		if leaderRequest, ok := bytes.CutPrefix(body, []byte(messagePrefix)); ok {
@@ -186,7 +189,7 @@ func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
 	case err == nil:
 		id, first := s.chunked.keep(answer)
 		return append(varint.AppendUint([]byte{statusOK}, id, uint64(len(answer))), first...), nil
-	case errors.Is(err, errNotLeading), ctx.Err() != nil: // the other node asks again, if it still wants to know
+	case errors.Is(err, errNotLeading), ctx.Err() != nil: // the other node retries if it still needs the reply
 		return []byte{statusNotLeader}, nil
 	case errors.Is(err, errOtherMode):
 		return []byte{statusOtherMode}, nil
@@ -198,7 +201,7 @@ func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
 	return append([]byte{statusError}, python.ExceptionOf(err).Text()...), nil
 }
 
-// callNode asks another node.
+// callNode sends a request to another node, and fetches all chunks of the reply.
 func (s *Service) callNode(ctx context.Context, node string, q *leaderRequest) ([]byte, error) {
 	b, err := s.send(ctx, node, q)
 	if err != nil {
@@ -232,7 +235,7 @@ func (s *Service) send(ctx context.Context, node string, q *leaderRequest) ([]by
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil || len(b) == 0:
-		return nil, errNotLeading // it has gone
+		return nil, errNotLeading // the node is unreachable
 	}
 	switch text := string(b[1:]); b[0] {
 	case statusOK:

@@ -12,35 +12,35 @@ import (
 )
 
 const (
-	retryDelay    = 50 * time.Millisecond // after a member was lost; doubles up to maxRetryDelay
+	retryDelay    = 50 * time.Millisecond // first backoff after a failure; doubles up to maxRetryDelay
 	maxRetryDelay = 2 * time.Second
 )
 
-// errLost is the error of a request whose member was lost, or set anew, before it had answered.
+// errLost is the error of a request whose member was lost, or resynced, before it replied.
 var errLost = errors.New("conductor: the member was lost")
 
-// member is a server that runs the calls.
+// member is a server that runs the calls, in active mode.
 type member struct {
 	*conductor
 	endpoint
-	wake     chan struct{} // of size 1; gets a token when there may be something to send
+	wake     chan struct{} // size 1; signaled when there may be something to send
 	ended    chan struct{} // closed when its goroutine has ended
-	stepwise bool          // it was lost during a replay: now it gets one call at a time, which shows whose fault it is
+	stepwise bool          // the member was lost during a replay; it now gets one call at a time, to find the culprit
 
 	// The conductor's lock guards the rest.
-	stop         context.CancelFunc      // ends its goroutine; nil before that has started
-	leaving      bool                    // it finishes what it has got, and gets no more
-	conn         *memberConn             // nil unless it is connected
-	abort        context.CancelCauseFunc // ends the session of line
-	meta         core.Metadata           // what it offered when it last connected
-	inSync       bool                    // it runs what is in the log, as it comes
-	sent         uint64                  // number of the last call that was sent, or that its state has
-	done         uint64                  // the same for calls that it has answered
+	stop         context.CancelFunc      // stops the member's goroutine; nil until that has started
+	leaving      bool                    // the member finishes its calls, and gets no more
+	conn         *memberConn             // nil unless connected
+	abort        context.CancelCauseFunc // ends the session of conn
+	meta         core.Metadata           // metadata from the last handshake
+	inSync       bool                    // the member is resynced and follows the log
+	sent         uint64                  // number of the last call that was sent, or that its checkpoint covers
+	done         uint64                  // like sent, for the calls that it has answered
 	asked        []*readRequest          // reads to be sent
 	reading      []*readRequest          // reads that were sent
-	stateRequest *stateRequest           // wants the member's state
-	lastErr      error                   // why it is not in sync
-	since        time.Time               // when it came into sync, or was lost
+	stateRequest *stateRequest           // pending request for the member's state, or nil
+	lastErr      error                   // why the member is out of sync
+	since        time.Time               // when inSync last changed
 }
 
 func newMember(c *conductor, e endpoint) *member {
@@ -57,13 +57,13 @@ func (m *member) startLocked(earlier []*member) {
 		for _, other := range earlier {
 			<-other.ended
 		}
-		if m.await(ctx, func() bool { return m.begun > 0 }) == nil { // all that earlier leaders wrote was read
+		if m.await(ctx, func() bool { return m.begun > 0 }) == nil { // all records of earlier leaders have been read
 			m.keepInSync(ctx)
 		}
 	})
 }
 
-// resetLocked has the member resynced.  Nothing that it answers until then counts.
+// resetLocked forces a resync of the member.  Its replies are ignored until then.
 func (m *member) resetLocked(why string) {
 	if m.conn != nil {
 		m.abort(errors.New(why))
@@ -101,7 +101,8 @@ func (m *member) keepInSync(ctx context.Context) {
 	}
 }
 
-// leave notes that the member is not in sync, and reports whether it was.
+// leave marks the member as out of sync, fails its pending reads, and reports whether it was in
+// sync.
 func (m *member) leave(err error) (was, leaving bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -123,7 +124,7 @@ func (m *member) leave(err error) (was, leaving bool) {
 	return was, m.leaving
 }
 
-// serve connects to the member, and sends it what there is until it is lost.
+// serve connects to the member, resyncs it, and sends it requests until it is lost.
 func (m *member) serve(ctx context.Context) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)

@@ -15,33 +15,35 @@ import (
 )
 
 const (
-	// maxInflight is how many unanswered requests a member may have.
+	// maxInflight bounds the unanswered requests of one connection.
 	maxInflight = 128
 	dialTimeout = 2 * time.Second
-	// lingerTimeout is how long answers may still arrive after a write has failed.
+	// lingerTimeout is how long replies may still arrive after a write has failed.
 	lingerTimeout = 250 * time.Millisecond
 )
 
-// job is a request on its way to a member.  Exactly one of done and lost is called.  The callbacks
-// mostly run in the line's receiving goroutine, in the order of the jobs, and must not block.
+// job is a request to a member, with its callbacks.  Exactly one of done and lost is called.  The
+// callbacks usually run in the connection's receiving goroutine, in the order of the jobs, and must
+// not block.
 type job struct {
 	request *pipeline.Request
 	done    func(reply *pipeline.Reply, took time.Duration)
 	lost    func() // may be nil
 	// onCrash is called before lost if the connection broke while this was the oldest unanswered
-	// request, unless this node closed it or the previous answer announced the end.  It may be nil.
+	// request, unless this node closed it or the previous reply announced the close.  It may be
+	// nil.
 	onCrash func()
-	call    *call // in the log, in active mode; else nil
+	call    *call // the logged call, in active mode; otherwise nil
 }
 
-// memberConn is a pipelined connection to a member.  One goroutine sends and closes; running and disconnect
-// are safe for any goroutine.
+// memberConn is a pipelined connection to a member.  One goroutine sends and closes; running and
+// disconnect are safe for any goroutine.
 type memberConn struct {
-	ctx      context.Context // its end closes the connection
+	ctx      context.Context // the connection closes when it ends
 	uri      python.URI
 	fence    *fence
 	conn     *pipeline.Conn
-	inflight chan job // of size maxInflight: the unanswered requests
+	inflight chan job // the unanswered requests; size maxInflight
 	closing  atomic.Bool
 	release  func() bool
 	receiver sync.WaitGroup
@@ -50,7 +52,7 @@ type memberConn struct {
 
 	mu      sync.Mutex // guards what follows
 	pending []job
-	since   time.Time // when the member could begin with pending[0]
+	since   time.Time // when the member could start on pending[0]
 }
 
 // memberOptions returns the options for a connection to a member.  A member with a token checks it,
@@ -63,8 +65,8 @@ func (s *Service) memberOptions(token string, term uint64) core.ProxyOptions {
 	return opts
 }
 
-// dial connects to a member, whose token may be empty.  The line lives until it is closed or ctx
-// ends; the caller closes it in either case.
+// dial connects to a member, whose token may be empty.  The connection lasts until it is closed or
+// ctx ends; the caller must close it in either case.
 func (f *fence) dial(ctx context.Context, uri python.URI, token string, term uint64) (*memberConn, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -78,7 +80,7 @@ func (f *fence) dial(ctx context.Context, uri python.URI, token string, term uin
 	return l, nil
 }
 
-// disconnect breaks the connection without blaming a request.
+// disconnect breaks the connection without calling any job's onCrash.
 func (l *memberConn) disconnect() {
 	l.closing.Store(true)
 	l.conn.Close()
@@ -92,7 +94,7 @@ func (l *memberConn) close() {
 	l.receiver.Wait()
 }
 
-// room returns how many requests can be sent without a wait for answers.
+// room returns how many requests can be sent without waiting for replies.
 func (l *memberConn) room() int { return cap(l.inflight) - len(l.inflight) }
 
 // running returns the oldest unanswered request and for how long the member has had to run it, or
@@ -102,7 +104,7 @@ func (l *memberConn) running() (*pipeline.Request, time.Duration) {
 	return j.request, age
 }
 
-// oldest is running for the whole job, which is zero if the member is idle.
+// oldest is like running, but returns the whole job, which is zero if the member is idle.
 func (l *memberConn) oldest() (job, time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,7 +115,7 @@ func (l *memberConn) oldest() (job, time.Duration) {
 }
 
 // send sends requests under the leader's lease, in one write if there is room.  After an error the
-// line is of no more use.
+// connection is unusable.
 func (l *memberConn) send(work []job) error {
 	for len(work) > 0 {
 		n := min(max(l.room(), 1), len(work))
@@ -129,7 +131,8 @@ func (l *memberConn) send(work []job) error {
 			}
 		}
 		if err := l.fence.guard(l.ctx, l.uri, func() error { return l.write(part) }); err != nil {
-			// A server that answers and then closes makes the write fail.  Its answer still counts.
+			// A server that replies and then closes makes the write fail.  Its reply is still
+			// valid.
 			select {
 			case <-l.ended:
 			case <-time.After(lingerTimeout):
@@ -184,7 +187,7 @@ func (l *memberConn) finish(work []job) error {
 	case <-l.ended: // also when l.ctx ends
 	}
 	select {
-	case <-answered: // just before the end
+	case <-answered: // answered just before the connection ended
 		return nil
 	default:
 		return cmp.Or(context.Cause(l.ctx), l.err)
@@ -200,7 +203,8 @@ func (l *memberConn) call(r *pipeline.Request) (*pipeline.Reply, error) {
 	return <-answer, nil
 }
 
-// receive reads the answers, and notices the end of the connection.
+// receive dispatches replies until the connection fails, and then reports the remaining jobs as
+// lost.
 func (l *memberConn) receive() {
 	var previous *pipeline.Reply
 	for {
@@ -234,13 +238,13 @@ func (l *memberConn) receive() {
 	}
 }
 
-// answered notes that the oldest request has its answer, and returns how long it took.
+// answered removes the oldest pending request, and returns how long it took.
 func (l *memberConn) answered() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	took := now.Sub(l.since)
-	if len(l.pending) > 0 { // else the member has answered what was not written yet
+	if len(l.pending) > 0 { // empty if the member replied before the request was written
 		l.pending[0] = job{}
 		l.pending = l.pending[1:]
 	}
@@ -250,7 +254,7 @@ func (l *memberConn) answered() time.Duration {
 
 var errUnasked = errors.New("conductor: a member has sent something that nobody asked for")
 
-// maxErrorBytes bounds the answers that [endsConnection] looks into.
+// maxErrorBytes bounds the replies that [endsConnection] inspects.
 const maxErrorBytes = 64 << 10
 
 // endsConnection reports whether a stock server closes the connection after this answer, without

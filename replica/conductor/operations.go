@@ -13,26 +13,26 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// The questions about an object itself, which need [extendedFormat].  Their number is a random id,
-// so that the leader runs each once however often it is asked, and their request is an [order].
+// Requests about an object itself, which need [extendedFormat].  Their number is a random id, by
+// which the leader deduplicates retries, and their payload is an [operationArgs].
 const (
 	requestDefine  requestKind = 15 // replace the definition
-	requestSettle  requestKind = 16 // answer when the engine has the present members
+	requestSettle  requestKind = 16 // reply once the engine has the current members
 	requestSuspend requestKind = 17
 	requestResume  requestKind = 18
 	requestEnd     requestKind = 19
-	requestState   requestKind = 20 // the latest checkpoint: through, why it is not up to date, and its data
+	requestState   requestKind = 20 // the latest checkpoint: through, why it is stale, and its data
 	requestSave    requestKind = 21
-	requestSkip    requestKind = 22 // the answer is the method of the call
+	requestSkip    requestKind = 22 // the reply is the method of the skipped call
 )
 
-// operationArgs has the arguments of an operation.
+// operationArgs are the arguments of an operation.
 type operationArgs struct {
 	Timeout    time.Duration `json:"timeout"`
 	Definition *Definition   `json:"definition,omitempty"`
 }
 
-// operation outlives the question that began it.
+// operation is an administrative operation on an object.  It outlives the request that started it.
 type operation struct {
 	run    func() ([]byte, error)
 	done   chan struct{} // closed when answer and err are set
@@ -40,13 +40,14 @@ type operation struct {
 	err    error
 }
 
-// operationTTL is how long the result of an operation is kept for a repeated question.
+// operationTTL is how long the result of an operation is cached for a retried request.
 const operationTTL = 30 * time.Second
 
 // errEnded is the result of [Service.command] for an object that has ended meanwhile.
 var errEnded = errors.New("conductor: the object has ended")
 
-// budget returns how long an operation may take, so that its caller still hears the result.
+// budget returns how long an operation may take so that its result still reaches the caller in
+// time.
 func budget(ctx context.Context) time.Duration {
 	if end, ok := ctx.Deadline(); ok {
 		return time.Until(end) * 4 / 5
@@ -54,8 +55,9 @@ func budget(ctx context.Context) time.Duration {
 	return BeginTimeout
 }
 
-// awaitExtended returns an error unless all nodes know what, which a new cluster finds out a moment
-// after it has begun to serve.
+// awaitExtended returns an error that names the feature what, unless the cluster has
+// [extendedFormat].  It waits briefly, since a new cluster raises its format just after it begins
+// to serve.
 func (s *Service) awaitExtended(ctx context.Context, what string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -90,7 +92,7 @@ func (s *Service) command(ctx context.Context, kind requestKind, object string, 
 	return answer, err
 }
 
-// operate runs the operation of a question, unless it has begun before, and returns its result.
+// operate runs the operation of a request, unless it has started already, and returns its result.
 func (v *supervisor) operate(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	var o operationArgs
 	if err := json.Unmarshal(q.request, &o); err != nil {
@@ -117,7 +119,7 @@ func (v *supervisor) perform(op *operation, id uint64, kind requestKind, o opera
 	defer cancel()
 	op.run = func() ([]byte, error) {
 		answer, err := v.do(ctx, kind, o)
-		if err != nil && v.ctx.Err() == nil { // as text, since the asker would repeat after some errors
+		if err != nil && v.ctx.Err() == nil { // flatten it: the requesting node would retry some errors
 			return nil, python.PyroError.New("%s", plainText(err))
 		}
 		return answer, err
@@ -177,7 +179,7 @@ func (v *supervisor) do(ctx context.Context, kind requestKind, o operationArgs) 
 	return answer, err
 }
 
-// latestState answers requestState.  The answer is empty if the object has never had a state.
+// latestState serves requestState.  The reply is empty if the object has never had a state.
 func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error) {
 	if t, _ := v.cluster.LocalView().Topic(topicOf(v.object)); t.First > t.Last {
 		return nil, nil
@@ -195,7 +197,7 @@ func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error)
 	return answer, err
 }
 
-// store replaces the object's settings.  It outlasts the timeout of an operation, which must not be
+// store replaces the object's settings.  It ignores the timeout of the operation, which must not be
 // left half done.
 func (v *supervisor) store(s settings) error {
 	if err := v.fence.pass(v.ctx); err != nil {
@@ -258,7 +260,7 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	return v.switchMode(ctx)
 }
 
-// suspend takes the members from the object, or gives them back.
+// suspend suspends or resumes the object.  The nodes do not use the members of a suspended object.
 func (v *supervisor) suspend(ctx context.Context, suspended bool) error {
 	next := v.settings
 	if next.Suspended == suspended {
@@ -274,7 +276,7 @@ func (v *supervisor) suspend(ctx context.Context, suspended bool) error {
 	return v.store(next)
 }
 
-// seal saves the state, and stops the engine also if that fails.
+// seal saves the state, and stops the engine even if that fails.
 func (v *supervisor) seal(ctx context.Context) (data []byte, through uint64, err error) {
 	defer v.halt()
 	err = v.withEngine(ctx, func(e engine) error {

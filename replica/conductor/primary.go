@@ -28,38 +28,38 @@ type primary struct {
 	fence *fence
 	wg    sync.WaitGroup
 	begun chan struct{} // closed when the engine's first record is in the log
-	work  chan struct{} // size 1: wakes the goroutine that runs batches
-	stale chan struct{} // size 1: a standby may lack the latest state
+	work  chan struct{} // size 1; wakes the goroutine that runs batches
+	stale chan struct{} // size 1; signaled when a standby may lack the latest state
 
-	// logLock, of size 1, is held while the log is read or written.  It is taken before mu, and guards
-	// the next two fields.
+	// logLock, a semaphore of size 1, is held while the log is read or written.  It is acquired
+	// before mu, and guards the next two fields.
 	logLock  chan struct{}
 	next     uint64   // number of the next event
 	recorded []string // content of the last recordUsed
 
 	mu sync.Mutex // guards what follows, and the mutable fields of members and calls
-	// history changes only with both turn and mu held, so either is enough to read it.
+	// history changes only with both logLock and mu held, so either is enough to read it.
 	history history
 	// version grows when the committed state changes, and when a primary steps down.  Only a member
 	// that was resynced at the current version may become the primary.
 	version  uint64
-	started  bool // as begun
+	started  bool // begun is closed
 	stopped  bool // no goroutine may be added to wg
 	sealed   bool // no more batches begin
-	closed   bool // the final checkpoint was begun: nothing may be committed
+	closed   bool // the final checkpoint has begun; nothing more may be committed
 	outdated bool // see errOutdated
 	lastErr  error
 	changed  notify.Broadcast // woken when a member or the primary changes
 
 	members     []*standby
-	orphans     map[string]time.Time // by URI: since when a stock server may run a request that nobody awaits
+	orphans     map[string]time.Time // by URI: since when a stock server may be running an orphaned request
 	current     *standby             // the primary; nil if there is none
-	lastPrimary *standby             // the last primary
-	vacantSince time.Time            // since when a primary is overdue
+	lastPrimary *standby             // the previous primary
+	vacantSince time.Time            // start of the wait for a primary
 
 	queue   []*queuedCall
-	pending map[once.Number]*queuedCall // the calls that are queued, running or being committed; keys without Floor
-	running *batch                      // at the primary; nil if it is idle
+	pending map[once.Number]*queuedCall // calls that are queued, running or being committed, by key without Floor
+	running *batch                      // the batch that the primary is running; nil if it is idle
 }
 
 // newPrimary returns the engine of [ModePrimary].
@@ -110,7 +110,7 @@ func (p *primary) run() error {
 	return nil
 }
 
-// beginLogLocked reads the log, and appends the record after which no earlier leader can commit.
+// beginLogLocked reads the log, and appends the record that fences off all earlier leaders.
 func (p *primary) beginLogLocked() error {
 	if err := p.catchUpLogLocked(); err != nil {
 		return err
@@ -121,7 +121,8 @@ func (p *primary) beginLogLocked() error {
 	return p.recordUseLogLocked(true)
 }
 
-// takeOverLocked acts on what other nodes have written into the log.
+// takeOverLocked acts on the records of other nodes: it resyncs the members that they used, and
+// queues stray calls.
 func (p *primary) takeOverLocked() {
 	now := time.Now()
 	for i, uri := range p.history.used {
@@ -148,7 +149,7 @@ func (p *primary) takeOverLocked() {
 	p.history.used, p.history.strays = nil, nil
 }
 
-// notifyLocked wakes all that wait for a change of the members or of the primary.
+// notifyLocked wakes the goroutines that wait for a change of the members or of the primary.
 func (p *primary) notifyLocked() {
 	p.changed.Wake()
 	signal(p.work)
@@ -173,7 +174,7 @@ func (p *primary) await(ctx context.Context, done func() bool) error {
 	}
 }
 
-// signal puts a token into a channel of size 1, unless it has one.
+// signal sends on a channel of size 1, unless a signal is pending.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -181,7 +182,7 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// report makes err the trouble in the object's status, until the next state is committed.
+// report shows err in the object's status until the next state is committed.
 func (p *primary) report(err error) {
 	if p.ctx.Err() != nil {
 		return
@@ -203,7 +204,7 @@ func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 			return nil, err
 		}
 		return p.call(ctx, c)
-	case requestReply: // about a stray call; its key tells whether it has run
+	case requestReply: // for a stray call; its key tells whether it has run
 		if err := p.await(ctx, func() bool { return !p.sealed }); err != nil {
 			return nil, err
 		}
@@ -254,7 +255,7 @@ func (p *primary) status() *Status {
 
 func (p *primary) save(ctx context.Context) (*savedState, error) { return p.checkpoint(ctx, false) }
 
-// checkpoint is save.  With final it ends all commits.
+// checkpoint implements save.  If final is set, no commit may follow.
 func (p *primary) checkpoint(ctx context.Context, final bool) (s *savedState, err error) {
 	select {
 	case <-p.begun:
@@ -267,7 +268,8 @@ func (p *primary) checkpoint(ctx context.Context, final bool) (s *savedState, er
 		p.mu.Lock()
 		p.closed = p.closed || final
 		p.mu.Unlock()
-		// A deposed leader's state may be old, and would not have to be written.
+		// A deposed leader's state may be stale, and if it is unchanged no failing write would show
+		// that.
 		if err := p.fence.pass(ctx); err != nil {
 			return err
 		}
@@ -291,8 +293,8 @@ func (p *primary) seal(ctx context.Context) (*savedState, error) {
 		}
 		return committed, fmt.Errorf("a call of %s is still running: %w", p.object, err)
 	}
-	// A resync that is under way could overwrite what the members get next.  One that hangs is no
-	// reason to fail.
+	// A resync in progress could overwrite the state that the members get next, so wait for it.
+	// One that hangs does not fail the seal.
 	grace, cancel := context.WithTimeout(ctx, failoverGrace)
 	defer cancel()
 	p.await(grace, func() bool { return !p.anyLocked(func(m *standby) bool { return m.syncing }) })

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// probeAfter is how long a request may be unanswered before the engine checks whether the
-	// primary is alive, and how long it waits between two checks.
+	// probeAfter is how long a request may be unanswered before the engine health-checks the
+	// primary, and the interval between checks.
 	probeAfter = 500 * time.Millisecond
-	// isolatedTimeout is how long the primary may fail these checks during a call's last attempt.  A
-	// server with a single thread fails them during any slow call.
+	// isolatedTimeout is how long the primary may fail health checks during a call's last attempt.
+	// A single-threaded server fails them during any slow call.
 	isolatedTimeout = 30 * time.Second
 )
 
@@ -28,28 +28,28 @@ var (
 	errClosedByCall = errors.New("it closed the connection after an error")
 )
 
-// batch is calls that run one after the other, and share a state and a commit.
+// batch is a sequence of calls that share one read of the state and one commit.
 type batch struct {
 	calls   []*queuedCall
 	link    *memberLink
 	skipped *pipeline.Request // dropped by the operator; guarded by primary.mu
 }
 
-// outcome is what the primary has made of a batch.
+// outcome is the result of running a batch on the primary.
 type outcome struct {
-	replies []*pipeline.Reply // to the first calls; to all unless err is set
-	state   []byte            // after the calls; nil if all are reads, or err is set
+	replies []*pipeline.Reply // replies to a prefix of the calls; to all unless err is set
+	state   []byte            // state after the calls; nil if all are reads, or err is set
 	err     error             // an errUnsavable, or why the member is lost
 	took    time.Duration
 }
 
-// pendingCommit is a batch on its way into the log.
+// pendingCommit is a commit of a batch that is in flight.
 type pendingCommit struct {
 	done chan struct{}
 	ok   bool // set before done is closed
 }
 
-// wait reports whether the batch was committed.  A nil commit was.
+// wait reports whether the batch was committed.  A nil commit counts as committed.
 func (c *pendingCommit) wait() bool {
 	if c == nil {
 		return true
@@ -58,8 +58,8 @@ func (c *pendingCommit) wait() bool {
 	return c.ok
 }
 
-// runBatches has m run calls for as long as its state is the committed one plus what is on its way
-// into the log.  A batch runs while the one before it is committed.  No commit is under way when
+// runBatches runs calls on m for as long as its state equals the committed state plus the commit in
+// flight.  Each batch runs while the previous one is committed.  No commit is in flight when
 // runBatches returns.
 func (p *primary) runBatches(m *standby) {
 	var previous *pendingCommit
@@ -113,8 +113,8 @@ func (p *primary) nextBatch(m *standby) *batch {
 	}
 }
 
-// execute has the primary run a batch.  It does not wait for a primary that hangs, whose goroutine
-// keeps waiting and so learns when the calls have ended.
+// execute runs a batch on the primary.  It returns early if the primary hangs; the member's
+// goroutine keeps waiting, and so learns when the calls have ended.
 func (p *primary) execute(m *standby, b *batch) (o outcome) {
 	result := make(chan outcome, 1)
 	task := func() error {
@@ -142,7 +142,7 @@ func (p *primary) execute(m *standby, b *batch) (o outcome) {
 // runOn sends the calls and the request for the state in one write, and reads the replies.
 func (p *primary) runOn(l *memberConn, calls []*queuedCall) (o outcome) {
 	began := time.Now()
-	replies := make(chan *pipeline.Reply, len(calls)+1) // the line's goroutine must not block
+	replies := make(chan *pipeline.Reply, len(calls)+1) // buffered: the receiving goroutine must not block
 	keep := func(r *pipeline.Reply, _ time.Duration) { replies <- r }
 	jobs := make([]job, 0, len(calls)+1)
 	for _, c := range calls {
@@ -171,23 +171,23 @@ func (p *primary) runOn(l *memberConn, calls []*queuedCall) (o outcome) {
 		o.err = errClosedByCall
 	}
 	for _, r := range o.replies {
-		if r.IsStream() && o.err == nil { // the client does not get it
+		if r.IsStream() && o.err == nil { // clients get no item streams, so release it
 			if request, err := r.CloseStream(); err == nil {
-				l.call(request) // if the line breaks, the next batch finds out
+				l.call(request) // the next batch notices a broken connection
 			}
 		}
 	}
 	return o
 }
 
-// watch waits for the outcome of a batch, and tells a slow call from a primary that hangs: a server
-// that is alive accepts another connection.
+// watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health
+// check: a live server accepts another connection.
 func (p *primary) watch(m *standby, b *batch, result <-chan outcome) outcome {
 	timer := time.NewTimer(probeAfter)
 	defer timer.Stop()
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
-	var silent chan bool // result of the probe that is under way
+	var silent chan bool // result of the health check in progress
 	heard := time.Now()
 	for {
 		select {
@@ -208,7 +208,8 @@ func (p *primary) watch(m *standby, b *batch, result <-chan outcome) outcome {
 	}
 }
 
-// isUnresponsive reports whether a member leaves a new connection unanswered.  A refusal is an answer.
+// isUnresponsive reports whether a new connection to a member times out.  A refused connection
+// counts as a response.
 func (p *primary) isUnresponsive(ctx context.Context, m *standby) bool {
 	l, err := p.fence.dial(ctx, m.uri, m.token, p.term)
 	if err == nil {
@@ -217,8 +218,8 @@ func (p *primary) isUnresponsive(ctx context.Context, m *standby) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
-// commitBatch commits a batch and answers its calls, or reports false.  Then the calls have failed or
-// are queued again, and the primary has to step down.
+// commitBatch commits a batch and answers its calls.  If it reports false, the calls have failed or
+// were requeued, and the primary must step down.
 func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, state []byte) bool {
 	var results []byte
 	for i, c := range calls {
@@ -238,7 +239,8 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, st
 	}
 	var err error
 	if results == nil {
-		// Only reads.  All that they saw is committed, and with the lease nothing later is.
+		// The batch has only reads.  All that they saw is committed, and the lease proves that
+		// nothing later is.
 		if err = p.fence.pass(p.ctx); err == nil {
 			err = p.checkCurrent()
 		}
@@ -263,7 +265,7 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, st
 	return err == nil
 }
 
-// checkCurrent returns errOutdated if the primary's replies must not count.
+// checkCurrent returns errOutdated if the primary's replies are invalid.
 func (p *primary) checkCurrent() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -273,8 +275,8 @@ func (p *primary) checkCurrent() error {
 	return nil
 }
 
-// failCommit deals with calls whose commit has failed.  Those that change the object fail with the
-// reason, unless another attempt can help.
+// failCommit handles calls whose commit has failed.  Reads are requeued.  Changes fail with err,
+// unless a retry can help.
 func (p *primary) failCommit(calls []*queuedCall, err error) {
 	again := errors.Is(err, errOutdated) || p.ctx.Err() != nil
 	if !again {
@@ -295,11 +297,11 @@ func (p *primary) failCommit(calls []*queuedCall, err error) {
 	signal(p.work)
 }
 
-// abort deals with a batch that has no state to commit.  Its changes are rolled back, since the next
-// primary starts from the committed state.  Each call either fails for good, or is queued again.
+// abort handles a batch that has no state to commit.  Its changes are rolled back, since the next
+// primary starts from the committed state.  Each call either fails permanently or is requeued.
 //
-// A failure is committed like any reply.  So a client that sends the call again gets the same
-// answer, and a call that crashes servers does not crash more of them.
+// A failure is committed like any reply.  So a client that retries gets the same reply, and a call
+// that crashes servers does not crash more of them.
 func (p *primary) abort(m *standby, b *batch, o *outcome) {
 	if errors.Is(o.err, errUnsavable) {
 		p.report(o.err)
@@ -340,7 +342,7 @@ func (p *primary) verdict(m *standby, b *batch, o *outcome, i int) *pipeline.Rep
 		}
 	case !c.isolated:
 		c.isolated = true
-	case len(o.replies) > 0 && o.replies[0].Err() != nil: // as after a callback, the server closes after any exception
+	case len(o.replies) > 0 && o.replies[0].Err() != nil: // the server closes after any exception of a callback method
 		return o.replies[0]
 	default:
 		p.log.Warn("conductor: a call has failed on two members, and is dropped", "object", p.object, "method", c.request.Method(), "error", o.err)

@@ -15,8 +15,8 @@ const (
 	// recordCommit has the results of a batch, and then the state after it, or nothing if the batch
 	// did not change the state.  A batch that does not fit is committed as a checkpoint.
 	recordCommit recordKind = 10
-	// recordUsed has the URIs of the stock servers that may still run or receive a request of this
-	// leader or an earlier one, the least recently used one first.  The primary is last.
+	// recordUsed lists the URIs of the stock servers that may still run or receive a request of
+	// this leader or an earlier one, least recently used first.  The primary is last.
 	recordUsed recordKind = 11
 )
 
@@ -32,7 +32,7 @@ func usedRecord(term uint64, members []string) []byte {
 	return b
 }
 
-// history is what the log of an object says in primary mode: the committed state, and no more.
+// history is the committed state of an object in primary mode, as computed from its log.
 type history struct {
 	state   []byte // as [savedState].data; nil before the first checkpoint
 	through uint64 // number of the last commit, or what the checkpoint after it covers
@@ -41,10 +41,10 @@ type history struct {
 	changed bool // there is a commit after the last checkpoint
 	parts   stateReader
 
-	// The engine takes these two over, and clears them.
+	// The engine consumes and clears the next two fields.
 	used []string // members that other leaders have used, as in a recordUsed
-	// strays are calls that nodes appended for active mode after that was sealed.  None has run,
-	// unless results has its key.
+	// strays are calls that nodes appended for active mode after it was sealed.  A stray has run
+	// only if results has its key.
 	strays []fsm.Event
 }
 
@@ -62,7 +62,7 @@ func (h *history) add(e *fsm.Event) error {
 			h.adopt(state)
 		}
 		return err
-	case kind == recordCommit && h.state != nil: // else a later checkpoint has it
+	case kind == recordCommit && h.state != nil: // without a state, a later checkpoint covers the commit
 		d.Uint()
 		if err := h.results.apply(d.Bytes()); err != nil {
 			return err

@@ -12,13 +12,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// The engine of primary mode writes only by compare-and-append: a record goes directly behind the
-// last one that the engine has read, or not at all.  So the first record of a new leader fences the
-// old one, whose commands the cluster would otherwise forward and apply.  The methods in this file
-// that end in InTurn need [primary.turn].
+// The engine of primary mode writes only by compare-and-append: a record is appended directly after
+// the last one that the engine has read, or not at all.  So the first record of a new leader fences
+// off the old one, whose commands the cluster would otherwise forward and apply.  Methods whose
+// names end in LogLocked need [primary.logLock].
 
-// A commit is written as a checkpoint, and the log before it dropped, when the log has grown by
-// compactBytes and by compactFactor times the size of a checkpoint.
+// Log compaction: a commit is written as a checkpoint, and the log before it is purged, when the
+// log has grown by compactBytes and by compactFactor times the size of a checkpoint.
 const (
 	compactBytes  = 4 << 20
 	compactFactor = 4
@@ -28,8 +28,8 @@ const (
 // uncommitted calls have to run again.
 var errOutdated = errors.New("conductor: the state of the primary is outdated")
 
-// withLogLock runs f as the only user of the log.  ctx bounds only the wait for the turn: a write that was
-// given up could land later.
+// withLogLock runs f with logLock held.  ctx bounds only the wait for the lock, since a canceled
+// write could still be committed later.
 func (p *primary) withLogLock(ctx context.Context, f func() error) error {
 	select {
 	case p.logLock <- struct{}{}:
@@ -68,7 +68,7 @@ func (p *primary) catchUpLogLocked() error {
 		if err != nil {
 			return err
 		}
-		// With the lease, none of these events is of a later leader.
+		// The lease proves that no later leader wrote any of these events.
 		if err := p.fence.pass(p.ctx); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (p *primary) absorb(events []fsm.Event) error {
 	return nil
 }
 
-// appendLogLocked appends a record directly behind the last one that the engine has read.  If others
+// appendLogLocked appends a record directly after the last one that the engine has read.  If others
 // have appended meanwhile, it reads their records, appends nothing and returns false.
 //
 // The outcome is always known, unless the engine stops.
@@ -111,7 +111,7 @@ func (p *primary) appendLogLocked(record []byte) (bool, error) {
 		}
 		r, err := p.cluster.Apply(p.ctx, command)
 		switch {
-		case err != nil: // the record may have landed, or may land yet
+		case err != nil: // the record may have been committed, or may yet be
 		case r.Code == fsm.OK:
 			p.next++
 			return true, nil
@@ -148,8 +148,8 @@ func (p *primary) isInLog(number uint64, record []byte) (bool, error) {
 	return len(events) > 0 && events[0].Number == number && bytes.Equal(events[0].Data, record), err
 }
 
-// retryAppendLogLocked appends a record behind whatever others append, for as long as valid, which runs
-// under p.mu, returns nil.
+// retryAppendLogLocked appends a record, and retries after each conflict for as long as valid,
+// which runs under p.mu, returns nil.
 func (p *primary) retryAppendLogLocked(record []byte, valid func() error) error {
 	for {
 		p.mu.Lock()
@@ -228,8 +228,8 @@ func (p *primary) commitLogLocked(results, state []byte) (compacted bool, err er
 	return compacted, err
 }
 
-// checkpointLogLocked writes a checkpoint that covers all of the log.  It counts once its last part is
-// there.
+// checkpointLogLocked writes a checkpoint that covers the whole log.  It takes effect when its last
+// part is committed.
 func (p *primary) checkpointLogLocked(s *savedState, valid func() error) error {
 	s.through = p.next - 1
 	for record := range s.records() {
@@ -243,11 +243,11 @@ func (p *primary) checkpointLogLocked(s *savedState, valid func() error) error {
 	return nil
 }
 
-// purgeLogLocked drops the log before the checkpoint that was just written.  If that fails, the next
-// checkpoint makes up for it.
+// purgeLogLocked purges the log before the checkpoint that was just written.  If that fails, the
+// next checkpoint makes up for it.
 func (p *primary) purgeLogLocked() {
 	before := p.history.through + 1
-	err := p.recordUseLogLocked(true) // the last such record goes with the others
+	err := p.recordUseLogLocked(true) // the purge removes the last recordUsed too
 	if err == nil {
 		_, err = p.cluster.Apply(p.ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(p.object), Number: before})
 	}

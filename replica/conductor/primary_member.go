@@ -18,9 +18,9 @@ const (
 	// failoverGrace is how long the engine waits for the member that it prefers as the primary,
 	// while another one is ready.
 	failoverGrace = time.Second
-	// Standbys get the latest state one at a time, with a pause of refreshPause, or refreshShare
-	// times as long as the last resync took.  A failover does not depend on it.  It shows early
-	// whether they are alive and accept the state.
+	// Standbys are refreshed with the latest state one at a time, at intervals of refreshPause, or
+	// of refreshShare times the duration of the last resync.  Failover does not depend on it.  It
+	// shows early whether they are alive and accept the state.
 	refreshPause = time.Second
 	refreshShare = 20
 	// slowResync is how long a resync may take before the member is reported, unless the last one
@@ -42,22 +42,22 @@ type standby struct {
 	version  uint64        // [primary].version at its last resync on this connection; else 0
 	synced   time.Time     // when that resync began
 	syncTook time.Duration // duration of the last resync that succeeded
-	settle   time.Duration // time that an abandoned request gets to end, before a resync
-	inSync   bool          // it has accepted a committed state on this connection, and has not hung since
+	settle   time.Duration // time that an orphaned request gets to finish before a resync
+	inSync   bool          // the member has accepted a committed state on this connection, and has not hung since
 	syncing  bool
-	refresh  bool // it is to get the latest state
-	inUse    bool // it has, or may soon get, requests that change its state
+	refresh  bool // the member is due to get the latest state
+	inUse    bool // the member has, or may soon get, requests that change its state
 	leaving  bool
-	failed   bool // its last connection or resync has failed, so no election waits for it
+	failed   bool // the last connection or resync has failed, so no election waits for the member
 	lastErr  error
 	since    time.Time // when inSync changed
 }
 
-// memberLink is one connection to a member.  A state that was set counts only for that connection:
-// the server may have restarted, and in session mode each connection has its own instance.
+// memberLink is one connection to a member.  A resync is valid only for its connection: the server
+// may have restarted, and in session mode each connection has its own instance.
 type memberLink struct {
 	*memberConn
-	tasks chan func() error // for the member's goroutine; an error ends the connection
+	tasks chan func() error // run by the member's goroutine; an error ends the connection
 }
 
 func (l *memberLink) hasEnded() bool {
@@ -99,7 +99,7 @@ func (m *standby) run() {
 	}
 }
 
-// disconnected notes why the member has no connection, and whether that has left a request behind.
+// disconnected records why the member has no connection, and whether a request was orphaned.
 func (m *standby) disconnected(err error, abandoned bool) (wasInSync bool) {
 	p := m.engine
 	p.mu.Lock()
@@ -164,7 +164,7 @@ func (m *standby) serve(link *memberLink) error {
 	}
 }
 
-// resync gives the member the committed state.
+// resync sets the member to the committed state.
 func (m *standby) resync(link *memberLink) error {
 	p := m.engine
 	if err := p.recordUse(); err != nil {
@@ -192,7 +192,7 @@ func (m *standby) resync(link *memberLink) error {
 	m.inSync, m.failed, m.lastErr = true, false, nil
 	m.syncing, m.inUse = false, false
 	m.synced, m.syncTook = began, time.Since(began)
-	if p.orphans[m.uri.String()].Equal(orphaned) { // else a late request was reported meanwhile
+	if p.orphans[m.uri.String()].Equal(orphaned) { // otherwise a late request was reported meanwhile
 		m.version, m.refresh = version, false
 	}
 	if m.version != p.version {
@@ -200,14 +200,14 @@ func (m *standby) resync(link *memberLink) error {
 	}
 	p.notifyLocked()
 	p.mu.Unlock()
-	if err := p.recordUse(); err != nil { // the log then names a member too many, which is safe
+	if err := p.recordUse(); err != nil { // the log then names one member too many, which is safe
 		p.report(err)
 	}
 	return nil
 }
 
-// orphanLocked reports whether the member may still run a request that nobody awaits: one of an
-// earlier leader, or of a connection that broke.  A stock server gives no sign of its end.
+// orphanLocked reports whether the member may still be running an orphaned request: one of an
+// earlier leader, or of a broken connection.  A stock server gives no sign when an orphan ends.
 func (m *standby) orphanLocked() (since time.Time, ok bool) {
 	since, ok = m.engine.orphans[m.uri.String()]
 	return since, ok && m.token == "" && time.Since(since) < maxSettle
@@ -272,11 +272,11 @@ func (p *primary) elect() *standby {
 	return nil
 }
 
-// chooseLocked returns the best member that is ready to be the primary, or nil.  If patient, it also
-// returns nil while a better one is getting ready.
+// chooseLocked returns the best member that is ready to be the primary, or nil.  If inGrace is set,
+// it also returns nil while a better one is getting ready.
 //
-// Members that are in doubt come last, in the order in which they were used.  Among the others the
-// former primary comes first, so that a rollback does not move the calls.
+// Members that may run an orphan come last, least recently used first.  Among the others the
+// previous primary comes first, so that a rollback does not move the calls.
 func (p *primary) chooseLocked(inGrace bool) *standby {
 	rank := func(m *standby) int64 {
 		if since, ok := m.orphanLocked(); ok {
@@ -300,8 +300,7 @@ func (p *primary) chooseLocked(inGrace bool) *standby {
 	return best
 }
 
-// stepDown ends the time of m as the primary.  All members are resynced, which rolls back whatever
-// m has not committed.
+// stepDown demotes m.  All members are resynced, which rolls back whatever m has not committed.
 func (p *primary) stepDown(m *standby) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -313,7 +312,8 @@ func (p *primary) stepDown(m *standby) {
 	p.notifyLocked()
 }
 
-// evictHung takes a hung primary out of service, and reports true, if another member can take over.
+// evictHung takes a hung primary out of service if another member can take over, and reports
+// whether it did.
 func (p *primary) evictHung(m *standby) bool {
 	p.mu.Lock()
 	ok := p.anyLocked(func(other *standby) bool { return other != m && other.statusLocked().InStep && !other.leaving })
@@ -327,10 +327,10 @@ func (p *primary) evictHung(m *standby) bool {
 	return ok
 }
 
-// mayHaveOverlapped reports whether a batch has to run again because its member is in doubt.  How
-// long the batch took hints at how long the abandoned request takes, which is mostly the same call.
-// If that is longer than the member was left alone, the request may have changed the state after the
-// resync.  The next resync then waits long enough.
+// mayHaveOverlapped reports whether a batch must run again because an orphaned request may have
+// changed the member's state after its resync.  The duration of the batch estimates that of the
+// orphan, which is usually the same call.  If the wait before the resync was shorter than twice
+// that, the next resync waits longer.
 func (p *primary) mayHaveOverlapped(m *standby, took time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -342,8 +342,8 @@ func (p *primary) mayHaveOverlapped(m *standby, took time.Duration) bool {
 	return true
 }
 
-// refreshStandbys has the standbys follow the committed state, until the engine stops.  It takes one
-// at a time, so that a new leader finds a member that this one was not using.
+// refreshStandbys keeps the standbys near the committed state until the engine stops.  It resyncs
+// one at a time, so that a new leader finds a member that this leader was not using.
 func (p *primary) refreshStandbys() {
 	for pause := refreshPause; ; {
 		select {

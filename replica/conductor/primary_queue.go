@@ -21,15 +21,15 @@ const (
 type queuedCall struct {
 	request *pipeline.Request
 	read    bool
-	key     once.Number // of a call that is no read
+	key     once.Number // idempotency key; zero for a read
 
 	done  chan struct{} // closed when reply and err are set
 	reply []byte
 	err   error
 
 	waiters int // guarded by primary.mu
-	// isolated says that the call was in a batch whose member failed, and gets one more attempt.  Only
-	// the goroutine that runs batches uses it.
+	// isolated marks a call whose batch failed with its member.  It gets one more attempt, in a
+	// batch of its own.  Only the goroutine that runs batches uses the field.
 	isolated bool
 }
 
@@ -80,8 +80,7 @@ func (p *primary) call(ctx context.Context, c *queuedCall) ([]byte, error) {
 	}
 }
 
-// replyOr returns the reply if the call has one by now, so that it need not be sent again, and else
-// err.
+// replyOr returns the reply if the call has one by now, which saves a retry, and otherwise err.
 func (c *queuedCall) replyOr(err error) ([]byte, error) {
 	select {
 	case <-c.done:
@@ -122,7 +121,7 @@ func (p *primary) enqueueLocked(c *queuedCall) *queuedCall {
 	return c
 }
 
-// leave removes a waiter.  A call that nobody waits for does not begin.
+// leave removes a waiter.  A queued call without waiters is canceled.
 func (p *primary) leave(c *queuedCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -135,8 +134,8 @@ func (p *primary) leave(c *queuedCall) {
 	}
 }
 
-// takeLocked removes the calls of the next batch from the queue.  On the way it answers those that
-// were committed before.
+// takeLocked removes the calls of the next batch from the queue.  It answers duplicates of
+// committed calls from the reply cache.
 func (p *primary) takeLocked() (calls []*queuedCall) {
 	taken, size := 0, 0
 	for _, c := range p.queue {

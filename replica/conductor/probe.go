@@ -9,13 +9,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// maxProbedBytes bounds the states that [probe] varies.  A percall class has that of a new instance.
+// maxProbedBytes bounds the states that [probe] varies.  A percall class always has the state of a
+// new instance, which is small.
 const maxProbedBytes = 4 << 10
 
-// probe returns an error if a member forgets its state between calls, or if two members are one
-// object.  Pyro tells neither, so each member gets a slightly different state for a moment, and then
-// the real one, which has to be in the log.  A batch, which runs on one instance in every instance
-// mode, shows whether the class accepts the variation; if not, nothing is concluded.
+// probe returns an error if a member forgets its state between calls, or if two members are the
+// same object.  Pyro reveals neither, so each member is briefly set to a slightly different state,
+// and then back to the real one, which must be in the log already.  A batch call, which runs on one
+// instance in every instance mode, shows whether the class accepts the variation; if not, the probe
+// is inconclusive.
 func probe(d *Definition, inspections []*inspection, state *pipeline.Reply) error {
 	if len(state.Message) > maxProbedBytes {
 		return nil
@@ -24,7 +26,7 @@ func probe(d *Definition, inspections []*inspection, state *pipeline.Reply) erro
 	if err != nil {
 		return nil
 	}
-	given := make([]any, len(inspections)) // what each member made of its variation; nil if nothing
+	given := make([]any, len(inspections)) // each member's state after its variation; nil if the class did not accept it
 	for i, x := range inspections {
 		varied, ok := vary(value, int64(i+1))
 		if !ok || x.err != nil || x.token != "" {

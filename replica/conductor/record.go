@@ -14,10 +14,10 @@ const (
 	recordCall  recordKind = 1 // the rest is the request
 	recordState recordKind = 2 // a part of a checkpoint: id, through, part, parts, and bytes
 	recordReset recordKind = 3 // URI of a member that may have got a call too late
-	// recordBegin is the first that a conductor writes, with a random id.  Nothing that an earlier
-	// one has left out, and that comes after it, counts.
+	// recordBegin is the first record that a conductor writes, with its random id.  It invalidates
+	// all later skip records of earlier conductors.
 	recordBegin recordKind = 4
-	recordSkip  recordKind = 5 // id of its conductor, and number of a call that nobody is to run
+	recordSkip  recordKind = 5 // id of the conductor, and number of a call that no member may run
 
 	// Nodes of log format 3 know none of the following.
 
@@ -28,14 +28,14 @@ const (
 	recordKeyedState recordKind = 7
 )
 
-// maxRecordBytes bounds an event, below what a command of the cluster may have.
+// maxRecordBytes bounds an event.  It is below the size limit of a Raft command.
 const maxRecordBytes = 400 << 10
 
 // statePart is a part of a checkpoint.
 type statePart struct {
 	id          uint64 // random, the same for all parts
 	through     uint64 // number of the last event whose call is in the state
-	part, parts uint64 // part is from 0
+	part, parts uint64 // part counts from 0
 	data        []byte
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 )
 
-// checkChange refuses a definition that would stop the object or lose its state, as after a typo.
+// checkChange refuses a definition that would stop the object or lose its state, as a typo might.
 // It may stop the engine.
 func (v *supervisor) checkChange(ctx context.Context, d *Definition) error {
 	old, members := &v.settings, d.endpointsIn(v.cluster.LocalView(), v.object)
@@ -26,8 +26,8 @@ func (v *supervisor) checkChange(ctx context.Context, d *Definition) error {
 	if i < 0 { // no member has both pairs of methods
 		return nil
 	}
-	// The trial changes a member, so the log needs the state first.  If the present methods cannot
-	// save it, the new ones may be the remedy.
+	// The trial changes a member, so the state must be in the log first.  If the current methods
+	// cannot save it, the new ones may be the remedy.
 	saving, cancel := context.WithTimeout(ctx, budget(ctx)/2)
 	defer cancel()
 	data, _, err := v.seal(saving)
@@ -40,8 +40,8 @@ func (v *supervisor) checkChange(ctx context.Context, d *Definition) error {
 	return nil
 }
 
-// tryStateMethods checks that the state methods of d take a saved state, and carry it unchanged as
-// the present getter sees it.  The next engine resyncs the member.
+// tryStateMethods checks that the state methods of d accept a saved state, and round-trip it
+// unchanged as seen by the current getter.  The next engine resyncs the member.
 func (v *supervisor) tryStateMethods(ctx context.Context, m endpoint, d *Definition, data []byte) error {
 	saved, err := pipeline.ParseReply(data)
 	if err != nil {

@@ -11,26 +11,26 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// Bounds of a table of results.  maxKeySessions and maxKeys decide which calls of a log run: whoever
-// changes one changes what a log means.
+// Bounds of a table of results.  maxKeySessions and maxKeys decide which calls of a log are
+// duplicates, so changing either changes the meaning of existing logs.
 const (
 	maxKeySessions = 100_000 // beyond it the least recently used session is forgotten
 	maxKeys        = 1 << 16 // beyond it the oldest key expires
 	maxReplyBytes  = 8 << 20 // beyond it the oldest reply is dropped, but never the latest
 )
 
-// results is the table of an object's idempotency keys, with the replies to their calls (Raft
-// thesis, 6.3).
+// results is the deduplication table of an object: its idempotency keys, with a cache of their
+// replies (Raft thesis, 6.3).
 //
 // Whether a key is new depends only on the keys that were recorded before, and on their order.  It
 // depends on no clock and on no reply, so all leaders that read a log run the same calls, though
-// they learn the replies at different times.  Replies are a cache.
+// they learn the replies at different times.
 //
-// A key expires when its client raises the floor above it, or when there are too many.  Its session
-// stays and has the floor, so the key is refused from then on.
+// A key expires when its client raises the floor above it, or when there are too many keys.  Its
+// session remains and records the floor, so the key is refused from then on.
 //
-// A nil table is empty, and can be read and cloned.  A table is not safe for concurrent use while it
-// changes.
+// A nil table is empty, and can be read and cloned.  A table is not safe for concurrent use while
+// it changes.
 type results struct {
 	sessions map[[16]byte]*keySession
 	used     list.List // of *keySession, the least recently used one first
@@ -58,9 +58,9 @@ func newResults() *results { return &results{sessions: make(map[[16]byte]*keySes
 
 func (t *results) isEmpty() bool { return t == nil || len(t.sessions) == 0 }
 
-// lookup reports whether a call with this key must not run, because it has run or the key has
-// expired.  If so, its client gets the reply, or [errKeyExpired] if that is nil and no first call is
-// still running.
+// lookup reports whether a call with this key must not run, because it is a duplicate or the key
+// has expired.  If so, its client gets the reply, or [errKeyExpired] if that is nil and the first
+// call is no longer running.
 func (t *results) lookup(k once.Number) (reply []byte, seen bool) {
 	if t == nil || t.sessions[k.Session] == nil {
 		return nil, false
@@ -72,8 +72,8 @@ func (t *results) lookup(k once.Number) (reply []byte, seen bool) {
 	return nil, k.Sequence < s.floor
 }
 
-// record notes that the call with this key runs.  reply is nil if it is not known yet, and belongs
-// to the table otherwise.  For a key that was seen before, record only adds a missing reply.
+// record adds the key of a call that runs.  reply is nil if it is not known yet; otherwise the
+// table takes ownership of it.  For a known key, record only adds a missing reply.
 func (t *results) record(k once.Number, reply []byte) {
 	s := t.sessions[k.Session]
 	if s == nil {
@@ -137,14 +137,14 @@ func (t *results) dropReply(k *cachedKey) {
 	}
 }
 
-// raise makes the keys below floor expire.
+// raise expires the keys below floor.
 func (t *results) raise(s *keySession, floor uint64) {
 	if floor > s.floor {
 		t.dropKeys(s, floor-1)
 	}
 }
 
-// dropKeys makes the keys of a session through a sequence number expire.
+// dropKeys expires the keys of a session up to and including a sequence number.
 func (t *results) dropKeys(s *keySession, through uint64) {
 	for len(s.keys) > 0 && s.keys[0].sequence <= through {
 		t.dropReply(s.keys[0])
@@ -171,7 +171,7 @@ func (t *results) clone() *results {
 	return c
 }
 
-// size returns about how many bytes append writes.
+// size estimates how many bytes append writes.
 func (t *results) size() int {
 	if t == nil {
 		return 0
@@ -195,7 +195,8 @@ func (t *results) append(b []byte) []byte {
 	return b
 }
 
-// parseResults decodes a table.  It copies the replies, which would else keep all of b in memory.
+// parseResults decodes a table.  It copies the replies, which would otherwise keep all of b in
+// memory.
 func parseResults(b []byte) (*results, error) {
 	t, d := newResults(), newReader(b)
 	for n := d.Uint(); n > 0 && d.Err() == nil; n-- {

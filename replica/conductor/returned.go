@@ -25,7 +25,7 @@ func (c *client) checkReturned(ctx context.Context, method string, answer []byte
 	if !bytes.Contains(answer, []byte("Pyro5.client.Proxy")) {
 		return nil
 	}
-	value, _ := reply.Value() // an exception, or what only the client can decode, is passed on
+	value, _ := reply.Value() // an exception, or a value that only the client can decode, is forwarded
 	proxies := appendProxies(nil, value)
 	if len(proxies) == 0 {
 		return nil
@@ -76,8 +76,9 @@ func appendProxies(uris []python.URI, value any) []python.URI {
 	return uris
 }
 
-// mayShareDaemon reports whether a proxy may lead to the daemon of a member.  A daemon may spell its
-// host otherwise than the definition does, so only two different addresses tell hosts apart.
+// mayShareDaemon reports whether a proxy may point to the daemon of a member.  A daemon may spell
+// its host differently from the definition, so only two different IP addresses prove that the hosts
+// differ.
 func mayShareDaemon(proxy, member python.URI) bool {
 	if proxy.Protocol != python.ProtocolObject || proxy.Port != member.Port || proxy.Socket != member.Socket {
 		return false

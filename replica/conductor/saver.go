@@ -15,10 +15,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// A checkpoint is made when members have worked for saveAfter since the last one, and saveShare
-// times as long as the last one took, or when the calls since then have saveBytes.  So a new leader
-// or a member that returns is in sync soon, and objects with a large state do not save it all the
-// time.  Any call is saved after saveWithin, or 4*saveShare times as long as saving takes, so that a
+// A checkpoint is due when the members have computed for saveAfter since the last one, and for
+// saveShare times its duration, or when the calls since then amount to saveBytes.  So resyncs are
+// short, and objects with a large state do not spend their time saving it.  Every call is covered
+// by a checkpoint after saveWithin, or 4*saveShare times the duration of a checkpoint, so that a
 // new version of the class does not replay it.
 const (
 	saveAfter   = 250 * time.Millisecond
@@ -27,15 +27,15 @@ const (
 	saveWithin  = 2 * time.Second
 	savePoll    = 50 * time.Millisecond // while there are unsaved calls
 	saveRetry   = time.Second
-	saveTimeout = time.Minute // for the members to tell their states
+	saveTimeout = time.Minute // for the members to return their states
 
 	comparePause = 5 * time.Second // between two comparisons of states
 )
 
-// stateRequest asks members for their states at the same place in the log.
+// stateRequest requests the states of members at the same position in the log.
 type stateRequest struct {
 	through uint64
-	answers chan stateReply // has room for one of each member that was asked
+	answers chan stateReply // buffered for all members that were asked
 }
 
 type stateReply struct {
@@ -48,15 +48,15 @@ type stateReply struct {
 // idle.
 type saver struct {
 	*conductor
-	wake           chan struct{} // of size 1
-	checkpointLock chan struct{} // of size 1; holds a token while a checkpoint is made
-	spent          atomic.Int64  // nanoseconds that all members have worked since the last checkpoint
+	wake           chan struct{} // size 1
+	checkpointLock chan struct{} // semaphore of size 1, held while a checkpoint is made
+	spent          atomic.Int64  // nanoseconds that all members have computed since the last checkpoint
 	requested      bool          // save though no call was answered; guarded by the conductor's lock
 
 	mu        sync.Mutex // guards what follows; taken after the conductor's
-	suspect   *call      // that was answered in different ways; nil if there is none
+	suspect   *call      // a call with diverging replies, or nil
 	different map[string]int
-	repaired  int // how often a member had another state than the others
+	repaired  int // number of diverged members that were resynced
 	lastErr   error
 }
 
@@ -65,7 +65,8 @@ func (s *saver) requestLocked() {
 	signal(s.wake)
 }
 
-// retryLocked has the saver try again if it has failed: a member has come, perhaps with a mended class.
+// retryLocked makes the saver retry after a failure: a member has connected, perhaps with a fixed
+// class.
 func (s *saver) retryLocked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +76,7 @@ func (s *saver) retryLocked() {
 
 func (s *saver) run(ctx context.Context) {
 	var (
-		took, comparing  time.Duration // that the last checkpoint, and the last comparison took
+		took, comparing  time.Duration // durations of the last checkpoint and the last comparison
 		saved, compared  uint64        // number of the last answered call at these attempts
 		logged           int           // size of the calls at the last checkpoint
 		unsaved, checked time.Time     // since when there is something to save; end of the last comparison
@@ -110,7 +111,7 @@ func (s *saver) run(ctx context.Context) {
 		s.requested = false
 		s.conductor.mu.Unlock()
 		err := s.renew(ctx, 0, toCompare, max(comparePause, 2*saveShare*took))
-		if err == nil || errors.Is(err, errUnsavable) { // which only a call or another member can change
+		if err == nil || errors.Is(err, errUnsavable) { // only another call or member can fix that, so do not retry
 			saved, logged, unsaved, took = answers, size, time.Time{}, time.Since(start)
 			if toCompare {
 				compared, checked, comparing = answers, time.Now(), took
@@ -123,8 +124,8 @@ func (s *saver) run(ctx context.Context) {
 	}
 }
 
-// renew makes a checkpoint through at least a number.  It asks all members, and compares them, if
-// told so or if one member gives no good state within limit.
+// renew makes a checkpoint that covers at least the event atLeast.  It reads and compares the
+// states of all members if all is set, or if the first member returns no valid state within limit.
 func (s *saver) renew(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (err error) {
 	select {
 	case s.checkpointLock <- struct{}{}:
@@ -160,8 +161,8 @@ func (s *saver) renew(ctx context.Context, atLeast uint64, all bool, limit time.
 
 var errStateLate = errors.New("the state is not saved: no member has returned it in time")
 
-// collect returns the good states of one member or all, at the same place in the log.  Once it has
-// one, it does not wait long for a member that hangs.
+// collect returns the valid states of one member or of all, at the same position in the log.  After
+// the first reply it waits only briefly for the others, which may hang.
 func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (states []stateReply, through uint64, err error) {
 	s.conductor.mu.Lock()
 	var asked []*member
@@ -215,8 +216,8 @@ func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit tim
 	return states, d.through, s.fence.pass(ctx) // another leader may have set the states meanwhile
 }
 
-// store puts a state into the log, and drops the calls that it has.  Without a new call it does so
-// only to replace the state.
+// store appends a checkpoint, and purges the calls that it covers.  If there is no new call, it
+// does so only if replace is set.
 func (s *saver) store(ctx context.Context, reply *pipeline.Reply, through uint64, replace bool) error {
 	s.conductor.mu.Lock()
 	base := s.state
@@ -256,7 +257,7 @@ func (s *saver) store(ctx context.Context, reply *pipeline.Reply, through uint64
 	return err
 }
 
-// hasCallsLocked reports whether the log has a call after one number and through another.
+// hasCallsLocked reports whether the log has a call with after < number <= through.
 func (c *conductor) hasCallsLocked(after, through uint64) bool {
 	i, _ := c.findLocked(after + 1)
 	return i < len(c.calls) && c.calls[i].number <= through

@@ -14,13 +14,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// seedTimeout is how long members may take to tell their first states.
+// seedTimeout is how long members may take to return their initial states.
 const seedTimeout = time.Minute
 
-// permanentError is a reason not to start an object that lasts until its members change.
+// permanentError is a failure to start an object that is not retried until its members change.
 type permanentError struct{ error }
 
-// inspection is a connection to a member outside of an engine, and the state that it had.
+// inspection is a connection to a member outside of an engine, with the state that it found.
 type inspection struct {
 	endpoint
 	conn  *memberConn // nil if the member could not be reached
@@ -133,8 +133,8 @@ func errStatesDiffer(a, b python.URI) error {
 	return fmt.Errorf("members %s and %s have different states: say whose counts with --from URI", a, b)
 }
 
-// checkFirstStates is the check of [supervisor.seed] for a cluster whose leader may be of a release
-// that starts from the first member that answers.
+// checkFirstStates is the check of [supervisor.seed] for a cluster whose leader may run an older
+// release, which starts from the first member that answers.
 func (s *Service) checkFirstStates(ctx context.Context, object string, d *Definition) error {
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
 	defer cancel()
@@ -178,7 +178,7 @@ func (s *Service) stateAt(ctx context.Context, uri python.URI, method string) (*
 	return state, state.Err()
 }
 
-// forEachMember calls f for all members at once, and returns its errors.
+// forEachMember calls f for all members concurrently, and returns the errors in their order.
 func forEachMember(members []endpoint, f func(endpoint) error) []error {
 	errs := make([]error, len(members))
 	var wg sync.WaitGroup

@@ -12,11 +12,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// ObjectID is the id of the object that each node has for those who make replicated objects.
+// ObjectID is the id of the Pyro object, on every node, that administers replicated objects.
 const ObjectID = "Pyro.Replicator"
 
-// BeginTimeout is how long the members of a new object may take to get in sync, unless the caller has
-// a deadline.
+// BeginTimeout is how long the members of a new object may take to get in sync, unless the caller
+// has a deadline.
 const BeginTimeout = 8 * time.Second
 
 // Servant returns the object to register under [ObjectID].  A definition and a status are JSON texts.
@@ -51,7 +51,7 @@ func (s *Service) Servant() *expose.Servant {
 	}}
 }
 
-// The actions that a [Guard] is asked about.
+// The ACL actions that a [Guard] checks.
 const (
 	lookupAction   = "lookup"
 	registerAction = "register"
@@ -66,7 +66,7 @@ func (s *Service) checkRunning() error {
 	return nil
 }
 
-// nameFor returns the name of an object, if the caller may do that to it.
+// nameFor validates the name of an object, and checks the caller's permission for the action.
 func (s *Service) nameFor(ctx context.Context, action string, arg any) (string, error) {
 	if err := s.checkRunning(); err != nil {
 		return "", err
@@ -87,8 +87,8 @@ func (s *Service) newName(ctx context.Context, arg any) (string, error) {
 	return name, err
 }
 
-// objectFor does a linearizable read of an object, if the caller may do that to it.  The error is a
-// NamingError if there is none.  The definition is empty if this version cannot read it.
+// objectFor checks the caller's permission, and does a linearizable read of an object.  The error
+// is a NamingError if there is none.  The definition is empty if this version cannot parse it.
 func (s *Service) objectFor(ctx context.Context, action string, arg any) (name string, view *fsm.View, d Definition, err error) {
 	if name, err = s.nameFor(ctx, action, arg); err != nil {
 		return "", nil, d, err

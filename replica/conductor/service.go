@@ -14,10 +14,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// pollInterval is how long to wait before something is looked at again that changes soon.
+// pollInterval is the interval for polling a condition that is expected to change soon.
 const pollInterval = 5 * time.Millisecond
 
-// Cluster is what a [Service] needs of the node that it belongs to; *cluster.Node has it.
+// Cluster is what a [Service] needs of its node. *cluster.Node implements it.
 type Cluster interface {
 	LeaderAddress() string
 	LocalView() *fsm.View
@@ -29,23 +29,24 @@ type Cluster interface {
 	Send(ctx context.Context, node string, body []byte) ([]byte, error)
 }
 
-// Options set up a [Service]; the zero value is useful.
+// Options configure a [Service].  The zero value is useful.
 type Options struct {
-	// Proxy is for the connections to members.  Of it counts what [pipeline.Dial] uses.
+	// Proxy configures the connections to members.  Only the fields that [pipeline.Dial] uses
+	// apply.
 	Proxy core.ProxyOptions
-	// Guard says who may make and end which objects; nil allows everything.  Calls of the objects
-	// are guarded by what passes them on to [Service.Forward].
+	// Guard authorizes the administration of objects; nil allows everything.  Calls of the objects
+	// are authorized by the caller of [Service.Forward].
 	Guard Guard
-	// Logger gets what happens to members; nil discards it.
+	// Logger receives events of the members; nil discards them.
 	Logger *slog.Logger
 }
 
-// Guard says who may do what.  Package acl has one, and explains the actions.
+// Guard checks permissions.  Package acl implements it, and explains the actions.
 type Guard interface {
-	// Check returns nil if the caller of ctx may do something to an object.
+	// Check returns nil if the caller of ctx may perform the action on the named object.
 	Check(ctx context.Context, action, name string) error
-	// Allowed returns to which objects the caller of ctx may do something, for lists that leave out
-	// the others. The error is for the caller: it is not known yet who may do what.
+	// Allowed returns a filter for lists: the objects on which the caller of ctx may perform the
+	// action.  An error means that the ACL is not loaded yet, and is meant for the caller.
 	Allowed(ctx context.Context, action string) (func(name string) bool, error)
 }
 
@@ -57,18 +58,18 @@ func (openGuard) Allowed(context.Context, string) (func(string) bool, error) {
 	return func(string) bool { return true }, nil
 }
 
-// Service takes the calls of replicated objects at one node, and conducts them while the node
-// leads. Its methods are safe for concurrent use.
+// Service accepts calls of replicated objects at one node, and drives their members while the node
+// is the leader.  Its methods are safe for concurrent use.
 type Service struct {
 	opts    Options
 	log     *slog.Logger
 	started chan struct{} // closed when cluster is set
 	cluster Cluster
 	chunked chunkedReplies
-	late    sync.WaitGroup // goroutines that may take longer than a term
+	late    sync.WaitGroup // goroutines that may outlive a term
 	counted counters
 
-	retryCtx    context.Context // with nodes of which none leads; it ends when this node stops, and perhaps all
+	retryCtx    context.Context // ends the retries while there is no leader: when this node stops, all may be stopping
 	stopRetries context.CancelFunc
 
 	mu         sync.Mutex             // guards what follows
@@ -89,7 +90,7 @@ func New(opts Options) *Service {
 	}
 }
 
-// Run connects the service with its cluster and works until ctx ends.  It can be called once.
+// Run attaches the service to its node, and runs until ctx ends.  Call it only once.
 func (s *Service) Run(ctx context.Context, c Cluster) error {
 	defer s.late.Wait()
 	defer s.stopRetries()
@@ -109,8 +110,8 @@ func (s *Service) Run(ctx context.Context, c Cluster) error {
 	return context.Cause(ctx)
 }
 
-// lead runs a supervisor for each object until ctx ends.  After a change it looks only at the objects
-// that the change concerns, so idle ones cost nothing.
+// lead runs a supervisor for each object until ctx ends.  After a change it visits only the
+// affected objects, so idle ones cost nothing.
 func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Time, error)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -180,13 +181,14 @@ func (s *Service) register(object string, c *supervisor) {
 	s.conductors[object] = c
 }
 
-// errNotLeading means that another node has to be asked, or the same one again in a moment.
+// errNotLeading means that the request must be retried, with another node or after a moment.
 var errNotLeading = errors.New("conductor: this node does not lead")
 
-// drainTime is how long calls may take while this node stops.
+// drainTime is how long calls keep waiting for a leader during a graceful shutdown.
 const drainTime = time.Second
 
-// Drain has calls give up soon if no node leads.
+// Drain begins a graceful shutdown: after a second, calls no longer wait for a leader to be
+// elected.
 func (s *Service) Drain() { time.AfterFunc(drainTime, s.stopRetries) }
 
 func (s *Service) isRunning() bool {
@@ -198,7 +200,7 @@ func (s *Service) isRunning() bool {
 	}
 }
 
-// appenderTo returns what puts the calls of this node into the log of an object.
+// appenderTo returns this node's appender for an object.
 func (s *Service) appenderTo(object string) *appender {
 	s.mu.Lock()
 	defer s.mu.Unlock()

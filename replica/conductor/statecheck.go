@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// errUnsavable is in every error that [checkState] finds in a state.
+// errUnsavable is wrapped by every error that [checkState] finds in a state.
 var errUnsavable = errors.New("the state cannot be saved")
 
 // unsavable returns an [errUnsavable] with its cause and the remedy.
@@ -17,14 +17,14 @@ func unsavable(get, format string, args ...any) error {
 	return fmt.Errorf("%w: %s; let %s return plain data, or bytes that the class encodes itself", errUnsavable, fmt.Sprintf(format, args...), get)
 }
 
-// checkState returns an [errUnsavable] if state, the answer to pipeline.NewRequest(get), is an
-// exception or is known not to reach the member's set method unchanged.  It never decodes the state,
+// checkState returns an [errUnsavable] if state, the reply to pipeline.NewRequest(get), is an
+// exception or is known not to reach the member's setter unchanged.  It never decodes the state,
 // and changes nothing at the member.
 //
-// Marshal writes every object with a buffer as bytes: an array.array, a numpy array or number.  So
-// if there are bytes inside of the state, checkState calls ask once, for the same state in serpent.
-// ask has the member answer a request before it runs any other call; its errors are returned as they
-// are.  A nil ask leaves that check out.
+// Marshal encodes every object with a buffer as bytes: an array.array, a numpy array or number.  So
+// if the state contains bytes, checkState calls ask once, for the same state in serpent.  ask must
+// run its request on the member before any other call; its errors are returned unchanged.  A nil
+// ask omits that check.
 func checkState(state *pipeline.Reply, get string, ask func(*pipeline.Request) (*pipeline.Reply, error)) error {
 	if err := state.Err(); err != nil {
 		return unsavable(get, "%s raises %v", get, err)
@@ -88,8 +88,8 @@ func hasBase64Mark(text []byte) bool {
 	return ok && bytes.HasPrefix(bytes.TrimLeft(rest, " "), []byte("'base64'"))
 }
 
-// sameState reports whether two answers to pipeline.NewRequest(get) are equal states.  The order of
-// dicts and sets does not count.  It compares 64-bit hashes, so that large states need no memory.
+// sameState reports whether two replies to pipeline.NewRequest(get) are equal states, ignoring the
+// order of dicts and sets.  It compares 64-bit hashes, so that large states need no extra memory.
 func sameState(a, b *pipeline.Reply) bool {
 	if a.Same(b) {
 		return true

@@ -6,18 +6,18 @@ import (
 	"sync/atomic"
 )
 
-// Stats is what a [Service] counted since it began, of all objects together, and how those are that
-// it conducts.
+// Stats are the counters of a [Service] since it started, summed over all objects, and the status
+// of the objects that it drives.
 type Stats struct {
-	Changes, Reads uint64   // calls of this node's clients; those of one batch are one
-	Different      uint64   // answers of members that differed from the first one
-	Repaired       uint64   // times that a member had another state than the others, and got theirs
-	Objects        []Status // in the order of their names; none unless this node leads
+	Changes, Reads uint64   // calls from this node's clients; a batch counts as one
+	Different      uint64   // replies of members that differed from the first reply
+	Repaired       uint64   // diverged members that were resynced
+	Objects        []Status // sorted by name; empty unless this node is the leader
 }
 
 type counters struct{ changes, reads, different, repaired atomic.Uint64 }
 
-// Stats returns what the service counted, and has.
+// Stats returns the service's current statistics.
 func (s *Service) Stats() Stats {
 	stats := Stats{
 		Changes: s.counted.changes.Load(), Reads: s.counted.reads.Load(),

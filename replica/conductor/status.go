@@ -8,32 +8,32 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Status is how a replicated object is.
+// Status is the status of a replicated object.
 type Status struct {
 	Object  string         `json:"object"`
 	Members []MemberStatus `json:"members"`
-	// Changes is the number of the last event in the object's log, Saved that of the last one whose
-	// call is in the saved state, and StateBytes the size of that state.
+	// Changes is the number of the last event in the object's log, Saved that of the last event
+	// that the latest checkpoint covers, and StateBytes the size of its state.
 	Changes    uint64 `json:"changes"`
 	Saved      uint64 `json:"saved"`
 	StateBytes int    `json:"state_bytes"`
 	// Answered is the number of the last event whose call a member has answered to the present
 	// leader.
 	Answered uint64 `json:"answered"`
-	// Repaired counts members that had another state than the others.  Different are methods of
-	// which members gave different answers.  Both are since the present leader began.
+	// Repaired counts the diverged members that were resynced.  Different lists the methods to
+	// which members replied differently.  Both reset when the leader changes.
 	Repaired  int      `json:"repaired"`
 	Different []string `json:"different"`
-	Trouble   string   `json:"trouble"` // why the state cannot be saved, or the log not be read; or empty
-	// Blocked is the call that has kept the others waiting for longer than [BlockedAfter], or nil.
+	Trouble   string   `json:"trouble"` // error in saving the state or reading the log; empty if none
+	// Blocked is the call that has blocked the others for longer than [BlockedAfter], or nil.
 	Blocked *BlockedCall `json:"blocked,omitempty"`
 
 	Mode  Mode   `json:"mode"`            // empty if the leader is of a version that has only active mode
 	Group string `json:"group,omitempty"` // see [Definition]
-	// Suspended says that the object comes from a backup.  The nodes leave its members alone, and
-	// refuse its calls, until it is resumed.
+	// Suspended reports that the object is suspended, as after a restore.  The nodes leave its
+	// members alone, and refuse its calls, until it is resumed.
 	Suspended bool `json:"suspended,omitempty"`
-	// Starting says that the object does not run yet.  Trouble has the reason, if there is one.
+	// Starting reports that the object is not running yet.  Trouble has the error, if there is one.
 	Starting bool `json:"starting,omitempty"`
 }
 
@@ -46,14 +46,15 @@ type BlockedCall struct {
 	Since  time.Time `json:"since"`
 }
 
-// MemberStatus is how a member of a replicated object is.
+// MemberStatus is the status of one member of a replicated object.  InStep reports whether it is in
+// sync, and Trouble is the error if it is not.
 type MemberStatus struct {
 	URI     string    `json:"uri"`
 	InStep  bool      `json:"in_step"`
-	Behind  int       `json:"behind"` // calls that it has not run yet
-	Since   time.Time `json:"since"`  // it is in step, or not
+	Behind  int       `json:"behind"` // lag: the number of calls that it has not run yet
+	Since   time.Time `json:"since"`  // when InStep last changed
 	Trouble string    `json:"trouble"`
-	Primary bool      `json:"primary,omitempty"` // it runs the calls, in primary mode
+	Primary bool      `json:"primary,omitempty"` // the member is the primary, in primary mode
 }
 
 func (c *conductor) status() *Status {
@@ -82,7 +83,7 @@ func (c *conductor) status() *Status {
 	return s
 }
 
-// isThatOf reports whether a status is that of an object with these members.
+// isThatOf reports whether a status shows the members of this definition.
 func (d *Definition) isThatOf(s *Status) bool {
 	return d.Group == s.Group && d.Group != "" || slices.EqualFunc(d.Members, s.Members, func(text string, m MemberStatus) bool {
 		uri, err := python.ParseURI(text)

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// startTimeout is how long a question waits for an object to start.  It is below
-	// connectTimeout, so that the client hears the reason.
+	// startTimeout is how long a request waits for an object to start.  It is below connectTimeout,
+	// so that the client learns the reason.
 	startTimeout = 4 * time.Second
 	// leaveGrace is how long a member that leaves may take to finish its calls.
 	leaveGrace = 5 * time.Second
 )
 
-// supervisor keeps an engine running for one object while this node leads, follows the object's
-// definition and group, and runs the operations of operators one at a time.
+// supervisor keeps an engine running for one object while this node leads.  It follows the object's
+// definition and group, and runs administrative operations one at a time.
 type supervisor struct {
 	*Service
 	ctx        context.Context
@@ -32,7 +32,7 @@ type supervisor struct {
 	object     string
 	created    uint64 // [fsm.Topic].Created
 	fence      *fence
-	changed    chan struct{} // size 1; gets a token when the definition or the group may have changed
+	changed    chan struct{} // size 1; signaled when the definition or the group may have changed
 	logChanged chan struct{} // see [assignment]
 	queue      chan *operation
 	ended      chan struct{} // closed when no member is in use any more
@@ -41,21 +41,21 @@ type supervisor struct {
 	settings   settings
 	endpoints  []endpoint
 	current    *engineRun
-	operations map[uint64]*operation // the recent ones, by id
+	operations map[uint64]*operation // recent operations, by id
 }
 
-// engineRun is the time of one engine, including the attempts to start it.
+// engineRun is the lifetime of one engine, including the attempts to start it.
 type engineRun struct {
 	ctx   context.Context
 	stop  context.CancelFunc
-	retry chan struct{} // size 1; gets a token when the members have changed
-	ready chan struct{} // closed when there has been an engine
+	retry chan struct{} // size 1; signaled when the members have changed
+	ready chan struct{} // closed when the first engine was created
 	ended chan struct{}
 	since time.Time
 
 	// The supervisor's lock guards the rest.
 	engine  engine // nil while the object starts
-	lastErr error  // why it has not started
+	lastErr error  // why the engine has not started
 }
 
 func newSupervisor(ctx context.Context, s *Service, t *fsm.Topic, until func(context.Context) (time.Time, error)) *supervisor {
@@ -147,7 +147,7 @@ func (v *supervisor) halt() {
 	}
 }
 
-// keepRunning starts the engine of a stint, and retries until that works.
+// keepRunning starts the engine of a run, and retries with backoff until that succeeds.
 func (v *supervisor) keepRunning(r *engineRun) {
 	defer close(r.ended)
 	var err error
@@ -199,7 +199,7 @@ func (v *supervisor) runEngine(r *engineRun, unsaved bool) error {
 	if latest.NextMode != "" {
 		if done, err := v.recoverSwitch(ctx, latest); err != nil {
 			return err
-		} else if done { // the new settings end this stint
+		} else if done { // the new settings end this run
 			<-ctx.Done()
 			return context.Cause(ctx)
 		}
@@ -230,8 +230,9 @@ func (v *supervisor) runEngine(r *engineRun, unsaved bool) error {
 	return e.run()
 }
 
-// newTerm returns a number above all that earlier engines had: the revision of a command.  A deposed
-// leader could get one through its successor, so the lease is checked afterwards.
+// newTerm returns a fencing token above those of all earlier engines: the revision of a no-op
+// command.  A deposed leader could get one through its successor, so the lease is checked
+// afterwards.
 func (v *supervisor) newTerm(ctx context.Context) (uint64, error) {
 	r, err := v.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindNoop})
 	if err != nil {
@@ -240,8 +241,8 @@ func (v *supervisor) newTerm(ctx context.Context) (uint64, error) {
 	return r.Revision, v.fence.pass(ctx)
 }
 
-// withEngine calls use with the engine, for which it waits a while.  The error is errNotLeading if
-// the engine has stopped meanwhile.
+// withEngine calls use with the engine, for which it waits up to startTimeout.  The error is
+// errNotLeading if the engine has stopped meanwhile.
 func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) error {
 	v.mu.Lock()
 	r := v.current

@@ -18,7 +18,7 @@ const (
 	recordSwitched recordKind = 21 // [settings].Switch
 )
 
-// switchMode carries out the switch that the settings ask for, or gives it up.
+// switchMode carries out the switch that the settings request, or rolls it back.
 func (v *supervisor) switchMode(ctx context.Context) error {
 	s := v.settings
 	if _, _, err := v.seal(ctx); err != nil {
@@ -45,7 +45,7 @@ func (v *supervisor) switchMode(ctx context.Context) error {
 			return err
 		case r.Code == fsm.OK:
 			return v.store(s.switched())
-		case r.Code != fsm.ConditionFailed: // which is a call that a node has appended meanwhile
+		case r.Code != fsm.ConditionFailed: // ConditionFailed means that a node has appended a call meanwhile
 			return fmt.Errorf("conductor: switch the mode of %s: code %d", v.object, r.Code)
 		}
 	}
@@ -69,7 +69,7 @@ func (v *supervisor) recoverSwitch(ctx context.Context, s settings) (bool, error
 	return false, nil
 }
 
-// eventsOf goes through what this node has of an object's log, from a number on.
+// eventsOf yields the events of this node's copy of an object's log, starting at from.
 func (s *Service) eventsOf(ctx context.Context, object string, from uint64) iter.Seq2[fsm.Event, error] {
 	return func(yield func(fsm.Event, error) bool) {
 		t, _ := s.cluster.LocalView().Topic(topicOf(object))
