@@ -45,7 +45,7 @@ var errGone = errors.New("it is not there any more")
 
 // planFor returns the change that a request asks for.
 func (p *Page) planFor(q url.Values) (*plan, error) {
-	n, now := p.current(), p.watch.picture.Load()
+	n, now := p.current(), p.watch.clusterState.Load()
 	if n == nil || now == nil {
 		return nil, errors.New("this node is starting")
 	}
@@ -92,7 +92,7 @@ func planLead(n Node, to *member) *plan {
 	return x
 }
 
-func planRemoveNode(n Node, now *picture, gone *member) *plan {
+func planRemoveNode(n Node, now *clusterState, gone *member) *plan {
 	x := &plan{
 		Title: "Remove " + title(gone) + " from the cluster", Button: "Remove it for good", Back: "/", action: "admin",
 		Command: shellCommand("cluster remove", gone.ID),
@@ -133,7 +133,7 @@ func planRemoveNode(n Node, now *picture, gone *member) *plan {
 	return x
 }
 
-func (p *Page) planDrain(now *picture) (*plan, error) {
+func (p *Page) planDrain(now *clusterState) (*plan, error) {
 	self := now.nodeCalled(now.self)
 	if p.opts.Load == nil || self == nil {
 		return nil, errors.New("this node cannot be taken out of the load")
@@ -147,7 +147,7 @@ func (p *Page) planDrain(now *picture) (*plan, error) {
 			"That lasts until somebody puts it back, or until it is restarted.",
 		},
 	}
-	if others := slices.ContainsFunc(now.nodes, func(m member) bool { return m.ID != now.self && m.Alive && m.Ready && !m.isOut() }); !others {
+	if others := slices.ContainsFunc(now.nodes, func(m member) bool { return m.ID != now.self && m.Alive && m.Ready && !m.isDrained() }); !others {
 		x.Danger = "No other node is ready: programs that search for a node will find none."
 	}
 	if _, connected := p.traffic.now(); connected > 0 {
@@ -168,10 +168,10 @@ func (p *Page) planDrain(now *picture) (*plan, error) {
 
 func connections(n int) string { return plural(n, "connection") + does(n, " leads", " lead") }
 
-// isOut reports whether somebody has taken a node out of the load.
-func (m *member) isOut() bool { return m.Facts != nil && m.Out != "" }
+// isDrained reports whether somebody has taken a node out of the load.
+func (m *member) isDrained() bool { return m.Facts != nil && m.Out != "" }
 
-func (p *Page) planResume(now *picture) (*plan, error) {
+func (p *Page) planResume(now *clusterState) (*plan, error) {
 	self := now.nodeCalled(now.self)
 	if p.opts.Load == nil || self == nil {
 		return nil, errors.New("this node cannot be taken out of the load")
@@ -374,25 +374,25 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 	p.opts.Logger.Info("changed from the page", attrs...)
 	back, _ := url.Parse(x.Back) // made above
 	to := back.Query()
-	to.Set("note", p.notes.leave(did))
+	to.Set("note", p.flashMessages.leave(did))
 	back.RawQuery = to.Encode()
 	http.Redirect(w, r, back.String(), http.StatusSeeOther)
 }
 
-// stayOut hands the leadership over while the node is out of the load: the others may elect it
+// keepDrained hands the leadership over while the node is out of the load: the others may elect it
 // again.
-func (p *Page) stayOut(ctx context.Context) {
+func (p *Page) keepDrained(ctx context.Context) {
 	if p.opts.Load == nil {
 		return
 	}
 	for handedOver := time.Now(); deadline.WaitTick(ctx, time.Second); {
-		now := p.watch.picture.Load()
+		now := p.watch.clusterState.Load()
 		if now == nil || !now.began.After(handedOver) || p.opts.Load.Out() == "" {
 			continue
 		}
 		self := now.nodeCalled(now.self)
 		other := slices.IndexFunc(now.nodes, func(m member) bool {
-			return m.ID != now.self && m.Alive && m.Ready && m.Role != "nonvoter" && !m.isOut()
+			return m.ID != now.self && m.Alive && m.Ready && m.Role != "nonvoter" && !m.isDrained()
 		})
 		if self == nil || self.Role != naming.RoleLeader || other < 0 {
 			continue

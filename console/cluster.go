@@ -47,7 +47,7 @@ type backupRow struct {
 
 func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 	f := p.frame(r, "Cluster", "cluster")
-	now := p.watch.picture.Load()
+	now := p.watch.clusterState.Load()
 	if now == nil {
 		f.Page = &clusterPage{}
 		p.show(w, http.StatusOK, "cluster.html", f)

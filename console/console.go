@@ -70,9 +70,9 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (p *Page) Run(ctx context.Context, n Node) {
 	p.node.Store(&n)
 	p.running.Go(func() { p.record(ctx) })
-	p.running.Go(func() { p.stayOut(ctx) })
+	p.running.Go(func() { p.keepDrained(ctx) })
 	p.running.Go(func() { p.objects.run(ctx) })
-	p.lookAround(ctx)
+	p.pollLoop(ctx)
 	p.running.Wait()
 }
 

@@ -51,7 +51,7 @@ func (m *marks) since(t time.Time) []Mark {
 }
 
 // compare marks what is different from the last look.
-func (m *marks) compare(before, now *picture) {
+func (m *marks) compare(before, now *clusterState) {
 	if before == nil {
 		return
 	}

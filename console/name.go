@@ -27,9 +27,9 @@ type namePage struct {
 	Tags     []string
 	Members  []memberRow
 	Alive    int
-	Standby  bool      // one member works at a time
-	Contract []promise // of methods that promise something
-	Log      *logState // nil unless the object is replicated
+	Standby  bool          // one member works at a time
+	Contract []contractRow // of methods that promise something
+	Log      *logState     // nil unless the object is replicated
 	Replicas []Replica
 	Offers   *offer
 	History  []naming.Change
@@ -51,8 +51,8 @@ type memberRow struct {
 	Called string // its id, if that says more than the address
 }
 
-// promise is what a group promises of a method.
-type promise struct{ Method, Text string }
+// contractRow is what a group promises of a method.
+type contractRow struct{ Method, Text string }
 
 func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	n, name := p.current(), r.URL.Query().Get("name")
@@ -151,7 +151,7 @@ func (x *namePage) readContract() {
 		_, text, _ := strings.Cut(tag, ":")
 		for method := range strings.SplitSeq(text, ";") {
 			if name, promised, _ := strings.Cut(method, "="); name != "" && promised != "plain" {
-				x.Contract = append(x.Contract, promise{name, promised})
+				x.Contract = append(x.Contract, contractRow{name, promised})
 			}
 		}
 	}

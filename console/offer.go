@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	offerWait  = 50 * time.Millisecond // for which a page waits
-	offerAsk   = 3 * time.Second       // for the server to answer
-	offerKept  = time.Minute
-	maxOffers  = 1000
-	maxAsking  = 20 // servers at a time
-	maxMethods = 200
+	offerWait    = 50 * time.Millisecond // for which a page waits
+	offerTimeout = 3 * time.Second       // for the server to answer
+	offerKept    = time.Minute
+	maxOffers    = 1000
+	maxAsking    = 20 // servers at a time
+	maxMethods   = 200
 )
 
 // objects remembers what objects offer.  Their servers are asked in the background: a server that
@@ -96,7 +96,7 @@ func (o *objects) begin(describe func(context.Context, string) (*Object, error),
 	o.busy++
 	ctx := o.ctx
 	o.running.Go(func() {
-		ctx, cancel := context.WithTimeout(ctx, offerAsk)
+		ctx, cancel := context.WithTimeout(ctx, offerTimeout)
 		defer cancel()
 		x.object, x.err = describe(ctx, uri)
 		if x.err == nil && x.object == nil {

@@ -120,18 +120,18 @@ type Options struct {
 
 // Page is the page of a node.  It is an http.Handler.
 type Page struct {
-	opts    Options
-	started time.Time
-	node    atomic.Pointer[Node] // nil until Run
-	handler http.Handler
-	watch   watch
-	traffic recorder
-	lookups lookups
-	objects objects
-	tokens  tokens
-	notes   notes
-	streams chan struct{} // has room for the live streams of events
-	running sync.WaitGroup
+	opts          Options
+	started       time.Time
+	node          atomic.Pointer[Node] // nil until Run
+	handler       http.Handler
+	watch         watch
+	traffic       recorder
+	lookups       lookups
+	objects       objects
+	tokens        tokens
+	flashMessages flashMessages
+	streams       chan struct{} // has room for the live streams of events
+	running       sync.WaitGroup
 }
 
 // maxStreams is how many people can follow live events at one node.

@@ -85,15 +85,15 @@ const (
 
 // frame returns the frame of a page for a request.
 func (p *Page) frame(r *http.Request, heading, tab string) *frame {
-	p.watch.hurry(&p.watch.read)
+	p.watch.markActive(&p.watch.read)
 	f := &frame{Title: heading, Tab: tab, Refresh: pageRefresh, MaySign: p.opts.SignIn != nil, Here: r.URL.RequestURI(), Who: p.who(r)}
-	f.Note = p.notes.take(r.URL.Query().Get("note"))
-	now := p.watch.picture.Load()
+	f.Note = p.flashMessages.take(r.URL.Query().Get("note"))
+	now := p.watch.clusterState.Load()
 	if now == nil {
 		f.Status, f.Self = &diagnosis.Status{Summary: "This node is starting"}, "this node"
 		return f
 	}
-	f.Status = p.judge(r.Context(), now)
+	f.Status = p.diagnose(r.Context(), now)
 	f.Alone = f.Status.MayFail < 0
 	for i := range now.nodes {
 		n := &now.nodes[i]

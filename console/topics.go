@@ -93,7 +93,7 @@ func rowOfTopic(t fsm.Topic) topicRow {
 
 // titleOf returns what people call a node, or its id.
 func (p *Page) titleOf(id string) string {
-	if now := p.watch.picture.Load(); now != nil {
+	if now := p.watch.clusterState.Load(); now != nil {
 		if n := now.nodeCalled(id); n != nil {
 			return title(n)
 		}
@@ -197,7 +197,7 @@ func (p *Page) followTopic(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	heard, ended := make(chan liveEvent, eventRate), make(chan error, 1)
 	go func() {
-		var s sieve
+		var s rateLimiter
 		ended <- p.opts.Events.Listen(ctx, name, func(e Event) {
 			if missed, ok := s.pass(time.Now()); ok {
 				select {
@@ -245,15 +245,15 @@ func (s *stream) send(format string, args ...any) error {
 	return s.control.Flush()
 }
 
-// sieve lets some events through each second, and counts the others.
-type sieve struct {
+// rateLimiter lets some events through each second, and counts the others.
+type rateLimiter struct {
 	second int64
 	passed int
 	missed int
 }
 
 // pass reports whether an event goes through, and how many did not since the last one that did.
-func (s *sieve) pass(now time.Time) (missed int, ok bool) {
+func (s *rateLimiter) pass(now time.Time) (missed int, ok bool) {
 	if now.Unix() != s.second {
 		s.second, s.passed = now.Unix(), 0
 	}

@@ -90,24 +90,24 @@ const (
 type sample struct {
 	at               time.Time // its end
 	took             time.Duration
-	answered, passed small
+	answered, passed compactCalls
 }
 
-// small is a Calls of a second, in less memory.
-type small struct {
+// compactCalls is a Calls of a second, in less memory.
+type compactCalls struct {
 	count, failed uint32
 	took          [len(Bounds) + 1]uint32
 }
 
-func shrink(c Calls) small {
-	s := small{count: uint32(c.Count), failed: uint32(c.Failed)}
+func shrink(c Calls) compactCalls {
+	s := compactCalls{count: uint32(c.Count), failed: uint32(c.Failed)}
 	for i, n := range c.Took {
 		s.took[i] = uint32(n)
 	}
 	return s
 }
 
-func (s *small) addTo(c *Calls) {
+func (s *compactCalls) addTo(c *Calls) {
 	c.Count, c.Failed = c.Count+uint64(s.count), c.Failed+uint64(s.failed)
 	for i, n := range s.took {
 		c.Took[i] += uint64(n)

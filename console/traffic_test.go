@@ -103,7 +103,7 @@ func TestRecorder(t *testing.T) {
 
 func TestSieve(t *testing.T) {
 	t.Parallel()
-	var s sieve
+	var s rateLimiter
 	now := time.Unix(1000, 0)
 	passed := 0
 	for range 100 {

@@ -47,7 +47,7 @@ type lookups struct {
 
 const maxLookups = 100
 
-func (l *lookups) find(v *fsm.View, key string, look func() ([]item, int, bool)) found {
+func (l *lookups) find(v *fsm.View, key string, poll func() ([]item, int, bool)) found {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.known == nil || l.revision != v.Revision() || len(l.known) >= maxLookups {
@@ -55,7 +55,7 @@ func (l *lookups) find(v *fsm.View, key string, look func() ([]item, int, bool))
 	}
 	f, ok := l.known[key]
 	if !ok {
-		f.items, f.names, f.more = look()
+		f.items, f.names, f.more = poll()
 		l.known[key] = f
 	}
 	return f

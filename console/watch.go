@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	// A page shows what happened within two seconds.  That is lookPause, patience and the time
+	// A page shows what happened within two seconds.  That is pollInterval, patience and the time
 	// until the script asks again, together.
-	lookPause = 300 * time.Millisecond // between two looks while somebody reads a page
-	idlePause = 2 * time.Second        // otherwise
-	readFor   = 5 * time.Second        // since the last request
-	patience  = 700 * time.Millisecond // with a node that does not answer
+	pollInterval  = 300 * time.Millisecond // between two looks while somebody reads a page
+	idleInterval  = 2 * time.Second        // otherwise
+	readFor       = 5 * time.Second        // since the last request
+	reportTimeout = 700 * time.Millisecond // with a node that does not answer
 
 	// settle is how long the others may take to find out that a node is gone.  Until then their
 	// word that it lives does not count.
@@ -30,15 +30,15 @@ const (
 
 // watch has the latest picture of the cluster.
 type watch struct {
-	picture atomic.Pointer[picture] // nil before the first look
-	read    moment                  // when somebody last read a page here
-	asked   moment                  // when somebody last read one at another node
-	sooner  chan struct{}           // of size 1; ends an idle pause
-	marks   marks
+	clusterState atomic.Pointer[clusterState] // nil before the first look
+	read         moment                       // when somebody last read a page here
+	asked        moment                       // when somebody last read one at another node
+	sooner       chan struct{}                // of size 1; ends an idle pause
+	marks        marks
 }
 
-// picture is the cluster at one moment, as this node sees it.
-type picture struct {
+// clusterState is the cluster at one moment, as this node sees it.
+type clusterState struct {
 	began time.Time // when this node began to look
 	self  string    // id of this node
 	sees  []naming.NodeHealth
@@ -84,8 +84,8 @@ type moment struct{ nanoseconds atomic.Int64 } // since 1970
 func (m *moment) isNow()           { m.nanoseconds.Store(time.Now().UnixNano()) }
 func (m *moment) isRecently() bool { return time.Since(time.Unix(0, m.nanoseconds.Load())) < readFor }
 
-// hurry notes in m that somebody reads a page.  The first reader after a while gets a look at once.
-func (w *watch) hurry(m *moment) {
+// markActive notes in m that somebody reads a page.  The first reader after a while gets a look at once.
+func (w *watch) markActive(m *moment) {
 	wasIdle := !m.isRecently()
 	if m.isNow(); wasIdle {
 		select {
@@ -96,14 +96,14 @@ func (w *watch) hurry(m *moment) {
 }
 
 func (w *watch) sees() []naming.NodeHealth {
-	if now := w.picture.Load(); now != nil {
+	if now := w.clusterState.Load(); now != nil {
 		return now.sees
 	}
 	return nil
 }
 
-// lookAround looks at the cluster until ctx ends.
-func (p *Page) lookAround(ctx context.Context) {
+// pollLoop looks at the cluster until ctx ends.
+func (p *Page) pollLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	revision := p.current().LocalView().Revision()
@@ -114,35 +114,35 @@ func (p *Page) lookAround(ctx context.Context) {
 		case <-timer.C:
 		case <-p.watch.sooner:
 		}
-		before := p.watch.picture.Load()
-		now := p.look(ctx, before)
+		before := p.watch.clusterState.Load()
+		now := p.poll(ctx, before)
 		if ctx.Err() != nil {
 			return // an interrupted question is no sign of a loss
 		}
-		p.watch.picture.Store(now)
+		p.watch.clusterState.Store(now)
 		p.watch.marks.compare(before, now)
 		revision = p.watch.marks.follow(p.current().LocalView(), revision)
 		if p.watch.read.isRecently() || p.watch.asked.isRecently() {
-			timer.Reset(lookPause)
+			timer.Reset(pollInterval)
 		} else {
-			timer.Reset(deadline.UntilTick(idlePause))
+			timer.Reset(deadline.UntilTick(idleInterval))
 		}
 	}
 }
 
-// look asks all nodes how they are.
-func (p *Page) look(ctx context.Context, before *picture) *picture {
+// poll asks all nodes how they are.
+func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 	n, began := p.current(), time.Now()
-	seeing, cancel := context.WithTimeout(ctx, patience)
+	seeing, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	self, sees, _ := n.Health(seeing) // needs no majority: an error is that of no node
-	now := &picture{began: began, self: self, sees: sees, lost: map[string]time.Time{}}
+	now := &clusterState{began: began, self: self, sees: sees, lost: map[string]time.Time{}}
 	if v := n.LocalView(); before != nil && before.names.revision == v.Revision() {
 		now.names = before.names
 	} else {
 		now.names = countNames(v)
 	}
-	asking, cancel := context.WithTimeout(ctx, patience)
+	asking, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	reports, asks := make([]*report, len(sees)), question
 	if p.watch.read.isRecently() {
@@ -171,7 +171,7 @@ func (p *Page) look(ctx context.Context, before *picture) *picture {
 	for i, r := range reports {
 		if r != nil {
 			facts[sees[i].ID] = &r.Facts
-			views = append(views, naming.NodeView{ID: sees[i].ID, Nodes: now.believable(r.Sees, sees[i].ID, self)})
+			views = append(views, naming.NodeView{ID: sees[i].ID, Nodes: now.withoutStale(r.Sees, sees[i].ID, self)})
 		}
 	}
 	for _, row := range diagnosis.Merge(views) {
@@ -181,9 +181,9 @@ func (p *Page) look(ctx context.Context, before *picture) *picture {
 	return now
 }
 
-// believable leaves out that a node lives which this one has just lost: the others find out a
+// withoutStale leaves out that a node lives which this one has just lost: the others find out a
 // little later.
-func (p *picture) believable(sees []naming.NodeHealth, by, self string) []naming.NodeHealth {
+func (p *clusterState) withoutStale(sees []naming.NodeHealth, by, self string) []naming.NodeHealth {
 	known := slices.ContainsFunc(sees, func(h naming.NodeHealth) bool { return h.ID == by })
 	if by == self || !known { // a node that has not looked yet says nothing, not even of itself
 		i := slices.IndexFunc(p.sees, func(h naming.NodeHealth) bool { return h.ID == by })
@@ -230,7 +230,7 @@ func (p *Page) Message(others messageFunc) messageFunc {
 		switch string(body) {
 		case question:
 		case urgentQuestion:
-			p.watch.hurry(&p.watch.asked)
+			p.watch.markActive(&p.watch.asked)
 		default:
 			return others(ctx, from, body)
 		}
@@ -261,7 +261,7 @@ func ask(ctx context.Context, n Node, id, question string) (*report, error) {
 }
 
 // nodeCalled returns the node with an id.
-func (p *picture) nodeCalled(id string) *member {
+func (p *clusterState) nodeCalled(id string) *member {
 	i := slices.IndexFunc(p.nodes, func(m member) bool { return m.ID == id })
 	if i < 0 {
 		return nil

@@ -17,20 +17,20 @@ import (
 
 // Gateway answers HTTP requests by calls of Pyro objects.  [New] makes it.
 type Gateway struct {
-	names   naming.Registry
-	opts    Options
-	exposed *re.Pattern
-	pages   pages
-	objects *objects
+	names        naming.Registry
+	opts         Options
+	exposed      *re.Pattern
+	originPolicy originPolicy
+	objects      *objects
 
 	// life ends the item streams when the gateway stops.
 	life context.Context
 	end  context.CancelFunc
 
 	mu       sync.Mutex // guards what follows
-	underWay int        // requests
+	inflight int        // requests
 	stopping bool
-	quiet    chan struct{} // closed when the gateway is stopping and no request is under way
+	drained  chan struct{} // closed when the gateway is stopping and no request is under way
 }
 
 // New returns a gateway to the objects that names knows, which it does not close.  It does no I/O.
@@ -41,11 +41,11 @@ func New(names naming.Registry, opts Options) (*Gateway, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gateway: expose %q: %w", opts.Expose, err)
 	}
-	pages, err := newPages(opts.Origins, opts.Hosts)
+	originPolicy, err := newPages(opts.Origins, opts.Hosts)
 	if err != nil {
 		return nil, err
 	}
-	g := &Gateway{names: names, opts: opts, exposed: exposed, pages: pages, objects: newObjects(names, opts), quiet: make(chan struct{})}
+	g := &Gateway{names: names, opts: opts, exposed: exposed, originPolicy: originPolicy, objects: newObjects(names, opts), drained: make(chan struct{})}
 	g.life, g.end = context.WithCancel(context.Background())
 	return g, nil
 }
@@ -56,15 +56,15 @@ func (g *Gateway) Shutdown(ctx context.Context) error {
 	g.mu.Lock()
 	if !g.stopping {
 		g.stopping = true
-		if g.underWay == 0 {
-			close(g.quiet)
+		if g.inflight == 0 {
+			close(g.drained)
 		}
 	}
 	g.mu.Unlock()
 	g.end()
 	var err error
 	select {
-	case <-g.quiet:
+	case <-g.drained:
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
@@ -79,25 +79,25 @@ func (g *Gateway) enter() error {
 	switch {
 	case g.stopping:
 		return &refusal{http.StatusServiceUnavailable, "the gateway is stopping: ask another node"}
-	case g.underWay >= g.opts.MaxRequests:
-		return &refusal{http.StatusServiceUnavailable, fmt.Sprintf("%d requests are under way, which is the limit: try again", g.underWay)}
+	case g.inflight >= g.opts.MaxRequests:
+		return &refusal{http.StatusServiceUnavailable, fmt.Sprintf("%d requests are under way, which is the limit: try again", g.inflight)}
 	}
-	g.underWay++
+	g.inflight++
 	return nil
 }
 
 func (g *Gateway) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.underWay--; g.underWay == 0 && g.stopping {
-		close(g.quiet)
+	if g.inflight--; g.inflight == 0 && g.stopping {
+		close(g.drained)
 	}
 }
 
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff") // results are data, whatever they look like
-	g.pages.announce(w.Header(), r)
+	g.originPolicy.announce(w.Header(), r)
 	path := strings.TrimLeft(r.URL.Path, "/")
 	if path == "" || path == "pyro" {
 		w.Header().Set("Location", "/pyro/")
@@ -122,7 +122,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, path string) err
 		w.Header().Set("Allow", "GET, POST, OPTIONS")
 		return &refusal{http.StatusMethodNotAllowed, "Error 405: Method Not Allowed"}
 	}
-	if err := g.pages.checkHost(r); err != nil {
+	if err := g.originPolicy.checkHost(r); err != nil {
 		return err
 	}
 	if err := g.enter(); err != nil {
@@ -132,7 +132,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, path string) err
 	if path == "" {
 		return g.serveHome(w, r)
 	}
-	if err := g.pages.checkCaller(r); err != nil {
+	if err := g.originPolicy.checkCaller(r); err != nil {
 		return err
 	}
 	c, err := g.admit(w, r, path)

@@ -246,7 +246,7 @@ func TestShutdown(t *testing.T) {
 func (g *Gateway) count() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.underWay
+	return g.inflight
 }
 
 func TestWrongOptions(t *testing.T) {
@@ -279,13 +279,13 @@ func TestObjects(t *testing.T) {
 		if n := all.count(); n != maxObjects || all.isOpen("idle 999") || !all.isOpen("idle 1999") || !all.isOpen("used") {
 			t.Errorf("%d objects are open, want the %d that were used last", n, maxObjects)
 		}
-		time.Sleep(2 * keepIdle)
+		time.Sleep(2 * idleTimeout)
 		synctest.Wait()
 		if n := all.count(); n != 1 {
 			t.Errorf("%d objects are open after a while, want the one in use", n)
 		}
 		all.leave(used)
-		time.Sleep(2 * keepIdle)
+		time.Sleep(2 * idleTimeout)
 		synctest.Wait()
 		if n := all.count(); n != 0 {
 			t.Errorf("%d objects are open, want none", n)

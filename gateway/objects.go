@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	maxObjects   = 1000             // that have connections
-	keepIdle     = time.Minute      // the connections to an object that nobody calls
-	describeFor  = 10 * time.Second // what an object tells about itself may have changed then
-	daemonObject = "Pyro.Daemon"
+	maxObjects     = 1000             // that have connections
+	idleTimeout    = time.Minute      // the connections to an object that nobody calls
+	descriptionTTL = 10 * time.Second // what an object tells about itself may have changed then
+	daemonObject   = "Pyro.Daemon"
 )
 
 // calledAs is the annotation of each connection to an object, with the name by which clients call
@@ -83,7 +83,7 @@ func (all *objects) enter(name string) (*object, error) {
 		opts := all.opts
 		opts.Proxy.ConnectAnnotations = core.Annotations{calledAs: []byte(name)}
 		o.Proxy = failover.New(name, registry{all.names, &o.gone}, opts)
-		o.timer = time.AfterFunc(keepIdle, func() { all.closeIdle(o) })
+		o.timer = time.AfterFunc(idleTimeout, func() { all.closeIdle(o) })
 		all.open[name] = o
 	}
 	o.users++
@@ -113,8 +113,8 @@ func (all *objects) closeIdle(o *object) {
 		return
 	}
 	idle := time.Since(o.used)
-	if o.users > 0 || idle < keepIdle {
-		o.timer.Reset(max(keepIdle-idle, time.Second))
+	if o.users > 0 || idle < idleTimeout {
+		o.timer.Reset(max(idleTimeout-idle, time.Second))
 		return
 	}
 	all.dropLocked(o)
@@ -194,7 +194,7 @@ type description struct {
 // error names the method that the request is about, which did not run.
 func (o *object) describe(ctx context.Context, method string) (*description, error) {
 	known := o.known.Load()
-	if known != nil && time.Since(known.asked) < describeFor {
+	if known != nil && time.Since(known.asked) < descriptionTTL {
 		return known, nil
 	}
 	select {

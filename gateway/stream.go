@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// beatEvery is how often a silent stream of events sends a comment, since proxies give up
+	// keepaliveInterval is how often a silent stream of events sends a comment, since proxies give up
 	// silent connections, mostly after a minute.
-	beatEvery = 15 * time.Second
+	keepaliveInterval = 15 * time.Second
 	// closeTimeout bounds telling an object that nobody wants further items.
 	closeTimeout = 2 * time.Second
 	// lastEvent is the id of the event after which a browser need not connect again.
@@ -129,9 +129,9 @@ type itemWriter struct {
 	format  format
 	begun   bool
 
-	mu    sync.Mutex // guards what follows, and writing
-	count int
-	beat  *time.Timer // of events; nil before the first write, and after the last one
+	mu        sync.Mutex // guards what follows, and writing
+	count     int
+	keepalive *time.Timer // of events; nil before the first write, and after the last one
 }
 
 func newItemWriter(w http.ResponseWriter, f format) *itemWriter {
@@ -152,23 +152,23 @@ func (o *itemWriter) begin() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.format == asEvents {
-		o.beat = time.AfterFunc(beatEvery, o.sendBeat)
+		o.keepalive = time.AfterFunc(keepaliveInterval, o.sendKeepalive)
 		o.control.Flush()
 	}
 }
 
-// sendBeat sends a comment, which browsers ignore.
-func (o *itemWriter) sendBeat() {
+// sendKeepalive sends a comment, which browsers ignore.
+func (o *itemWriter) sendKeepalive() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.beat != nil {
+	if o.keepalive != nil {
 		o.writeLocked(":\n\n") // that the client has gone ends the request's context, too
 	}
 }
 
 func (o *itemWriter) writeLocked(format string, args ...any) error {
-	if o.beat != nil {
-		o.beat.Reset(beatEvery)
+	if o.keepalive != nil {
+		o.keepalive.Reset(keepaliveInterval)
 	}
 	o.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if _, err := fmt.Fprintf(o.w, format, args...); err != nil {
@@ -238,8 +238,8 @@ func (o *itemWriter) fail(err error) {
 func (o *itemWriter) stop() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.beat != nil {
-		o.beat.Stop()
-		o.beat = nil
+	if o.keepalive != nil {
+		o.keepalive.Stop()
+		o.keepalive = nil
 	}
 }

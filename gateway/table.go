@@ -103,16 +103,16 @@ func cell(value any) string {
 	case bool:
 		return strings.ToUpper(strconv.FormatBool(value))
 	case string:
-		return harmless(value)
+		return escapeFormula(value)
 	case fmt.Stringer: // a large number, or the address of an object
 		return value.String()
 	}
 	return plainText(value)
 }
 
-// harmless puts an apostrophe in front of text that a spreadsheet would take for a formula, and run
+// escapeFormula puts an apostrophe in front of text that a spreadsheet would take for a formula, and run
 // (OWASP, "CSV Injection").  Numbers stay as they are.
-func harmless(text string) string {
+func escapeFormula(text string) string {
 	if text == "" || strings.IndexByte("=+-@\t\r", text[0]) < 0 {
 		return text
 	}

@@ -44,7 +44,7 @@ func (f replicated) Collect(c chan<- prometheus.Metric) {
 	tell := func(name string, objects ...*conductor.Status) {
 		all, away, behind := 0, 0, 0
 		for _, o := range objects {
-			all, away = all+len(o.Members), away+awayOf(o)
+			all, away = all+len(o.Members), away+countOutOfSync(o)
 			for _, m := range o.Members {
 				behind = max(behind, m.Behind)
 			}
@@ -53,7 +53,7 @@ func (f replicated) Collect(c chan<- prometheus.Metric) {
 		gauge(c, objectMembers, float64(away), name, "away")
 		gauge(c, objectBehind, float64(behind), name)
 	}
-	own, others := largest(s.Objects, func(o *conductor.Status) rank { return rank{name: o.Object, size: uint64(awayOf(o))} })
+	own, others := largest(s.Objects, func(o *conductor.Status) rank { return rank{name: o.Object, size: uint64(countOutOfSync(o))} })
 	for _, o := range own {
 		tell(o.Object, o)
 	}
@@ -62,8 +62,8 @@ func (f replicated) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// awayOf counts the members that are not in step.
-func awayOf(o *conductor.Status) (n int) {
+// countOutOfSync counts the members that are not in step.
+func countOutOfSync(o *conductor.Status) (n int) {
 	for _, m := range o.Members {
 		if !m.InStep {
 			n++

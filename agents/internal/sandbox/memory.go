@@ -22,11 +22,11 @@ type region struct {
 	free  func()
 }
 
-// spareMemory has regions that are all zeros.
-type spareMemory chan region
+// regionPool has regions that are all zeros.
+type regionPool chan region
 
 // take returns n bytes of zeros.
-func (s spareMemory) take(n int) region {
+func (s regionPool) take(n int) region {
 	select {
 	case r := <-s:
 		if len(r.bytes) == n {
@@ -40,7 +40,7 @@ func (s spareMemory) take(n int) region {
 }
 
 // giveBack takes a region of which the first bytes were used.
-func (s spareMemory) giveBack(r region, used int) {
+func (s regionPool) giveBack(r region, used int) {
 	if used <= maxSpareBytes {
 		clear(r.bytes[:used])
 		select {
@@ -53,7 +53,7 @@ func (s spareMemory) giveBack(r region, used int) {
 }
 
 // empty frees all regions.
-func (s spareMemory) empty() {
+func (s regionPool) empty() {
 	for {
 		select {
 		case r := <-s:
@@ -94,32 +94,32 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 // module still runs, and the next module must not get the region before that has ended.
 func (*linearMemory) Free() {}
 
-// largeText is from how many bytes on the memory of a state is used again.  New memory has to be
+// largeBuffer is from how many bytes on the memory of a state is used again.  New memory has to be
 // cleared, and is in no cache.
-const largeText = 64 << 10
+const largeBuffer = 64 << 10
 
-var spareTexts sync.Pool // of *[]byte
+var bufferPool sync.Pool // of *[]byte
 
-// newText returns n bytes of any content, or nil for 0.
-func newText(n int) []byte {
+// newBuffer returns n bytes of any content, or nil for 0.
+func newBuffer(n int) []byte {
 	if n == 0 {
 		return nil
 	}
-	if n >= largeText {
-		if b, ok := spareTexts.Get().(*[]byte); ok && cap(*b) >= n {
+	if n >= largeBuffer {
+		if b, ok := bufferPool.Get().(*[]byte); ok && cap(*b) >= n {
 			return (*b)[:n]
 		}
 	}
 	return make([]byte, n)
 }
 
-// freeTexts takes the states with which a visit has begun and ended, which may be the same one.
+// freeBuffers takes the states with which a visit has begun and ended, which may be the same one.
 // Nobody may use them any more.
-func freeTexts(first, last []byte) {
-	if len(first) >= largeText {
-		spareTexts.Put(&first)
+func freeBuffers(first, last []byte) {
+	if len(first) >= largeBuffer {
+		bufferPool.Put(&first)
 	}
-	if len(last) >= largeText && (len(first) == 0 || &first[0] != &last[0]) {
-		spareTexts.Put(&last)
+	if len(last) >= largeBuffer && (len(first) == 0 || &first[0] != &last[0]) {
+		bufferPool.Put(&last)
 	}
 }

@@ -30,15 +30,15 @@ func startMeter(marks ...mark) *meter {
 	m := &meter{computed: threadTime(), marks: marks, since: time.Now()}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.timer = time.AfterFunc(marks[0].after, m.look)
+	m.timer = time.AfterFunc(marks[0].after, m.tick)
 	return m
 }
 
-// look is called when the timer fires.
-func (m *meter) look() {
+// tick is called when the timer fires.
+func (m *meter) tick() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.since.IsZero() { // the module has begun to wait, and goOn sets the timer
+	if m.since.IsZero() { // the module has begun to wait, and resume sets the timer
 		return
 	}
 	used := m.used + time.Since(m.since)
@@ -63,7 +63,7 @@ func (m *meter) pause() {
 	m.since = time.Time{}
 }
 
-func (m *meter) goOn() {
+func (m *meter) resume() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.since = time.Now()

@@ -27,7 +27,7 @@ type message struct {
 	Kind           kind
 	Object, Method string
 	Outcome        Outcome // its State is in Data
-	Error          problem
+	Error          wireError
 	Size           int // of Data
 	Data           []byte
 }
@@ -46,26 +46,26 @@ const (
 // order is one of the host: to run a module, or the answer to a message.
 type order struct {
 	Visit *Visit // its State is in Data
-	Error problem
+	Error wireError
 	Size  int // of Data
 	Data  []byte
 }
 
-// problem is an error as it travels.
-type problem struct {
+// wireError is an error as it travels.
+type wireError struct {
 	Text string // empty for none
 	Stop bool
 }
 
-func problemOf(err error) problem {
+func wireErrorOf(err error) wireError {
 	if err == nil {
-		return problem{}
+		return wireError{}
 	}
 	_, stop := errors.AsType[*Stop](err)
-	return problem{err.Error(), stop}
+	return wireError{err.Error(), stop}
 }
 
-func (p problem) err() error {
+func (p wireError) err() error {
 	switch {
 	case p.Text == "":
 		return nil
@@ -123,7 +123,7 @@ func (l *link) data(size int) ([]byte, error) {
 	if size == 0 {
 		return nil, nil
 	}
-	b := newText(size)
+	b := newBuffer(size)
 	_, err := io.ReadFull(l.reader, b)
 	return b, err
 }
@@ -254,7 +254,7 @@ func (l *link) run(ctx context.Context, v Visit, w World) (message, error) {
 			m.Outcome.State = m.Data
 			return m, nil
 		}
-		r.Error = problemOf(err)
+		r.Error = wireErrorOf(err)
 		if err := l.order(r); err != nil {
 			return m, err
 		}
@@ -328,10 +328,10 @@ func (p *Process) start() (_ *child, err error) {
 	}
 	_, err = stdout.Read(make([]byte, 1)) // it says that it listens, or ends
 	go func() {
-		var feeling sync.WaitGroup
-		feeling.Go(func() { feelPulse(stdout, func() { _ = c.cmd.Process.Kill() }) })
+		var watching sync.WaitGroup
+		watching.Go(func() { watchHeartbeats(stdout, func() { _ = c.cmd.Process.Kill() }) })
 		_ = c.cmd.Wait() // its state is logged
-		feeling.Wait()   // stdout is closed now
+		watching.Wait()  // stdout is closed now
 		close(c.ended)
 	}()
 	if err != nil {
@@ -373,7 +373,7 @@ func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout
 	var visits sync.WaitGroup
 	defer visits.Wait()
 	defer stop()
-	visits.Go(func() { pulse(ctx, stdout) })
+	visits.Go(func() { writeHeartbeats(ctx, stdout) })
 	for {
 		conn, err := ln.Accept()
 		if ctx.Err() != nil {
@@ -420,10 +420,10 @@ func serveLink(ctx context.Context, s *Sandbox, l *link) {
 			outcome, err := s.Run(ctx, *o.Visit, w)
 			state := outcome.State
 			outcome.State = nil
-			if l.tell(message{Kind: tellOutcome, Outcome: outcome, Error: problemOf(err), Data: state}) != nil {
+			if l.tell(message{Kind: tellOutcome, Outcome: outcome, Error: wireErrorOf(err), Data: state}) != nil {
 				return
 			}
-			freeTexts(o.Data, state)
+			freeBuffers(o.Data, state)
 		case <-ctx.Done():
 			return
 		}

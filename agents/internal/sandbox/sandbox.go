@@ -32,7 +32,7 @@ type Sandbox struct {
 	// though the garbage collector then waits for it, and the process may be killed to end a
 	// module.
 	isChild bool
-	spare   spareMemory
+	spare   regionPool
 
 	mu      sync.Mutex
 	modules map[[32]byte]*module
@@ -60,7 +60,7 @@ func New(ctx context.Context, dir string) (*Sandbox, error) {
 		}
 	}
 	config := wazero.NewRuntimeConfig().WithCompilationCache(cache)
-	s := &Sandbox{runtime: wazero.NewRuntimeWithConfig(ctx, config), cache: cache, dir: dir, spare: make(spareMemory, maxSpare), modules: make(map[[32]byte]*module)}
+	s := &Sandbox{runtime: wazero.NewRuntimeWithConfig(ctx, config), cache: cache, dir: dir, spare: make(regionPool, maxSpare), modules: make(map[[32]byte]*module)}
 	ctx = experimental.WithFunctionListenerFactory(ctx, endWithContext{})
 	_, err := wasi_snapshot_preview1.Instantiate(ctx, s.runtime)
 	if err == nil {
@@ -266,7 +266,7 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 		_ = instance.Close(context.WithoutCancel(ctx)) // it only frees memory
 	}
 	running.lines.end()
-	return running.outcome, running.judge(ctx, limited, err)
+	return running.outcome, running.exitCause(ctx, limited, err)
 }
 
 // instantiate runs a module, unless it wants too much memory to begin with.
@@ -281,8 +281,8 @@ func (s *Sandbox) instantiate(ctx context.Context, m wazero.CompiledModule, conf
 	return s.runtime.InstantiateModule(ctx, m, config)
 }
 
-// judge returns why a module has ended, or nil if it has done so by itself.
-func (v *visit) judge(ctx, limited context.Context, err error) error {
+// exitCause returns why a module has ended, or nil if it has done so by itself.
+func (v *visit) exitCause(ctx, limited context.Context, err error) error {
 	status, exited := errors.AsType[*sys.ExitError](err)
 	cause, _ := errors.AsType[*Stop](context.Cause(limited))
 	switch {
@@ -315,7 +315,7 @@ func (v *visit) sleep(ctx context.Context, end context.CancelCauseFunc, d time.D
 	}
 	v.slept += max(d, 0)
 	v.meter.pause()
-	defer v.meter.goOn()
+	defer v.meter.resume()
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -336,7 +336,7 @@ func TestLargeStatesStayApart(t *testing.T) {
 			module := [][]byte{keeps, passes, passes}[i%3]
 			v := visitOf(module)
 			v.Limits.Message = 1 << 20
-			want := strings.Repeat(string(rune('a'+i)), 3*largeText-i%4*largeText/2)
+			want := strings.Repeat(string(rune('a'+i)), 3*largeBuffer-i%4*largeBuffer/2)
 			v.State = []byte(want)
 			if outcome, err := r.Run(t.Context(), v, &fakeWorld{module: module}); err != nil || string(outcome.State) != want {
 				t.Errorf("in %s, visit %d: got %d bytes that differ from its %d, %v", name, i, len(outcome.State), len(want), err)

@@ -90,7 +90,7 @@ func (v *visit) ask(f func() ([]byte, error)) ([]byte, error) {
 		return nil, stopf("it made more than %d calls in one visit", v.Limits.Calls)
 	}
 	v.meter.pause()
-	defer v.meter.goOn()
+	defer v.meter.resume()
 	answer, err := f()
 	if len(answer) > v.Limits.Message {
 		return nil, errors.New("the result has " + size(len(answer)) + ", and an agent takes " + size(v.Limits.Message))
@@ -134,7 +134,7 @@ func (v *visit) serve(ctx context.Context, m api.Module, f worldFunc, stack []ui
 		if !ok {
 			v.end(ctx, m, stopf("it passed an address outside of its memory"))
 		}
-		texts[i] = append(newText(len(text))[:0], text...) // its memory changes, and goes
+		texts[i] = append(newBuffer(len(text))[:0], text...) // its memory changes, and goes
 	}
 	answer, err := f.run(ctx, v, texts, stack[2*f.texts:])
 	if stop, ok := errors.AsType[*Stop](err); ok {

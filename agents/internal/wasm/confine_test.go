@@ -90,8 +90,8 @@ func TestChecks(t *testing.T) {
 	const turns = 100_000
 	loop := code([]byte{opLoop, noValue, opLocalGet, 0}, constant(1), []byte{opI32Add, opLocalTee, 0},
 		constant(turns), []byte{opI32LessThan, opBrIf, 0, opEnd, opLocalGet, 0})
-	long := code(bytes.Repeat([]byte{opNop}, tank/4), constant(1))
-	fill := code(constant(0), constant(1), constant(tank+1), []byte{opMisc, 11, 0})
+	long := code(bytes.Repeat([]byte{opNop}, fuelPerCheck/4), constant(1))
+	fill := code(constant(0), constant(1), constant(fuelPerCheck+1), []byte{opMisc, 11, 0})
 	for _, tt := range []struct {
 		name        string
 		functions   [][]byte
@@ -99,9 +99,9 @@ func TestChecks(t *testing.T) {
 		least, most int
 	}{
 		{"nothing", [][]byte{constant(3)}, 3, 1, 1},
-		{"a loop", [][]byte{loop}, turns, turns * len(loop) / tank, 2 * turns * len(loop) / tank},
+		{"a loop", [][]byte{loop}, turns, turns * len(loop) / fuelPerCheck, 2 * turns * len(loop) / fuelPerCheck},
 		{"calls", [][]byte{code(constant(0), bytes.Repeat([]byte{opCall, 2, opI32Add}, 40)), long}, 40, 9, 12},
-		{"filling memory", [][]byte{code(bytes.Repeat(fill, 10), constant(tank), []byte{0x2d, 0, 0})}, 1, 11, 11}, // i32.load8_u
+		{"filling memory", [][]byte{code(bytes.Repeat(fill, 10), constant(fuelPerCheck), []byte{0x2d, 0, 0})}, 1, 11, 11}, // i32.load8_u
 	} {
 		if result, checks := run(t, assemble(tt.functions)); result != tt.result || checks < tt.least || checks > tt.most {
 			t.Errorf("%s: got %d after %d checks, want %d after %d to %d", tt.name, result, checks, tt.result, tt.least, tt.most)
@@ -119,7 +119,7 @@ func TestChecksOnTheWayBack(t *testing.T) {
 		"br_if":    code(constant(1), []byte{opBrIf, 0}),
 		"br_table": code([]byte{opBlock, i32}, constant(1), constant(1), []byte{opBrTable, 1, 0, 1, opEnd, opDrop}),
 	} {
-		long := code([]byte{opCall, 0}, bytes.Repeat([]byte{opNop}, tank), end)
+		long := code([]byte{opCall, 0}, bytes.Repeat([]byte{opNop}, fuelPerCheck), end)
 		if _, checks := run(t, assemble([][]byte{long})); checks != 2 {
 			t.Errorf("%s: got %d checks, want one at the beginning and one at the end", name, checks)
 		}

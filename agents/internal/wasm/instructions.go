@@ -167,9 +167,9 @@ func (r *rewriter) vectorInstruction() {
 	}
 }
 
-// tank is how much fuel a module gets at each call of the check.  A unit is a byte of code that may
+// fuelPerCheck is how much fuel a module gets at each call of the check.  A unit is a byte of code that may
 // have run, or a byte or an entry that was copied.
-const tank = 1 << 18
+const fuelPerCheck = 1 << 18
 
 // charge writes code that takes fuel, and calls the check when none is left.
 //
@@ -201,7 +201,7 @@ func (r *rewriter) pay() {
 	r.put(opI64Const, 0, opI64LessThan, opIf, noValue)
 	r.putWith(opCall, r.check)
 	r.put(opI64Const)
-	r.putSigned(tank)
+	r.putSigned(fuelPerCheck)
 	r.putWith(opGlobalSet, r.fuel)
 	r.put(opEnd)
 }

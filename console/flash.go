@@ -26,8 +26,8 @@ const (
 	maxNotes = 100
 )
 
-// notes are what changes have done, until the person's next page has shown it.
-type notes struct {
+// flashMessages are what changes have done, until the person's next page has shown it.
+type flashMessages struct {
 	mu   sync.Mutex // guards list
 	list []note     // the oldest first
 }
@@ -38,7 +38,7 @@ type note struct {
 }
 
 // leave returns the id under which a page finds the text.
-func (n *notes) leave(text string) string {
+func (n *flashMessages) leave(text string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.list = append(n.list, note{rand.Text(), text, time.Now()})
@@ -48,7 +48,7 @@ func (n *notes) leave(text string) string {
 	return n.list[len(n.list)-1].id
 }
 
-func (n *notes) take(id string) string {
+func (n *flashMessages) take(id string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.list = slices.DeleteFunc(n.list, func(x note) bool { return time.Since(x.at) > noteTime })

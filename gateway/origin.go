@@ -10,21 +10,21 @@ import (
 	"strings"
 )
 
-// pages knows which web pages may call objects.
+// originPolicy knows which web pages may call objects.
 //
 // A browser lets a page of any site send requests to any address that the browser can reach, such
 // as localhost.  It says which site the page is of, and a GET runs a method here, so the gateway
 // has to look.  Browsers send the header Origin with every POST, and with a GET whose answer the
 // page wants to read.  Of all other requests they say in Sec-Fetch-Site where they come from, but
 // only to localhost and by TLS.  Elsewhere there is at most the header Referer.
-type pages struct {
+type originPolicy struct {
 	any     bool
 	origins []string // such as "https://bank.example.org", in lower case
 	hosts   []string // names of this machine and of the origins
 }
 
-func newPages(origins, hosts []string) (pages, error) {
-	p := pages{hosts: slices.Clone(hosts)}
+func newPages(origins, hosts []string) (originPolicy, error) {
+	p := originPolicy{hosts: slices.Clone(hosts)}
 	for _, origin := range origins {
 		if origin == "*" {
 			p.any = true
@@ -41,7 +41,7 @@ func newPages(origins, hosts []string) (pages, error) {
 }
 
 // announce tells browsers which pages may read the answer (CORS).
-func (p *pages) announce(h http.Header, r *http.Request) {
+func (p *originPolicy) announce(h http.Header, r *http.Request) {
 	allowed := ""
 	switch {
 	case p.any:
@@ -64,7 +64,7 @@ func (p *pages) announce(h http.Header, r *http.Request) {
 }
 
 // checkCaller refuses requests of pages that may not call objects.
-func (p *pages) checkCaller(r *http.Request) error {
+func (p *originPolicy) checkCaller(r *http.Request) error {
 	if p.any {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (p *pages) checkCaller(r *http.Request) error {
 
 // checkOrigin refuses a page, given by its origin or its URL, that is neither the gateway's own nor
 // of an allowed site.
-func (p *pages) checkOrigin(page string, r *http.Request) error {
+func (p *originPolicy) checkOrigin(page string, r *http.Request) error {
 	u, err := url.Parse(page)
 	if err != nil || u.Host == "" {
 		return errPageOf("an unknown site")
@@ -148,7 +148,7 @@ func (o Options) CheckHost(r *http.Request) error {
 
 // checkHost refuses requests that reach a loopback address under a name that is not known to be
 // this machine's.
-func (p *pages) checkHost(r *http.Request) error {
+func (p *originPolicy) checkHost(r *http.Request) error {
 	if p.any || !arrivesOnLoopback(r) {
 		return nil
 	}

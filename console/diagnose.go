@@ -17,9 +17,9 @@ const (
 	authorityLeft   = 30 * 24 * time.Hour
 )
 
-// judge says how the cluster is: as "pyro-cluster cluster status" does.  It also warns of disks
+// diagnose says how the cluster is: as "pyro-cluster cluster status" does.  It also warns of disks
 // and certificates that will need a person soon.
-func (p *Page) judge(ctx context.Context, now *picture) *diagnosis.Status {
+func (p *Page) diagnose(ctx context.Context, now *clusterState) *diagnosis.Status {
 	rows := make([]diagnosis.Node, len(now.nodes))
 	for i, n := range now.nodes {
 		rows[i] = n.Node
@@ -31,7 +31,7 @@ func (p *Page) judge(ctx context.Context, now *picture) *diagnosis.Status {
 	s := diagnosis.Judge(rows)
 	for i := range now.nodes {
 		if n := &now.nodes[i]; n.Facts != nil {
-			judgeFacts(s, n)
+			diagnoseFacts(s, n)
 		}
 	}
 	groups := map[string]naming.GroupHealth{}
@@ -73,8 +73,8 @@ func (f *Facts) vitals() diagnosis.Vitals {
 	return v
 }
 
-// judgeFacts warns of what will go wrong with a node that answers.
-func judgeFacts(s *diagnosis.Status, n *member) {
+// diagnoseFacts warns of what will go wrong with a node that answers.
+func diagnoseFacts(s *diagnosis.Status, n *member) {
 	add := func(do, format string, args ...any) {
 		s.Problems = append(s.Problems, diagnosis.Problem{What: title(n) + " " + fmt.Sprintf(format, args...), Do: do})
 	}
