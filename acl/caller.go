@@ -10,18 +10,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 )
 
-// Caller is the client that asks for an action.
+// Caller is the client that requests an action.
 type Caller struct {
-	// Name is that of the caller's certificate, secret or token.  It is empty if the caller has
-	// shown none.
+	// Name is the name of the caller's certificate, secret or token.  It is empty for an anonymous
+	// caller.
 	Name    string
-	Address string // host:port, for people
-	// Local says that the caller is a program on this machine.
+	Address string // host:port, for display
+	// Local reports that the caller is a program on this machine.
 	Local bool
-	// Stranger says that the caller has not shown what everybody has to show.  It may do nothing.
+	// Stranger marks a caller that lacks the required authentication.  All its actions are denied.
 	Stranger bool
 
-	peer net.Addr // Local is found out when a rule asks for it
+	peer net.Addr // for computing Local when a rule needs it
 }
 
 // String returns the name, the address, or both.
@@ -35,7 +35,7 @@ func (c Caller) String() string {
 	return c.Name + "@" + c.Address
 }
 
-// Who returns a text that names the caller of ctx, for [Guard.As].  It is empty for the program
+// Who serializes the identity of the caller of ctx, for [Guard.As].  It is empty for the program
 // itself.
 func (g *Guard) Who(ctx context.Context) string {
 	c, ok := CallerFrom(ctx)
@@ -49,7 +49,7 @@ func (g *Guard) Who(ctx context.Context) string {
 	return c.Name + "@" + host
 }
 
-// As returns a context with the caller that [Guard.Who] named, at this node or another one.
+// As returns a context with the caller that [Guard.Who] serialized, on this node or another.
 func (g *Guard) As(ctx context.Context, who string) context.Context {
 	at := strings.LastIndexByte(who, '@')
 	if at < 0 {
@@ -62,14 +62,14 @@ func (g *Guard) As(ctx context.Context, who string) context.Context {
 
 type callerKey struct{}
 
-// WithCaller returns a context in which c asks.  It is for callers that do not come by a call of a
-// [core.Daemon], such as those by HTTP.
+// WithCaller returns a context whose caller is c.  It is for callers that do not arrive through a
+// [core.Daemon], such as HTTP clients.
 func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
 
 // CallerFrom returns the caller of ctx: the one set by [WithCaller], or the client of the served
-// call that ctx belongs to.  It returns false if the program itself asks.
+// call that ctx belongs to.  It returns false for the program's own contexts.
 func CallerFrom(ctx context.Context) (Caller, bool) {
 	if c, ok := ctx.Value(callerKey{}).(Caller); ok {
 		return c, true

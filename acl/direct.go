@@ -7,19 +7,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 )
 
-// The annotations in the handshake of a connection on behalf of somebody else.
+// The handshake annotations of a connection that is made on behalf of another client.
 const (
-	forwarded = "PCFW" // by a node that passes calls on: the address of the client
-	calledAs  = "PCAS" // by an HTTP gateway: the name by which clients call the object
+	forwarded = "PCFW" // set by a node that forwards calls: the client's address
+	calledAs  = "PCAS" // set by an HTTP gateway: the name by which clients call the object
 )
 
-// Direct returns a check for [core.DaemonOptions].ValidateHandshake that refuses connections on
-// behalf of somebody else, and leaves the others to next, which may be nil.  A gateway may connect
-// to an object that clients call by its own id, since it asks for their rights to that.
+// Direct returns a check for [core.DaemonOptions].ValidateHandshake that refuses connections made
+// on behalf of another client, and passes the others to next, which may be nil.  A gateway may
+// connect to an object that clients call by its own id, since it checks their permissions for that
+// id.
 //
-// Nodes need it: anybody may register a service of a node under another name, and call that.  Then
-// the node, or another one, passes the call on, and it seems to come from a program on the node's
-// own machine, which may do more.
+// Nodes need it against a confused deputy: anybody could register a node's service under another
+// name and call that.  A node would forward the call, which would then seem to come from a local
+// program, with its wider permissions.
 func Direct(next func(ctx context.Context, handshake any) (any, error)) func(ctx context.Context, handshake any) (any, error) {
 	return func(ctx context.Context, handshake any) (any, error) {
 		info := core.CallInfoFrom(ctx)

@@ -9,15 +9,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// followEvery is how often a server of objects asks for the rules.
+// followEvery is the interval at which a server of objects polls the rules.
 const followEvery = time.Second
 
-// Follow returns a guard with the rules of a cluster, for a server of objects that clients call
-// directly.  The guard asks for new rules each second until ctx ends.  While no node answers, the
-// last ones hold.
+// Follow returns a guard with the ACL of a cluster, for a server of objects that clients call
+// directly.  The guard polls for new rules every second until ctx ends.  While no node answers, the
+// last rules stay in force.
 //
-// It needs to know who calls: give the server's [core.DaemonOptions] a ValidateHandshake of package
-// auth.
+// Callers must be authenticated: give the server's [core.DaemonOptions] a ValidateHandshake from
+// package auth.
 func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, error) {
 	ctx = naming.WithConsistency(ctx, naming.MaxAge(followEvery))
 	first, err := ns.Rules(ctx)
@@ -49,8 +49,8 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 	return g, nil
 }
 
-// Intercept returns a function for [expose.Options].Intercept, which refuses calls of an object
-// that the rules do not allow.  object is the name that the rules have for it.
+// Intercept returns a function for [expose.Options].Intercept that refuses the calls that the ACL
+// denies.  object is the object's name in the rules.
 func (g *Guard) Intercept(object string) func(ctx context.Context, member string, run func(context.Context) error) error {
 	return func(ctx context.Context, member string, run func(context.Context) error) error {
 		if err := g.CheckCall(ctx, object, member); err != nil {

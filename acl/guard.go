@@ -13,29 +13,29 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Source is where a [Guard] gets its rules from: the text, and a number that grows with each
-// change. An empty text means [Default].
+// Source supplies the rules of a [Guard]: their text, and a revision that grows with each change.
+// An empty text means [Default].
 type Source func() (text string, revision uint64)
 
-// Guard applies the rules of a cluster to those who call.  The nil Guard allows everything.  It is
-// safe for concurrent use.
+// Guard enforces the ACL of a cluster.  The nil Guard allows everything.  It is safe for concurrent
+// use.
 type Guard struct {
 	source Source
 	opts   GuardOptions
 	rules  atomic.Pointer[compiled]
 
-	mu    sync.Mutex // guards piped, and is held while rules are read anew
+	mu    sync.Mutex // guards piped, and is held while the rules are reloaded
 	piped map[*piped]struct{}
 }
 
-// GuardOptions set up a [Guard]; the zero value is useful.
+// GuardOptions configure a [Guard].  The zero value is useful.
 type GuardOptions struct {
-	// Judged is told of each action that was refused, and of each Admin that was allowed, for an
-	// audit log.  It is called on the way of the call.
+	// Judged is called for each denied action and each allowed Admin action, for an audit log.  It
+	// runs synchronously in the call.
 	Judged func(c Caller, do Action, name string, d Decision)
-	// Ready returns an error while the source may have old rules, such as those from before a
-	// restart.  Callers get it, and may do nothing.  It may wait.  Nil means that the rules are
-	// always known.
+	// Ready returns an error while the source may have stale rules, as just after a restart.  All
+	// actions then fail with that error.  It may block.  Nil means that the rules are always
+	// current.
 	Ready  func(ctx context.Context) error
 	Logger *slog.Logger // nil discards
 }
@@ -54,7 +54,7 @@ var defaultRules = func() *Rules {
 	return r
 }()
 
-// NewGuard returns a guard that applies the rules of source as they are at the time of each call.
+// NewGuard returns a guard that enforces the rules that source has at the time of each call.
 func NewGuard(source Source, opts GuardOptions) *Guard {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
@@ -62,7 +62,7 @@ func NewGuard(source Source, opts GuardOptions) *Guard {
 	return &Guard{source: source, opts: opts, piped: make(map[*piped]struct{})}
 }
 
-// Rules returns the rules that hold now.
+// Rules returns the rules that are in force.
 func (g *Guard) Rules() *Rules {
 	text, revision := g.source()
 	if now := g.rules.Load(); now != nil && now.revision == revision {
@@ -89,9 +89,9 @@ func (g *Guard) Rules() *Rules {
 	return next.Rules
 }
 
-// Check returns nil if the caller of ctx may do something to a name, see [Rules.Decide].  Otherwise
-// the error is a python.PermissionError that says who may not do what.  A ctx without a caller is
-// that of the program itself, which may do everything.
+// Check returns nil if the caller of ctx may perform an action on a name; see [Rules.Decide].
+// Otherwise the error is a python.PermissionError that names the caller and the action.  A ctx
+// without a caller belongs to the program itself, which may do everything.
 func (g *Guard) Check(ctx context.Context, do Action, name string) error {
 	if g == nil {
 		return nil
@@ -128,9 +128,9 @@ func (g *Guard) ready(ctx context.Context) error {
 	return g.opts.Ready(ctx)
 }
 
-// Allowed returns to which names the caller of ctx may do something.  It is for those who leave out
-// what the caller may not see, and tells nobody.  The error is that of Check while the rules are
-// not known yet.
+// Allowed returns a filter for the names on which the caller of ctx may perform an action.  It is
+// for filtering lists, and writes nothing to the audit log.  The error is that of Check while the
+// rules are not known yet.
 func (g *Guard) Allowed(ctx context.Context, do Action) (func(name string) bool, error) {
 	if g == nil {
 		return func(string) bool { return true }, nil
@@ -160,16 +160,16 @@ func refusal(c Caller, do Action, name string, d Decision) error {
 	return python.PermissionError.New("%s may not %s (%v)", who, what, d)
 }
 
-// CheckCall is Check for a method of an object, as gateway.Options.Authorize wants it.
+// CheckCall is Check for a method of an object, with the signature of gateway.Options.Authorize.
 func (g *Guard) CheckCall(ctx context.Context, object, method string) error {
 	return g.Check(ctx, Call, object+"."+method)
 }
 
-// Forward guards the calls that a daemon passes on.  next is what would be
-// [core.DaemonOptions].Forward without a guard.
+// Forward authorizes the calls that a daemon forwards.  It wraps next, a
+// [core.DaemonOptions].Forward.
 //
-// Requests of a client that makes many calls at once go through without anybody reading them, but
-// only while the client may call everything.
+// The requests of a multiplexing client are relayed without being parsed, but only while that
+// client may call everything.
 func (g *Guard) Forward(next ForwardFunc) ForwardFunc {
 	return func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
 		if err := g.ready(ctx); err != nil {
@@ -208,13 +208,13 @@ func (r *Rules) mayCallAll(c Caller) bool {
 // ForwardFunc is the type of [core.DaemonOptions].Forward.
 type ForwardFunc = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error)
 
-// piped is a client whose requests may go through unread.
+// piped is a client whose requests may be relayed without being parsed.
 type piped struct {
 	visitor *core.Visitor
 	caller  Caller
 }
 
-// guarded passes on the calls of one client that are allowed.
+// guarded forwards the permitted calls of one client.
 type guarded struct {
 	core.Forwarder
 	guard *Guard
@@ -237,7 +237,7 @@ func (f *guarded) Forward(ctx context.Context, r *core.Forwarded) error {
 		methods = []string{r.Method()}
 	}
 	for _, method := range methods {
-		method = cmp.Or(method, "*") // one that cannot be read may be any
+		method = cmp.Or(method, "*") // a method that cannot be parsed may be any
 		if err := f.guard.CheckCall(ctx, f.piped.visitor.Object, method); err != nil {
 			return err
 		}
@@ -245,8 +245,8 @@ func (f *guarded) Forward(ctx context.Context, r *core.Forwarded) error {
 	return f.Forwarder.Forward(ctx, r)
 }
 
-// forwardBound passes on a request to another object than the client has connected to: mostly to
-// that of the server itself, for the items of a stream.
+// forwardBound forwards a request to an object other than the one that the client connected to:
+// usually the daemon's own, for the items of a stream.
 func (f *guarded) forwardBound(ctx context.Context, r *core.Forwarded) error {
 	if err := f.guard.checkBound(ctx, r); err != nil {
 		return err
@@ -262,8 +262,8 @@ func (f *guarded) Close() error {
 	return f.Forwarder.Close()
 }
 
-// Changed makes new rules hold for clients whose requests are not read: those that may not do
-// everything any more are disconnected.  Call it after each change of the rules.
+// Changed applies new rules to clients whose requests are relayed unparsed, by disconnecting those
+// that may no longer call everything.  Call it after each change of the rules.
 func (g *Guard) Changed() {
 	rules := g.Rules()
 	g.mu.Lock()
@@ -275,7 +275,7 @@ func (g *Guard) Changed() {
 	}
 }
 
-// Explain says whether the caller of ctx may do something, and why.
+// Explain reports whether the caller of ctx may perform an action, and the reason.
 func (g *Guard) Explain(ctx context.Context, do Action, name string) (allowed bool, reason string) {
 	c, ok := CallerFrom(ctx)
 	if !ok || g == nil {
@@ -292,8 +292,8 @@ func (g *Guard) Explain(ctx context.Context, do Action, name string) (allowed bo
 	return d.Allowed, who + "; " + d.String()
 }
 
-// CheckRules returns nil if the caller of ctx may make the text the rules: it can be read, and the
-// caller can still change the rules afterwards.  So there is always somebody who can.
+// CheckRules returns nil if the caller of ctx may install text as the rules: it is valid, and the
+// caller can still change the rules afterwards.  That prevents a lockout.
 func (g *Guard) CheckRules(ctx context.Context, text string) error {
 	if g == nil {
 		return errors.New("nothing here applies rules")

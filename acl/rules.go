@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
 )
 
-// Action is something that a caller does.
+// Action is the verb of a permission.
 type Action = string
 
 // The actions, see the package comment.
@@ -32,14 +32,14 @@ const (
 
 var actions = []Action{Lookup, Register, Remove, Call, Publish, Subscribe, Lock, Admin, all}
 
-// Words in "who" that stand for no name.
+// Keywords in "who".
 const (
 	anyone = "anyone"
 	local  = "local"
 )
 
-// Default is what a cluster without rules allows: everything to everybody, but only programs on a
-// node's own machine may administer the cluster.
+// Default is the ACL of a cluster that has none: everybody may do everything, except that only
+// programs on a node's own machine may administer the cluster.
 const Default = `rules:
   - who: anyone
     may: [lookup, register, remove, call, publish, subscribe, lock]
@@ -50,10 +50,10 @@ const Default = `rules:
 // MaxBytes bounds the text of rules.
 const MaxBytes = 200 << 10
 
-// Rules say who may do what.  They do not change, and many goroutines may use them.
+// Rules are a parsed ACL.  They are immutable and safe for concurrent use.
 type Rules struct {
 	rules []rule
-	open  map[Action]bool // what anyone may do to everything
+	open  map[Action]bool // actions that anyone may perform on every name
 }
 
 type rule struct {
@@ -63,7 +63,7 @@ type rule struct {
 	findings []finding
 }
 
-// permission allows or forbids an action.
+// permission allows or denies an action.
 type permission struct {
 	action Action
 	name   string // a pattern; of an object if the action is Call
@@ -71,7 +71,7 @@ type permission struct {
 	text   string // as it was written
 }
 
-// Parse reads rules.  An error says in which line it is.  Before storing new rules, also call
+// Parse parses rules.  Its errors give the line.  Before storing new rules, also call
 // [Rules.Check].
 func Parse(text string) (*Rules, error) {
 	if len(text) > MaxBytes {
@@ -102,8 +102,8 @@ func Parse(text string) (*Rules, error) {
 	return r, nil
 }
 
-// fits reports whether a document has at most left values.  What an alias repeats counts again, or
-// else a short text could take all memory.
+// fits reports whether a document has at most left values.  Aliases count with their expansion,
+// since a short text could otherwise exhaust memory.
 func fits(n *yaml.Node, left *int) bool {
 	if *left--; *left < 0 {
 		return false
@@ -114,7 +114,7 @@ func fits(n *yaml.Node, left *int) bool {
 	return !slices.ContainsFunc(n.Content, func(part *yaml.Node) bool { return !fits(part, left) })
 }
 
-// isOpen reports whether anyone may do an action to everything.
+// isOpen reports whether anyone may perform an action on every name.
 func (r *Rules) isOpen(action Action) bool {
 	is := func(p permission) bool { return p.action == action || p.action == all }
 	allowed := false
@@ -180,7 +180,7 @@ func (r *ruleNode) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// checkWho refuses names that are meant to stand for everybody.  They would stand for nobody.
+// checkWho refuses names that were meant to match everybody, but would match nobody.
 func checkWho(names []string) error {
 	for _, name := range names {
 		if slices.Contains([]string{"all", "everybody", "everyone"}, name) {
@@ -245,8 +245,7 @@ func parsePermission(text string) (permission, error) {
 	return p, nil
 }
 
-// folded returns the name of what is done something to in the form in which it is compared: topics
-// are the same in upper and lower case.
+// folded returns a resource name in the form in which it is compared: topics are case-insensitive.
 func folded(do Action, name string) string {
 	if do == Publish || do == Subscribe {
 		return topic.Fold(name)
@@ -262,7 +261,7 @@ func splitCall(text string) (name, method string) {
 	return text, "*"
 }
 
-// ParseAction reads what a caller wants to do, such as "call:bank.deposit" or "admin".
+// ParseAction parses an action with its resource, such as "call:bank.deposit" or "admin".
 func ParseAction(text string) (do Action, name string, err error) {
 	action, name, _ := strings.Cut(text, ":")
 	do = action
@@ -277,11 +276,11 @@ func ParseAction(text string) (do Action, name string, err error) {
 	return do, name, nil
 }
 
-// Decision is what rules say about an action.
+// Decision is the result of evaluating the rules for an action.
 type Decision struct {
 	Allowed bool
-	// Line is where the rule begins that decided, and Permission what it says.  They are zero if no
-	// rule allows the action.
+	// Line is the first line of the deciding rule, and Permission its matching item.  Both are zero
+	// if no rule matches.
 	Line       int
 	Permission string
 }
@@ -297,12 +296,11 @@ func (d Decision) String() string {
 	return fmt.Sprintf("line %d: may not %s", d.Line, d.Permission)
 }
 
-// Decide says whether a caller may do something to a name, which is NAME.METHOD for Call and empty
-// for Admin.
+// Decide evaluates whether a caller may perform an action on a name, which is NAME.METHOD for Call
+// and empty for Admin.
 //
-// To ask about many names at once, put a star in place of what differs: prices.* asks about all
-// names that begin with "prices.".  Then the answer is yes only if one permission allows all of
-// them, and no if one of them is forbidden.
+// The name may be a pattern: prices.* stands for all names that begin with "prices.".  The action
+// is then allowed only if a single permission allows all of them, and none of them is denied.
 func (r *Rules) Decide(c Caller, do Action, name string) Decision {
 	object, method := folded(do, name), ""
 	if do == Call {
@@ -341,9 +339,8 @@ func (r *rule) isAbout(c Caller) bool {
 
 func (p *permission) isAbout(do Action) bool { return p.action == do || p.action == all }
 
-// Matches reports whether a pattern, in which a star stands for any text, is that of a text.  A
-// star in the text is matched by a star alone, so that the pattern matches all that the text stands
-// for.
+// Matches reports whether text matches a pattern, in which a star matches any text.  A star in text
+// is matched only by a star, so a pattern matches another only if it covers all of its matches.
 func Matches(pattern, text string) bool {
 	start, rest, star := strings.Cut(pattern, "*")
 	if !star {
@@ -366,12 +363,12 @@ func Matches(pattern, text string) bool {
 	}
 }
 
-// overlaps reports whether a text is matched both by a and by b, in which stars stand for any text.
+// overlaps reports whether some text matches both patterns a and b.
 func overlaps(a, b string) bool {
 	if !strings.Contains(b, "*") {
 		return Matches(a, b)
 	}
-	// Only what is before the first star and after the last one can keep them apart.
+	// Only the prefixes before the first star and the suffixes after the last can conflict.
 	startA, endA := ends(a)
 	startB, endB := ends(b)
 	if !strings.Contains(a, "*") {

@@ -24,23 +24,23 @@ const (
 	changeTime = 10 * time.Second
 )
 
-// plan is a change that somebody may make, and what it will do.
+// plan is an administrative change, with a preview of its effects.
 type plan struct {
 	Title  string
 	Button string
-	Said   []string // what will happen, the most important first
-	Now    string   // what is so at this moment, and may change without making Said wrong
+	Said   []string // the effects, the most important first
+	Now    string   // current facts, which may change without invalidating Said
 	Danger string   // what gets worse; empty if nothing does
 	// Blocked says why the change cannot be made; empty if it can.
 	Blocked string
 	Command string // shell command that does the same; may be empty
-	Back    string // address of the page to go on with
+	Back    string // address of the page to return to
 
-	action, name string                                                                  // the right that it takes
+	action, name string                                                                  // the permission that the change needs
 	run          func(ctx context.Context, actor, reason string) (did string, err error) // nil if Blocked
 }
 
-// errGone means that a change is about something that is not there any more.
+// errGone means that the target of a change no longer exists.
 var errGone = errors.New("it is not there any more")
 
 // planFor returns the change that a request asks for.
@@ -168,7 +168,7 @@ func (p *Page) planDrain(now *clusterState) (*plan, error) {
 
 func connections(n int) string { return plural(n, "connection") + does(n, " leads", " lead") }
 
-// isDrained reports whether somebody has taken a node out of the load.
+// isDrained reports whether the node has been drained.
 func (m *member) isDrained() bool { return m.Facts != nil && m.Out != "" }
 
 func (p *Page) planResume(now *clusterState) (*plan, error) {
@@ -259,12 +259,12 @@ func apply(ctx context.Context, n Node, c fsm.Command) error {
 	return err
 }
 
-// planPage asks whether a change is to be made.
+// planPage is the confirmation page of a change.
 type planPage struct {
 	*plan
 	Token  string
 	Fields url.Values // of the request
-	Again  bool       // the situation has changed since the person was asked
+	Again  bool       // the plan has changed since the user saw it
 	Reason string
 	Failed string
 }
@@ -278,8 +278,8 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) {
 	p.askFor(w, r, r.URL.Query(), func(*planPage) {})
 }
 
-// mayKnow refuses a request about a name that the person may not look up: the answer would tell
-// whether it is there.
+// mayKnow refuses a request about a name that the user may not look up, since the response would
+// reveal whether it exists.
 func (p *Page) mayKnow(w http.ResponseWriter, r *http.Request, q url.Values) bool {
 	name := q.Get("name")
 	if name == "" {
@@ -316,7 +316,8 @@ func (p *Page) askFor(w http.ResponseWriter, r *http.Request, q url.Values, with
 	p.show(w, http.StatusOK, "change.html", f)
 }
 
-// tokenOf returns the token of a form.  It is void when something else would happen than was said.
+// tokenOf returns the CSRF token of a form.  It covers the plan's effects, so it becomes invalid
+// when they change.
 func (p *Page) tokenOf(r *http.Request, fields url.Values, x *plan) string {
 	return p.tokens.of(p.who(r), fields.Encode(), x.Said, x.Danger, x.Blocked)
 }
@@ -379,7 +380,7 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, back.String(), http.StatusSeeOther)
 }
 
-// keepDrained hands the leadership over while the node is out of the load: the others may elect it
+// keepDrained transfers leadership whenever the node has it while drained: the others may elect it
 // again.
 func (p *Page) keepDrained(ctx context.Context) {
 	if p.opts.Load == nil {

@@ -13,16 +13,16 @@ import (
 // maxClients is how many clients are shown.
 const maxClients = 20
 
-// callsPage is what the node does for its clients.
+// callsPage shows the node's traffic.
 type callsPage struct {
 	Short       bool // the last five minutes, not all
 	Charts      []*chart
 	Rows        []row // the same in numbers
 	Marks       []Mark
 	Busiest     []busyMethod
-	Since       time.Time // that of Busiest
+	Since       time.Time // start of the period that Busiest covers
 	Connections int
-	Clients     []naming.ClientInfo // nil if the reader may not know
+	Clients     []naming.ClientInfo // nil if the user lacks the permission
 	MoreClients int
 }
 

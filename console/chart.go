@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// chart is a drawing over time.  Its lines have coordinates from 0 to 1000 and are stretched to the
-// width of the page; texts stand at percentages, and are not stretched.
+// chart is a time series chart.  Its lines have coordinates from 0 to 1000 and are stretched to the
+// width of the page; labels are positioned in percent, and are not stretched.
 type chart struct {
 	Title string
-	Text  string // what it shows, for those who do not see it
+	Text  string // alternative text, for screen readers
 	Grid  []tick // by their height
 	Times []tick
 	Lines []line
@@ -24,7 +24,7 @@ type tick struct {
 }
 
 type line struct {
-	Class string // of the style
+	Class string // CSS class
 	Path  string
 	Label string
 	Now   string // the latest value
@@ -39,12 +39,12 @@ type chartMark struct {
 // Left reports whether there is no room for the number on the right.
 func (m *chartMark) Left() bool { return m.At > 96 }
 
-// bins are samples of equal length.  They begin at multiples of their length, so that a line moves
-// to the left as a whole.
+// bins aggregate samples over equal intervals.  They are aligned to multiples of their length, so
+// that a line scrolls without changing its shape.
 type bins struct {
 	begin            time.Time
 	step             time.Duration
-	length           []time.Duration // that samples cover; 0 where there are none
+	length           []time.Duration // time that the samples cover; 0 where there are none
 	answered, passed []Calls
 }
 
@@ -112,7 +112,7 @@ func (b *bins) path(y func(i int) (float64, bool)) string {
 	return p.String()
 }
 
-// rates draws the calls a second.
+// rates draws the calls per second.
 func (b *bins) rates() *chart {
 	perSecond := func(c []Calls, i int) float64 {
 		if b.length[i] == 0 {
@@ -149,9 +149,9 @@ func (b *bins) rates() *chart {
 // row is a part of the charts in numbers.
 type row struct {
 	Time             time.Time
-	Answered, Passed float64 // a second
+	Answered, Passed float64 // calls per second
 	Failed           uint64
-	Half, Slowest    string // time to answer
+	Half, Slowest    string // latencies
 }
 
 const maxRows = 15
@@ -201,7 +201,7 @@ func (b *bins) latencies(title string, calls []Calls) *chart {
 	if _, any := all.quantile(.5); !any {
 		return nil
 	}
-	// Each decade has the same height.  So a pause of a second does not flatten the milliseconds.
+	// The scale is logarithmic, so that a pause of a second does not flatten the milliseconds.
 	low, high := math.Inf(1), math.Inf(-1)
 	for i := range calls {
 		if q, ok := calls[i].quantile(.5); ok {

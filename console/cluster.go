@@ -9,10 +9,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// shownCertificate is how many certificates the first page shows, the first to end first.
+// shownCertificate is how many certificates the overview shows, the earliest expiry first.
 const shownCertificate = 5
 
-// clusterPage is the first page.
+// clusterPage is the overview page.
 type clusterPage struct {
 	Nodes        []nodeRow
 	Names        counts
@@ -79,7 +79,7 @@ func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 	p.show(w, http.StatusOK, "cluster.html", f)
 }
 
-// rowOf says in a few words how a node is.
+// rowOf summarizes the status of a node.
 func rowOf(r *http.Request, n *member, self string) nodeRow {
 	row := nodeRow{member: *n, Title: title(n), Self: n.ID == self, Level: "ok"}
 	if !row.Self && n.Alive {
@@ -103,7 +103,7 @@ func rowOf(r *http.Request, n *member, self string) nodeRow {
 	return row
 }
 
-// visible leaves out marks of groups that the person may not look up, and all but the first n.
+// visible returns the first n marks, omitting those of groups that the user may not look up.
 func (p *Page) visible(ctx context.Context, marks []Mark, n int) []Mark {
 	marks = slices.DeleteFunc(marks, func(m Mark) bool { return m.Name != "" && !p.allows(ctx, "lookup", m.Name) })
 	return marks[:min(len(marks), n)]

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// New returns a page.
+// New returns the web UI of a node.
 func New(opts Options) *Page {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
@@ -24,7 +24,7 @@ func New(opts Options) *Page {
 	for pattern, handler := range p.routes() {
 		mux.HandleFunc(pattern, handler)
 	}
-	// Other sites cannot make a browser send a change, whatever the cookie says.
+	// CSRF protection that does not depend on the cookie's attributes.
 	p.handler = http.NewCrossOriginProtection().Handler(mux)
 	return p
 }
@@ -51,7 +51,7 @@ func (p *Page) routes() map[string]http.HandlerFunc {
 // Patterns returns the [http.ServeMux] patterns that the web UI serves, sorted.
 func (p *Page) Patterns() []string { return slices.Sorted(maps.Keys(p.routes())) }
 
-// policy lets a page load what comes from this node, and nothing else.
+// policy is the Content-Security-Policy: a page may load resources only from this node.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; frame-ancestors 'none'; base-uri 'none'"
 
@@ -61,12 +61,12 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Security-Policy", policy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
-	h.Set("Cache-Control", "no-store") // pages are about this moment, and about a person
+	h.Set("Cache-Control", "no-store") // pages are live, and specific to the user
 	p.handler.ServeHTTP(w, r)
 }
 
-// Run looks at the cluster and counts calls until ctx ends.  When it returns, no goroutine of it is
-// left.
+// Run polls the cluster and samples the traffic until ctx ends.  It returns when all its goroutines
+// have ended.
 func (p *Page) Run(ctx context.Context, n Node) {
 	p.node.Store(&n)
 	p.running.Go(func() { p.record(ctx) })

@@ -10,15 +10,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// From when on a figure needs a person.  deploy/prometheus/alerts.yaml has the same limits.
+// Thresholds of warnings.  deploy/prometheus/alerts.yaml has the same.
 const (
-	diskLeft        = .1 // of the disk
+	diskLeft        = .1 // fraction of the disk that is free
 	certificateLeft = 14 * 24 * time.Hour
 	authorityLeft   = 30 * 24 * time.Hour
 )
 
-// diagnose says how the cluster is: as "pyro-cluster cluster status" does.  It also warns of disks
-// and certificates that will need a person soon.
+// diagnose returns the health of the cluster, as "pyro-cluster cluster status" does.  It also warns
+// of disks that are nearly full and certificates that expire soon.
 func (p *Page) diagnose(ctx context.Context, now *clusterState) *diagnosis.Status {
 	rows := make([]diagnosis.Node, len(now.nodes))
 	for i, n := range now.nodes {

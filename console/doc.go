@@ -1,26 +1,25 @@
-// Package console is the page that a node serves to people at / on its HTTP port.  It shows the
-// cluster, the names, the events and the calls, and lets those who have signed in manage them.
+// Package console is the web UI that a node serves at / on its HTTP port.  It shows the cluster,
+// the names, the events and the calls, and lets signed-in users manage them.
 //
-// New returns a [Page], which is an http.Handler.  It answers from the start, and says that the
+// [New] returns a [Page], which is an http.Handler.  It serves from the start, and reports that the
 // node is starting until [Page.Run] has given it the [Node].
 //
 // # Where the figures come from
 //
-// Run looks at the cluster again and again: it asks this node how it sees the others, and each
-// other node for a report by a message of the cluster itself.  So a page shows all nodes, needs
-// no majority, and is made from memory.  Names, topics and their history come from the node's own
+// Run polls the cluster: it reads this node's view of the others' health, and requests a report
+// from each other node over the cluster's own transport.  So a page shows all nodes, needs no
+// quorum, and is rendered from memory.  Names, topics and their history come from the node's local
 // copy of the registry.
 //
 // # How a page stays up to date
 //
-// The server makes whole pages, which work without a script.  The script asks for the same page
-// again, and puts what differs into the one that is shown (assets/page.js).  Everything that a page
-// shows is therefore in its address: which branches are open, what is searched for, which span of
-// time.
+// The server renders whole pages, which work without a script.  The script fetches the same page
+// again, and patches the differences into the DOM (assets/page.js).  So all state of a page is in
+// its URL: the open branches, the search text, the time span.
 //
 // # Changes
 //
-// Each change has a page that says what will happen.  Its form has a token for this person, this
-// change and what was said.  If the situation has changed meanwhile, the token is void, and the
-// person is asked again (act.go).
+// Each change has a confirmation page that previews its effects.  The form's token covers the user,
+// the change and that preview.  If the preview has changed meanwhile, the token is invalid and the
+// user must confirm again (act.go).
 package console

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// tokens makes the tokens of forms.  Another site cannot know them, and one is worth nothing for
-// another person, or when one of the parts has changed.
+// tokens makes the CSRF tokens of forms.  Another site cannot guess them, and each is valid only
+// for one user and the same parts.
 type tokens struct{ key [32]byte }
 
 func (t *tokens) of(who string, parts ...any) string {
@@ -26,7 +26,7 @@ const (
 	maxNotes = 100
 )
 
-// flashMessages are what changes have done, until the person's next page has shown it.
+// flashMessages hold the results of changes until the user's next page has shown them.
 type flashMessages struct {
 	mu   sync.Mutex // guards list
 	list []note     // the oldest first
@@ -37,7 +37,7 @@ type note struct {
 	at       time.Time
 }
 
-// leave returns the id under which a page finds the text.
+// leave stores a message, and returns its id.
 func (n *flashMessages) leave(text string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -10,12 +10,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Mark is something that happened, which may explain what the charts show.
+// Mark is an annotation of the charts: an event that may explain what they show.
 type Mark struct {
 	Time time.Time
 	Bad  bool
 	Text string
-	Name string // of the object group that it is about; may be empty
+	Name string // the affected object group; may be empty
 }
 
 // Bounds of what is remembered.
@@ -50,7 +50,7 @@ func (m *marks) since(t time.Time) []Mark {
 	return list
 }
 
-// compare marks what is different from the last look.
+// compare adds marks for the differences between two polls.
 func (m *marks) compare(before, now *clusterState) {
 	if before == nil {
 		return
@@ -91,8 +91,8 @@ func (m *marks) compare(before, now *clusterState) {
 	}
 }
 
-// follow marks members of groups that are suspected, and returns the revision up to which it
-// looked.
+// follow adds marks for group members that have become suspect, and returns the revision that it
+// has reached.
 func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 	changes, err := v.Since(after)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 const (
 	maxHistory   = 50                     // changes of a name that are shown
-	replicasWait = 300 * time.Millisecond // for the node that leads
+	replicasWait = 300 * time.Millisecond // timeout for the leader's reply
 )
 
 // namePage is about one name.
@@ -27,19 +27,19 @@ type namePage struct {
 	Tags     []string
 	Members  []memberRow
 	Alive    int
-	Standby  bool          // one member works at a time
-	Contract []contractRow // of methods that promise something
+	Standby  bool          // the group is active/standby
+	Contract []contractRow // the methods that have a contract
 	Log      *logState     // nil unless the object is replicated
 	Replicas []Replica
 	Offers   *offer
 	History  []naming.Change
-	// Forgot says that the name is older than what the registry remembers.
+	// Forgot reports that the name is older than the registry's history.
 	Forgot bool
-	// MayRemove and MayLeave say which changes the person may make.
+	// MayRemove and MayLeave are the user's permissions.
 	MayRemove, MayLeave bool
 }
 
-// logState is how the log of a replicated object is.
+// logState is the size of a replicated object's log.
 type logState struct{ Calls, Bytes uint64 }
 
 type memberRow struct {
@@ -51,7 +51,7 @@ type memberRow struct {
 	Called string // its id, if that says more than the address
 }
 
-// contractRow is what a group promises of a method.
+// contractRow is the contract of one method of a group.
 type contractRow struct{ Method, Text string }
 
 func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
@@ -94,8 +94,8 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 		if p.opts.Replicas != nil {
 			ctx, cancel := context.WithTimeout(r.Context(), replicasWait)
 			defer cancel()
-			// Without an answer, as when no node leads, the page has the rest.  Objects in Go are
-			// not conducted by the nodes, and their members are those of the group.
+			// On error, as when there is no leader, the page omits the replicas.  Replicated Go
+			// objects have no conductor, and their members are those of the group.
 			x.Replicas, _ = p.opts.Replicas(ctx, name)
 		}
 	}
@@ -132,7 +132,7 @@ func (x *namePage) addMembers(g *fsm.Group) {
 	slices.SortStableFunc(x.Members, func(a, b memberRow) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
-// rank puts members first that do not answer.
+// rank sorts unreachable members first.
 func rank(m memberRow) int {
 	if m.Silent {
 		return 0

@@ -23,8 +23,8 @@ type namesPage struct {
 	Path    []link // the branches that Under is in
 	Count   int    // names found, or below Under
 	Items   []treeItem
-	First   string // address of the first items, if these are not
-	More    string // address of the next ones
+	First   string // address of the first page of items; empty on that page
+	More    string // address of the next page
 	HasNone bool   // there is no name at all
 }
 
@@ -39,7 +39,7 @@ type treeItem struct {
 	More                 bool // items are left out: the branch has a page for itself
 }
 
-// Silent returns how many members of a group do not answer.
+// Silent returns how many members of a group are unreachable.
 func (i *item) Silent() int { return i.Members - i.Alive }
 
 func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {

@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	offerWait    = 50 * time.Millisecond // for which a page waits
-	offerTimeout = 3 * time.Second       // for the server to answer
+	offerWait    = 50 * time.Millisecond // how long a page waits for the metadata
+	offerTimeout = 3 * time.Second       // how long the server may take
 	offerKept    = time.Minute
 	maxOffers    = 1000
-	maxAsking    = 20 // servers at a time
+	maxAsking    = 20 // concurrent requests
 	maxMethods   = 200
 )
 
-// objects remembers what objects offer.  Their servers are asked in the background: a server that
-// hangs does not hold up a page.
+// objects caches the metadata of objects.  It is fetched in the background, so a hung server does
+// not block a page.
 type objects struct {
 	mu      sync.Mutex      // guards what follows
 	ctx     context.Context // of [Page.Run]; nil before and after
@@ -27,19 +27,19 @@ type objects struct {
 	running sync.WaitGroup
 }
 
-// run lets servers be asked until ctx ends, and returns when none is asked any more.
+// run allows fetches until ctx ends, and returns when the last one has ended.
 func (o *objects) run(ctx context.Context) {
 	o.mu.Lock()
 	o.ctx = ctx
 	o.mu.Unlock()
 	<-ctx.Done()
 	o.mu.Lock()
-	o.ctx = nil // nobody is asked from now on
+	o.ctx = nil // no fetch starts from now on
 	o.mu.Unlock()
 	o.running.Wait()
 }
 
-// offer is what an object offers, once done is closed.
+// offer is the metadata of an object, once done is closed.
 type offer struct {
 	done   chan struct{}
 	asked  time.Time
@@ -60,8 +60,8 @@ func (o *offer) Done() bool {
 func (o *offer) Object() *Object { return o.object }
 func (o *offer) Err() error      { return o.err }
 
-// offer returns what an object offers, which is not known yet if its server takes long.  It returns
-// nil if nobody can ask.
+// offer returns the metadata of an object, which is still pending if its server is slow.  It
+// returns nil if no fetch can start.
 func (o *objects) offer(describe func(context.Context, string) (*Object, error), uri string) *offer {
 	if describe == nil || !strings.HasPrefix(uri, "PYRO:") {
 		return nil

@@ -12,34 +12,34 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Node is the node that a page belongs to.
+// Node is what the web UI needs of its cluster node.
 type Node interface {
 	ID() string
-	// LocalView is the registry as this node has it.  It must be quick.
+	// LocalView returns this node's copy of the registry.  It must not block.
 	LocalView() *fsm.View
 	Apply(ctx context.Context, c fsm.Command) (fsm.Result, error)
-	// Send has another node's [Page.Message] handle a message.
+	// Send sends a message to another node's [Page.Message].
 	Send(ctx context.Context, node string, body []byte) ([]byte, error)
-	// ReadEvents returns events of a durable topic, from a number on.
+	// ReadEvents returns events of a durable topic, starting at the offset from.
 	ReadEvents(ctx context.Context, topic string, from uint64, maxBytes int) ([]fsm.Event, error)
-	// Health tells how this node sees the others and itself; see [naming.Admin].
+	// Health returns this node's view of all nodes' health; see [naming.Admin].
 	Health(ctx context.Context) (self string, nodes []naming.NodeHealth, err error)
 	TransferLeadership(ctx context.Context, to string) error
 	RemoveNode(ctx context.Context, id string) error
 }
 
-// Load takes the node out of the load, for work on its machine, and back.
+// Load drains the node, for maintenance of its machine, and undrains it.
 type Load interface {
-	// Out returns why the node is out of the load, or "" if it is not.
+	// Out returns why the node is drained, or "" if it is not.
 	Out() string
 	// Drain makes the node report that it is not ready, with that reason.
 	Drain(reason string) error
 	Resume()
 }
 
-// Object is what an object offers to its callers.
+// Object is the metadata of an object.
 type Object struct {
-	Class, Doc string // empty if its server does not tell
+	Class, Doc string // empty if the server does not publish them
 	Methods    []Method
 	Attributes []string
 }
@@ -48,31 +48,31 @@ type Object struct {
 type Replica struct {
 	Address string
 	InStep  bool
-	Primary bool // it runs the calls, in primary mode
-	Behind  int  // calls that it has not run yet
+	Primary bool // the member is the primary, in primary mode
+	Behind  int  // lag: the number of calls that it has not run yet
 	Trouble string
 }
 
-// Method is one of an [Object].
+// Method is a method of an [Object].
 type Method struct{ Name, Signature, Contract, Doc string }
 
-// Topic is one that somebody subscribes or publishes to, as far as this node knows.
+// Topic is a topic with subscribers or publishers, as far as this node knows.
 type Topic struct {
 	Name        string // or a pattern
 	Subscribers int
 	Published   uint64 // events that this node got from publishers
 }
 
-// Event is an event, for people.
+// Event is an event, formatted for display.
 type Event struct {
-	Number uint64 `json:",omitempty"` // in its topic, if that is durable
+	Number uint64 `json:",omitempty"` // offset in its topic, if that is durable
 	Time   time.Time
 	Topic  string
 	Key    string
-	Text   string // of the message
+	Text   string // the message as text
 }
 
-// Events is the event server of the node.
+// Events is the node's event broker.
 type Events interface {
 	Topics(ctx context.Context) ([]Topic, error)
 	// Latest returns the last n events of a durable topic.
@@ -81,44 +81,43 @@ type Events interface {
 	Listen(ctx context.Context, topic string, heard func(Event)) error
 }
 
-// Options set up a [Page].  Functions are called by several goroutines.
+// Options configure a [Page].  The functions are called concurrently.
 type Options struct {
-	// Facts tells about this node.  It must be quick.
+	// Facts returns this node's report.  It must not block.
 	Facts func() Facts
-	// Conditions returns what this node has found to be stuck.  It must be quick.  With nil the
-	// page judges the node by its Facts alone.
+	// Conditions returns the problems that this node has detected.  It must not block.  With nil
+	// the node's health is derived from its Facts alone.
 	Conditions func() []naming.Condition
-	// Traffic tells what this node has done since it began.  It must be quick.
+	// Traffic returns this node's counters since it started.  It must not block.
 	Traffic func() Traffic
-	// Clients tells who is connected; nil means that nobody can tell.
+	// Clients lists the connected clients; nil omits them.
 	Clients func() []naming.ClientInfo
-	// Describe asks the server at an address what its object offers; nil leaves that out.
+	// Describe fetches the metadata of the object at a URI; nil omits it.
 	Describe func(ctx context.Context, uri string) (*Object, error)
-	// Replicas returns the members of a replicated object; nil leaves that out.
+	// Replicas returns the members of a replicated object; nil omits them.
 	Replicas func(ctx context.Context, name string) ([]Replica, error)
-	Events   Events // nil leaves out who subscribes, and live events
-	Load     Load   // nil leaves out that the node can be taken out of the load
+	Events   Events // nil omits subscribers and live events
+	Load     Load   // nil disables draining
 
-	// Who returns the name of the person who makes a request, or "" if nobody has signed in.  Nil
-	// means that nobody can sign in: the page only shows.
+	// Who returns the name of the signed-in user of a request, or "".  Nil disables signing in,
+	// which makes the UI read-only.
 	Who func(r *http.Request) string
-	// SignIn checks a secret and remembers the person, by a cookie.  Its error may be shown.
+	// SignIn checks a secret and sets the session cookie.  Its error may be shown to the user.
 	SignIn  func(w http.ResponseWriter, r *http.Request, secret string) error
 	SignOut func(w http.ResponseWriter, r *http.Request)
-	// Authorize returns an error, which may be shown, if the person that ctx belongs to may not do
-	// something: "lookup", "register" or "remove" a name, "subscribe" to a topic, or "admin".  It
-	// is asked when somebody does that.  Nil allows everybody to look, and those who have signed in
-	// to do the rest.
+	// Authorize returns an error, which may be shown, if the user of ctx may not perform an action:
+	// "lookup", "register" or "remove" a name, "subscribe" to a topic, or "admin".  It is called
+	// when the user attempts the action.  Nil lets everybody read, and signed-in users do the rest.
 	Authorize func(ctx context.Context, action, name string) error
-	// Allowed returns to which names the person may do something, for what a page offers, or leaves
-	// out: nobody has tried anything yet.  The error means that this is not known yet.  Nil asks
-	// Authorize.
+	// Allowed returns a filter for the names on which the user may perform an action.  It decides
+	// what a page shows, before the user has attempted anything.  An error means that the ACL is
+	// not loaded yet.  Nil uses Authorize.
 	Allowed func(ctx context.Context, action string) (func(name string) bool, error)
 
-	Logger *slog.Logger // gets each change that was made here; nil discards
+	Logger *slog.Logger // receives each change that is made through the UI; nil discards
 }
 
-// Page is the page of a node.  It is an http.Handler.
+// Page is the web UI of a node.  It is an http.Handler.
 type Page struct {
 	opts          Options
 	started       time.Time
@@ -130,11 +129,11 @@ type Page struct {
 	objects       objects
 	tokens        tokens
 	flashMessages flashMessages
-	streams       chan struct{} // has room for the live streams of events
+	streams       chan struct{} // semaphore for the live event streams
 	running       sync.WaitGroup
 }
 
-// maxStreams is how many people can follow live events at one node.
+// maxStreams bounds the live event streams of one node.
 const maxStreams = 50
 
 // current returns the node, or nil while it is starting.
@@ -152,7 +151,7 @@ func (p *Page) who(r *http.Request) string {
 	return p.opts.Who(r)
 }
 
-// may returns nil if the person of a request may do what was asked for.
+// may returns nil if the user of ctx may perform the action.
 func (p *Page) may(ctx context.Context, action, name string) error {
 	if p.opts.Authorize == nil {
 		return nil
@@ -160,7 +159,7 @@ func (p *Page) may(ctx context.Context, action, name string) error {
 	return p.opts.Authorize(ctx, action, name)
 }
 
-// allowed returns what a page offers, or has in a list.
+// allowed returns the filter for what a page shows.
 func (p *Page) allowed(ctx context.Context, action string) (func(name string) bool, error) {
 	if p.opts.Allowed == nil {
 		return func(name string) bool { return p.may(ctx, action, name) == nil }, nil
@@ -168,7 +167,7 @@ func (p *Page) allowed(ctx context.Context, action string) (func(name string) bo
 	return p.opts.Allowed(ctx, action)
 }
 
-// allows reports whether a page offers something, or has it beside what else it shows.
+// allows applies that filter to one name.
 func (p *Page) allows(ctx context.Context, action, name string) bool {
 	allowed, err := p.allowed(ctx, action)
 	return err == nil && allowed(name)

@@ -45,8 +45,8 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	return all
 })
 
-// assetPath returns the address of an asset.  It changes with the file, so that browsers keep the
-// file as long as it is the same.
+// assetPath returns the URL of an asset.  It includes the file's hash, so that browsers can cache
+// it indefinitely.
 func assetPath(name string) string {
 	b, err := assets.ReadFile("assets/" + name)
 	if err != nil {
@@ -59,27 +59,26 @@ func assetPath(name string) string {
 // frame is what all pages have in common.
 type frame struct {
 	Title string
-	Tab   string // of the navigation
+	Tab   string // the active tab of the navigation
 	// Refresh is how often the script asks for the page again.  0 means never.
 	Refresh time.Duration
 	Self    string // title of this node
-	Others  []link // pages of the other nodes that live
+	Others  []link // links to the UIs of the other live nodes
 	Status  *diagnosis.Status
-	Alone   bool // this node has no contact with a majority: what it shows may be old
+	Alone   bool // this node has no quorum, so its data may be stale
 	Who     string
-	MaySign bool // people can sign in here
+	MaySign bool // signing in is enabled
 	Here    string
-	Note    string // what a change has done
-	Error   string // why there is nothing to see
+	Note    string // flash message
+	Error   string // error that replaces the content
 	Page    any
 }
 
 type link struct{ Text, URL string }
 
 const (
-	pageRefresh = 750 * time.Millisecond // of pages that change by themselves
-	// namesRefresh is that of lists of names, for which the node may have to look through all of
-	// them.
+	pageRefresh = 750 * time.Millisecond // for live pages
+	// namesRefresh is the refresh interval of lists of names, which may need a scan of all names.
 	namesRefresh = 2 * time.Second
 )
 
@@ -132,7 +131,7 @@ func (p *Page) show(w http.ResponseWriter, status int, file string, f *frame) {
 	w.Write(b.Bytes())
 }
 
-// refuse says in a page why there is nothing to see.
+// refuse renders an error page.
 func (p *Page) refuse(w http.ResponseWriter, r *http.Request, status int, format string, args ...any) {
 	f := p.frame(r, http.StatusText(status), "")
 	f.Error, f.Refresh = fmt.Sprintf(format, args...), 0

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// signPage asks for the secret of a person.
+// signPage is the sign-in form.
 type signPage struct {
 	Next   string
 	Ticket string // from a link that signs in; empty if the person types a secret
@@ -14,8 +14,8 @@ type signPage struct {
 	Failed string
 }
 
-// showSignIn asks for a secret.  A link with a ticket needs one press of a button: whoever looks at
-// a link before people do, such as a chat program, does not use up the ticket.
+// showSignIn shows the sign-in form.  A link with a ticket still needs a click, so that a program
+// that previews links, such as a chat client, does not use up the ticket.
 func (p *Page) showSignIn(w http.ResponseWriter, r *http.Request) {
 	p.askSecret(w, r, http.StatusOK, r.URL.Query().Get("next"), "")
 }
@@ -54,7 +54,7 @@ func (p *Page) signOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// localPath returns an address of this node, whatever somebody put into a link.
+// localPath returns a path on this node whatever next is, which prevents an open redirect.
 func localPath(next string) string {
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.ContainsAny(next, "\\\r\n\t") {
 		return "/"

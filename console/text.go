@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// whole returns a number of one of the types that pages have.  Templates convert none.
+// whole converts any of the pages' integer types to int64.  Templates do not convert.
 func whole(n any) int64 {
 	switch n := n.(type) {
 	case int:
@@ -19,7 +19,7 @@ func whole(n any) int64 {
 	return n.(int64)
 }
 
-// number writes a number with its thousands apart.
+// number formats a number with thousands separators.
 func number(n any) string {
 	digits := strconv.FormatInt(whole(n), 10)
 	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
@@ -43,7 +43,7 @@ func does(n int, one, several string) string {
 	return several
 }
 
-// size writes bytes as people compare them: with three digits at most.
+// size formats a number of bytes with at most three digits.
 func size(n any) string {
 	v, unit := float64(whole(n)), "B"
 	for _, next := range []string{"kB", "MB", "GB", "TB"} {
@@ -65,7 +65,7 @@ func rate(perSecond float64) string {
 	return number(int(perSecond + .5))
 }
 
-// span of time in its largest unit.
+// duration formats d in its largest unit.
 func duration(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:
@@ -98,7 +98,7 @@ func ago(t time.Time) string {
 	}
 }
 
-// until says how long something lasts that ends at t.
+// until formats the time left until t.
 func until(t time.Time) string {
 	if d := time.Until(t); d > 0 {
 		return "in " + duration(d)
@@ -108,7 +108,7 @@ func until(t time.Time) string {
 
 func clock(t time.Time) string { return t.Format("15:04:05") }
 
-// day leaves out the date of a time today.
+// day formats a time, without the date if that is today.
 func day(t time.Time) string {
 	if now := time.Now().In(t.Location()); t.YearDay() == now.YearDay() && t.Year() == now.Year() {
 		return clock(t)
@@ -116,7 +116,7 @@ func day(t time.Time) string {
 	return t.Format("2 Jan 15:04")
 }
 
-// commands sets the commands in an advice apart from the text around them.
+// commands marks up the commands in a text of advice.
 func commands(text string) template.HTML {
 	var b strings.Builder
 	for i, part := range strings.Split(text, `"`) {

@@ -14,11 +14,11 @@ import (
 
 const (
 	maxTopics   = 100
-	topicsWait  = 300 * time.Millisecond // for the event server
+	topicsWait  = 300 * time.Millisecond // timeout for the event broker
 	latestShown = 30                     // events
-	eventRate   = 20                     // live events a second; more cannot be read
+	eventRate   = 20                     // live events per second; nobody can read more
 	keepAlive   = 15 * time.Second
-	writeWait   = 10 * time.Second // for a browser that takes nothing
+	writeWait   = 10 * time.Second // timeout for a browser that has stopped reading
 )
 
 // topicsPage lists topics.
@@ -91,7 +91,7 @@ func rowOfTopic(t fsm.Topic) topicRow {
 	return row
 }
 
-// titleOf returns what people call a node, or its id.
+// titleOf returns the display name of a node, or its id.
 func (p *Page) titleOf(id string) string {
 	if now := p.watch.clusterState.Load(); now != nil {
 		if n := now.nodeCalled(id); n != nil {
@@ -173,8 +173,7 @@ type liveEvent struct {
 	Missed int `json:",omitempty"`
 }
 
-// followTopic sends events as they come (server-sent events).  It leaves out those that nobody
-// could read.
+// followTopic streams live events as server-sent events.  It drops those above eventRate.
 func (p *Page) followTopic(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Query().Get("name")
 	if p.opts.Events == nil || p.current() == nil {
@@ -245,7 +244,7 @@ func (s *stream) send(format string, args ...any) error {
 	return s.control.Flush()
 }
 
-// rateLimiter lets some events through each second, and counts the others.
+// rateLimiter passes a number of events each second, and counts the others.
 type rateLimiter struct {
 	second int64
 	passed int

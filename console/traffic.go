@@ -10,24 +10,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// Traffic is what a node has done since it began.
+// Traffic holds a node's counters since it started.
 type Traffic struct {
-	Answered    Calls // by objects of the node itself
-	Passed      Calls // passed on to other servers
-	Connections int   // of clients, now
+	Answered    Calls // calls served by the node's own objects
+	Passed      Calls // calls forwarded to other servers
+	Connections int   // current client connections
 	Methods     []MethodCalls
 }
 
 // Calls counts calls.
 type Calls struct {
 	Count  uint64
-	Failed uint64 // those without an answer; an exception is an answer
-	// Took has, for each of [Bounds], the calls that took no longer, and longer than the bound
-	// before. The last one has those that took longer than all.
+	Failed uint64 // calls without a reply; an exception is a reply
+	// Took is a latency histogram, not cumulative: Took[i] counts the calls that took longer than
+	// Bounds[i-1] and at most Bounds[i].  The last bucket counts those above all [Bounds].
 	Took [len(Bounds) + 1]uint64
 }
 
-// Bounds are those by which calls are counted that took a certain time.
+// Bounds are the upper bounds of the latency histogram's buckets.
 var Bounds = [16]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond, 50 * time.Millisecond,
@@ -38,7 +38,7 @@ var Bounds = [16]time.Duration{
 type MethodCalls struct {
 	Object, Method string
 	Count, Failed  uint64
-	Time           time.Duration // that all of them took together
+	Time           time.Duration // total duration of the calls
 }
 
 func (c *Calls) minus(before *Calls) Calls {
@@ -56,8 +56,7 @@ func (c *Calls) add(more *Calls) {
 	}
 }
 
-// quantile returns the time that a part q of the calls took at most, about: within a bound it takes
-// them to be evenly spread.
+// quantile estimates a latency quantile, by linear interpolation within a bucket.
 func (c *Calls) quantile(q float64) (time.Duration, bool) {
 	var all uint64
 	for _, n := range c.Took {
@@ -77,23 +76,23 @@ func (c *Calls) quantile(q float64) (time.Duration, bool) {
 }
 
 const (
-	span        = 30 * time.Minute // that samples cover
+	span        = 30 * time.Minute // retention of samples
 	sampleEvery = time.Second
 	maxSamples  = int(span / sampleEvery)
-	recently    = 5 * time.Second // over which "now" is taken
+	recently    = 5 * time.Second // window of the current rate
 	busyEvery   = 10 * time.Second
 	busyFor     = time.Minute
 	maxBusy     = 12 // methods that are shown
 )
 
-// sample is what happened in a second.
+// sample is the traffic of one second.
 type sample struct {
 	at               time.Time // its end
 	took             time.Duration
 	answered, passed compactCalls
 }
 
-// compactCalls is a Calls of a second, in less memory.
+// compactCalls is a Calls for one second, in less memory.
 type compactCalls struct {
 	count, failed uint32
 	took          [len(Bounds) + 1]uint32
@@ -114,7 +113,7 @@ func (s *compactCalls) addTo(c *Calls) {
 	}
 }
 
-// recorder remembers samples.  They take some 300 kB.
+// recorder retains samples.  They take about 300 kB.
 type recorder struct {
 	mu          sync.Mutex // guards what follows
 	samples     []sample   // a ring once it is full, whose oldest one is at next
@@ -173,7 +172,7 @@ func (r *recorder) since(t time.Time, f func(s *sample)) {
 	}
 }
 
-// now returns the calls a second, and the connections.
+// now returns the current calls per second, and connections.
 func (r *recorder) now() (calls float64, connections int) {
 	var count uint64
 	var took time.Duration
@@ -192,7 +191,7 @@ func (r *recorder) now() (calls float64, connections int) {
 // busyMethod is a method that was called in the last minute.
 type busyMethod struct {
 	Object, Method string
-	Calls          float64 // a second
+	Calls          float64 // calls per second
 	Failed         uint64
 	Mean           time.Duration
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// item is a line of the tree: a name, or a branch with all names that begin alike.
+// item is a row of the tree: a name, or a branch with all names that share a prefix.
 type item struct {
 	Name    string // a branch ends with a dot
-	Label   string // what is new in it
-	Names   int    // of a branch
-	Members int    // of an object group
+	Label   string // the part of Name after the parent's prefix
+	Names   int    // number of names in a branch
+	Members int    // number of members of an object group
 	Alive   int
 	Where   string // host:port of a single object
 	URI     string
-	Lease   bool // the name lasts as long as its program
+	Lease   bool // the name is held by a lease
 	// Replicated says that the name is a replicated Python object, and nothing else.
 	Replicated bool
 }
@@ -29,16 +29,16 @@ type item struct {
 // IsBranch reports whether names are below the item.
 func (i *item) IsBranch() bool { return i.Names > 0 }
 
-// found is what a look through the names has found.
+// found is the result of a scan of the names.
 type found struct {
 	items []item // not to be changed
-	names int    // all that there are
+	names int    // total number of names
 	more  bool   // items follow
 }
 
-// lookups remembers what was found in the latest state of the registry.  So people who read the
-// same page, and a page that is refreshed, cost one look through all names.  Only one looks at a
-// time, which keeps people who search from taking all processors.
+// lookups caches scans of the latest view of the registry, so that users of the same page, and
+// refreshes, share one scan.  Only one scan runs at a time, which keeps searches from taking all
+// processors.
 type lookups struct {
 	mu       sync.Mutex // guards what follows
 	revision uint64
@@ -78,8 +78,8 @@ func (l *lookups) search(v *fsm.View, text, after string) found {
 	return l.find(v, fmt.Sprintf("with %q after %q", text, after), func() ([]item, int, bool) { return search(v, text, after, maxItems, nil) })
 }
 
-// searchAmong is search for a person who may not look up all names.  Even how many others there are
-// would tell them, a letter at a time.
+// searchAmong is search for a user who may not look up all names.  Even the count of the others
+// would reveal them, a letter at a time.
 func (l *lookups) searchAmong(v *fsm.View, text, after string, allowed func(name string) bool) (f found) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,8 +112,8 @@ func allowedChildren(v *fsm.View, under, after string, limit int, allowed func(n
 
 func compareItems(a, b item) int { return cmp.Compare(a.Name, b.Name) }
 
-// gather returns the first items after one, and how many names there are in all.  The names come in
-// their order, so those of a branch follow each other.  Most of them are only counted.
+// gather returns the first items after one, and the total number of names.  The names are sorted,
+// so those of a branch are adjacent.  Most of them are only counted.
 func gather[T any](all iter.Seq[T], nameOf func(*T) string, itemOf func(*T) item, under, after string, limit int, allowed func(name string) bool) (items []item, names int) {
 	branch, counting := "", false // whether the last item is that branch
 	for x := range all {

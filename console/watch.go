@@ -16,30 +16,30 @@ import (
 )
 
 const (
-	// A page shows what happened within two seconds.  That is pollInterval, patience and the time
-	// until the script asks again, together.
-	pollInterval  = 300 * time.Millisecond // between two looks while somebody reads a page
+	// A page shows a change within two seconds: the sum of pollInterval, reportTimeout and the
+	// script's refresh interval.
+	pollInterval  = 300 * time.Millisecond // while a user has a page open
 	idleInterval  = 2 * time.Second        // otherwise
-	readFor       = 5 * time.Second        // since the last request
-	reportTimeout = 700 * time.Millisecond // with a node that does not answer
+	readFor       = 5 * time.Second        // how long a user counts as active after a request
+	reportTimeout = 700 * time.Millisecond // for a node that does not answer
 
-	// settle is how long the others may take to find out that a node is gone.  Until then their
-	// word that it lives does not count.
+	// settle is how long the other nodes may take to notice that a node is down.  Until then their
+	// reports that it is alive are ignored.
 	settle = time.Second
 )
 
-// watch has the latest picture of the cluster.
+// watch holds the latest state of the cluster.
 type watch struct {
-	clusterState atomic.Pointer[clusterState] // nil before the first look
+	clusterState atomic.Pointer[clusterState] // nil before the first poll
 	read         moment                       // when somebody last read a page here
 	asked        moment                       // when somebody last read one at another node
-	sooner       chan struct{}                // of size 1; ends an idle pause
+	sooner       chan struct{}                // size 1; ends an idle wait
 	marks        marks
 }
 
 // clusterState is the cluster at one moment, as this node sees it.
 type clusterState struct {
-	began time.Time // when this node began to look
+	began time.Time // start of the poll
 	self  string    // id of this node
 	sees  []naming.NodeHealth
 	nodes []member
@@ -47,7 +47,7 @@ type clusterState struct {
 	names registry
 }
 
-// registry counts what the registry has.
+// registry has the counts of the registry.
 type registry struct {
 	revision                        uint64
 	entries, groups, members, alive int
@@ -75,7 +75,7 @@ func countNames(v *fsm.View) registry {
 // member is a node of the cluster.
 type member struct {
 	diagnosis.Node
-	*Facts // nil if the node does not answer, or is of a version without this page
+	*Facts // nil if the node does not answer, or its version has no web UI
 }
 
 // moment is a time that several goroutines may set.
@@ -84,7 +84,8 @@ type moment struct{ nanoseconds atomic.Int64 } // since 1970
 func (m *moment) isNow()           { m.nanoseconds.Store(time.Now().UnixNano()) }
 func (m *moment) isRecently() bool { return time.Since(time.Unix(0, m.nanoseconds.Load())) < readFor }
 
-// markActive notes in m that somebody reads a page.  The first reader after a while gets a look at once.
+// markActive records in m that a user has a page open.  After an idle period it triggers a poll at
+// once.
 func (w *watch) markActive(m *moment) {
 	wasIdle := !m.isRecently()
 	if m.isNow(); wasIdle {
@@ -102,7 +103,7 @@ func (w *watch) sees() []naming.NodeHealth {
 	return nil
 }
 
-// pollLoop looks at the cluster until ctx ends.
+// pollLoop polls the cluster until ctx ends.
 func (p *Page) pollLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -117,7 +118,7 @@ func (p *Page) pollLoop(ctx context.Context) {
 		before := p.watch.clusterState.Load()
 		now := p.poll(ctx, before)
 		if ctx.Err() != nil {
-			return // an interrupted question is no sign of a loss
+			return // a canceled request does not mean that a node is down
 		}
 		p.watch.clusterState.Store(now)
 		p.watch.marks.compare(before, now)
@@ -130,12 +131,12 @@ func (p *Page) pollLoop(ctx context.Context) {
 	}
 }
 
-// poll asks all nodes how they are.
+// poll collects the reports of all nodes.
 func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 	n, began := p.current(), time.Now()
 	seeing, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	self, sees, _ := n.Health(seeing) // needs no majority: an error is that of no node
+	self, sees, _ := n.Health(seeing) // needs no quorum; an error means that there is no node
 	now := &clusterState{began: began, self: self, sees: sees, lost: map[string]time.Time{}}
 	if v := n.LocalView(); before != nil && before.names.revision == v.Revision() {
 		now.names = before.names
@@ -181,11 +182,11 @@ func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 	return now
 }
 
-// withoutStale leaves out that a node lives which this one has just lost: the others find out a
-// little later.
+// withoutStale drops reports that a node is alive if this node has just lost it: the others notice
+// a little later.
 func (p *clusterState) withoutStale(sees []naming.NodeHealth, by, self string) []naming.NodeHealth {
 	known := slices.ContainsFunc(sees, func(h naming.NodeHealth) bool { return h.ID == by })
-	if by == self || !known { // a node that has not looked yet says nothing, not even of itself
+	if by == self || !known { // a node that has not polled yet reports nothing, not even about itself
 		i := slices.IndexFunc(p.sees, func(h naming.NodeHealth) bool { return h.ID == by })
 		if by == self || i < 0 {
 			return sees
@@ -205,17 +206,17 @@ func orNow(t time.Time) time.Time {
 	return t
 }
 
-// title is what people call a node.
+// title returns the display name of a node.
 func title(m *member) string { return cmp.Or(m.Name, m.PyroAddress, m.ID) }
 
-// report is what a node answers to the page of another.
+// report is a node's reply to another node's poll.
 type report struct {
-	Sees  []naming.NodeHealth `json:"sees"` // when it last looked
+	Sees  []naming.NodeHealth `json:"sees"` // as of its last poll
 	Facts Facts               `json:"facts"`
 }
 
-// The messages that ask for a report.  With the second one somebody reads a page, so that the node
-// that is asked looks more often, too.
+// The messages that request a report.  The second one signals that a user has a page open, so that
+// the receiver polls more often too.
 const (
 	question       = "console report"
 	urgentQuestion = question + " now"
@@ -224,7 +225,8 @@ const (
 // messageFunc is the type of cluster.Options.Message.
 type messageFunc = func(ctx context.Context, from string, body []byte) ([]byte, error)
 
-// Message answers the pages of other nodes, and hands all other messages on.
+// Message returns a handler of messages between nodes.  It answers the polls of other nodes' web
+// UIs, and passes all other messages to others.
 func (p *Page) Message(others messageFunc) messageFunc {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		switch string(body) {

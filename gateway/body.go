@@ -55,7 +55,7 @@ func receive(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error
 		return nil, nil
 	}
 	control := http.NewResponseController(w)
-	control.SetReadDeadline(time.Now().Add(bodyTimeout)) // a writer of tests may have none
+	control.SetReadDeadline(time.Now().Add(bodyTimeout)) // the ResponseWriter of a test may not support deadlines
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	control.SetReadDeadline(time.Time{})
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
@@ -87,7 +87,7 @@ func (c *request) readJSON(body []byte) error {
 	if _, isObject := python.TextItems(value); !isObject {
 		return errBody()
 	}
-	items, _ := value.(python.Dict) // which shows a key that is there twice; {} is no Dict
+	items, _ := value.(python.Dict) // a Dict reveals duplicate keys; {} is not a Dict
 	for _, item := range items {
 		name, _ := item.Key.(string) // JSON has no other keys
 		if err := c.readArguments(name, item.Value); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Gateway answers HTTP requests by calls of Pyro objects.  [New] makes it.
+// Gateway translates HTTP requests into calls of Pyro objects.  Create it with [New].
 type Gateway struct {
 	names        naming.Registry
 	opts         Options
@@ -23,18 +23,18 @@ type Gateway struct {
 	originPolicy originPolicy
 	objects      *objects
 
-	// life ends the item streams when the gateway stops.
+	// life is canceled at shutdown, which ends the item streams.
 	life context.Context
 	end  context.CancelFunc
 
 	mu       sync.Mutex // guards what follows
-	inflight int        // requests
+	inflight int        // number of requests in flight
 	stopping bool
-	drained  chan struct{} // closed when the gateway is stopping and no request is under way
+	drained  chan struct{} // closed when the gateway is shutting down and no request is in flight
 }
 
-// New returns a gateway to the objects that names knows, which it does not close.  It does no I/O.
-// The error is that of opts.Expose or opts.Origins.  [Gateway.Shutdown] releases the connections.
+// New returns a gateway to the objects in names, which the caller closes.  It does no I/O.  It
+// fails if opts.Expose or opts.Origins is invalid.  [Gateway.Shutdown] releases the connections.
 func New(names naming.Registry, opts Options) (*Gateway, error) {
 	opts = opts.withDefaults()
 	exposed, err := re.Compile(opts.Expose)
@@ -50,8 +50,9 @@ func New(names naming.Registry, opts Options) (*Gateway, error) {
 	return g, nil
 }
 
-// Shutdown refuses further requests, ends item streams, and waits for the calls under way until ctx
-// ends.  Then it closes the connections to the objects.  The error is that of ctx.
+// Shutdown shuts the gateway down gracefully: it refuses new requests, ends item streams, and waits
+// for the calls in flight until ctx ends.  It then closes the connections to the objects.  The
+// error is that of ctx.
 func (g *Gateway) Shutdown(ctx context.Context) error {
 	g.mu.Lock()
 	if !g.stopping {
@@ -72,7 +73,7 @@ func (g *Gateway) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// enter counts a request.  The error says why it cannot be served now.
+// enter admits a request, unless the gateway is overloaded or shutting down.
 func (g *Gateway) enter() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -140,7 +141,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, path string) err
 		return err
 	}
 	if r.Header.Get("Last-Event-ID") == lastEvent {
-		// A browser has seen the whole stream, and connects again, as it always does.
+		// A browser always reconnects after the end of a stream.  This status stops it.
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
@@ -150,7 +151,7 @@ func (g *Gateway) serve(w http.ResponseWriter, r *http.Request, path string) err
 	return nil
 }
 
-// admit reads a request for an object, if its sender may make it.
+// admit checks and parses a request for an object.
 func (g *Gateway) admit(w http.ResponseWriter, r *http.Request, path string) (*request, error) {
 	object, method, ok := splitPath(path)
 	if !ok {
@@ -205,7 +206,7 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	ctx, cancel := context.WithTimeout(life, c.timeout)
 	defer cancel()
 	d, err := o.describe(ctx, c.method)
-	if refused := g.authorize(ctx, c, d); refused != nil { // also if err says whether the object exists, and where
+	if refused := g.authorize(ctx, c, d); refused != nil { // this comes first, since err may reveal whether and where the object exists
 		return refused
 	}
 	if err != nil {
@@ -252,8 +253,8 @@ func (g *Gateway) allowed(ctx context.Context, object, method string) bool {
 	return g.opts.Authorize == nil || g.opts.Authorize(ctx, object, method) == nil
 }
 
-// authorize refuses what the client may not do.  Without a description of the object nobody knows
-// what is an attribute.  Then the client needs one of the two rights.
+// authorize checks the client's permission.  Without a description of the object it is unknown
+// whether the member is a method or an attribute, and either permission suffices.
 func (g *Gateway) authorize(ctx context.Context, c *request, d *description) error {
 	if g.opts.Authorize == nil {
 		return nil

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	maxListed     = 20          // objects on the page, each of which is asked what it offers
+	maxListed     = 20          // objects on the index page; each is queried for its metadata
 	listedTimeout = time.Second // for all of them
 )
 
@@ -34,7 +34,7 @@ type listed struct {
 	About      string
 	Methods    []string
 	Attributes []string
-	Trouble    string // why nothing is known of it
+	Trouble    string // error in fetching its metadata
 }
 
 // serveHome answers with the page that lists the objects.
@@ -83,7 +83,7 @@ func (g *Gateway) list(ctx context.Context) (objects []listed, more bool, err er
 	return objects, false, nil
 }
 
-// ask finds out what an object offers.
+// ask fetches the metadata of an object.
 func (g *Gateway) ask(ctx context.Context, l *listed) {
 	o, err := g.objects.enter(l.Name)
 	if err == nil {

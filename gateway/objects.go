@@ -16,22 +16,22 @@ import (
 )
 
 const (
-	maxObjects     = 1000             // that have connections
-	idleTimeout    = time.Minute      // the connections to an object that nobody calls
-	descriptionTTL = 10 * time.Second // what an object tells about itself may have changed then
+	maxObjects     = 1000             // objects with open connections
+	idleTimeout    = time.Minute      // for the connections to an object
+	descriptionTTL = 10 * time.Second // for the cached metadata of an object
 	daemonObject   = "Pyro.Daemon"
 )
 
-// calledAs is the annotation of each connection to an object, with the name by which clients call
-// it.  Nodes refuse connections to their own services under other names: the rights of clients were
-// checked for these, and to a node the gateway is a program of its machine.
+// calledAs is the annotation that carries, on each connection, the name by which clients call the
+// object.  Nodes refuse connections to their own services under other names: the clients'
+// permissions were checked for those names, and to a node the gateway is a local program.
 const calledAs = "PCAS"
 
-// objects are those that were called lately.  Requests share the proxy of each.
+// objects is an LRU cache of proxies, which requests share.
 type objects struct {
 	names   naming.Registry
 	opts    failover.Options
-	closing sync.WaitGroup // proxies
+	closing sync.WaitGroup // goroutines that close proxies
 
 	mu     sync.Mutex // guards what follows
 	open   map[string]*object
@@ -45,11 +45,11 @@ type object struct {
 	opts   core.ProxyOptions
 	gone   atomic.Bool // the name was removed
 	known  atomic.Pointer[description]
-	asking chan struct{} // a lock: one request asks for the description
+	asking chan struct{} // a lock, so that only one request fetches the description
 
 	// objects.mu guards what follows.
 	users int
-	used  time.Time // when the last user came or left
+	used  time.Time // time of the last enter or leave
 	timer *time.Timer
 }
 
@@ -63,7 +63,7 @@ func newObjects(names naming.Registry, opts Options) *objects {
 	}
 }
 
-// enter returns the object of that name until leave.
+// enter returns the named object.  The caller must call leave.
 func (all *objects) enter(name string) (*object, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -100,7 +100,7 @@ func (all *objects) leave(o *object) {
 	case o.users > 0:
 	case all.open[o.name] != o:
 		all.closeLocked(o)
-	case o.gone.Load(): // mostly a name that never was
+	case o.gone.Load(): // usually a name that never existed
 		all.dropLocked(o)
 	}
 }
@@ -120,7 +120,7 @@ func (all *objects) closeIdle(o *object) {
 	all.dropLocked(o)
 }
 
-// dropOldestLocked makes room for one object more.  It returns false if all of them are in use.
+// dropOldestLocked evicts the least recently used idle object.  It returns false if all are in use.
 func (all *objects) dropOldestLocked() bool {
 	var oldest *object
 	for _, o := range all.open {
@@ -148,7 +148,7 @@ func (all *objects) closeLocked(o *object) {
 	all.closing.Go(func() { o.Close() }) // its error is always nil
 }
 
-// close closes all objects.  Calls under way fail.
+// close closes all objects.  Calls in flight fail.
 func (all *objects) close() {
 	all.mu.Lock()
 	all.closed = true
@@ -160,8 +160,8 @@ func (all *objects) close() {
 	all.closing.Wait()
 }
 
-// registry tells an object that its name was removed.  The proxy alone would go on with the servers
-// that it knew.
+// registry marks an object as gone when its name is removed.  The proxy alone would keep using the
+// servers that it knows.
 type registry struct {
 	naming.Registry
 	gone *atomic.Bool
@@ -182,7 +182,7 @@ func (r registry) note(g failover.Group, err error) (failover.Group, error) {
 	return g, err
 }
 
-// description is what an object tells about itself.
+// description is the metadata of an object.
 type description struct {
 	core.Metadata
 	details    expose.Details // empty from servers in Python
@@ -190,8 +190,8 @@ type description struct {
 	asked      time.Time
 }
 
-// describe returns what the object tells about itself.  One request in ten seconds asks for it.  An
-// error names the method that the request is about, which did not run.
+// describe returns the object's metadata, which is cached for descriptionTTL.  An error names the
+// requested method, which did not run.
 func (o *object) describe(ctx context.Context, method string) (*description, error) {
 	known := o.known.Load()
 	if known != nil && time.Since(known.asked) < descriptionTTL {
@@ -227,10 +227,10 @@ func (o *object) describe(ctx context.Context, method string) (*description, err
 	return d, nil
 }
 
-// ask asks one server of the object.
+// ask fetches the metadata from one server of the object.
 func (d *description) ask(ctx context.Context, member python.URI, conn failover.Conn, opts core.ProxyOptions) (err error) {
 	if d.Metadata, err = conn.Metadata(ctx); err != nil || d.Contracts == nil {
-		return err // servers in Python declare no contracts, and tell no details
+		return err // Python servers have no contracts and no details
 	}
 	id := member.Object
 	member.Object = daemonObject

@@ -77,7 +77,7 @@ func getOperationIDs(d *description) map[string]string {
 	return ids
 }
 
-// describeMethod returns what people have to know of a method.
+// describeMethod returns the description of a method's operations.
 func describeMethod(d *description, method string) string {
 	parts := []string{strings.TrimSpace(d.details.Docs[method])}
 	if slices.Contains(d.Oneway, method) {
@@ -101,7 +101,7 @@ func responses(result document) document {
 	return all
 }
 
-// failures says what each status means that is no success.
+// failures describes each error status.
 var failures = map[string]string{
 	"500": "The exception that the method has raised.",
 	"502": "No answer came, and the method may have run.",
@@ -129,7 +129,7 @@ var exceptionSchema = document{
 	},
 }
 
-// parameters returns those of a GET.  Without a signature any will do.
+// parameters returns the parameters of a GET.  Without a signature any are allowed.
 func (s *signature) parameters() []any {
 	list := []any{}
 	add := func(p param, schema document) {
@@ -150,7 +150,7 @@ func (s *signature) parameters() []any {
 	return list
 }
 
-// bodySchema returns that of a POST.
+// bodySchema returns the schema of a POST's body.
 func (s *signature) bodySchema() document {
 	args, kwargs := document{"type": "array"}, document{"type": "object"}
 	if s != nil {

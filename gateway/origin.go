@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// originPolicy knows which web pages may call objects.
+// originPolicy decides which web pages may call objects, against cross-site request forgery.
 //
 // A browser lets a page of any site send requests to any address that the browser can reach, such
-// as localhost.  It says which site the page is of, and a GET runs a method here, so the gateway
-// has to look.  Browsers send the header Origin with every POST, and with a GET whose answer the
-// page wants to read.  Of all other requests they say in Sec-Fetch-Site where they come from, but
-// only to localhost and by TLS.  Elsewhere there is at most the header Referer.
+// as localhost.  A GET runs a method here, so the gateway must check where each request comes from.
+// Browsers send the header Origin with every POST, and with a GET whose response the page wants to
+// read.  Other requests have Sec-Fetch-Site, but only to localhost and over TLS.  Elsewhere there
+// is at most the header Referer.
 type originPolicy struct {
 	any     bool
 	origins []string // such as "https://bank.example.org", in lower case
@@ -40,7 +40,7 @@ func newPages(origins, hosts []string) (originPolicy, error) {
 	return p, nil
 }
 
-// announce tells browsers which pages may read the answer (CORS).
+// announce sets the CORS headers.
 func (p *originPolicy) announce(h http.Header, r *http.Request) {
 	allowed := ""
 	switch {
@@ -135,9 +135,9 @@ func mayHideItsPage(r *http.Request) bool {
 	return isBrowser && !address.IsLoopback()
 }
 
-// CheckHost returns an error for a request that the gateway would refuse since it reaches a
-// loopback address under a name that is neither among Hosts nor in Origins.  It is for other pages
-// of the same port.
+// CheckHost applies the gateway's check against DNS rebinding, for other handlers on the same port.
+// It returns an error for a request that reaches a loopback address under a name that is in neither
+// Hosts nor Origins.
 func (o Options) CheckHost(r *http.Request) error {
 	p, err := newPages(o.Origins, o.Hosts)
 	if err != nil {

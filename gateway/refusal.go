@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// refusal is a request that is not served, with the status and the text of the answer.
+// refusal is an HTTP error, with the status and the text of the response.
 type refusal struct {
 	status int
 	text   string

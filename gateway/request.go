@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// request is what somebody asks of an object.
+// request is a parsed HTTP request for an object.
 type request struct {
 	object, method string
 	key            string
@@ -74,7 +74,7 @@ func (c *request) readOwn(name, text string) (err error) {
 	return nil
 }
 
-// readTimeout takes a time that is shorter than the gateway's.
+// readTimeout parses a timeout, which can only shorten the gateway's.
 func (c *request) readTimeout(name, text string) error {
 	seconds, err := strconv.ParseFloat(text, 64)
 	if err != nil || !(seconds > 0) {
@@ -139,7 +139,7 @@ func (c *request) addKeyword(name string, arg any) error {
 }
 
 // arguments returns the arguments of the call, with the keyword arguments last.  s is nil if the
-// server does not tell how the method is called.
+// server does not publish the method's signature.
 func (c *request) arguments(s *signature) ([]any, error) {
 	args := slices.Clip(c.args)
 	args, named := s.bind(args, c.texts)

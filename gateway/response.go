@@ -18,7 +18,7 @@ const writeTimeout = 30 * time.Second
 
 const jsonMedia = "application/json; charset=utf-8" // as Pyro5's gateway writes it
 
-// send sends a whole answer.
+// send writes a complete response.
 func send(w http.ResponseWriter, status int, media string, body []byte) {
 	h := w.Header()
 	h.Set("Content-Type", media)
@@ -39,7 +39,7 @@ func sendJSON(w http.ResponseWriter, value any) error {
 	return nil
 }
 
-// sendError answers a request for an object that has no result.
+// sendError writes the response for a request that has failed.
 func sendError(w http.ResponseWriter, err error) {
 	if _, refused := errors.AsType[*refusal](err); refused {
 		refuse(w, err)
@@ -52,14 +52,15 @@ func sendError(w http.ResponseWriter, err error) {
 	send(w, status, jsonMedia, exceptionJSON(e))
 }
 
-// failure returns the status for an error of a call, and the exception that tells it to the client.
+// failure returns the HTTP status for the error of a call, and the exception for the response's
+// body.
 //
-// What the object, or the name server, has answered is status 500, as Pyro5's gateway has it.  If
-// there was no answer, the exception has the attribute "outcome": "not executed" or "unknown".
+// An exception from the object or the name server has status 500, as in Pyro5's gateway.  If there
+// was no reply, the exception has the attribute "outcome": "not executed" or "unknown".
 func failure(err error) (status int, e *python.Exception) {
 	call, unanswered := errors.AsType[*failover.CallError](err)
 	_, broken := errors.AsType[*core.TransportError](err) // an item stream is no call
-	broken = broken || errors.Is(err, core.ErrClosed)     // the gateway stops
+	broken = broken || errors.Is(err, core.ErrClosed)     // the gateway is shutting down
 	switch {
 	case !unanswered && !broken, unanswered && call.Attempts == 0 && errors.Is(err, python.NamingError):
 		return http.StatusInternalServerError, python.ExceptionOf(err)

@@ -2,7 +2,7 @@ package gateway
 
 import "net/http"
 
-// sendResult sends a result that came as JSON; empty is that of a call without an answer.
+// sendResult sends a result that is JSON.  It is empty for a one-way call.
 func sendResult(w http.ResponseWriter, f format, result []byte) error {
 	if len(result) == 0 || f == asJSON {
 		send(w, http.StatusOK, jsonMedia, result)

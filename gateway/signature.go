@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// signature is how a method is called, as servers of this project tell it: "(name: str, /, n: int =
-// 1, *rest: float) -> str" (see expose.Details).  Types are Python's.
+// signature is a parsed method signature, as this project's servers publish it: "(name: str, /, n:
+// int = 1, *rest: float) -> str" (see expose.Details).  Types are Python's.
 type signature struct {
 	params []param
 	rest   *param // takes further positional arguments
@@ -51,7 +51,7 @@ func parseSignature(text string) *signature {
 	return s
 }
 
-// closing returns the place of the bracket that closes the first one, or -1.
+// closing returns the index of the bracket that closes the first one, or -1.
 func closing(text string) int {
 	found := -1
 	scanTop(text, func(i, depth int) bool {
@@ -116,10 +116,9 @@ func splitTop(text string, sep byte) (parts []string) {
 	return parts
 }
 
-// bind turns arguments that came as text into those of a call, after the positional ones that there
-// are.  What the server tells of the method gives them their types, and the places of those that
-// have no name there.  Without a signature they are keyword arguments with text, as in Pyro5's
-// gateway.
+// bind converts text arguments and adds them after the positional args.  The signature supplies
+// their types, and the positions of positional-only parameters.  Without a signature they become
+// keyword arguments of type str, as in Pyro5's gateway.
 func (s *signature) bind(args []any, texts map[string][]string) (_ []any, named map[string]any) {
 	named = make(map[string]any, len(texts))
 	if s == nil {
@@ -134,7 +133,7 @@ func (s *signature) bind(args []any, texts map[string][]string) (_ []any, named 
 		given, ok := rest[p.name]
 		delete(rest, p.name)
 		switch {
-		case i < len(args) && ok: // the server complains
+		case i < len(args) && ok: // a duplicate, which the server will reject
 			named[p.name] = convert(given, p.hint)
 		case i < len(args):
 		case !ok:
@@ -169,8 +168,8 @@ func oneOrList(texts []string) any {
 	return list
 }
 
-// convert returns an argument of the type that a hint names.  What is no such value stays text: the
-// server says what is wrong with it.
+// convert converts an argument to the type that a hint names.  Text that does not parse stays text,
+// so that the server reports the error.
 func convert(texts []string, hint string) any {
 	name, items := splitHint(hint)
 	if isList := slices.Contains([]string{"list", "tuple", "set", "frozenset"}, name); isList && !isJSON(texts) {

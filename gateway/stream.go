@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// keepaliveInterval is how often a silent stream of events sends a comment, since proxies give up
-	// silent connections, mostly after a minute.
+	// keepaliveInterval is how often an idle event stream sends a comment, since proxies close idle
+	// connections, typically after a minute.
 	keepaliveInterval = 15 * time.Second
-	// closeTimeout bounds telling an object that nobody wants further items.
+	// closeTimeout bounds closing an item stream at its server.
 	closeTimeout = 2 * time.Second
 	// lastEvent is the id of the event after which a browser need not connect again.
 	lastEvent = "end"
@@ -46,7 +46,7 @@ func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.
 	out := newItemWriter(w, c.format)
 	defer out.stop()
 	if c.format == asEvents {
-		out.begin() // the browser waits for that, and the first event may take hours
+		out.begin() // the browser waits for the header, and the first event may take hours
 	}
 	for {
 		item, err := c.next(reading, s)
@@ -60,7 +60,7 @@ func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.
 			out.end()
 			return nil
 		case err != nil && !out.begun:
-			return err // there can still be another status
+			return err // nothing was sent, so the status can still change
 		case err != nil:
 			out.fail(err)
 			return nil
@@ -71,9 +71,9 @@ func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.
 	}
 }
 
-// lingering returns a context that ends a while after ctx.  An item that is under way when ctx ends
-// can arrive, and then the object can be told that nobody wants further ones.  Otherwise the
-// connection would be cut, after which servers keep a stream for half a minute.
+// lingering returns a context that ends shortly after ctx.  An item in flight can then still
+// arrive, and the stream can be closed at the server.  Otherwise the connection would be cut, after
+// which servers keep the stream for half a minute.
 func lingering(ctx context.Context) (context.Context, context.CancelFunc) {
 	late, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(closeTimeout, cancel) })
@@ -83,8 +83,8 @@ func lingering(ctx context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// next returns the next item, or io.EOF.  Each may take as long as a call, but events may take as
-// long as they like.
+// next returns the next item, or io.EOF.  Each item has the timeout of a call, except that
+// server-sent events have none.
 func (c *request) next(ctx context.Context, s *core.Stream) ([]byte, error) {
 	if c.format != asEvents {
 		var cancel context.CancelFunc
@@ -131,7 +131,7 @@ type itemWriter struct {
 
 	mu        sync.Mutex // guards what follows, and writing
 	count     int
-	keepalive *time.Timer // of events; nil before the first write, and after the last one
+	keepalive *time.Timer // only for events; nil before the first write, and after the last one
 }
 
 func newItemWriter(w http.ResponseWriter, f format) *itemWriter {
@@ -147,7 +147,7 @@ func (o *itemWriter) begin() {
 	}
 	o.w.Header().Set("Content-Type", media)
 	o.w.Header().Set("Cache-Control", "no-store")
-	o.w.Header().Set("X-Accel-Buffering", "no") // nginx passes items on at once
+	o.w.Header().Set("X-Accel-Buffering", "no") // turns off buffering in nginx
 	o.w.WriteHeader(http.StatusOK)
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -162,7 +162,7 @@ func (o *itemWriter) sendKeepalive() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.keepalive != nil {
-		o.writeLocked(":\n\n") // that the client has gone ends the request's context, too
+		o.writeLocked(":\n\n") // on error the request's context ends too
 	}
 }
 
@@ -215,8 +215,8 @@ func (o *itemWriter) end() {
 	}
 }
 
-// fail tells of an error after items.  A client that reads an array or lines sees that the answer
-// is cut off, as the status cannot change any more.
+// fail reports an error after some items were sent.  The status cannot change any more, so a client
+// that reads an array or lines sees a truncated response.
 func (o *itemWriter) fail(err error) {
 	_, e := failure(err)
 	text := oneLine(exceptionJSON(e))

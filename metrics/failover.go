@@ -20,9 +20,9 @@ type Failover struct {
 
 var _ failover.Observer = (*Failover)(nil)
 
-// NewFailover returns the observer for [failover.Options].  The connections to the members are
-// observed by a [NewClient] in Options.Proxy.  The error is one of opts, or that of reg: it takes
-// one such observer.
+// NewFailover returns the observer for [failover.Options].  To observe the connections to the
+// members too, put a [NewClient] into Options.Proxy.  It fails if opts is invalid, or reg has such
+// an observer already.
 func NewFailover(reg prometheus.Registerer, opts Options) (*Failover, error) {
 	opts, err := opts.complete()
 	if err != nil {

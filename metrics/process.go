@@ -7,9 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// RegisterProcess registers what the process as a whole does, Go's runtime included, and
-// pyro_build_info with the version of the program. Several registries of one process show the same
-// figures.
+// RegisterProcess registers the metrics of the process and of Go's runtime, and pyro_build_info
+// with the program's version.  Several registries of one process show the same values.
 func RegisterProcess(reg prometheus.Registerer, version string) error {
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "pyro_build_info", Help: "Always 1; the labels tell the version of the program and of Go.",

@@ -28,8 +28,9 @@ func withParent(ctx context.Context) context.Context {
 	return withCaller(ctx)
 }
 
-// withCaller returns a context for the span of a method.  Its parent is what came with the call.  A
-// span in ctx is that of whoever serves the object, which has nothing to do with the call.
+// withCaller returns a context for the span of a method.  Its parent is the trace context of the
+// call.  A span that is already in ctx belongs to the code that serves the object, and is unrelated
+// to the call.
 func withCaller(ctx context.Context) context.Context {
 	t := core.TraceContextFrom(ctx)
 	return w3c.Extract(trace.ContextWithSpanContext(ctx, trace.SpanContext{}), propagation.MapCarrier{traceParent: t.Parent, traceState: t.State})
@@ -40,7 +41,7 @@ func (s span) outgoing(ctx context.Context) context.Context {
 	if t := s.context(); t.Parent != "" {
 		return core.WithTraceContext(ctx, t)
 	}
-	return ctx // a provider that does nothing leaves the caller's trace as it is
+	return ctx // a no-op provider leaves the caller's trace unchanged
 }
 
 // context returns the span as calls carry it.

@@ -10,12 +10,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
-// Forward returns a function for [core.DaemonOptions].Forward that does what next does, and makes
-// two spans of each call: one for the client that is served, and below it one for the server that
-// gets the call.
+// Forward wraps next, a [core.DaemonOptions].Forward, and creates two spans for each call: a server
+// span for the incoming call, and below it a client span for the forwarded one.
 //
-// A client that makes many calls at once has a connection through the daemon, on which messages are
-// copied and no calls are known.  Its calls have no spans here, and are one trace all the same.
+// The messages of a multiplexing client are relayed without being parsed.  Its calls get no spans
+// here, but their trace continues.
 func (t *Tracer) Forward(next func(ctx context.Context, v *core.Visitor) (core.Forwarder, error)) func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
 	return func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
 		f, err := next(ctx, v)

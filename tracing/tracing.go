@@ -18,11 +18,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// Tracer makes spans of calls.  Its methods are safe for concurrent use.
+// Tracer creates spans for calls.  Its methods are safe for concurrent use.
 type Tracer struct {
 	tracer trace.Tracer
-	joins  bool                 // it begins no trace
-	more   []attribute.KeyValue // of spans for methods that run here
+	joins  bool                 // never start a new trace
+	more   []attribute.KeyValue // extra attributes of server spans
 }
 
 // New returns a tracer whose spans go to p.
@@ -30,8 +30,8 @@ func New(p trace.TracerProvider) *Tracer {
 	return &Tracer{tracer: p.Tracer("github.com/pyro-cluster/pyro-cluster/tracing", trace.WithSchemaURL(semconv.SchemaURL))}
 }
 
-// Joining returns a tracer that makes spans only of calls that belong to a trace already.  It is
-// for what programs do all the time, such as waiting for changes.
+// Joining returns a tracer that creates spans only for calls that already belong to a trace.  It is
+// for background traffic, such as long polls.
 func (t *Tracer) Joining() *Tracer { return &Tracer{t.tracer, true, t.more} }
 
 // With returns a tracer that adds attributes to the spans of [Tracer.Serve] and [Tracer.Forward],
@@ -40,7 +40,7 @@ func (t *Tracer) With(attributes ...attribute.KeyValue) *Tracer {
 	return &Tracer{t.tracer, t.joins, append(slices.Clip(t.more), attributes...)}
 }
 
-// Run makes a span of something that a program does, so that its calls are one trace.
+// Run runs a function in a span of its own, so that its calls form one trace.
 func (t *Tracer) Run(ctx context.Context, name string, run func(ctx context.Context) error) error {
 	ctx, s := t.tracer.Start(withParent(ctx), name)
 	err := run(span{s}.outgoing(ctx))
@@ -48,7 +48,7 @@ func (t *Tracer) Run(ctx context.Context, name string, run func(ctx context.Cont
 	return err
 }
 
-// Call makes a span of a call to one server.  It is for [core.ProxyOptions].Intercept.
+// Call creates a span for a call to one server.  It is for [core.ProxyOptions].Intercept.
 func (t *Tracer) Call(ctx context.Context, to python.URI, method string, run func(ctx context.Context) error) error {
 	ctx, s := t.start(withParent(ctx), trace.SpanKindClient, to.Object, method, server(to)...)
 	err := run(s.outgoing(ctx))
@@ -56,9 +56,9 @@ func (t *Tracer) Call(ctx context.Context, to python.URI, method string, run fun
 	return err
 }
 
-// Group makes a span of a call to an object group.  It is for [failover.Options].Intercept.
-// Attempts that failed are its events.  With [Tracer.Call] as the Intercept of Options.Proxy, all
-// attempts that were sent are its children.
+// Group creates a span for a call to an object group.  It is for [failover.Options].Intercept.
+// Failed attempts become span events.  With [Tracer.Call] as the Intercept of Options.Proxy, each
+// attempt that was sent becomes a child span.
 func (t *Tracer) Group(ctx context.Context, group, method string, run func(ctx context.Context) error) error {
 	ctx, s := t.start(withParent(ctx), trace.SpanKindInternal, group, method)
 	ctx, receipt := withReceipt(ctx)
@@ -69,8 +69,8 @@ func (t *Tracer) Group(ctx context.Context, group, method string, run func(ctx c
 	return err
 }
 
-// Serve makes a span of a method that runs.  It is for expose.Options.Intercept, also of objects
-// whose callers are Python programs.
+// Serve creates a server span for a method.  It is for expose.Options.Intercept, and works for
+// Python callers too.
 func (t *Tracer) Serve(ctx context.Context, member string, run func(ctx context.Context) error) error {
 	ctx, s := t.served(ctx, member)
 	returned := false
@@ -86,7 +86,7 @@ func (t *Tracer) Serve(ctx context.Context, member string, run func(ctx context.
 	return err
 }
 
-// served begins the span of a call that somebody has made of this program.
+// served starts the span of an incoming call.
 func (t *Tracer) served(ctx context.Context, method string) (context.Context, span) {
 	object, attributes := "", t.more
 	if info := core.CallInfoFrom(ctx); info != nil {
@@ -111,8 +111,8 @@ func (t *Tracer) start(ctx context.Context, kind trace.SpanKind, object, method 
 
 var system = semconv.RPCSystemNameKey.String("pyro")
 
-// operation is how a method is called in names of spans, of which there should be few: ids that
-// Pyro made up, "obj_" and 32 digits, are all the same.
+// operation returns the span name for a method.  To keep cardinality low, it folds all ids that
+// Pyro generated ("obj_" and 32 digits) into one.
 func operation(object, method string) string {
 	if digits, ok := strings.CutPrefix(object, "obj_"); ok && len(digits) == 32 && strings.Trim(digits, "0123456789abcdef") == "" {
 		object = "obj_*"
@@ -148,7 +148,7 @@ func withReceipt(ctx context.Context) (context.Context, *failover.Receipt) {
 	return failover.WithReceipt(ctx, r), r
 }
 
-// failed adds an event for each attempt that failed, of a call that has begun then.
+// failed adds an event for each failed attempt of a call that started at begun.
 func (s span) failed(begun time.Time, tries []failover.Try) {
 	for _, t := range tries {
 		if t.Err == nil || !s.IsRecording() {
@@ -169,7 +169,7 @@ func (s span) answered(err error) {
 func (s span) end(err error) {
 	if err != nil {
 		s.SetAttributes(errorType(err))
-		if !errors.Is(err, context.Canceled) { // another attempt was faster, or nobody wants to know any more
+		if !errors.Is(err, context.Canceled) { // a hedged attempt has won, or the caller has given up
 			s.SetStatus(codes.Error, text(err))
 		}
 	}
@@ -184,7 +184,7 @@ func errorType(err error) attribute.KeyValue {
 	return semconv.ErrorType(err)
 }
 
-// maxText bounds the text of an error, which may hold all that a program has.
+// maxText bounds the text of an error, which may be arbitrarily large.
 const maxText = 1000
 
 func text(err error) string {

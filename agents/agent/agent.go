@@ -32,29 +32,31 @@ import (
 	"time"
 )
 
-// Info is what an agent can know about itself.
+// Info describes the running agent to itself.
 type Info struct {
 	ID     string `json:"id"`
-	Site   string `json:"site"`   // the host where it is
-	Signer string `json:"signer"` // who has signed it
-	// Step counts how often its state was saved: when it moved, or with [Save].
+	Site   string `json:"site"`   // name of the current host
+	Signer string `json:"signer"` // name of the module's signer
+	// Step is the number of times that the state was saved: by a move, or by [Save].
 	Step uint64 `json:"step"`
-	// Fence is higher than that of all hosts that had the agent before.  An object that gets it
-	// with each call can refuse hosts that lost the agent and do not know yet.
+	// Fence is a fencing token: it is higher than that of every earlier host of the agent.  An
+	// object that receives it with each call can refuse hosts that have lost the agent and do not
+	// know yet.
 	Fence uint64 `json:"fence"`
-	// Again is set if a host has run this step before, and did not come to its end.
+	// Again is set if this step is a retry: a host has run it before, and did not finish.
 	Again bool `json:"again"`
-	// Called is the call of the owner that has woken the agent; nil if none has.
+	// Called is the owner's call that woke the agent, or nil.
 	Called *Called `json:"called"`
 }
 
-// Called is a call of the agent.
+// Called is a call to the agent.
 type Called struct {
 	Method string            `json:"method"`
 	Args   []json.RawMessage `json:"args"`
 }
 
-// Arg reads an argument into a variable.  The agent fails if there is none, or it does not fit.
+// Arg decodes argument i into out.  The agent fails if the argument is missing or has the wrong
+// type.
 func (c *Called) Arg(i int, out any) {
 	if i >= len(c.Args) {
 		fail(fmt.Errorf("%s() was called with %d arguments, want %d", c.Method, len(c.Args), i+1))
@@ -64,26 +66,27 @@ func (c *Called) Arg(i int, out any) {
 	}
 }
 
-// About returns what the agent can know about itself.
+// About returns information about the running agent.
 func About() Info {
 	var info Info
 	mustRead(about(), &info)
 	return info
 }
 
-// Load reads the state.  An agent that was sent without one gets nothing, and state stays as it is.
+// Load decodes the agent's state into out.  If the agent was sent without a state, out is
+// unchanged.
 func Load(out any) { mustRead(state(), out) }
 
-// Save keeps a state.  If the host dies, the agent begins again with it, elsewhere.  Without Save
-// it would begin with the state that it had when it came.
+// Save checkpoints a state.  If the host dies, the agent restarts from it at another host.  Without
+// Save it would restart from the state that it arrived with.
 func Save(v any) error {
 	_, err := answer(save(encode(v)))
 	return err
 }
 
-// Call calls a method of an object, and reads the result into out unless that is nil.  Values
-// travel as JSON. A call that is made again, since a host died after it, gets the result of the
-// first time if the object remembers it (docs/agents.md).
+// Call calls a method of an object, and decodes the result into out unless that is nil.  Values are
+// encoded as JSON.  A call that is repeated because a host died gets its first result, if the
+// object deduplicates calls (docs/agents.md).
 func Call(object, method string, out any, args ...any) error {
 	if args == nil {
 		args = []any{}
@@ -98,16 +101,16 @@ func Call(object, method string, out any, args ...any) error {
 	return nil
 }
 
-// GoTo moves the agent to another host, where it begins anew with this state.  It returns only if
-// there is no such host now.  If the host dies before the agent is there, another one runs it: see
+// GoTo moves the agent to another host, where it restarts with the state v.  It returns only if
+// there is no such host now.  If that host dies before the agent arrives, another one runs it: see
 // [Info].Site.
 func GoTo(site string, v any) error {
 	_, err := answer(goTo(site, encode(v)))
 	return err
 }
 
-// Stay has the agent wait at this host.  It begins anew with this state when it is called
-// ([Info].Called), or after some time if that is not 0.
+// Stay suspends the agent at this host.  It restarts with the state v when it is called
+// ([Info].Called), or after wake unless that is 0.
 func Stay(v any, wake time.Duration) {
 	_, err := answer(stay(encode(v), int64(max(wake, 0)/time.Millisecond)))
 	fail(err)
@@ -119,10 +122,11 @@ func End(v any) {
 	fail(err)
 }
 
-// Answer answers the call that has woken the agent, when the visit has ended and its state is safe.
-func Answer(v any) { _, _ = answer(reply(encode(v))) } // it has no error
+// Answer sets the result of the call that woke the agent.  It is sent once the visit has ended and
+// its state is committed.
+func Answer(v any) { _, _ = answer(reply(encode(v))) } // it cannot fail
 
-// Refuse answers that call with an error.
+// Refuse is like [Answer], but fails the call with an error.
 func Refuse(reason string) { _, _ = answer(refuse(reason)) }
 
 func encode(v any) string {
@@ -133,7 +137,7 @@ func encode(v any) string {
 	return string(b)
 }
 
-// answer takes the answer of a function of the host.
+// answer fetches the result of a host function that returned n: its length, negated for an error.
 func answer(n int32) ([]byte, error) {
 	b := make([]byte, max(n, -n)+1) // so that it has an address
 	take(&b[0])

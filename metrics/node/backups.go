@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// NewBackups registers when the newest of the backups was made that a node saves from time to time,
-// and how often it does.  latest returns Unix time, and is asked at each scrape.
+// NewBackups registers the time of a node's latest scheduled backup, and the backup interval.
+// latest returns Unix time, and is called at each scrape.
 func NewBackups(reg prometheus.Registerer, every time.Duration, latest func() int64) error {
 	at := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "pyro_backup_timestamp_seconds",

@@ -7,21 +7,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Certificate is one that a node uses, or an authority that it trusts.
+// Certificate is a certificate that a node uses, or a CA that it trusts.
 type Certificate struct {
-	Flag    string // that names its file
+	Flag    string // the flag that names its file
 	Subject string
 	Expires time.Time
 }
 
-// maxCertificates bounds the series: a directory may hold all authorities of an operating system.
+// maxCertificates bounds the series: a directory may hold all CAs of an operating system.
 const maxCertificates = 50
 
 var expiry = desc("pyro_certificate_expiry_timestamp_seconds",
 	"When a certificate of this node, or an authority that it trusts, expires, in Unix time; flag names its file.", "flag", "subject")
 
-// NewCertificates registers the time at which each certificate expires.  list is asked at each
-// scrape.
+// NewCertificates registers the expiry time of each certificate.  list is called at each scrape.
 func NewCertificates(reg prometheus.Registerer, list func() []Certificate) error {
 	if err := reg.Register(certificates(list)); err != nil {
 		return fmt.Errorf("metrics: %w", err)

@@ -6,11 +6,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
-// Events are the metrics of a node's event server.
+// Events are the metrics of a node's event broker.
 type Events struct{ broker *events.Broker }
 
-// NewEvents registers the metrics of an event server with reg, of which a node needs one of its
-// own.
+// NewEvents registers the metrics of an event broker with reg.  Each node needs its own registry.
 func NewEvents(reg prometheus.Registerer, b *events.Broker) (*Events, error) {
 	e := &Events{b}
 	return e, reg.Register(e)

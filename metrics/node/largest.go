@@ -8,13 +8,12 @@ import (
 )
 
 const (
-	// maxSeries is how many topics have series of their own, as well as subscriptions and
-	// replicated objects.
+	// maxSeries is how many topics, subscriptions and replicated objects each get their own series.
 	maxSeries = 20
-	other     = "other" // what all further ones have in common
+	other     = "other" // label value for all the rest
 )
 
-// rank says which topics, or other things with names, get series of their own.
+// rank is the sort key that decides which items get their own series.
 type rank struct {
 	name    string
 	size    uint64

@@ -1,6 +1,6 @@
-// Package node has the metrics of a cluster node: raft and the registry.  The figures of raft come
-// from our own wrappers, not from hashicorp/raft's metrics: those go to one sink of the process and
-// do not say which node they are of.
+// Package node exports the metrics of a cluster node: Raft and the registry.  The Raft metrics come
+// from our own wrappers, because those of hashicorp/raft go to one process-wide sink and do not
+// identify the node.
 package node
 
 import (
@@ -16,15 +16,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
 )
 
-// Source is what figures are read from at each scrape; a *cluster.Node is one.  Stats and
-// LocalView must be quick.
+// Source is read at each scrape; *cluster.Node implements it.  Stats and LocalView must not block.
 type Source interface {
 	Stats() cluster.Stats
 	LocalView() *fsm.View
 	ReadEvents(ctx context.Context, topic string, from uint64, maxBytes int) ([]fsm.Event, error)
 }
 
-// Metrics are those of one node.  They are safe for concurrent use.
+// Metrics are the metrics of one node.  They are safe for concurrent use.
 type Metrics struct {
 	source atomic.Pointer[Source] // nil until Follow
 	lags   backlog.Ages
@@ -35,9 +34,9 @@ type Metrics struct {
 	write, commit, snapshot, commands  prometheus.Histogram
 }
 
-// New registers the metrics of a node with reg, of which a node needs one of its own.  What
-// [Metrics.Follow] has to bring is left out until then.  ready is asked at each scrape and must be
-// quick.
+// New registers the metrics of a node with reg.  Each node needs its own registry.  Metrics that
+// need a [Source] are absent until [Metrics.Follow] is called.  ready is called at each scrape and
+// must not block.
 func New(reg prometheus.Registerer, ready func() bool) (*Metrics, error) {
 	m := &Metrics{
 		written:        counter("pyro_raft_log_entries_written_total", "Log entries written to this node's disk."),
@@ -82,7 +81,7 @@ func boolean(b bool) float64 {
 	return 0
 }
 
-// Observer returns what [cluster.Options] takes.
+// Observer returns the observer for [cluster.Options].
 func (m *Metrics) Observer() cluster.Observer {
 	return cluster.Observer{
 		LogWritten: func(took time.Duration, entries, bytes int, err error) {
@@ -109,7 +108,7 @@ func (m *Metrics) Observer() cluster.Observer {
 	}
 }
 
-// Follow says where the other figures come from, once the node is open.
+// Follow sets the source of the remaining metrics, once the node is open.
 func (m *Metrics) Follow(s Source) { m.source.Store(&s) }
 
 // The metrics that are read at a scrape.

@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// NewProblems registers the metric of the conditions that a node has found.  conditions is asked at
-// each scrape, must be quick, and must bound their number.
+// NewProblems registers the metric of the problems that a node has detected.  conditions is called
+// at each scrape, must not block, and must bound their number.
 func NewProblems(reg prometheus.Registerer, conditions func() []naming.Condition) error {
 	if err := reg.Register(problems(conditions)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
@@ -31,7 +31,7 @@ func (problems) Describe(c chan<- *prometheus.Desc) { c <- problemCount }
 func (f problems) Collect(c chan<- prometheus.Metric) {
 	counts := map[[4]string]int{}
 	for _, k := range diagnosis.Kinds {
-		counts[[4]string{k.Name}] = 0 // so that no problem differs from no data
+		counts[[4]string{k.Name}] = 0 // so that zero problems differs from no data
 	}
 	for _, x := range f() {
 		labels := [4]string{x.Kind, x.Object, x.Topic, x.Subscription}

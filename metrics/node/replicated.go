@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
-// NewReplicated registers the metrics of replicated objects.  stats is asked at each scrape;
-// [conductor.Service.Stats] is one.
+// NewReplicated registers the metrics of replicated objects.  stats, usually
+// [conductor.Service.Stats], is called at each scrape.
 func NewReplicated(reg prometheus.Registerer, stats func() conductor.Stats) error {
 	if err := reg.Register(replicated(stats)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
@@ -62,7 +62,7 @@ func (f replicated) Collect(c chan<- prometheus.Metric) {
 	}
 }
 
-// countOutOfSync counts the members that are not in step.
+// countOutOfSync counts the members that are out of sync.
 func countOutOfSync(o *conductor.Status) (n int) {
 	for _, m := range o.Members {
 		if !m.InStep {

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// NewRouter registers how many clients have their calls passed on to other servers.
+// NewRouter registers the number of clients whose calls the node forwards to other servers.
 func NewRouter(reg prometheus.Registerer, clients func() int) error {
 	err := reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "pyro_router_clients", Help: "Clients whose calls this node passes on to other servers.",

@@ -7,12 +7,13 @@ import (
 	"slices"
 )
 
-// maxCacheBytes bounds the directory of compiled modules.  One in Go takes some 14 MB there.
+// maxCacheBytes bounds the directory of compiled modules.  A module written in Go takes about 14
+// MB.
 const maxCacheBytes = 1 << 30
 
-// prune removes the oldest compiled modules until the rest has at most maxBytes.  The engine never
-// removes any, and compiles a module again whose file is missing.  Errors do not count: other
-// processes may use the directory, too.
+// prune removes the oldest compiled modules until at most maxBytes remain.  The engine never
+// removes any, and recompiles a module whose file is missing.  Errors are ignored, since other
+// processes may use the directory too.
 func prune(dir string, maxBytes int64) {
 	type file struct {
 		path string

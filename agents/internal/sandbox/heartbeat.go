@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// A child writes a byte each heartbeatInterval, and is killed when it has written none for heartbeatTimeout.  It
-// may stand still because of a module that gets no processor, so that [killAfter] would take hours.
+// A child writes a byte every heartbeatInterval, and is killed after heartbeatTimeout without one.
+// It may be stalled by a module at idle priority that gets no CPU, in which case [killAfter] would
+// take hours.
 const (
 	heartbeatInterval = 2 * time.Second
 	heartbeatTimeout  = 30 * time.Second
@@ -27,7 +28,7 @@ func writeHeartbeats(ctx context.Context, w io.Writer) {
 	}
 }
 
-// watchHeartbeats reads until r ends.  It calls kill when nothing comes.
+// watchHeartbeats reads until r ends.  It calls kill if the heartbeats stop.
 func watchHeartbeats(r io.Reader, kill func()) {
 	silence := time.AfterFunc(heartbeatTimeout, kill)
 	defer silence.Stop()

@@ -9,20 +9,20 @@ import (
 
 const pageBytes = 1 << 16
 
-// The memory of a module that has ended is cleared and kept for the next one, unless it is large.
-// New pages from the system cost many times as much.
+// The memory of a module that has ended is zeroed and reused, unless it is large.  New pages from
+// the kernel cost many times as much.
 const (
 	maxSpare      = 4
-	maxSpareBytes = 8 << 20 // that the module has had
+	maxSpareBytes = 8 << 20 // bytes that the module has used
 )
 
-// region is as much memory as a module may have.
+// region is the address space for one module's memory limit.
 type region struct {
 	bytes []byte
 	free  func()
 }
 
-// regionPool has regions that are all zeros.
+// regionPool holds zeroed regions.
 type regionPool chan region
 
 // take returns n bytes of zeros.
@@ -39,7 +39,7 @@ func (s regionPool) take(n int) region {
 	return region{bytes, free}
 }
 
-// giveBack takes a region of which the first bytes were used.
+// giveBack returns a region of which the first used bytes are dirty.
 func (s regionPool) giveBack(r region, used int) {
 	if used <= maxSpareBytes {
 		clear(r.bytes[:used])
@@ -64,18 +64,19 @@ func (s regionPool) empty() {
 	}
 }
 
-// linearMemory is that of a module, which has at most one.
+// linearMemory is the memory of a module, which has at most one.
 type linearMemory struct {
 	region
-	used   int  // bytes that the module could reach
-	wanted int  // bytes that it did not get
-	begun  bool // it has got the memory that it begins with
+	used   int  // high-water mark of the accessible bytes
+	wanted int  // size of an allocation that was refused
+	begun  bool // the initial allocation has succeeded
 }
 
 // Allocate implements [experimental.MemoryAllocator].
 func (m *linearMemory) Allocate(_, _ uint64) experimental.LinearMemory { return m }
 
-// errNoMemory ends the start of a module.  Only growing can be refused by an answer.
+// errNoMemory aborts the start of a module.  Only a later allocation can be refused by a return
+// value.
 var errNoMemory = errors.New("no memory to begin with")
 
 // Reallocate implements [experimental.LinearMemory].  It panics with errNoMemory.
@@ -94,13 +95,13 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 // module still runs, and the next module must not get the region before that has ended.
 func (*linearMemory) Free() {}
 
-// largeBuffer is from how many bytes on the memory of a state is used again.  New memory has to be
-// cleared, and is in no cache.
+// largeBuffer is the size from which state buffers are pooled.  New memory has to be zeroed, and is
+// in no CPU cache.
 const largeBuffer = 64 << 10
 
 var bufferPool sync.Pool // of *[]byte
 
-// newBuffer returns n bytes of any content, or nil for 0.
+// newBuffer returns n bytes with arbitrary content, or nil for 0.
 func newBuffer(n int) []byte {
 	if n == 0 {
 		return nil
@@ -113,8 +114,8 @@ func newBuffer(n int) []byte {
 	return make([]byte, n)
 }
 
-// freeBuffers takes the states with which a visit has begun and ended, which may be the same one.
-// Nobody may use them any more.
+// freeBuffers recycles the initial and the final state of a visit, which may be the same slice.
+// Neither may be used afterwards.
 func freeBuffers(first, last []byte) {
 	if len(first) >= largeBuffer {
 		bufferPool.Put(&first)

@@ -5,27 +5,27 @@ import (
 	"time"
 )
 
-// meter does something when a module has computed for some time, and ends it in the end.  Its timer
-// runs while the module does.  On a busy machine that is longer than the module has computed, so
-// the meter looks at the clock of the thread then, where there is one.
+// meter measures the compute time of a module, and runs callbacks at given marks.  Its timer runs
+// on the wall clock while the module does.  On a busy machine that overestimates, so when the timer
+// fires the meter reads the thread's CPU clock, if there is one.
 type meter struct {
-	computed func() time.Duration // nil without such a clock
+	computed func() time.Duration // the thread's CPU clock; nil if there is none
 
 	mu    sync.Mutex // guards what follows
-	marks []mark     // that are still to come
+	marks []mark     // marks not reached yet
 	used  time.Duration
-	since time.Time // when the module went on; zero while it waits
+	since time.Time // when the module last resumed; zero while it waits
 	timer *time.Timer
 }
 
-// mark is what is done after a time.
+// mark is a callback that is due after some compute time.
 type mark struct {
 	after time.Duration
 	do    func()
 }
 
-// startMeter begins to measure the thread of this goroutine, to which the module must be locked.
-// The marks are in the order of their times.
+// startMeter starts measuring the calling goroutine's thread, to which the module must be locked.
+// The marks must be sorted by time.
 func startMeter(marks ...mark) *meter {
 	m := &meter{computed: threadTime(), marks: marks, since: time.Now()}
 	m.mu.Lock()
@@ -38,7 +38,7 @@ func startMeter(marks ...mark) *meter {
 func (m *meter) tick() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.since.IsZero() { // the module has begun to wait, and resume sets the timer
+	if m.since.IsZero() { // the module is waiting; resume restarts the timer
 		return
 	}
 	used := m.used + time.Since(m.since)
@@ -54,7 +54,7 @@ func (m *meter) tick() {
 	}
 }
 
-// pause is called when the module begins to wait for somebody else, or ends.
+// pause stops the meter when the module begins to wait, or ends.
 func (m *meter) pause() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -15,14 +15,14 @@ import (
 	"sync"
 )
 
-// The two processes speak on a Unix socket, with one connection for each module that runs.  The
-// host orders a visit.  Then the child asks and the host answers, until the child tells the
-// outcome.  The host closes the connection to end the module.
+// The two processes communicate over a Unix socket, with one connection for each running module.
+// The host sends a visit.  The child then makes requests, which the host answers, until it sends
+// the outcome.  The host closes the connection to terminate the module.
 
-// What they say is gob, but for Data, which follows it: a state may be large, and gob would copy it
-// several times.
+// Messages are gob, except for Data, which follows as raw bytes: a state may be large, and gob
+// would copy it several times.
 
-// message is one of the child.
+// message is a message from the child to the host.
 type message struct {
 	Kind           kind
 	Object, Method string
@@ -43,7 +43,7 @@ const (
 	tellOutcome
 )
 
-// order is one of the host: to run a module, or the answer to a message.
+// order is a message from the host to the child: a visit to run, or the reply to a message.
 type order struct {
 	Visit *Visit // its State is in Data
 	Error wireError
@@ -51,7 +51,7 @@ type order struct {
 	Data  []byte
 }
 
-// wireError is an error as it travels.
+// wireError is the encoding of an error.
 type wireError struct {
 	Text string // empty for none
 	Stop bool
@@ -78,18 +78,18 @@ func (p wireError) err() error {
 // link is a connection between the processes.
 type link struct {
 	net.Conn
-	reader *bufio.Reader // from which the decoder takes no more than it needs
+	reader *bufio.Reader // buffered here, so that the decoder does not read ahead
 	writer *bufio.Writer
 	in     *gob.Decoder
 	out    *gob.Encoder
 }
 
-// linkBytes is how much a process can write without waiting for the other one: most states.
+// linkBytes is the size of the socket's send buffer, which holds most states.
 const linkBytes = 2 << 20
 
 func newLink(c net.Conn) *link {
 	if c, ok := c.(*net.UnixConn); ok {
-		_ = c.SetWriteBuffer(linkBytes) // with less, the processes take more turns
+		_ = c.SetWriteBuffer(linkBytes) // a smaller buffer only costs context switches
 	}
 	l := &link{Conn: c, reader: bufio.NewReader(c), writer: bufio.NewWriter(c)}
 	l.in, l.out = gob.NewDecoder(l.reader), gob.NewEncoder(l.writer)
@@ -118,7 +118,7 @@ func (l *link) send(head any, data []byte) error {
 	return l.writer.Flush()
 }
 
-// data reads what follows a head.  The other process is this program, too, so its sizes are true.
+// data reads the raw bytes after a message.  The size is trusted, since the peer is this program.
 func (l *link) data(size int) ([]byte, error) {
 	if size == 0 {
 		return nil, nil
@@ -156,13 +156,13 @@ type Process struct {
 type child struct {
 	socket string
 	cmd    *exec.Cmd
-	stdin  io.Closer     // ends the child when it is closed, as it is when this program dies
+	stdin  io.Closer     // closing it stops the child, so the child ends when this program dies
 	ended  chan struct{} // closed when the child has ended
-	idle   chan *link    // size: how many connections are kept for the next visits
+	idle   chan *link    // pool of connections for later visits
 }
 
-// NewProcess returns a runner whose child process is started with the first module.  The command
-// has to call [Serve] with the address of a socket.
+// NewProcess returns a runner whose child process starts with the first module.  The command must
+// call [Serve] with the path of the socket.
 func NewProcess(command func(ctx context.Context, socket string) *exec.Cmd, logger *slog.Logger) *Process {
 	return &Process{command: command, logger: logger}
 }
@@ -193,7 +193,7 @@ func (c *child) end() error {
 	}
 }
 
-// ErrGone means that a module has ended with its process.  Mostly that is no fault of the module.
+// ErrGone means that a module was lost with its process.  Usually that is not the module's fault.
 var ErrGone = errors.New("the process that runs agents has ended")
 
 // Run implements [Runner].
@@ -225,7 +225,7 @@ func (p *Process) Run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	return outcome.Outcome, outcome.Error.err()
 }
 
-// run answers the child until it tells the outcome.
+// run serves the child's requests until it sends the outcome.
 func (l *link) run(ctx context.Context, v Visit, w World) (message, error) {
 	state := v.State
 	v.State = nil
@@ -326,7 +326,7 @@ func (p *Process) start() (_ *child, err error) {
 	if err := c.cmd.Start(); err != nil {
 		return nil, err
 	}
-	_, err = stdout.Read(make([]byte, 1)) // it says that it listens, or ends
+	_, err = stdout.Read(make([]byte, 1)) // the first byte means that the child listens
 	go func() {
 		var watching sync.WaitGroup
 		watching.Go(func() { watchHeartbeats(stdout, func() { _ = c.cmd.Process.Kill() }) })
@@ -341,8 +341,8 @@ func (p *Process) start() (_ *child, err error) {
 	return c, nil
 }
 
-// Serve runs modules for a [Process] until stdin ends.  It writes to stdout when it listens, and
-// now and then to show that it runs.
+// Serve runs modules for a [Process] until stdin is closed.  It writes to stdout once it listens,
+// and then periodically as a heartbeat.
 func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout io.Writer) error {
 	s, err := New(ctx, cacheDir)
 	if err != nil {
@@ -350,8 +350,8 @@ func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout
 	}
 	defer s.Close()
 	s.isChild = true
-	// When Linux runs out of memory it ends this process first, and not the host.  Elsewhere there
-	// is no such file.
+	// Make Linux's OOM killer choose this process before the host.  Other systems have no such
+	// file.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	ln, err := net.Listen("unix", socket)
 	if err != nil {
@@ -396,7 +396,7 @@ func serveLink(ctx context.Context, s *Sandbox, l *link) {
 	stop := context.AfterFunc(ctx, func() { _ = l.Close() })
 	defer stop()
 	defer l.Close()
-	reader.Go(func() { // all the time, to see when the host closes the connection
+	reader.Go(func() { // read continuously, to notice when the host closes the connection
 		defer cancel()
 		for {
 			o, err := l.nextOrder()
@@ -430,7 +430,7 @@ func serveLink(ctx context.Context, s *Sandbox, l *link) {
 	}
 }
 
-// remoteWorld asks the host.
+// remoteWorld is the child's World: it forwards to the host.
 type remoteWorld struct {
 	link   *link
 	orders chan order

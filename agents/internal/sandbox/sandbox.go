@@ -20,26 +20,26 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/agents/internal/wasm"
 )
 
-// maxModules is how many compiled modules are kept, unless more of them run.
+// maxModules bounds the cache of compiled modules.  Running modules are never evicted.
 const maxModules = 64
 
 // Sandbox runs modules in this process.
 type Sandbox struct {
 	runtime wazero.Runtime
 	cache   wazero.CompilationCache
-	dir     string // of the cache; may be empty
-	// isChild says that the process does nothing else.  So the thread of a module may be made idle,
-	// though the garbage collector then waits for it, and the process may be killed to end a
-	// module.
+	dir     string // directory of the cache; may be empty
+	// isChild means that the process only runs modules.  So a module's thread may drop to idle
+	// priority, although the garbage collector then waits for it, and the process may be killed to
+	// stop a module.
 	isChild bool
 	spare   regionPool
 
 	mu      sync.Mutex
 	modules map[[32]byte]*module
-	clock   uint64 // counts the uses of modules
+	clock   uint64 // logical clock for LRU eviction
 }
 
-// module is a compiled one.  Its fields but for the first three belong to Sandbox.mu.
+// module is a compiled module.  Sandbox.mu guards all but its first three fields.
 type module struct {
 	ready    chan struct{} // closed when it is compiled
 	compiled wazero.CompiledModule
@@ -49,8 +49,8 @@ type module struct {
 	used   uint64
 }
 
-// New returns a sandbox.  It keeps compiled modules in a directory, if one is given, so that they
-// need not be compiled again after a restart: the latest ones, up to 1 GiB.
+// New returns a sandbox.  If dir is not empty, it caches the latest compiled modules there, up to 1
+// GiB, so that a restart need not compile them again.
 func New(ctx context.Context, dir string) (*Sandbox, error) {
 	cache := wazero.NewCompilationCache()
 	if dir != "" {
@@ -72,15 +72,16 @@ func New(ctx context.Context, dir string) (*Sandbox, error) {
 	return s, nil
 }
 
-// checkName is that of a function that does nothing.  [wasm.Confine] has each module call it again
-// and again, so that [endWithContext] can end the module.  The calls also let the garbage collector
-// and other goroutines in between: compiled code cannot be interrupted elsewhere.
+// checkName names a host function that does nothing.  [wasm.Confine] makes each module call it
+// frequently, so that [endWithContext] can interrupt the module.  The calls also let the garbage
+// collector and other goroutines run: compiled code cannot be preempted elsewhere.
 //
-// The engine's own way (WithCloseOnContextDone) takes 30 to 50 ns at each turn of a loop.
+// We avoid wazero's WithCloseOnContextDone.  With it, compiled code returns to Go in every
+// iteration of every loop, even if the context never ends.  That takes 30 to 50 ns, and makes tight
+// loops dozens of times slower.
 const checkName = "check"
 
-// endWithContext ends a module whose context has ended, as soon as it calls any function of the
-// host.
+// endWithContext terminates a module whose context has ended, at its next call of a host function.
 type endWithContext struct{}
 
 // NewFunctionListener implements [experimental.FunctionListenerFactory].
@@ -98,8 +99,7 @@ func (s *Sandbox) Close() error {
 	return errors.Join(s.runtime.Close(context.Background()), s.cache.Close(context.Background()))
 }
 
-// compile returns a module that was compiled before, or now.  The caller gives it back with
-// release.
+// compile returns a compiled module, from the cache if possible.  The caller must release it.
 func (s *Sandbox) compile(ctx context.Context, hash [32]byte, load func(context.Context) ([]byte, error)) (*module, error) {
 	s.mu.Lock()
 	m := s.modules[hash]
@@ -132,7 +132,8 @@ func (s *Sandbox) compile(ctx context.Context, hash [32]byte, load func(context.
 	return m, nil
 }
 
-// maxCompiling is for how long a child process compiles a module.  3 MB take about two seconds.
+// maxCompiling is the CPU time limit for compiling a module in a child process. 3 MB take about two
+// seconds.
 const maxCompiling = 5 * time.Minute
 
 // translate compiles a module.
@@ -164,8 +165,8 @@ func (s *Sandbox) killAfter(d time.Duration) (spare func(), err error) {
 	return killAfter(d)
 }
 
-// release gives a module back.  Those that could not be compiled are forgotten, and the one that
-// was not used for longest if there are many.
+// release ends a use of a module.  It drops a module that failed to compile, and evicts the least
+// recently used one if the cache is full.
 func (s *Sandbox) release(hash [32]byte, m *module) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +200,7 @@ type visit struct {
 	meter   *meter
 	calls   int
 	slept   time.Duration
-	taken   []byte // what the module may take next
+	taken   []byte // result of the last host function, for take
 	outcome Outcome
 	stop    *Stop // why the module was ended
 	lines   lineWriter
@@ -208,12 +209,12 @@ type visit struct {
 
 type visitKey struct{}
 
-// yieldAfter is how long a module computes until it leaves the processors to others.
+// yieldAfter is the compute time after which a module drops to idle priority.
 const yieldAfter = 20 * time.Millisecond
 
 // Run implements [Runner].
 func (s *Sandbox) Run(ctx context.Context, v Visit, w World) (outcome Outcome, err error) {
-	var own sync.WaitGroup // a goroutine whose thread may end with it
+	var own sync.WaitGroup // a separate goroutine, since its thread may have to exit with it
 	own.Go(func() { outcome, err = s.run(ctx, v, w) })
 	own.Wait()
 	return outcome, err
@@ -236,7 +237,7 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	limited, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	runtime.LockOSThread()                                   // for the meter
-	spare, err := s.killAfter(2*v.Limits.Time + time.Second) // long after the meter has had its turn
+	spare, err := s.killAfter(2*v.Limits.Time + time.Second) // a backstop, well after the meter's limit
 	if err != nil {
 		runtime.UnlockOSThread()
 		return Outcome{}, err
@@ -250,7 +251,7 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	running.meter = startMeter(marks...)
 	defer func() {
 		running.meter.pause()
-		if !yielded { // or else the thread ends with the goroutine
+		if !yielded { // an idle thread cannot be restored, so it exits with the goroutine
 			runtime.UnlockOSThread()
 		}
 	}()
@@ -281,7 +282,7 @@ func (s *Sandbox) instantiate(ctx context.Context, m wazero.CompiledModule, conf
 	return s.runtime.InstantiateModule(ctx, m, config)
 }
 
-// exitCause returns why a module has ended, or nil if it has done so by itself.
+// exitCause returns why a module was terminated, or nil if it ended normally.
 func (v *visit) exitCause(ctx, limited context.Context, err error) error {
 	status, exited := errors.AsType[*sys.ExitError](err)
 	cause, _ := errors.AsType[*Stop](context.Cause(limited))
@@ -302,8 +303,8 @@ func (v *visit) exitCause(ctx, limited context.Context, err error) error {
 	return stopf("%s%s", firstLine(err), v.lines.last())
 }
 
-// sleepFactor says how much longer a module may sleep than compute.  It keeps its memory and its
-// place meanwhile.
+// sleepFactor is how many times longer a module may sleep than compute.  It holds its memory and
+// its slot meanwhile.
 const sleepFactor = 60
 
 // sleep waits until d has passed, or the module has to end.  end ends ctx.
@@ -324,7 +325,7 @@ func (v *visit) sleep(ctx context.Context, end context.CancelCauseFunc, d time.D
 	}
 }
 
-// size returns a number of bytes for people.
+// size formats a number of bytes.
 func size(n int) string {
 	if n < 1<<20 {
 		return fmt.Sprintf("%d KiB", (n+1023)>>10)
@@ -340,10 +341,10 @@ func firstLine(err error) string {
 
 const (
 	maxLine  = 1000 // bytes of a line for the log
-	maxLines = 1000 // of a visit
+	maxLines = 1000 // lines for each visit
 )
 
-// lineWriter hands on what a module writes, line by line.
+// lineWriter logs a module's output line by line.
 type lineWriter struct {
 	log    func(line string)
 	line   []byte
@@ -363,7 +364,7 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// end ends the line that was begun.
+// end flushes the current line.
 func (w *lineWriter) end() {
 	if len(w.line) == 0 {
 		return
@@ -378,7 +379,7 @@ func (w *lineWriter) end() {
 	}
 }
 
-// last returns what a module that failed has said of it, for the reason.
+// last returns the module's most telling line of output, as a suffix for the reason of a failure.
 func (w *lineWriter) last() string {
 	if w.recent == "" {
 		return ""

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// threadTime returns a function that any thread may call.  It tells for how long the thread of this
-// goroutine has computed since now.
+// threadTime returns a function, safe for any thread, that reports the CPU time that the calling
+// goroutine's thread has used since now.
 func threadTime() func() time.Duration {
 	clock := int32(^unix.Gettid()<<3 | 6) // as pthread_getcpuclockid makes it
 	read := func() time.Duration {
@@ -23,9 +23,8 @@ func threadTime() func() time.Duration {
 	return func() time.Duration { return read() - start }
 }
 
-// idleThread returns a function that any thread may call.  From then on the thread of this
-// goroutine gets a processor when nobody else wants it (SCHED_IDLE, sched(7)).  The thread cannot
-// go back.
+// idleThread returns a function, safe for any thread, that drops the calling goroutine's thread to
+// idle priority (SCHED_IDLE, sched(7)).  That cannot be undone.
 func idleThread() func() error {
 	thread := unix.Gettid()
 	return func() error {
@@ -33,9 +32,10 @@ func idleThread() func() error {
 	}
 }
 
-// killAfter has the kernel kill this process when the thread of this goroutine has computed for d
-// more, unless spare is called before (timer_create(2)).  That needs nothing of the process: a
-// thread that never comes back from a module stops all others at the next garbage collection.
+// killAfter makes the kernel kill this process once the calling goroutine's thread has used d more
+// CPU time, unless spare is called first (timer_create(2)).  It needs no cooperation from the
+// process: a thread that never returns from a module stops all others at the next garbage
+// collection.
 func killAfter(d time.Duration) (spare func(), err error) {
 	event := struct { // struct sigevent
 		value  uintptr

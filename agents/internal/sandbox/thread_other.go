@@ -4,7 +4,7 @@ package sandbox
 
 import "time"
 
-// threadTime returns nil: here the time counts for which a module did not wait.
+// threadTime returns nil: here the meter uses the wall time during which the module did not wait.
 func threadTime() func() time.Duration { return nil }
 
 // idleThread returns nil: here threads have no priorities of their own.

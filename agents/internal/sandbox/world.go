@@ -14,15 +14,15 @@ import (
 // Module is the name of the import module.
 const Module = "pyro_cluster"
 
-// worldFunc is a function that modules import.  It gets the texts that the module passes, each as
-// an address and a length, and then its numbers.
+// worldFunc is a host function that modules import.  Its parameters are byte strings, each passed
+// as an address and a length, followed by numbers.
 type worldFunc struct {
 	texts, numbers int
 	run            func(ctx context.Context, v *visit, texts [][]byte, numbers []uint64) (answer []byte, err error)
 }
 
-// worldFuncs are all of these functions.  Each returns the length of its answer, which the module
-// then gets with take.  If it is an error the length is negative, and the answer is its text.
+// worldFuncs are the host functions.  Each returns the length of its result, which the module then
+// fetches with take.  For an error the length is negative, and the result is its text.
 var worldFuncs = map[string]worldFunc{
 	"about": {run: func(_ context.Context, v *visit, _ [][]byte, _ []uint64) ([]byte, error) { return v.About, nil }},
 	"state": {run: func(_ context.Context, v *visit, _ [][]byte, _ []uint64) ([]byte, error) { return v.outcome.State, nil }},
@@ -81,10 +81,10 @@ func checkNames(names ...[]byte) error {
 	return nil
 }
 
-// errEnds says that the module has said what it wants to do next.
+// errEnds means that the module has chosen its next step, which ends the visit.
 var errEnds = errors.New("the visit ends")
 
-// ask asks the world, while the module's clock stands still.
+// ask calls the World with the module's meter paused.
 func (v *visit) ask(f func() ([]byte, error)) ([]byte, error) {
 	if v.calls++; v.calls > v.Limits.Calls {
 		return nil, stopf("it made more than %d calls in one visit", v.Limits.Calls)
@@ -98,7 +98,7 @@ func (v *visit) ask(f func() ([]byte, error)) ([]byte, error) {
 	return answer, err
 }
 
-// exportWorld gives the functions to all modules of a runtime.
+// exportWorld makes the host functions available to all modules of a runtime.
 func exportWorld(ctx context.Context, r wazero.Runtime) error {
 	b := r.NewHostModuleBuilder(Module)
 	i32 := []api.ValueType{api.ValueTypeI32}
@@ -134,7 +134,7 @@ func (v *visit) serve(ctx context.Context, m api.Module, f worldFunc, stack []ui
 		if !ok {
 			v.end(ctx, m, stopf("it passed an address outside of its memory"))
 		}
-		texts[i] = append(newBuffer(len(text))[:0], text...) // its memory changes, and goes
+		texts[i] = append(newBuffer(len(text))[:0], text...) // copy, since the module's memory changes and is reused
 	}
 	answer, err := f.run(ctx, v, texts, stack[2*f.texts:])
 	if stop, ok := errors.AsType[*Stop](err); ok {

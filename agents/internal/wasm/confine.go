@@ -17,14 +17,14 @@ const (
 	maxCodeBytes = 64 << 20 // with what is added, which is about a tenth for programs in Go
 )
 
-// Confine returns a module that does what the given one does, with two differences:
+// Confine instruments a module.  The result behaves like the original, with two differences:
 //
 //   - Each of its tables has a maximum of at most [MaxTableEntries].
-//   - It imports one more function, without parameters and results, and calls that again and again
-//     while it computes: mostly many times in a millisecond.  The function can end the module.
+//   - It imports one more function, without parameters and results, and calls it frequently while
+//     it computes, usually many times a millisecond. That function can terminate the module.
 //
-// The module counts fuel for that, as engines such as Wasmtime do (see [rewriter.charge]).  Custom
-// sections are left out.  The error says what the module has that cannot be confined, such as an
+// The calls are paced by fuel metering, as in engines such as Wasmtime (see [rewriter.charge]).
+// Custom sections are removed.  The error names the feature that cannot be confined, such as an
 // instruction of a later specification.
 func Confine(module []byte, checkModule, checkName string) ([]byte, error) {
 	sections, err := Sections(module)
@@ -46,7 +46,7 @@ func Confine(module []byte, checkModule, checkName string) ([]byte, error) {
 	for _, s := range []struct { // in the order that a module must have
 		id      byte
 		rewrite func()
-		grows   bool // it gets another item, so it is needed
+		grows   bool // the section gets another item, so it must exist
 	}{
 		{typeSection, r.types, true}, {importSection, r.imports, true}, {functionSection, r.rest, false},
 		{tableSection, r.tables, false}, {memorySection, r.rest, false}, {globalSection, r.globals, true},
@@ -69,9 +69,9 @@ func Confine(module []byte, checkModule, checkName string) ([]byte, error) {
 	return confined, nil
 }
 
-// rewriter confines a module, one section after the other.  What it adds comes behind the module's
-// own things of that kind.  So their indexes stay, but for those of the functions that the module
-// defines: they follow the imported ones.
+// rewriter confines a module, section by section.  It appends its additions after the module's own
+// items of each kind, so their indexes do not change.  The exception is the functions that the
+// module defines, which are numbered after the imported ones.
 type rewriter struct {
 	copier
 	checkModule, checkName string
@@ -82,8 +82,8 @@ type rewriter struct {
 	fuel      uint64 // a global i64
 	count     uint64 // a global i32, see chargeCount
 
-	// These are about the function that is being copied.
-	cost      uint64 // of a charge: the size of its code
+	// State of the function that is being copied.
+	cost      uint64 // fuel for each charge: the size of the function's code
 	depth     uint64 // blocks around the next instruction
 	hasCalled bool   // a call comes before the next instruction
 }
@@ -136,8 +136,8 @@ func (r *rewriter) global() {
 	}
 }
 
-// tables gives each table a maximum.  The engine has no limit of its own for them, but keeps to
-// what a module declares.
+// tables gives each table a maximum.  The engine has no limit of its own, but enforces the declared
+// one.
 func (r *rewriter) tables() {
 	const withMaximum = 1
 	count := r.vector(0, func() {
@@ -213,7 +213,7 @@ func (r *rewriter) elements() {
 
 // constant copies a constant expression, which is one instruction.
 func (r *rewriter) constant() {
-	e := *r // what an instruction notes of its function is dropped
+	e := *r // a copy, to discard the state that is kept for functions
 	e.instruction()
 	r.copier = e.copier
 	if r.byte() != opEnd {

@@ -7,7 +7,7 @@ import (
 	"math"
 )
 
-// copier reads a part of a module and writes it anew.  Methods that begin with take only read,
+// copier reads a part of a module and writes it back.  Methods that begin with take only read,
 // those that begin with put only write, and the others do both.  After an error it reads zeros.
 type copier struct {
 	in, out []byte
@@ -38,7 +38,7 @@ func (c *copier) putName(s string) {
 	c.out = append(c.out, s...)
 }
 
-// putSigned writes a number that is not negative where a signed one belongs.
+// putSigned writes a non-negative number as a signed LEB128.
 func (c *copier) putSigned(n uint64) {
 	for ; n >= 0x40; n >>= 7 {
 		c.put(byte(n) | 0x80)

@@ -122,7 +122,7 @@ func (r *rewriter) mayReturn(op byte) bool {
 // miscs describes the instructions behind opMisc.  The first eight convert numbers.
 var miscs = [...]struct {
 	indexes int  // that follow in the code
-	counted bool // its last operand says for how many bytes or entries it works
+	counted bool // the last operand is a number of bytes or entries
 }{
 	8:  {2, true},  // memory.init
 	9:  {1, false}, // data.drop
@@ -167,15 +167,15 @@ func (r *rewriter) vectorInstruction() {
 	}
 }
 
-// fuelPerCheck is how much fuel a module gets at each call of the check.  A unit is a byte of code that may
-// have run, or a byte or an entry that was copied.
+// fuelPerCheck is the fuel that a module gets at each call of the check.  One unit is a byte of
+// code that may have run, or a byte or an entry that was copied.
 const fuelPerCheck = 1 << 18
 
-// charge writes code that takes fuel, and calls the check when none is left.
+// charge emits code that consumes fuel, and calls the check when none is left.
 //
-// A charge takes the size of the function.  There is one where a turn of a loop begins, where a
-// function begins, and where a function ends that may have called another.  All three are needed:
-// with them no more than a function's own code runs from one charge to the next.
+// Each charge costs the size of the function.  There is one at the start of each loop iteration, at
+// the start of each function, and at each exit of a function that may have called another.  All
+// three are needed to guarantee that at most one function's code runs between two charges.
 func (r *rewriter) charge() {
 	r.putWith(opGlobalGet, r.fuel)
 	r.put(opI64Const)
@@ -193,7 +193,7 @@ func (r *rewriter) chargeCount() {
 	r.pay()
 }
 
-// pay writes code that finds fuel and cost on the stack.
+// pay emits code that subtracts the cost on the stack from the fuel below it.
 func (r *rewriter) pay() {
 	r.put(opI64Sub)
 	r.putWith(opGlobalSet, r.fuel)

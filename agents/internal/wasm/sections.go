@@ -1,6 +1,6 @@
-// Package wasm reads the sections of WebAssembly modules, and rewrites modules so that an engine
-// can keep them within limits.  It knows the binary format of the WebAssembly core specification
-// 2.0, chapter 5.  Whether a module is valid is for the engine to say.
+// Package wasm parses the sections of WebAssembly modules, and instruments modules so that an
+// engine can enforce limits on them.  It implements the binary format of the WebAssembly core
+// specification 2.0, chapter 5.  Validation is left to the engine.
 package wasm
 
 import (
@@ -35,7 +35,7 @@ type Section struct {
 	Body   []byte // a part of the module, not a copy
 }
 
-// Sections returns those of a module, in their order.
+// Sections returns the sections of a module, in order.
 func Sections(module []byte) ([]Section, error) {
 	if !bytes.HasPrefix(module, []byte(preamble)) {
 		return nil, errors.New("this is no WebAssembly module")
