@@ -18,6 +18,7 @@ func TestViews(t *testing.T) {
 	for i, a := range admins {
 		all = append(all, NodeHealth{NodeInfo: NodeInfo{ID: a.Self, PyroAddress: startAdmin(t, a), Role: "voter"}, Alive: true, Applied: uint64(i)})
 	}
+	all[1].LogStore = "wal"
 	down := NodeHealth{NodeInfo: NodeInfo{ID: "4", PyroAddress: namingtest.FreeAddress(t), Role: "voter"}, Reason: "nobody listens there"}
 	admins[0].HealthList = []NodeHealth{all[0], all[1], down}
 	admins[1].HealthList = []NodeHealth{all[1], all[2]}

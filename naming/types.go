@@ -74,11 +74,12 @@ const RoleLeader = protocol.RoleLeader
 //
 //	struct {
 //		NodeInfo
-//		Alive   bool   // the node answered
-//		Ready   bool   // as its /readyz reports
-//		Reason  string // why it is not alive, or not ready
-//		Leader  string // id of the node that it considers the leader; empty if none
-//		Applied uint64 // index of the last log entry that it has applied
+//		Alive    bool   // the node answered
+//		Ready    bool   // as its /readyz reports
+//		Reason   string // why it is not alive, or not ready
+//		Leader   string // id of the node that it considers the leader; empty if none
+//		Applied  uint64 // index of the last log entry that it has applied
+//		LogStore string // "boltdb" or "wal"; empty if the node does not report it
 //	}
 type NodeHealth = protocol.NodeHealth
 

@@ -145,6 +145,9 @@ func IdentifyMethod(identify func(ctx context.Context, secret, audience string) 
 func healthDict(h NodeHealth) map[string]any {
 	d := nodeDict(h.NodeInfo)
 	d["alive"], d["ready"], d["reason"], d["leader"], d["applied"] = h.Alive, h.Ready, h.Reason, h.Leader, h.Applied
+	if h.LogStore != "" {
+		d["log_store"] = h.LogStore
+	}
 	return d
 }
 

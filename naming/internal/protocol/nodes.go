@@ -30,11 +30,12 @@ func (c ClientInfo) String() string { return cmp.Or(c.Name, c.Host, "this machin
 // NodeHealth is what one node found out about another, or about itself.
 type NodeHealth struct {
 	NodeInfo
-	Alive   bool   `json:"alive" pyro:"alive"`     // it answered
-	Ready   bool   `json:"ready" pyro:"ready"`     // as its /readyz says
-	Reason  string `json:"reason" pyro:"reason"`   // why it is not alive, or not ready
-	Leader  string `json:"leader" pyro:"leader"`   // id of the node that it takes for the leader; empty if it knows none
-	Applied uint64 `json:"applied" pyro:"applied"` // index of the last log entry in its state
+	Alive    bool   `json:"alive" pyro:"alive"`     // it answered
+	Ready    bool   `json:"ready" pyro:"ready"`     // as its /readyz says
+	Reason   string `json:"reason" pyro:"reason"`   // why it is not alive, or not ready
+	Leader   string `json:"leader" pyro:"leader"`   // id of the node that it takes for the leader; empty if it knows none
+	Applied  uint64 `json:"applied" pyro:"applied"` // index of the last log entry in its state
+	LogStore string `json:"log_store,omitempty" pyro:"log_store"`
 }
 
 // Condition is a fault that keeps calls, events or saved state stuck, as a node has found it.
