@@ -12,7 +12,7 @@ import (
 // durable topics if events is set.  Each part may take as long as one operation of the client.  An
 // error may leave a part of the backup in w: begin anew, and another node may answer.  The
 // serializer json cannot carry a backup.
-func Backup(ctx context.Context, c *Client, w io.Writer, events bool) error {
+func (c *Client) Backup(ctx context.Context, w io.Writer, events bool) error {
 	var stream *core.Stream
 	err := within(ctx, c.opts.Timeout, func(ctx context.Context) error { return c.ask(ctx, c.admin, "backup", &stream, events) })
 	if err != nil {
@@ -32,6 +32,11 @@ func Backup(ctx context.Context, c *Client, w io.Writer, events bool) error {
 			return err
 		}
 	}
+}
+
+// Backup is [Client.Backup] as a function.
+func Backup(ctx context.Context, c *Client, w io.Writer, events bool) error {
+	return c.Backup(ctx, w, events)
 }
 
 // within runs f with a timeout of d.

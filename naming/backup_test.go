@@ -36,7 +36,7 @@ func TestBackup(t *testing.T) {
 		a := &namingtest.Admin{BackupData: written{bytes: large}}
 		c := newClient(t, ClientOptions{Proxy: core.ProxyOptions{Serializer: serializer}}, startAdmin(t, a))
 		var got bytes.Buffer
-		if err := Backup(t.Context(), c, &got, true); err != nil || !bytes.Equal(got.Bytes(), append(large, '\n')) {
+		if err := c.Backup(t.Context(), &got, true); err != nil || !bytes.Equal(got.Bytes(), append(large, '\n')) {
 			t.Errorf("%s: got %d bytes, %v, want %d", serializer, got.Len(), err, len(large)+1)
 		}
 	}
