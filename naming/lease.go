@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -321,7 +321,7 @@ func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func
 			switch {
 			case err == nil:
 				c.client.opts.Logger.Warn("a lease was lost: what it kept was registered anew")
-			case errors.Is(err, core.ErrClosed) || !patience.Pause(life, keepPause):
+			case errors.Is(err, core.ErrClosed) || !deadline.Sleep(life, keepPause):
 				return
 			default:
 				c.client.opts.Logger.Warn("a lease was lost, and what it kept is not registered yet", slog.Any("error", err))

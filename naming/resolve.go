@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -22,10 +22,10 @@ func (c *Client) patiently(ctx context.Context, f func() error) error {
 	if err == nil {
 		return nil
 	}
-	deadline := time.Now().Add(c.opts.LookupDelay)
+	until := time.Now().Add(c.opts.LookupDelay)
 	pause := max(200*time.Millisecond, c.opts.LookupDelay/5)
-	for errors.Is(err, ErrUnknownName) && time.Now().Before(deadline) {
-		if !patience.Pause(ctx, min(pause, time.Until(deadline))) {
+	for errors.Is(err, ErrUnknownName) && time.Now().Before(until) {
+		if !deadline.Sleep(ctx, min(pause, time.Until(until))) {
 			return err
 		}
 		err = f()
@@ -56,7 +56,7 @@ func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (f
 	var answer groupAnswer
 	err := withMeaning(c.watches.Call(ctx, "members_after", &answer, name, version, protocol.WatchWait.Seconds()))
 	if errors.Is(err, python.AttributeError) { // a stock name server
-		patience.Pause(ctx, protocol.WatchWait)
+		deadline.Sleep(ctx, protocol.WatchWait)
 		return c.single(ctx, name)
 	}
 	if err != nil {

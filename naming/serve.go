@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // ServeOptions set up [Serve]; the zero value is useful.
@@ -147,7 +147,7 @@ func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember
 	waiting, stop := context.WithCancel(context.WithoutCancel(ctx))
 	var upgrade sync.WaitGroup
 	upgrade.Go(func() {
-		for patience.Pause(waiting, pause) {
+		for deadline.Sleep(waiting, pause) {
 			switch end, err := keep(waiting); {
 			case err == nil:
 				leave = end

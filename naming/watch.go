@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -93,7 +93,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 					c.opts.Logger.Warn("no node answers a watch of names, which waits for one", slog.Any("error", err))
 				}
 				silent, err = true, nil
-				patience.Pause(ctx, watchPause)
+				deadline.Sleep(ctx, watchPause)
 				continue
 			}
 			if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -49,7 +49,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		<-ctx.Done()
 	}
 	since := map[string]time.Time{} // since when servers are out of reach, by location
-	for patience.Pause(ctx, max(run.Every, MinAutoclean)) {
+	for deadline.Sleep(ctx, max(run.Every, MinAutoclean)) {
 		if !run.Leader.IsLeader() {
 			clear(since)
 			continue

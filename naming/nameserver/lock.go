@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -81,7 +81,7 @@ func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wai
 		next, err := s.store.Next(waiting, v.Revision())
 		if err == nil {
 			v = next
-			patience.Pause(waiting, lockPause)
+			deadline.Sleep(waiting, lockPause)
 			continue
 		}
 		switch {

@@ -15,8 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -94,7 +93,7 @@ func (p *Prober) Run(ctx context.Context) error {
 			r.round(ctx)
 		} else {
 			r.forget()
-			beat.Wait(ctx, r.Interval)
+			deadline.WaitTick(ctx, r.Interval)
 		}
 	}
 	r.probes.Wait()
@@ -176,7 +175,7 @@ func (r *proberRun) round(ctx context.Context) {
 			r.Logger.LogAttrs(ctx, slog.LevelWarn, "no probing: the registry cannot be read", slog.Any("error", err))
 		}
 		r.forget()
-		patience.Pause(ctx, time.Until(start.Add(r.Interval)))
+		deadline.Sleep(ctx, time.Until(start.Add(r.Interval)))
 		return
 	}
 	r.judgeSilent(ctx)
@@ -185,14 +184,14 @@ func (r *proberRun) round(ctx context.Context) {
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 	for i, s := range servers {
 		due := start.Add(length * time.Duration(i) / time.Duration(len(servers)))
-		if !patience.Pause(ctx, time.Until(due)) || !r.Leader.IsLeader() {
+		if !deadline.Sleep(ctx, time.Until(due)) || !r.Leader.IsLeader() {
 			return
 		}
 		if !r.start(ctx, s) {
 			return
 		}
 	}
-	patience.Pause(ctx, time.Until(start.Add(length)))
+	deadline.Sleep(ctx, time.Until(start.Add(length)))
 }
 
 // refresh reads the registry.  What is known of a server is kept as long as it has a member.

@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -72,7 +72,7 @@ func (b *proberBench) answer(ctx context.Context, uri python.URI) error {
 	b.most = max(b.most, b.current)
 	err, slow := cmp.Or(b.answers[uri.Host], b.answers[uri.Object]), b.slow
 	b.mu.Unlock()
-	if slow > 0 && !patience.Pause(ctx, slow) {
+	if slow > 0 && !deadline.Sleep(ctx, slow) {
 		err = ctx.Err()
 	}
 	switch err {
@@ -80,7 +80,7 @@ func (b *proberBench) answer(ctx context.Context, uri python.URI) error {
 		<-ctx.Done()
 		err = errSilent
 	case errSleeps: // the whole process: timers are late
-		patience.Pause(context.WithoutCancel(ctx), time.Minute)
+		deadline.Sleep(context.WithoutCancel(ctx), time.Minute)
 		err = errSilent
 	}
 	b.mu.Lock()
@@ -228,7 +228,7 @@ func TestOnlyTheLeaderProbes(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		stopped := make(chan struct{})
 		go func() { defer close(stopped); b.Run(ctx) }()
-		advance := func() { patience.Pause(t.Context(), 10*time.Second); synctest.Wait() }
+		advance := func() { deadline.Sleep(t.Context(), 10*time.Second); synctest.Wait() }
 		if advance(); b.count("a") != 0 {
 			t.Errorf("follower: got %d probes, want none", b.count("a"))
 		}

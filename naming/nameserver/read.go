@@ -7,7 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -21,7 +21,7 @@ func forStore(ctx context.Context) (context.Context, context.CancelFunc) {
 	if d, ok := ctx.Deadline(); ok && time.Until(d) <= storeTimeout {
 		return ctx, func() {}
 	}
-	return patience.Limit(ctx, storeTimeout)
+	return deadline.After(ctx, storeTimeout)
 }
 
 // view reads the store with all that was acknowledged before; its error is for the caller.

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -50,7 +50,7 @@ func (r *Reaper) Run(ctx context.Context) error {
 	if run.After <= 0 {
 		<-ctx.Done()
 	}
-	for pause := min(max(run.After/10, time.Second), time.Minute); patience.Pause(ctx, pause); {
+	for pause := min(max(run.After/10, time.Second), time.Minute); deadline.Sleep(ctx, pause); {
 		if !run.Leader.IsLeader() {
 			continue
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -37,7 +37,7 @@ func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready fun
 			return fmt.Errorf("naming: respond: %w", err)
 		}
 		if err != nil {
-			patience.Pause(ctx, respondPause) // a socket that keeps failing must not take a processor
+			deadline.Sleep(ctx, respondPause) // a socket that keeps failing must not take a processor
 			continue
 		}
 		if string(buf[:n]) != protocol.BroadcastRequest || !ready() {
