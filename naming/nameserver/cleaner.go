@@ -49,23 +49,19 @@ func (c *Cleaner) Run(ctx context.Context) error {
 		<-ctx.Done()
 	}
 	since := map[string]time.Time{} // since when servers are out of reach, by location
-	for deadline.Sleep(ctx, max(run.Every, MinAutoclean)) {
-		if !run.Leader.IsLeader() {
-			clear(since)
-			continue
-		}
+	interval := max(run.Every, MinAutoclean)
+	deadline.Sleep(ctx, interval) // servers may be starting together with this node
+	runOnLeader(ctx, run.Leader, interval, func(ctx context.Context) {
 		if err := run.round(ctx, since); err != nil && ctx.Err() == nil {
 			run.Logger.LogAttrs(ctx, slog.LevelWarn, "names of dead servers stay for now", slog.Any("error", err))
 		}
-	}
+	}, func() { clear(since) })
 	return context.Cause(ctx)
 }
 
 // round looks at all servers once, and removes the names of those that are gone.
 func (c *Cleaner) round(ctx context.Context, since map[string]time.Time) error {
-	reading, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	v, err := c.Store.View(reading)
+	v, err := viewStore(ctx, c.Store)
 	if err != nil {
 		return err
 	}
@@ -117,9 +113,7 @@ func (c *Cleaner) look(ctx context.Context, v *fsm.View, since map[string]time.T
 
 // remove removes a name, unless it has changed.
 func (c *Cleaner) remove(ctx context.Context, e *fsm.Entry) error {
-	applying, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	r, err := c.Store.Apply(applying, fsm.Command{
+	r, err := applyToStore(ctx, c.Store, fsm.Command{
 		Kind: fsm.KindTransact, Actor: "autoclean", Reason: "its server has been out of reach for " + cleanAfter.String(),
 		Conditions: []fsm.Condition{{Name: e.Name, Revision: e.Modified}},
 		Steps:      []fsm.Command{{Kind: fsm.KindRemove, Names: []string{e.Name}}},

@@ -107,10 +107,8 @@ func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wai
 // holder now than in v: that may be the claim itself, and a caller that has repeated its call may
 // have been told so.
 func (s *Server) withdraw(ctx context.Context, v *fsm.View, c *fsm.Command) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
 	l, _ := v.Lock(c.Name)
-	r, err := s.store.Apply(ctx, fsm.Command{ // without the number that the caller may have given to its claim
+	r, err := applyToStore(ctx, s.store, fsm.Command{ // without the number that the caller may have given to its claim
 		Kind:       fsm.KindTransact,
 		Conditions: []fsm.Condition{{Name: c.Name, Lock: true, Revision: l.Holder().Fence}},
 		Steps:      []fsm.Command{{Kind: fsm.KindUnlock, Name: c.Name, Lease: c.Lease}},

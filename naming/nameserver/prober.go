@@ -37,9 +37,6 @@ const (
 // daemonID is the object that every Pyro daemon has.
 const daemonID = "Pyro.Daemon"
 
-// Leadership is what the [Prober] needs to know: only the leader probes.
-type Leadership interface{ IsLeader() bool }
-
 // Prober watches the servers of group members and writes verdicts about the members into the log
 // (FT-CORBA's fault detector).
 //
@@ -88,14 +85,7 @@ func (p *Prober) Run(ctx context.Context) error {
 	r.setDefaults()
 	var writing sync.WaitGroup
 	writing.Go(func() { r.write(ctx) })
-	for ctx.Err() == nil {
-		if r.Leader.IsLeader() {
-			r.round(ctx)
-		} else {
-			r.forget()
-			deadline.WaitTick(ctx, r.Interval)
-		}
-	}
+	runOnLeader(ctx, r.Leader, r.Interval, r.round, r.forget)
 	r.probes.Wait()
 	writing.Wait()
 	return context.Cause(ctx)
@@ -175,7 +165,6 @@ func (r *proberRun) round(ctx context.Context) {
 			r.Logger.LogAttrs(ctx, slog.LevelWarn, "no probing: the registry cannot be read", slog.Any("error", err))
 		}
 		r.forget()
-		deadline.Sleep(ctx, time.Until(start.Add(r.Interval)))
 		return
 	}
 	r.judgeSilent(ctx)
@@ -191,14 +180,11 @@ func (r *proberRun) round(ctx context.Context) {
 			return
 		}
 	}
-	deadline.Sleep(ctx, time.Until(start.Add(length)))
 }
 
 // refresh reads the registry.  What is known of a server is kept as long as it has a member.
 func (r *proberRun) refresh(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	v, err := r.Store.View(ctx)
+	v, err := viewStore(ctx, r.Store)
 	if err != nil {
 		return err
 	}
@@ -471,9 +457,7 @@ func (r *proberRun) apply(ctx context.Context, verdicts []fsm.Verdict) {
 	if !r.Leader.IsLeader() {
 		return
 	}
-	applying, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	_, err := r.Store.Apply(applying, fsm.Command{Kind: fsm.KindHealth, Verdicts: verdicts, Actor: "prober"})
+	_, err := applyToStore(ctx, r.Store, fsm.Command{Kind: fsm.KindHealth, Verdicts: verdicts, Actor: "prober"})
 	if err != nil {
 		r.Logger.LogAttrs(ctx, slog.LevelWarn, "verdicts not written", slog.Int("count", len(verdicts)), slog.Any("error", err))
 		return

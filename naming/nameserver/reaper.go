@@ -50,22 +50,19 @@ func (r *Reaper) Run(ctx context.Context) error {
 	if run.After <= 0 {
 		<-ctx.Done()
 	}
-	for pause := min(max(run.After/10, time.Second), time.Minute); deadline.Sleep(ctx, pause); {
-		if !run.Leader.IsLeader() {
-			continue
-		}
+	interval := min(max(run.After/10, time.Second), time.Minute)
+	deadline.Sleep(ctx, interval) // servers may be starting together with this node
+	runOnLeader(ctx, run.Leader, interval, func(ctx context.Context) {
 		if err := run.round(ctx); err != nil && ctx.Err() == nil {
 			run.Logger.LogAttrs(ctx, slog.LevelWarn, "dead members stay for now", slog.Any("error", err))
 		}
-	}
+	}, func() {})
 	return context.Cause(ctx)
 }
 
 // round looks at all groups once.
 func (r *Reaper) round(ctx context.Context) error {
-	reading, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	v, err := r.Store.View(reading)
+	v, err := viewStore(ctx, r.Store)
 	if err != nil {
 		return err
 	}
@@ -80,9 +77,7 @@ func (r *Reaper) round(ctx context.Context) error {
 	if len(verdicts) == 0 || ctx.Err() != nil {
 		return nil
 	}
-	applying, cancel := context.WithTimeout(ctx, storeTimeout)
-	defer cancel()
-	result, err := r.Store.Apply(applying, fsm.Command{
+	result, err := applyToStore(ctx, r.Store, fsm.Command{
 		Kind: fsm.KindLeaveDead, Verdicts: verdicts, Safe: true, Actor: "reaper", Reason: fmt.Sprintf("the member was dead for %v", r.After),
 	})
 	if err != nil {
