@@ -83,6 +83,11 @@ func TestAdmin(t *testing.T) {
 	}
 }
 
+// listingAdmin lists its nodes even if everything else fails.
+type listingAdmin struct{ *namingtest.Admin }
+
+func (a listingAdmin) Nodes(context.Context) ([]NodeInfo, error) { return a.NodeList, nil }
+
 func TestAdminFails(t *testing.T) {
 	t.Parallel()
 	a := &namingtest.Admin{Err: namingtest.ErrDown}
@@ -90,6 +95,8 @@ func TestAdminFails(t *testing.T) {
 	if _, err := c.Nodes(t.Context()); !isCallError(err) {
 		t.Errorf("nodes: got %v, want a CallError after asking everywhere", err)
 	}
+	// The changes have to be answered, so their client has the usual timeout.
+	c = newClient(t, ClientOptions{}, startAdmin(t, listingAdmin{a}))
 	namingtest.CheckException(t, c.TransferLeadership(t.Context(), "1"), python.PyroError, "no leader")
 	namingtest.CheckException(t, c.RemoveNode(t.Context(), "1"), python.PyroError, "no leader")
 	if len(a.Calls) != 2 {

@@ -622,15 +622,24 @@ func TestChangesGoToLeader(t *testing.T) {
 		}
 		return n
 	}
+	stalled := false // on a busy machine; the client then rightly avoids the leader for a while
 	for _, leads := range []int{0, 2, 1} {
 		leader.Store(nodes[leads])
-		for i := range 20 {
-			if err := c.Register(t.Context(), fmt.Sprint(i), uri(uriA), RegisterOptions{}); err != nil {
-				t.Fatal(err)
+		for giveUp := time.Now().Add(time.Minute); ; {
+			for i := range 20 {
+				start := time.Now()
+				if err := c.Register(t.Context(), fmt.Sprint(i), uri(uriA), RegisterOptions{}); err != nil {
+					t.Fatal(err)
+				}
+				stalled = stalled || time.Since(start) >= leaderPatience
 			}
-		}
-		if n := counts(); n[leads] < 19 {
-			t.Errorf("node %d leads: the nodes got %v of 20 changes, want the leader to get all but the first", leads, n)
+			n := counts()
+			if n[leads] >= 19 {
+				break
+			}
+			if !stalled || time.Now().After(giveUp) {
+				t.Fatalf("node %d leads: the nodes got %v of 20 changes, want the leader to get all but the first", leads, n)
+			}
 		}
 	}
 	leader.Load().kill()
