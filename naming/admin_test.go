@@ -145,8 +145,8 @@ func TestAdminAsksAnotherNode(t *testing.T) {
 	}
 }
 
-// TestJournalSaysWho: a line names the client's address, and who it is if the connection tells.
-func TestJournalSaysWho(t *testing.T) {
+// TestChangeLogNamesClient: a line names the client's address, and who it is if the connection tells.
+func TestChangeLogNamesClient(t *testing.T) {
 	t.Parallel()
 	var log lockedBuffer
 	logger := slog.New(core.NewLogHandler(slog.NewTextHandler(&log, nil)))

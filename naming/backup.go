@@ -14,7 +14,7 @@ import (
 // serializer json cannot carry a backup.
 func (c *Client) Backup(ctx context.Context, w io.Writer, events bool) error {
 	var stream *core.Stream
-	err := within(ctx, c.opts.Timeout, func(ctx context.Context) error { return c.ask(ctx, c.admin, "backup", &stream, events) })
+	err := within(ctx, c.opts.Timeout, func(ctx context.Context) error { return c.call(ctx, c.admin, "backup", &stream, events) })
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func (c *Client) RegisterAll(ctx context.Context, entries []Entry, safe bool) er
 		}
 		err := c.registerAll(ctx, c.names, entries[:n], safe) // not only the leader: reading the names is work
 		if errors.Is(err, python.AttributeError) {
-			c.plain.Store(true)
+			c.legacy.Store(true)
 			err = c.registerEach(ctx, entries[:n], safe)
 		}
 		if err != nil {

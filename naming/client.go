@@ -20,9 +20,9 @@ import (
 
 const (
 	defaultTimeout = 10 * time.Second
-	// leaderPatience is how long a change waits for the leader before another node gets it, too.
+	// leaderTimeout is how long a change waits for the leader before another node gets it, too.
 	// When the leader hangs, the others have replaced it after about that time.
-	leaderPatience = 300 * time.Millisecond
+	leaderTimeout = 300 * time.Millisecond
 )
 
 // ClientOptions set up a [Client]; the zero value is useful.
@@ -66,16 +66,16 @@ type Client struct {
 	Coordinator
 	Operator
 
-	opts      ClientOptions
-	addresses map[string]bool    // of the nodes, as location has them
-	names     *failover.Proxy    // Pyro.NameServer
-	admin     *failover.Proxy    // Pyro.Cluster
-	repeated  *failover.Proxy    // the same, for what may be repeated though its method in general may not
-	watches   *failover.Proxy    // Pyro.NameServer, for calls that wait there
-	followers *failover.Proxy    // the same at the leader, see [WatchOptions].FromLeader
-	writes    *failover.Proxy    // Pyro.NameServer, for changes, which go to the leader
-	session   leaderwrite.Client // numbers changes, and knows the leader
-	plain     atomic.Bool        // a node is a stock one, or of an earlier version, and lacks the methods that are faster
+	opts          ClientOptions
+	addresses     map[string]bool    // of the nodes, as location has them
+	names         *failover.Proxy    // Pyro.NameServer
+	admin         *failover.Proxy    // Pyro.Cluster
+	retriedAdmin  *failover.Proxy    // the same, for what may be repeated though its method in general may not
+	watches       *failover.Proxy    // Pyro.NameServer, for calls that wait there
+	leaderWatches *failover.Proxy    // the same at the leader, see [WatchOptions].FromLeader
+	writes        *failover.Proxy    // Pyro.NameServer, for changes, which go to the leader
+	session       leaderwrite.Client // numbers changes, and knows the leader
+	legacy        atomic.Bool        // a node is a stock one, or of an earlier version, and lacks the methods that are faster
 
 	memberships memberships // that are made again when they vanish
 }
@@ -103,7 +103,7 @@ var adminContracts = map[string]expose.Contract{
 	"nodes": expose.ReadOnly, "leader": expose.ReadOnly, "backup": expose.ReadOnly, "remove": expose.Idempotent,
 }
 
-var repeatedContracts = map[string]expose.Contract{"transfer": expose.Idempotent}
+var retriedAdminContracts = map[string]expose.Contract{"transfer": expose.Idempotent}
 
 // NewClient returns a client that asks the nodes at these addresses: host, host:port, [ipv6]:port
 // or ./u:path; a missing port is
@@ -127,9 +127,9 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	}
 	c.names = failover.New(ObjectID, failover.Static(names...), c.opts.proxyOptions(nameContracts))
 	c.admin = failover.New(AdminID, failover.Static(admins...), c.opts.proxyOptions(adminContracts))
-	c.repeated = failover.New(AdminID, failover.Static(admins...), c.opts.proxyOptions(repeatedContracts))
+	c.retriedAdmin = failover.New(AdminID, failover.Static(admins...), c.opts.proxyOptions(retriedAdminContracts))
 	toLeader := c.opts.proxyOptions(nameContracts)
-	toLeader.Pick, toLeader.AttemptTimeout = c.session.Pick, leaderPatience
+	toLeader.Pick, toLeader.AttemptTimeout = c.session.Pick, leaderTimeout
 	c.writes = failover.New(ObjectID, failover.Static(names...), toLeader)
 	c.Coordinator, c.Operator = Coordinator{client: c}, Operator{c}
 	c.leases = newRenewer(c.renewals())
@@ -137,7 +137,7 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	waiting.AttemptTimeout, waiting.NoHedging = protocol.WatchWait+time.Second, true
 	c.watches = failover.New(ObjectID, failover.Static(names...), waiting)
 	waiting.Pick = c.session.Pick
-	c.followers = failover.New(ObjectID, failover.Static(names...), waiting)
+	c.leaderWatches = failover.New(ObjectID, failover.Static(names...), waiting)
 	return c, nil
 }
 
@@ -151,7 +151,7 @@ func (c *Client) renewals() func(ctx context.Context, ids []string) (gone []stri
 		if time.Since(failed) < time.Minute {
 			nodes = c.names
 		}
-		if err = c.ask(ctx, nodes, "renew", &gone, protocol.Texts(ids)); err != nil {
+		if err = c.call(ctx, nodes, "renew", &gone, protocol.Texts(ids)); err != nil {
 			failed = time.Now()
 		}
 		return gone, err
@@ -168,7 +168,7 @@ func (c *Client) Addresses() []string { return slices.Sorted(maps.Keys(c.address
 func (o *ClientOptions) proxyOptions(contracts map[string]expose.Contract) failover.Options {
 	return failover.Options{
 		Contracts:   contracts,
-		CallTimeout: -1,        // ask bounds the call
+		CallTimeout: -1,        // Client.call bounds the call
 		Refresh:     time.Hour, // the list is static
 		Proxy:       o.Proxy,
 		Logger:      o.Logger,
@@ -180,7 +180,7 @@ func (o *ClientOptions) proxyOptions(contracts map[string]expose.Contract) failo
 // before.
 func (c *Client) Close() error {
 	c.leases.close()
-	return errors.Join(c.names.Close(), c.admin.Close(), c.repeated.Close(), c.watches.Close(), c.followers.Close(), c.writes.Close())
+	return errors.Join(c.names.Close(), c.admin.Close(), c.retriedAdmin.Close(), c.watches.Close(), c.leaderWatches.Close(), c.writes.Close())
 }
 
 // bounded returns a context that ends within the client's timeout, unless ctx has a deadline.
@@ -191,25 +191,25 @@ func (o *ClientOptions) bounded(ctx context.Context) (context.Context, context.C
 	return context.WithTimeout(ctx, o.Timeout)
 }
 
-// ask makes a call within the client's timeout.
-func (c *Client) ask(ctx context.Context, p core.Caller, method string, out any, args ...any) error {
+// call makes a call within the client's timeout.
+func (c *Client) call(ctx context.Context, p core.Caller, method string, out any, args ...any) error {
 	ctx, cancel := c.opts.bounded(ctx)
 	defer cancel()
-	return withMeaning(p.Call(ctx, method, out, args...))
+	return withSentinel(p.Call(ctx, method, out, args...))
 }
 
 // invoke makes a call of the name server whose result is read without boxing.
 func (c *Client) invoke(ctx context.Context, p *failover.Proxy, call *core.Invocation) error {
 	ctx, cancel := c.opts.bounded(ctx)
 	defer cancel()
-	return withMeaning(p.Invoke(ctx, call))
+	return withSentinel(p.Invoke(ctx, call))
 }
 
 func (c *Client) read(ctx context.Context, method string, out any, args ...any) error {
-	return c.ask(ctx, c.names, method, out, args...)
+	return c.call(ctx, c.names, method, out, args...)
 }
 
 // write makes a call with a number, so that it happens once however often it is sent.
 func (c *Client) write(ctx context.Context, method string, out any, args ...any) error {
-	return c.session.Change(ctx, func(ctx context.Context) error { return c.ask(ctx, c.writes, method, out, args...) })
+	return c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, c.writes, method, out, args...) })
 }

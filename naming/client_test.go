@@ -331,7 +331,7 @@ func TestNoNodeAnswers(t *testing.T) {
 func TestLostReply(t *testing.T) {
 	t.Parallel()
 	store := newFakeStore()
-	cut := startCutter(t, startNode(t, store).address)
+	cut := startLossyProxy(t, startNode(t, store).address)
 	c := newClient(t, ClientOptions{}, cut.address)
 	writes := []struct {
 		name string
@@ -379,7 +379,7 @@ func wasThere(there bool, err error) error {
 // spec: D5
 func TestLookupDelay(t *testing.T) {
 	t.Parallel()
-	unknown := withMeaning(unknownName("a"))
+	unknown := withSentinel(unknownName("a"))
 	tests := []struct {
 		name  string
 		delay time.Duration
@@ -400,7 +400,7 @@ func TestLookupDelay(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := &Client{opts: ClientOptions{LookupDelay: tt.delay}}
 				start, calls := time.Now(), 0
-				err := c.patiently(t.Context(), func() error {
+				err := c.withLookupDelay(t.Context(), func() error {
 					calls++
 					if time.Since(start) < tt.known {
 						return unknown
@@ -421,7 +421,7 @@ func TestLookupDelayEndsWithContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		c, start := &Client{opts: ClientOptions{LookupDelay: time.Hour}}, time.Now()
-		err := c.patiently(ctx, func() error { return withMeaning(unknownName("a")) })
+		err := c.withLookupDelay(ctx, func() error { return withSentinel(unknownName("a")) })
 		if !errors.Is(err, ErrUnknownName) || time.Since(start) != time.Second {
 			t.Errorf("got %v after %v, want ErrUnknownName after 1s", err, time.Since(start))
 		}
@@ -631,7 +631,7 @@ func TestChangesGoToLeader(t *testing.T) {
 				if err := c.Register(t.Context(), fmt.Sprint(i), uri(uriA), RegisterOptions{}); err != nil {
 					t.Fatal(err)
 				}
-				stalled = stalled || time.Since(start) >= leaderPatience
+				stalled = stalled || time.Since(start) >= leaderTimeout
 			}
 			n := counts()
 			if n[leads] >= 19 {

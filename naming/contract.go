@@ -45,8 +45,8 @@ func contractOfObject(obj any, opts expose.Options) (map[string]expose.Contract,
 	return contract, nil
 }
 
-// joinAgreeing is Join with a contract.  It tries again when others have joined at the same time.
-func (c *Client) joinAgreeing(ctx context.Context, opts JoinOptions, args []any) (member string, err error) {
+// joinWithContract is Join with a contract.  It tries again when others have joined at the same time.
+func (c *Client) joinWithContract(ctx context.Context, opts JoinOptions, args []any) (member string, err error) {
 	contract := make(map[string]string, len(opts.Contract))
 	for name, promise := range opts.Contract {
 		contract[name] = promise.String()

@@ -41,10 +41,10 @@ var (
 	ErrForgotten = errors.New("naming: these changes are forgotten")
 )
 
-// meanings maps the texts of naming errors to what callers branch on.
-var meanings = []struct {
-	prefix  string
-	meaning error
+// sentinels maps the texts of naming errors to what callers branch on.
+var sentinels = []struct {
+	prefix   string
+	sentinel error
 }{
 	{protocol.TextUnknownName, ErrUnknownName},
 	{protocol.TextAlreadyRegistered, ErrAlreadyRegistered},
@@ -59,28 +59,28 @@ var meanings = []struct {
 // nameError is a NamingError of which the client knows what it means.
 type nameError struct {
 	*python.Exception
-	meaning error
+	sentinel error
 }
 
 // Unwrap makes both known to errors.Is and errors.As.
-func (e *nameError) Unwrap() []error { return []error{e.Exception, e.meaning} }
+func (e *nameError) Unwrap() []error { return []error{e.Exception, e.sentinel} }
 
-// withMeaning lets callers ask errors.Is for what Pyro says by a text.
-func withMeaning(err error) error {
+// withSentinel lets callers ask errors.Is for what Pyro says by a text.
+func withSentinel(err error) error {
 	e, ok := errors.AsType[*python.Exception](err)
 	if !ok || e.Class != python.NamingError {
 		return err
 	}
-	for _, m := range meanings {
+	for _, m := range sentinels {
 		if strings.HasPrefix(e.Text(), m.prefix) {
-			return &nameError{e, m.meaning}
+			return &nameError{e, m.sentinel}
 		}
 	}
 	return err
 }
 
-// oldIfUnknown makes [ErrOldNodes] of the answer of a node that lacks the method that was called.
-func oldIfUnknown(err error) error {
+// oldNodesIfNoMethod makes [ErrOldNodes] of the answer of a node that lacks the method that was called.
+func oldNodesIfNoMethod(err error) error {
 	if errors.Is(err, python.AttributeError) {
 		return fmt.Errorf("%w, or it is a stock name server: update all nodes (%w)", ErrOldNodes, err)
 	}

@@ -49,13 +49,13 @@ func (c *Client) join(ctx context.Context, group string, uri python.URI, opts Jo
 	}
 	args := []any{group, uri.String(), opts.Member, opts.Zone, max(opts.Weight, 1), style}
 	if opts.Contract != nil {
-		member, err = c.joinAgreeing(ctx, opts, args)
+		member, err = c.joinWithContract(ctx, opts, args)
 		if !errors.Is(err, python.TypeError) && !errors.Is(err, ErrOldNodes) {
 			return member, err
 		}
 		// A node of an earlier version does not know contracts.
 	}
-	err = c.write(ctx, "join", &member, append(args, keptByLease(opts.Lease)...)...)
+	err = c.write(ctx, "join", &member, append(args, leaseArgs(opts.Lease)...)...)
 	return member, err
 }
 
@@ -75,8 +75,8 @@ func (c *Client) Leave(ctx context.Context, group, member string) (bool, error) 
 func (c *Client) LeaveDead(ctx context.Context, group string) (int, error) {
 	for total := 0; ; {
 		var n int
-		// A name server may take longer for this than changes wait for the leader (leaderPatience).
-		err := c.session.Change(ctx, func(ctx context.Context) error { return c.ask(ctx, c.names, "leave_dead", &n, group) })
+		// A name server may take longer for this than changes wait for the leader (leaderTimeout).
+		err := c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, c.names, "leave_dead", &n, group) })
 		if total > 0 && errors.Is(err, ErrUnknownName) {
 			return total, nil // the last one has left
 		}
@@ -107,7 +107,7 @@ type MemberHealth struct {
 // Members returns all members of a group, those as well that nobody can call.  [Client.Group] is
 // for callers.
 func (c *Client) Members(ctx context.Context, group string) ([]MemberHealth, error) {
-	var answer groupAnswer
+	var answer groupReply
 	err := c.read(ctx, "members", &answer, group)
 	if errors.Is(err, python.AttributeError) { // a stock name server
 		e, err := c.Lookup(ctx, group)

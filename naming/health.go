@@ -25,7 +25,7 @@ type NodeView struct {
 // answered before ctx ended, in the order of their ids; the error is that of a node if none did.
 func (o *Operator) Views(ctx context.Context) ([]NodeView, error) {
 	c := o.client
-	a := asking{client: c, asked: map[string]bool{}, views: map[string]NodeView{}}
+	a := viewCollector{client: c, asked: map[string]bool{}, views: map[string]NodeView{}}
 	for address := range c.addresses {
 		a.ask(ctx, address)
 	}
@@ -41,8 +41,8 @@ func (o *Operator) Views(ctx context.Context) ([]NodeView, error) {
 	return views, nil
 }
 
-// asking is one run of [Client.Views].
-type asking struct {
+// viewCollector is one run of [Client.Views].
+type viewCollector struct {
 	client *Client
 	wg     sync.WaitGroup
 
@@ -53,7 +53,7 @@ type asking struct {
 }
 
 // ask asks the node at an address, unless it was asked before, and then those that it knows.
-func (a *asking) ask(ctx context.Context, address string) {
+func (a *viewCollector) ask(ctx context.Context, address string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	uri, err := nodeURI(address)

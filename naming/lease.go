@@ -50,8 +50,8 @@ type Lease struct {
 	rejoins bool // it is one of [Coordinator.Keep]
 
 	// Guarded by renewer.mu.
-	until time.Time   // when the lease counts as lost
-	alarm *time.Timer // fires then
+	until  time.Time   // when the lease counts as lost
+	expiry *time.Timer // fires then
 }
 
 // Grant returns a lease that lasts for ttl without a renewal: at least [MinTTL], zero means
@@ -68,7 +68,7 @@ func (c *Coordinator) grant(ctx context.Context, ttl time.Duration, id string) (
 	l := &Lease{id: id, ttl: ttl, client: c.client}
 	l.life, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
 	sent := time.Now() // the name server begins to count later
-	err := oldIfUnknown(c.client.write(ctx, "grant", nil, ttl.Seconds(), l.id))
+	err := oldNodesIfNoMethod(c.client.write(ctx, "grant", nil, ttl.Seconds(), l.id))
 	if err == nil {
 		err = c.leases.add(l, sent)
 	}
@@ -88,7 +88,7 @@ func (c *Coordinator) TimeLeft(ctx context.Context, id string) (time.Duration, e
 	var seconds *float64
 	switch err := c.client.read(ctx, "time_left", &seconds, id); {
 	case err != nil:
-		return 0, oldIfUnknown(err)
+		return 0, oldNodesIfNoMethod(err)
 	case seconds == nil:
 		return 0, fmt.Errorf("%w: %s", ErrLeaseEnded, id)
 	}
@@ -130,9 +130,9 @@ func (l *Lease) Revoke(ctx context.Context) error {
 	return l.client.write(ctx, "revoke", nil, l.id)
 }
 
-// keptByLease returns the last argument of calls that have a lease keep something.  Without a lease
+// leaseArgs returns the last argument of calls that have a lease keep something.  Without a lease
 // there is none, so that other versions of the name server understand the call.
-func keptByLease(l *Lease) []any {
+func leaseArgs(l *Lease) []any {
 	if l == nil {
 		return nil
 	}
@@ -176,7 +176,7 @@ func (r *renewer) add(l *Lease, sent time.Time) error {
 	}
 	r.leases[l.id] = l
 	l.until = sent.Add(l.ttl - l.ttl/10)
-	l.alarm = time.AfterFunc(time.Until(l.until), func() { r.expire(l) })
+	l.expiry = time.AfterFunc(time.Until(l.until), func() { r.expire(l) })
 	if r.done == nil {
 		var ctx context.Context
 		ctx, r.stop = context.WithCancel(context.Background())
@@ -194,7 +194,7 @@ func (r *renewer) remove(l *Lease) {
 }
 
 func (r *renewer) endLocked(l *Lease) {
-	l.alarm.Stop()
+	l.expiry.Stop()
 	l.end(ErrLeaseEnded)
 	delete(r.leases, l.id)
 }
@@ -258,7 +258,7 @@ func (r *renewer) renew(ctx context.Context) {
 	for _, id := range ids {
 		if l, ok := r.leases[id]; ok {
 			l.until = sent.Add(l.ttl - l.ttl/10)
-			l.alarm.Reset(time.Until(l.until))
+			l.expiry.Reset(time.Until(l.until))
 		}
 	}
 }
@@ -278,8 +278,8 @@ func (r *renewer) close() {
 	}
 }
 
-// keepPause is between two attempts of [Coordinator.Keep] to register anew.
-const keepPause = 500 * time.Millisecond
+// keepRetryDelay is between two attempts of [Coordinator.Keep] to register anew.
+const keepRetryDelay = 500 * time.Millisecond
 
 // Keep calls register with a lease, and calls it again with a new one whenever the lease was
 // lost.  So what register registers stays for as long as this program lives, also after a time in
@@ -321,7 +321,7 @@ func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func
 			switch {
 			case err == nil:
 				c.client.opts.Logger.Warn("a lease was lost: what it kept was registered anew")
-			case errors.Is(err, core.ErrClosed) || !deadline.Sleep(life, keepPause):
+			case errors.Is(err, core.ErrClosed) || !deadline.Sleep(life, keepRetryDelay):
 				return
 			default:
 				c.client.opts.Logger.Warn("a lease was lost, and what it kept is not registered yet", slog.Any("error", err))

@@ -18,21 +18,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-// landlord stands for the name server: it notes when which leases were renewed.
-type landlord struct {
+// fakeRenewals stands for the name server: it notes when which leases were renewed.
+type fakeRenewals struct {
 	mu       sync.Mutex // guards what follows
 	renewals []string
 	gone     []string // the answer to all renewals
 	err      error
 }
 
-func (l *landlord) answer(gone []string, err error) {
+func (l *fakeRenewals) answer(gone []string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.gone, l.err = gone, err
 }
 
-func (l *landlord) renew(_ context.Context, ids []string) ([]string, error) {
+func (l *fakeRenewals) renew(_ context.Context, ids []string) ([]string, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.err != nil {
@@ -63,7 +63,7 @@ func isLost(l *Lease) bool {
 func TestLeasesAreRenewedTogether(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := &landlord{}
+		server := &fakeRenewals{}
 		r := newRenewer(server.renew)
 		defer r.close()
 		a := leaseOf(t, r, "a", 30*time.Second)
@@ -89,7 +89,7 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 func TestLeaseIsLostInTime(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := &landlord{}
+		server := &fakeRenewals{}
 		r := newRenewer(server.renew)
 		defer r.close()
 		a, b := leaseOf(t, r, "a", 10*time.Second), leaseOf(t, r, "b", 10*time.Second)
@@ -116,7 +116,7 @@ func TestLeaseIsLostInTime(t *testing.T) {
 func TestRenewalIsRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		server := &landlord{err: namingtest.ErrDown}
+		server := &fakeRenewals{err: namingtest.ErrDown}
 		r := newRenewer(server.renew)
 		defer r.close()
 		a := leaseOf(t, r, "a", 10*time.Second)

@@ -67,7 +67,7 @@ type pastQuery struct {
 
 func (q pastQuery) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
 	err := invokeList(ctx, c, read, "list_at", q.revision, q.prefix, protocol.InBlocks)
-	if errors.Is(err, python.TypeError) && !errors.Is(err, errBrokenOff) { // a node of an earlier version
+	if errors.Is(err, python.TypeError) && !errors.Is(err, errInterrupted) { // a node of an earlier version
 		err = invokeList(ctx, c, read, "list_at", q.revision, q.prefix)
 	}
 	return err
@@ -104,8 +104,8 @@ func invokeBySerpent(ctx context.Context, c *Client, call *core.Invocation) erro
 	return c.invoke(ctx, names, call)
 }
 
-// errBrokenOff marks the errors of a list that the node has begun to send.
-var errBrokenOff = errors.New("naming: the list broke off")
+// errInterrupted marks the errors of a list that the node has begun to send.
+var errInterrupted = errors.New("naming: the list broke off")
 
 // lister reads the answers to one query.
 type lister struct {
@@ -121,16 +121,16 @@ func (l lister) whole(ctx context.Context) (iter.Seq2[string, Entry], error) {
 		var blocks []string
 		err := l.pages(ctx, func(page []string) bool { blocks = append(blocks, page...); return true })
 		if err == nil {
-			return func(yield func(string, Entry) bool) { protocol.EachEntry(blocks, yield, l.leftOut) }, nil
+			return func(yield func(string, Entry) bool) { protocol.EachEntry(blocks, yield, l.logSkipped) }, nil
 		}
-		if !mayBeginAnew(ctx, err, attempt) {
+		if !mayRestart(ctx, err, attempt) {
 			return nil, err
 		}
 	}
 }
 
-func mayBeginAnew(ctx context.Context, err error, attempt int) bool {
-	return errors.Is(err, errBrokenOff) && attempt < listAttempts && ctx.Err() == nil
+func mayRestart(ctx context.Context, err error, attempt int) bool {
+	return errors.Is(err, errInterrupted) && attempt < listAttempts && ctx.Err() == nil
 }
 
 // entries gets each page when the loop has come to it.
@@ -139,11 +139,11 @@ func (l lister) entries(ctx context.Context) iter.Seq2[Entry, error] {
 		begun := false
 		each := func(_ string, e Entry) bool { begun = true; return yield(e, nil) }
 		for attempt := 1; ; attempt++ {
-			err := l.pages(ctx, func(page []string) bool { return protocol.EachEntry(page, each, l.leftOut) })
+			err := l.pages(ctx, func(page []string) bool { return protocol.EachEntry(page, each, l.logSkipped) })
 			if err == nil {
 				return
 			}
-			if begun || !mayBeginAnew(ctx, err, attempt) {
+			if begun || !mayRestart(ctx, err, attempt) {
 				yield(Entry{}, err)
 				return
 			}
@@ -151,7 +151,7 @@ func (l lister) entries(ctx context.Context) iter.Seq2[Entry, error] {
 	}
 }
 
-func (l lister) leftOut(name string, err error) {
+func (l lister) logSkipped(name string, err error) {
 	l.c.opts.Logger.Warn("entry left out", "name", name, "error", err)
 }
 
@@ -174,7 +174,7 @@ func (l lister) pages(ctx context.Context, yield func(page []string) bool) error
 			case err == io.EOF:
 				return nil
 			case err != nil:
-				return fmt.Errorf("%w: %w", errBrokenOff, err)
+				return fmt.Errorf("%w: %w", errInterrupted, err)
 			case !yield(page):
 				return nil
 			}

@@ -38,7 +38,7 @@ const (
 // The error is [ErrNoNameServer], with the last node's error.
 func Locate(ctx context.Context, nodes []string, opts ClientOptions) (*Client, error) {
 	if len(nodes) > 0 {
-		return reach(ctx, nodes, opts)
+		return connect(ctx, nodes, opts)
 	}
 	env, err := readEnvironment(os.Getenv)
 	if err != nil {
@@ -47,8 +47,8 @@ func Locate(ctx context.Context, nodes []string, opts ClientOptions) (*Client, e
 	return env.locate(ctx, opts)
 }
 
-// reach returns a client of these nodes if one answers.
-func reach(ctx context.Context, nodes []string, opts ClientOptions) (*Client, error) {
+// connect returns a client of these nodes if one answers.
+func connect(ctx context.Context, nodes []string, opts ClientOptions) (*Client, error) {
 	c, err := NewClient(nodes, opts)
 	if err != nil {
 		return nil, err
@@ -99,14 +99,14 @@ func portVariable(get func(string) string, name string, standard int) (int, erro
 func (e environment) locate(ctx context.Context, opts ClientOptions) (*Client, error) {
 	for _, host := range e.localHosts() {
 		node := hostPort(host, e.port)
-		if answers(ctx, node, opts) {
-			return reachAll(ctx, node, opts)
+		if isNameServer(ctx, node, opts) {
+			return connectAll(ctx, node, opts)
 		}
 	}
-	if found, ok := e.ask(ctx); ok {
-		return reachAll(ctx, found, opts)
+	if found, ok := e.discover(ctx); ok {
+		return connectAll(ctx, found, opts)
 	}
-	return reachAll(ctx, hostPort(e.host, e.port), opts)
+	return connectAll(ctx, hostPort(e.host, e.port), opts)
 }
 
 func hostPort(host string, port int) string {
@@ -117,18 +117,18 @@ func hostPort(host string, port int) string {
 // own name.
 func (e environment) localHosts() []string {
 	switch {
-	case e.host == "localhost", strings.HasPrefix(e.host, "127.") && e.host != ownNameHost:
-		return []string{e.host, ownNameHost}
+	case e.host == "localhost", strings.HasPrefix(e.host, "127.") && e.host != debianHostAddress:
+		return []string{e.host, debianHostAddress}
 	case e.isLocal():
 		return []string{e.host}
 	}
 	return nil
 }
 
-const ownNameHost = "127.0.1.1"
+const debianHostAddress = "127.0.1.1"
 
-// answers tries once whether a name server is there.
-func answers(ctx context.Context, node string, opts ClientOptions) bool {
+// isNameServer tries once whether a name server is there.
+func isNameServer(ctx context.Context, node string, opts ClientOptions) bool {
 	uri, err := nodeURI(node)
 	if err != nil {
 		return false
@@ -144,8 +144,8 @@ func (e environment) isLocal() bool {
 	return e.host == "localhost" || e.host == "::1" || strings.HasPrefix(e.host, "127.")
 }
 
-// ask sends out Pyro's question and returns the address in the first good answer.
-func (e environment) ask(ctx context.Context) (node string, ok bool) {
+// discover sends out Pyro's question and returns the address in the first good answer.
+func (e environment) discover(ctx context.Context) (node string, ok bool) {
 	var dialer net.ListenConfig
 	conn, err := dialer.ListenPacket(ctx, "udp", ":0")
 	if err != nil {
@@ -201,9 +201,9 @@ func receive(conn net.PacketConn, deadline time.Time) (node string, ok bool) {
 	}
 }
 
-// reachAll returns a client of the node and, if it belongs to a cluster, of all its nodes.
-func reachAll(ctx context.Context, node string, opts ClientOptions) (*Client, error) {
-	return reach(ctx, append([]string{node}, peers(ctx, node, opts)...), opts)
+// connectAll returns a client of the node and, if it belongs to a cluster, of all its nodes.
+func connectAll(ctx context.Context, node string, opts ClientOptions) (*Client, error) {
+	return connect(ctx, append([]string{node}, peers(ctx, node, opts)...), opts)
 }
 
 // peers asks a node for the addresses of all.  A stock name server does not know, which is no

@@ -80,7 +80,7 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions) erro
 		// The number keeps a call that a node reads late from claiming the lock after Unlock.
 		calling, end := c.client.session.Number(ctx)
 		var fence *uint64
-		err := withMeaning(c.client.watches.Call(calling, "lock", &fence, l.name, l.lease.id, opts.Value, poll.Seconds(), true))
+		err := withSentinel(c.client.watches.Call(calling, "lock", &fence, l.name, l.lease.id, opts.Value, poll.Seconds(), true))
 		end()
 		switch {
 		case ctx.Err() != nil:

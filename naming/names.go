@@ -32,15 +32,15 @@ func (c *Client) Count(ctx context.Context) (int, error) {
 // Register registers an object under a name.  The error is [ErrAlreadyRegistered] if the name
 // exists and opts.Safe is set.
 func (c *Client) Register(ctx context.Context, name string, uri python.URI, opts RegisterOptions) error {
-	if opts.Lease == nil && name != ObjectID && !c.plain.Load() {
+	if opts.Lease == nil && name != ObjectID && !c.legacy.Load() {
 		err := c.registerAll(ctx, c.writes, []Entry{{Name: name, URI: uri, Tags: opts.Tags}}, opts.Safe)
 		if !errors.Is(err, python.AttributeError) {
 			return err
 		}
-		c.plain.Store(true)
+		c.legacy.Store(true)
 	}
 	args := []any{name, uri.String(), opts.Safe, protocol.Texts(opts.Tags)}
-	err := c.write(ctx, "register", nil, append(args, keptByLease(opts.Lease)...)...)
+	err := c.write(ctx, "register", nil, append(args, leaseArgs(opts.Lease)...)...)
 	if err == nil {
 		c.memberships.addRegistered(c, name, uri, opts)
 	}
@@ -50,17 +50,17 @@ func (c *Client) Register(ctx context.Context, name string, uri python.URI, opts
 // Lookup returns the entry of that name, or of a group one member that is alive.  The error is
 // [ErrUnknownName] if there is none.
 func (c *Client) Lookup(ctx context.Context, name string) (e Entry, err error) {
-	err = c.patiently(ctx, func() (err error) { e, err = lookupOnce(ctx, c, name); return err })
+	err = c.withLookupDelay(ctx, func() (err error) { e, err = lookupOnce(ctx, c, name); return err })
 	return e, err
 }
 
 func lookupOnce(ctx context.Context, c *Client, name string) (Entry, error) {
-	if !c.plain.Load() {
+	if !c.legacy.Load() {
 		e, err := findEntry(ctx, c, name)
 		if !errors.Is(err, python.AttributeError) {
 			return e, err
 		}
-		c.plain.Store(true)
+		c.legacy.Store(true)
 	}
 	var answer any
 	if err := c.read(ctx, "lookup", &answer, name, protocol.WithRevision); err != nil {

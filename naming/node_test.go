@@ -58,9 +58,9 @@ func newClient(t *testing.T, opts ClientOptions, nodes ...string) *Client {
 	return c
 }
 
-// cutter is a TCP proxy that can lose replies: the request arrives, and instead of its result the
+// lossyProxy is a TCP proxy that can lose replies: the request arrives, and instead of its result the
 // connection ends.
-type cutter struct {
+type lossyProxy struct {
 	address string
 	lose    atomic.Int32 // how many of the next results
 	lost    atomic.Int32
@@ -72,13 +72,13 @@ const (
 	typeResult  = 5
 )
 
-func startCutter(t *testing.T, to string) *cutter {
+func startLossyProxy(t *testing.T, to string) *lossyProxy {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cutter{address: ln.Addr().String()}
+	c := &lossyProxy{address: ln.Addr().String()}
 	var work sync.WaitGroup
 	work.Go(func() {
 		for {
@@ -101,7 +101,7 @@ func startCutter(t *testing.T, to string) *cutter {
 	return c
 }
 
-func (c *cutter) replies(client io.Writer, server io.Reader) {
+func (c *lossyProxy) replies(client io.Writer, server io.Reader) {
 	header := make([]byte, headerBytes)
 	for {
 		if _, err := io.ReadFull(server, header); err != nil {

@@ -12,7 +12,7 @@ type Operator struct{ client *Client }
 // Nodes returns the nodes of the cluster.
 func (o *Operator) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	var nodes []NodeInfo
-	err := o.client.ask(ctx, o.client.admin, "nodes", &nodes)
+	err := o.client.call(ctx, o.client.admin, "nodes", &nodes)
 	return nodes, err
 }
 
@@ -26,7 +26,7 @@ func (o *Operator) Clients(ctx context.Context, address string) ([]ClientInfo, e
 	p := core.NewProxy(uri, o.client.opts.Proxy)
 	defer func() { _ = p.Close() }() // it was for one question
 	var clients []ClientInfo
-	err = withMeaning(p.Call(ctx, "clients", &clients))
+	err = withSentinel(p.Call(ctx, "clients", &clients))
 	return clients, err
 }
 
@@ -35,21 +35,21 @@ func (o *Operator) Clients(ctx context.Context, address string) ([]ClientInfo, e
 // not repeated when its outcome is unknown.
 func (o *Operator) TransferLeadership(ctx context.Context, to string) error {
 	if to == "" {
-		return o.client.ask(ctx, o.client.admin, "transfer", nil, to)
+		return o.client.call(ctx, o.client.admin, "transfer", nil, to)
 	}
-	return o.client.ask(ctx, o.client.repeated, "transfer", nil, o.nodeID(ctx, to))
+	return o.client.call(ctx, o.client.retriedAdmin, "transfer", nil, o.nodeID(ctx, to))
 }
 
 // RemoveNode takes a node, called by its id or name, out of the cluster for good.  The error is
 // [ErrUnknownNode] if there is none.
 func (o *Operator) RemoveNode(ctx context.Context, node string) error {
-	return o.client.ask(ctx, o.client.admin, "remove", nil, o.nodeID(ctx, node))
+	return o.client.call(ctx, o.client.admin, "remove", nil, o.nodeID(ctx, node))
 }
 
 // SignIn returns a link to the web page of the node that answers.  A browser that opens it within
 // two minutes may do there what this program may do.
 func (o *Operator) SignIn(ctx context.Context) (url string, err error) {
-	err = o.client.ask(ctx, o.client.admin, "sign_in", &url)
+	err = o.client.call(ctx, o.client.admin, "sign_in", &url)
 	return url, err
 }
 
@@ -73,6 +73,6 @@ func (o *Operator) nodeID(ctx context.Context, node string) string {
 // The error is a python.SecurityError if the nodes refuse the secret, and [ErrOldNodes] if the node
 // that answers lacks the method.
 func (o *Operator) Identify(ctx context.Context, secret, audience string) (name string, err error) {
-	err = o.client.ask(ctx, o.client.admin, "identify", &name, secret, audience)
-	return name, oldIfUnknown(err)
+	err = o.client.call(ctx, o.client.admin, "identify", &name, secret, audience)
+	return name, oldNodesIfNoMethod(err)
 }

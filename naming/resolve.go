@@ -15,9 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// patiently repeats f while the name it asks for is unknown, for as long as LookupDelay says
+// withLookupDelay repeats f while the name it asks for is unknown, for as long as LookupDelay says
 // (Pyro5: nameserver.lookup).
-func (c *Client) patiently(ctx context.Context, f func() error) error {
+func (c *Client) withLookupDelay(ctx context.Context, f func() error) error {
 	err := f()
 	if err == nil {
 		return nil
@@ -39,8 +39,8 @@ func (c *Client) patiently(ctx context.Context, f func() error) error {
 //
 // A stock name server knows no groups: there every name is a group of one.
 func (c *Client) Group(ctx context.Context, name string) (failover.Group, error) {
-	var answer groupAnswer
-	err := c.patiently(ctx, func() error { return c.read(ctx, "members", &answer, name) })
+	var answer groupReply
+	err := c.withLookupDelay(ctx, func() error { return c.read(ctx, "members", &answer, name) })
 	if errors.Is(err, python.AttributeError) {
 		return c.single(ctx, name)
 	}
@@ -53,8 +53,8 @@ func (c *Client) Group(ctx context.Context, name string) (failover.Group, error)
 // GroupAfter implements failover.Follower.  It returns the members when they have a later version
 // than the given one, or after two seconds.
 func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
-	var answer groupAnswer
-	err := withMeaning(c.watches.Call(ctx, "members_after", &answer, name, version, protocol.WatchWait.Seconds()))
+	var answer groupReply
+	err := withSentinel(c.watches.Call(ctx, "members_after", &answer, name, version, protocol.WatchWait.Seconds()))
 	if errors.Is(err, python.AttributeError) { // a stock name server
 		deadline.Sleep(ctx, protocol.WatchWait)
 		return c.single(ctx, name)
@@ -66,7 +66,7 @@ func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (f
 }
 
 // callable returns the members that can be called.
-func callable(ctx context.Context, log *slog.Logger, name string, answer *groupAnswer) failover.Group {
+func callable(ctx context.Context, log *slog.Logger, name string, answer *groupReply) failover.Group {
 	g := failover.Group{Name: name, Version: answer.Version}
 	for _, m := range answer.Members {
 		uri, err := python.ParseURI(m.URI)
@@ -80,8 +80,8 @@ func callable(ctx context.Context, log *slog.Logger, name string, answer *groupA
 	return g
 }
 
-// groupAnswer is what the method members returns.
-type groupAnswer struct {
+// groupReply is what the method members returns.
+type groupReply struct {
 	Name    string         `pyro:"name"`
 	Version uint64         `pyro:"version"`
 	Members []MemberHealth `pyro:"members"`
@@ -132,7 +132,7 @@ func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, err
 
 func (c *Client) resolveTags(ctx context.Context, tags []string) (python.URI, error) {
 	var uris map[string]string
-	err := c.patiently(ctx, func() error {
+	err := c.withLookupDelay(ctx, func() error {
 		if err := c.read(ctx, "yplookup", &uris, protocol.Texts(tags), nil, false); err != nil {
 			return err
 		}

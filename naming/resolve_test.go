@@ -13,15 +13,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
-// patientStore tells that somebody waits for a change.  Only a change ends that wait, or the end of
+// blockingStore tells that somebody waits for a change.  Only a change ends that wait, or the end of
 // the test.
-type patientStore struct {
+type blockingStore struct {
 	*namingtest.Store
 	t     *testing.T
 	waits atomic.Bool
 }
 
-func (s *patientStore) Next(_ context.Context, revision uint64) (*fsm.View, error) {
+func (s *blockingStore) Next(_ context.Context, revision uint64) (*fsm.View, error) {
 	s.waits.Store(true)
 	return s.Store.Next(s.t.Context(), revision)
 }
@@ -48,7 +48,7 @@ func (r *countingResolver) GroupAfter(ctx context.Context, name string, version 
 // A proxy hears of a new member by the one question that waits at the name server.
 func TestProxyFollowsGroup(t *testing.T) {
 	t.Parallel()
-	store := &patientStore{Store: newFakeStore().Latest(t), t: t}
+	store := &blockingStore{Store: newFakeStore().Latest(t), t: t}
 	join := func(id string) {
 		d := namingtest.Listen(t, core.DaemonOptions{})
 		who := expose.Method{Name: "who", Func: func(context.Context, []any) (any, error) { return id, nil }}

@@ -19,7 +19,7 @@ type Rules struct {
 func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 	var parts []any
 	if err := o.client.read(ctx, "rules", &parts); err != nil {
-		return Rules{}, oldIfUnknown(err)
+		return Rules{}, oldNodesIfNoMethod(err)
 	}
 	var r Rules
 	var seconds float64
@@ -42,7 +42,7 @@ func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 // the right to change them from the caller are refused.  The error is [ErrOldNodes] if a node of
 // the cluster does not know rules yet.
 func (o *Operator) SetRules(ctx context.Context, text string, revision uint64) error {
-	return oldIfUnknown(o.client.session.Change(ctx, func(ctx context.Context) error {
+	return oldNodesIfNoMethod(o.client.session.Change(ctx, func(ctx context.Context) error {
 		return o.client.read(ctx, "set_rules", nil, text, revision)
 	}))
 }
@@ -53,7 +53,7 @@ func (o *Operator) SetRules(ctx context.Context, text string, revision uint64) e
 func (o *Operator) Explain(ctx context.Context, action, name string) (allowed bool, reason string, err error) {
 	var parts []any
 	if err := o.client.read(ctx, "explain", &parts, action, name); err != nil {
-		return false, "", oldIfUnknown(err)
+		return false, "", oldNodesIfNoMethod(err)
 	}
 	if len(parts) != 2 {
 		return false, "", python.ProtocolError.New("%d parts of an explanation, want 2", len(parts))

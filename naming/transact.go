@@ -49,6 +49,6 @@ func (t *Transaction) SetTags(name string, tags ...string) {
 // python.NamingError nothing has changed.
 func (c *Coordinator) Transact(ctx context.Context, t *Transaction) (revision uint64, err error) {
 	args := []any{append([]any{}, t.conditions...), append([]any{}, t.steps...)}
-	err = c.client.write(ctx, "transact", &revision, append(args, keptByLease(t.Lease)...)...)
+	err = c.client.write(ctx, "transact", &revision, append(args, leaseArgs(t.Lease)...)...)
 	return revision, err
 }

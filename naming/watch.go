@@ -18,8 +18,8 @@ import (
 // server answers when there are any.  So a client that loses its node goes on at another one, and
 // no watcher can make a node keep anything for it.
 const (
-	// watchPause is between two questions of a watcher while no node answers.
-	watchPause = 200 * time.Millisecond
+	// watchRetryDelay is between two questions of a watcher while no node answers.
+	watchRetryDelay = 200 * time.Millisecond
 )
 
 // Change is a change of a name or an object group.
@@ -93,7 +93,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 					c.opts.Logger.Warn("no node answers a watch of names, which waits for one", slog.Any("error", err))
 				}
 				silent, err = true, nil
-				deadline.Sleep(ctx, watchPause)
+				deadline.Sleep(ctx, watchRetryDelay)
 				continue
 			}
 			if err != nil {
@@ -160,9 +160,9 @@ func (c *Client) changes(ctx context.Context, o *WatchOptions, after uint64, wai
 	call.Args.Float64(wait.Seconds())
 	watches := c.watches
 	if o.FromLeader {
-		watches = c.followers
+		watches = c.leaderWatches
 	}
-	if err := withMeaning(watches.Invoke(ctx, call)); err != nil {
+	if err := withSentinel(watches.Invoke(ctx, call)); err != nil {
 		return a, err
 	}
 	a.Read(&call.Result)

@@ -12,8 +12,8 @@ import (
 const (
 	// backupChunk is how many bytes of a backup are sent at once.
 	backupChunk = 256 << 10
-	// backupPause is the time after which a shorter part is sent, before the client times out.
-	backupPause = time.Second
+	// backupFlushInterval is the time after which a shorter part is sent, before the client times out.
+	backupFlushInterval = time.Second
 )
 
 func (s adminServant) backup(ctx context.Context, args []any) (any, error) {
@@ -24,40 +24,40 @@ func (s adminServant) backup(ctx context.Context, args []any) (any, error) {
 		return nil, unavailable(err)
 	}
 	return iter.Seq2[any, error](func(yield func(any, error) bool) {
-		c := &chunks{yield: yield, sent: time.Now()}
+		c := &chunkWriter{yield: yield, sent: time.Now()}
 		_, err := b.WriteTo(c)
 		if err == nil {
 			err = c.flush()
 		}
-		if err != nil && err != errGone {
+		if err != nil && err != errClientGone {
 			yield(nil, err)
 		}
 	}), nil
 }
 
-// chunks is a writer that yields what is written to it in larger parts.
-type chunks struct {
+// chunkWriter is a writer that yields what is written to it in larger parts.
+type chunkWriter struct {
 	yield func(any, error) bool
 	part  []byte
 	sent  time.Time
 }
 
-// errGone ends the writing for a client that takes no more.
-var errGone = io.ErrClosedPipe
+// errClientGone ends the writing for a client that takes no more.
+var errClientGone = io.ErrClosedPipe
 
 // Write implements io.Writer.
-func (c *chunks) Write(b []byte) (int, error) {
-	if c.part = append(c.part, b...); len(c.part) >= backupChunk || time.Since(c.sent) > backupPause {
+func (c *chunkWriter) Write(b []byte) (int, error) {
+	if c.part = append(c.part, b...); len(c.part) >= backupChunk || time.Since(c.sent) > backupFlushInterval {
 		return len(b), c.flush()
 	}
 	return len(b), nil
 }
 
-func (c *chunks) flush() error {
+func (c *chunkWriter) flush() error {
 	part := c.part
 	c.part = make([]byte, 0, cap(part)) // the other one is still to be sent
 	if len(part) > 0 && !c.yield(part, nil) {
-		return errGone
+		return errClientGone
 	}
 	c.sent = time.Now()
 	return nil

@@ -12,15 +12,15 @@ func TestSlowBackup(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var sent []int
-		c := &chunks{sent: time.Now(), yield: func(part any, _ error) bool { sent = append(sent, len(part.([]byte))); return true }}
+		c := &chunkWriter{sent: time.Now(), yield: func(part any, _ error) bool { sent = append(sent, len(part.([]byte))); return true }}
 		for range 6 {
 			if _, err := c.Write([]byte("x")); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(backupPause / 2)
+			time.Sleep(backupFlushInterval / 2)
 		}
 		if !slices.Equal(sent, []int{4}) {
-			t.Errorf("sent in %v: got %v bytes, want 4", 3*backupPause, sent)
+			t.Errorf("sent in %v: got %v bytes, want 4", 3*backupFlushInterval, sent)
 		}
 	})
 }

@@ -65,7 +65,7 @@ func (c *Cleaner) round(ctx context.Context, since map[string]time.Time) error {
 	if err != nil {
 		return err
 	}
-	c.look(ctx, v, since)
+	c.probeAll(ctx, v, since)
 	for e := range v.Entries("") {
 		uri, ok := addressed(&e)
 		if began, gone := since[protocol.Location(uri)]; !ok || !gone || time.Since(began) < cleanAfter {
@@ -84,8 +84,8 @@ func addressed(e *fsm.Entry) (python.URI, bool) {
 	return uri, err == nil && uri.Protocol == "PYRO" && uri.Host != ""
 }
 
-// look asks the servers of all names whether they live, and notes since when they do not.
-func (c *Cleaner) look(ctx context.Context, v *fsm.View, since map[string]time.Time) {
+// probeAll asks the servers of all names whether they live, and notes since when they do not.
+func (c *Cleaner) probeAll(ctx context.Context, v *fsm.View, since map[string]time.Time) {
 	servers := map[string]python.URI{}
 	for e := range v.Entries("") {
 		if uri, ok := addressed(&e); ok {
@@ -98,14 +98,14 @@ func (c *Cleaner) look(ctx context.Context, v *fsm.View, since map[string]time.T
 	inParallel(slices.Collect(maps.Keys(servers)), func(_ int, at string) {
 		probing, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
-		sign := signOf(c.probe(probing, servers[at]))
+		result := classifyProbe(c.probe(probing, servers[at]))
 		mu.Lock()
 		defer mu.Unlock()
 		_, known := since[at]
 		switch {
-		case sign == lives || sign == missing:
+		case result == probeAlive || result == probeMissing:
 			delete(since, at)
-		case sign != unclear && !known:
+		case result != probeInconclusive && !known:
 			since[at] = time.Now()
 		}
 	})

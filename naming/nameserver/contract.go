@@ -46,11 +46,11 @@ func withContract(tags []string, contract map[string]string) []string {
 	return append(tags, protocol.ContractTag+strings.Join(methods, ";"))
 }
 
-// agree returns the command that joins a group and makes contract a part of the group's.  If that
+// joinWithContract returns the command that joins a group and makes contract a part of the group's.  If that
 // changes the group's, the command has the condition that the group is still as v has it.  Methods
 // that the group did not have are added; others have to promise the same, unless renew says that
 // the group is to change, or no other member is alive.
-func agree(v *fsm.View, join fsm.Command, contract map[string]string, renew bool) (fsm.Command, error) {
+func joinWithContract(v *fsm.View, join fsm.Command, contract map[string]string, renew bool) (fsm.Command, error) {
 	g, _ := v.Group(join.Name)
 	known, all := groupContract(g.Tags), make(map[string]string)
 	if slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.ID != join.Member.ID && m.Health == fsm.Alive }) {

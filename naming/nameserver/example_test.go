@@ -29,14 +29,14 @@ func ExampleRespond() {
 		}
 	})
 
-	asker, err := net.Dial("udp4", conn.LocalAddr().String())
+	client, err := net.Dial("udp4", conn.LocalAddr().String())
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer asker.Close()
-	fmt.Fprint(asker, "GET_NSURI")
+	defer client.Close()
+	fmt.Fprint(client, "GET_NSURI")
 	reply := make([]byte, 100)
-	n, err := asker.Read(reply)
+	n, err := client.Read(reply)
 	fmt.Println(string(reply[:n]), err)
 	cancel()
 	work.Wait()

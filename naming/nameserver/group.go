@@ -48,11 +48,11 @@ func (s *Server) join(ctx context.Context, args []any) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c, err = agree(v, c, contract, python.Truth(args[8])); err != nil {
+		if c, err = joinWithContract(v, c, contract, python.Truth(args[8])); err != nil {
 			return nil, err
 		}
 	}
-	r, err := s.apply(ctx, keptBy(lease, c))
+	r, err := s.apply(ctx, withLease(lease, c))
 	switch {
 	case err != nil:
 		return nil, err
@@ -160,7 +160,7 @@ func (s *Server) members(ctx context.Context, args []any) (any, error) {
 // group returns what name stands for as a group, that of a single object too.
 func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
 	if isReplicated(v, name) {
-		return s.takers(v, name), nil
+		return s.nodeGroup(v, name), nil
 	}
 	if g, ok := v.Group(name); ok {
 		return g, nil
@@ -238,13 +238,13 @@ func (s *Server) groups(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	sees, err := s.guard.seen(ctx)
+	visible, err := s.guard.visibleNames(ctx)
 	if err != nil {
 		return nil, err
 	}
 	groups := map[string]any{}
 	for g := range v.Groups(prefix) {
-		if sees != nil && !sees(g.Name) {
+		if visible != nil && !visible(g.Name) {
 			continue
 		}
 		alive := 0
@@ -286,7 +286,7 @@ func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
 	if len(dead) == 0 {
 		return 0, nil
 	}
-	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindLeaveDead, Verdicts: fitting(dead)})
+	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindLeaveDead, Verdicts: fitInCommand(dead)})
 	if err != nil {
 		return nil, err
 	}

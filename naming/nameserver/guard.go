@@ -46,20 +46,20 @@ func (openGuard) CheckRules(context.Context, string) error {
 	return errors.New("this node has no rules")
 }
 
-// rights asks a guard about what callers want from the name server.
-type rights struct{ Guard }
+// authorizer asks a guard about what callers want from the name server.
+type authorizer struct{ Guard }
 
 // checkLookup returns nil if the caller may know about a name.  Everybody may know about the
 // services of the nodes.
-func (r rights) checkLookup(ctx context.Context, name string) error {
+func (r authorizer) checkLookup(ctx context.Context, name string) error {
 	if name == protocol.ObjectID || serviceTags[name] != "" {
 		return nil
 	}
 	return r.Check(ctx, lookupAction, name)
 }
 
-// seen returns which names the caller may know about; nil means all.
-func (r rights) seen(ctx context.Context) (func(name string) bool, error) {
+// visibleNames returns which names the caller may know about; nil means all.
+func (r authorizer) visibleNames(ctx context.Context) (func(name string) bool, error) {
 	allowed, err := r.Allowed(ctx, lookupAction)
 	if err != nil || allowed("*") {
 		return nil, err
@@ -69,7 +69,7 @@ func (r rights) seen(ctx context.Context) (func(name string) bool, error) {
 
 // checkLeases returns nil if the caller may use leases, which are only good for registering names
 // and holding locks.  A [Guard] without the method CheckAny lets everybody use them.
-func (r rights) checkLeases(ctx context.Context) error {
+func (r authorizer) checkLeases(ctx context.Context) error {
 	if g, ok := r.Guard.(interface {
 		CheckAny(ctx context.Context, first string, others ...string) error
 	}); ok {
@@ -79,7 +79,7 @@ func (r rights) checkLeases(ctx context.Context) error {
 }
 
 // permit returns nil if the caller may run a command.
-func (r rights) permit(ctx context.Context, c *fsm.Command) error {
+func (r authorizer) permit(ctx context.Context, c *fsm.Command) error {
 	switch c.Kind {
 	case fsm.KindRegister, fsm.KindSetTags:
 		return r.permitRegister(ctx, c.Name, c.Tags)
@@ -120,7 +120,7 @@ func (r rights) permit(ctx context.Context, c *fsm.Command) error {
 }
 
 // permitRegister is for a name, and for the groups that its tags make it a member of.
-func (r rights) permitRegister(ctx context.Context, name string, tags []string) error {
+func (r authorizer) permitRegister(ctx context.Context, name string, tags []string) error {
 	if err := r.Check(ctx, registerAction, name); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (r rights) permitRegister(ctx context.Context, name string, tags []string) 
 	return nil
 }
 
-func (r rights) permitTransaction(ctx context.Context, c *fsm.Command) error {
+func (r authorizer) permitTransaction(ctx context.Context, c *fsm.Command) error {
 	mayRegister, err := r.Allowed(ctx, registerAction)
 	if err != nil {
 		return err

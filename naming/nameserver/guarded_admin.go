@@ -11,12 +11,12 @@ import (
 
 // Guarded returns an Admin that does what a does for those who may administer the cluster, and logs
 // changes as those of names are logged.
-func (s *Server) Guarded(a Admin) Admin { return guardedAdmin{a, s.guard, s.journal} }
+func (s *Server) Guarded(a Admin) Admin { return guardedAdmin{a, s.guard, s.changeLog} }
 
 type guardedAdmin struct {
 	Admin
-	guard   Guard
-	journal *journal
+	guard     Guard
+	changeLog *changeLogger
 }
 
 // Backup is for those who may know all that is in a backup: the names, the leases that keep locks,
@@ -66,7 +66,7 @@ func (a guardedAdmin) record(ctx context.Context, action, node string, err error
 	if err != nil {
 		attrs = append(attrs, slog.Any("error", err))
 	}
-	a.journal.record(ctx, action, attrs...)
+	a.changeLog.record(ctx, action, attrs...)
 }
 
 // aclTimeout bounds the wait for the ACL, which a node that has had no leader yet does not know.

@@ -56,7 +56,7 @@ func (s *Server) renew(ctx context.Context, args *expose.Decoder, result *expose
 	if err := s.guard.checkLeases(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := forStore(ctx)
+	ctx, cancel := withStoreTimeout(ctx)
 	defer cancel()
 	ended := []any{}
 	for some := range slices.Chunk(ids, maxRenewed) {
@@ -118,7 +118,7 @@ func (s *Server) timeLeft(ctx context.Context, args []any) (any, error) {
 	if err := s.permitChange(ctx, id); err != nil {
 		return nil, err
 	}
-	ctx, cancel := forStore(ctx)
+	ctx, cancel := withStoreTimeout(ctx)
 	defer cancel()
 	switch left, err := s.store.TimeLeft(ctx, id); {
 	case errors.Is(err, errors.ErrUnsupported):

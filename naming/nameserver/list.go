@@ -94,7 +94,7 @@ func (s *Server) listed(ctx context.Context, withTags any, sel filter) (any, err
 	if err != nil {
 		return nil, err
 	}
-	if sel.sees, err = s.guard.seen(ctx); err != nil {
+	if sel.visible, err = s.guard.visibleNames(ctx); err != nil {
 		return nil, err
 	}
 	return sel.answer(ctx, s.all(v, sel.prefix), withTags, &s.pager)

@@ -12,9 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// lockPause is the least time between two looks at a lock.  Each change of any name wakes all who
+// lockPollDelay is the least time between two looks at a lock.  Each change of any name wakes all who
 // wait, and there may be thousands of them.
-const lockPause = 5 * time.Millisecond
+const lockPollDelay = 5 * time.Millisecond
 
 func (s *Server) lockMethods() []expose.Method {
 	name, lease := expose.Param{Name: "name"}, expose.Param{Name: "lease"}
@@ -81,7 +81,7 @@ func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wai
 		next, err := s.store.Next(waiting, v.Revision())
 		if err == nil {
 			v = next
-			deadline.Sleep(waiting, lockPause)
+			deadline.Sleep(waiting, lockPollDelay)
 			continue
 		}
 		switch {

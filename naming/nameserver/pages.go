@@ -16,9 +16,9 @@ import (
 // changes, and makes a page only when the client asks for it.
 const pageBytes = 2 << 20
 
-// maxLongLists is how many lists a server sends in pages at a time.  Each of them holds a page and
+// maxPagedLists is how many lists a server sends in pages at a time.  Each of them holds a page and
 // a view for as long as its client takes.
-const maxLongLists = 64
+const maxPagedLists = 64
 
 // pager is what the lists of a server share.
 type pager struct {
@@ -38,7 +38,7 @@ type filter struct {
 	prefix  string
 	pattern *pattern
 	accept  func(found) bool
-	sees    func(name string) bool // the caller's rights
+	visible func(name string) bool // the caller's rights
 }
 
 // answer returns the result of a method that lists.  All of names must have the prefix.
@@ -54,7 +54,7 @@ func (s filter) answer(ctx context.Context, names iter.Seq[found], withTags any,
 			return s.stream(names, p), nil // which makes the first page again
 		}
 		l.names, l.blocks = foundIn(last), last
-	} else if s.pattern != nil || s.accept != nil || s.sees != nil {
+	} else if s.pattern != nil || s.accept != nil || s.visible != nil {
 		var selected []found
 		takes := s.matcher()
 		for f := range names {
@@ -77,7 +77,7 @@ func (s filter) matcher() func(found) (bool, error) {
 		matches = s.pattern.timed()
 	}
 	return func(f found) (bool, error) {
-		if s.sees != nil && !s.sees(f.name) || s.accept != nil && !s.accept(f) {
+		if s.visible != nil && !s.visible(f.name) || s.accept != nil && !s.accept(f) {
 			return false, nil
 		}
 		return matches(f.name)
@@ -109,8 +109,8 @@ func (s filter) paginate(names iter.Seq[found], pageBytes int, yield func(page [
 func (s filter) stream(names iter.Seq[found], p *pager) iter.Seq2[any, error] {
 	return func(yield func(any, error) bool) {
 		defer p.open.Add(-1)
-		if p.open.Add(1) > maxLongLists {
-			yield(nil, python.NamingError.New("this node sends %d long lists already: try again later", maxLongLists))
+		if p.open.Add(1) > maxPagedLists {
+			yield(nil, python.NamingError.New("this node sends %d long lists already: try again later", maxPagedLists))
 			return
 		}
 		last, err := s.paginate(names, p.pageBytes, func(page []string) bool { return yield(page, nil) })

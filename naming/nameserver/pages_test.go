@@ -43,21 +43,21 @@ func everyNth(step int) (names []string) {
 // seeingGuard lets callers see the names for which sees returns true, while their call lasts.
 type seeingGuard struct {
 	nameserver.Guard // nil: lists call only Allowed
-	sees             func(name string) bool
+	visible          func(name string) bool
 }
 
 func (g seeingGuard) Allowed(ctx context.Context, _ string) (func(string) bool, error) {
-	return func(name string) bool { return name != "*" && ctx.Err() == nil && g.sees(name) }, nil
+	return func(name string) bool { return name != "*" && ctx.Err() == nil && g.visible(name) }, nil
 }
 
 // startPaging starts a node whose pages are single blocks.  It asks sees for each name that it is
 // about to send, unless that is nil.
-func startPaging(t *testing.T, s nameserver.Store, sees func(name string) bool) *node {
+func startPaging(t *testing.T, s nameserver.Store, visible func(name string) bool) *node {
 	t.Helper()
 	d := namingtest.Listen(t, core.DaemonOptions{})
 	opts := nameserver.ServerOptions{URI: d.URI(naming.ObjectID)}
-	if sees != nil {
-		opts.Guard = seeingGuard{sees: sees}
+	if visible != nil {
+		opts.Guard = seeingGuard{visible: visible}
 	}
 	server := nameserver.NewServer(s, opts)
 	nameserver.SetPageBytes(server, 1)
@@ -215,7 +215,7 @@ func TestLongListsAreBounded(t *testing.T) {
 		return stop, err
 	}
 	var stop func()
-	for i := range nameserver.MaxLongLists {
+	for i := range nameserver.MaxPagedLists {
 		var err error
 		if stop, err = begin(); err != nil {
 			t.Fatalf("list %d: %v", i, err)

@@ -44,7 +44,7 @@ func TestProbesWithAndWithoutTLS(t *testing.T) {
 				t.Errorf("node with TLS %t, objects of member with TLS %t: %v", config != nil, uri == secure, err)
 			}
 		}
-		if err := c.connect(t.Context(), stranger); config != nil && (signOf(err) != silent || !strings.Contains(err.Error(), "certificate")) {
+		if err := c.connect(t.Context(), stranger); config != nil && (classifyProbe(err) != probeNoAnswer || !strings.Contains(err.Error(), "certificate")) {
 			t.Errorf("a certificate that the node does not trust: got %v, want a verdict that says so", err)
 		}
 	}

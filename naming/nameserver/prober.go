@@ -20,18 +20,18 @@ import (
 )
 
 const (
-	probeInterval = 500 * time.Millisecond
-	probeTimeout  = time.Second
-	listInterval  = 5 * time.Second  // between two questions to a server which of its objects it still has
-	listRetry     = time.Minute      // the same, of a server that does not tell
-	probeSpacing  = time.Millisecond // between two probes: of more than 500 servers each has its turn less often
-	maxPause      = 30 * time.Second // between two probes of a server that has been down for long
-	maxProbes     = 256              // of servers that were alive, at once
-	maxOldProbes  = 64               // of servers that were down, at once
-	maxVerdicts   = 256              // of one command
-	maxReason     = 200              // characters of a verdict's reason, of which the member wrote a part
-	probesToDown  = 2                // probes in a row without an answer until a server is taken for down
-	probesInDoubt = 5                // the same while most servers do not answer, which may be this node's own trouble
+	probeInterval  = 500 * time.Millisecond
+	probeTimeout   = time.Second
+	listInterval   = 5 * time.Second  // between two questions to a server which of its objects it still has
+	listRetry      = time.Minute      // the same, of a server that does not tell
+	probeSpacing   = time.Millisecond // between two probes: of more than 500 servers each has its turn less often
+	maxProbeDelay  = 30 * time.Second // between two probes of a server that has been down for long
+	maxProbes      = 256              // of servers that were alive, at once
+	maxDownProbes  = 64               // of servers that were down, at once
+	maxVerdicts    = 256              // of one command
+	maxReason      = 200              // characters of a verdict's reason, of which the member wrote a part
+	probesToDown   = 2                // probes in a row without an answer until a server is taken for down
+	probesInOutage = 5                // the same while most servers do not answer, which may be this node's own trouble
 )
 
 // daemonID is the object that every Pyro daemon has.
@@ -94,34 +94,34 @@ func (p *Prober) Run(ctx context.Context) error {
 // proberRun is the state of one Run.
 type proberRun struct {
 	Prober
-	verdicts chan fsm.Verdict // to write
-	slots    chan struct{}    // one for each probe under way of a server that was alive
-	oldSlots chan struct{}    // and of one that was down
-	probes   sync.WaitGroup
-	revision uint64 // of the registry that servers was made from
-	doubt    bool   // most servers are silent
+	verdicts  chan fsm.Verdict // to write
+	slots     chan struct{}    // one for each probe under way of a server that was alive
+	downSlots chan struct{}    // and of one that was down
+	probes    sync.WaitGroup
+	revision  uint64 // of the registry that servers was made from
+	outage    bool   // most servers are silent
 
 	mu      sync.Mutex         // guards what follows, and the servers
-	servers map[string]*server // by host:port; nil when not leading
+	servers map[string]*target // by host:port; nil when not leading
 }
 
-// server is a daemon that has members of groups.
-type server struct {
-	uri     python.URI // of its daemon
-	members []probed   // replaced as a whole, never changed
-	down    bool       // the registry has no member that is alive
-	since   time.Time  // when the last of them was suspected
-	joined  uint64     // when the last of them joined, as a revision
-	busy    bool       // a probe is under way
-	turn    int        // whose object the next probe asks for
-	silent  int        // probes in a row without an answer
-	reason  string     // of the last of them
-	listing time.Time  // when to ask for the list of objects
-	due     time.Time  // when to probe, if it is down
+// target is a daemon that has members of groups.
+type target struct {
+	uri     python.URI     // of its daemon
+	members []targetMember // replaced as a whole, never changed
+	down    bool           // the registry has no member that is alive
+	since   time.Time      // when the last of them was suspected
+	joined  uint64         // when the last of them joined, as a revision
+	busy    bool           // a probe is under way
+	turn    int            // whose object the next probe asks for
+	silent  int            // probes in a row without an answer
+	reason  string         // of the last of them
+	listing time.Time      // when to ask for the list of objects
+	due     time.Time      // when to probe, if it is down
 }
 
-// probed is one life of a member, as the registry has it.
-type probed struct {
+// targetMember is one life of a member, as the registry has it.
+type targetMember struct {
 	group, id string
 	joined    uint64
 	uri       python.URI
@@ -144,7 +144,7 @@ func (r *proberRun) setDefaults() {
 		r.list = client.registered
 	}
 	r.verdicts = make(chan fsm.Verdict, maxVerdicts)
-	r.slots, r.oldSlots = make(chan struct{}, maxProbes), make(chan struct{}, maxOldProbes)
+	r.slots, r.downSlots = make(chan struct{}, maxProbes), make(chan struct{}, maxDownProbes)
 }
 
 // forget drops what is known: a node that leads again, or is in touch with the others again, begins
@@ -152,7 +152,7 @@ func (r *proberRun) setDefaults() {
 func (r *proberRun) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.servers, r.revision, r.doubt = nil, 0, false
+	r.servers, r.revision, r.outage = nil, 0, false
 }
 
 // round probes every server once that is due.  The probes begin evenly spread over the interval and
@@ -167,7 +167,7 @@ func (r *proberRun) round(ctx context.Context) {
 		r.forget()
 		return
 	}
-	r.judgeSilent(ctx)
+	r.suspectUnresponsive(ctx)
 	servers := r.dueServers(start)
 	length := max(r.Interval, probeSpacing*time.Duration(len(servers)))
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
@@ -193,7 +193,7 @@ func (r *proberRun) refresh(ctx context.Context) error {
 	if r.servers != nil && v.Revision() == r.revision {
 		return nil
 	}
-	servers := make(map[string]*server, len(r.servers))
+	servers := make(map[string]*target, len(r.servers))
 	for g := range v.Groups("") {
 		for i := range g.Members {
 			m := &g.Members[i]
@@ -205,7 +205,7 @@ func (r *proberRun) refresh(ctx context.Context) error {
 			s := servers[address]
 			if s == nil {
 				if s = r.servers[address]; s == nil {
-					s = &server{uri: python.URI{Protocol: "PYRO", Object: daemonID, Host: uri.Host, Port: uri.Port}}
+					s = &target{uri: python.URI{Protocol: "PYRO", Object: daemonID, Host: uri.Host, Port: uri.Port}}
 				}
 				s.members, s.down, s.since = nil, true, time.Time{}
 				servers[address] = s
@@ -218,8 +218,8 @@ func (r *proberRun) refresh(ctx context.Context) error {
 }
 
 // add adds a member of a group to its server.
-func (s *server) add(group string, m *fsm.Member, uri python.URI) {
-	s.members = append(s.members, probed{group, m.ID, m.Joined, uri, m.Health})
+func (s *target) add(group string, m *fsm.Member, uri python.URI) {
+	s.members = append(s.members, targetMember{group, m.ID, m.Joined, uri, m.Health})
 	s.down = s.down && m.Health == fsm.Suspect
 	if m.Joined > s.joined { // a server that has just joined is alive
 		s.joined, s.silent = m.Joined, 0
@@ -229,11 +229,11 @@ func (s *server) add(group string, m *fsm.Member, uri python.URI) {
 	}
 }
 
-// judgeSilent suspects the members of servers that were silent for long enough.  It does so at the
+// suspectUnresponsive suspects the members of servers that were silent for long enough.  It does so at the
 // beginning of a round, when every other server has been probed since the first of these silences:
 // only that tells a server's trouble from this node's own.
-func (r *proberRun) judgeSilent(ctx context.Context) {
-	var down []*server
+func (r *proberRun) suspectUnresponsive(ctx context.Context) {
+	var down []*target
 	r.mu.Lock()
 	living, silent, hosts := 0, 0, map[string]bool{}
 	for _, s := range r.servers {
@@ -249,12 +249,12 @@ func (r *proberRun) judgeSilent(ctx context.Context) {
 			down = append(down, s)
 		}
 	}
-	doubt := 2*silent > living && len(hosts) > 1
-	begins := doubt && !r.doubt
-	r.doubt = doubt
+	outage := 2*silent > living && len(hosts) > 1
+	begins := outage && !r.outage
+	r.outage = outage
 	var verdicts []fsm.Verdict
 	for _, s := range down {
-		if s.silent >= probesInDoubt || !doubt {
+		if s.silent >= probesInOutage || !outage {
 			verdicts = append(verdicts, verdictsOn(s.members, fsm.Suspect, s.reason)...)
 		}
 	}
@@ -268,11 +268,11 @@ func (r *proberRun) judgeSilent(ctx context.Context) {
 
 // dueServers returns the servers to probe: all that are alive, and of the others those whose time
 // has come, as far as there are slots.
-func (r *proberRun) dueServers(now time.Time) []*server {
+func (r *proberRun) dueServers(now time.Time) []*target {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var due []*server
-	free := cap(r.oldSlots) - len(r.oldSlots)
+	var due []*target
+	free := cap(r.downSlots) - len(r.downSlots)
 	for _, s := range r.servers {
 		switch {
 		case s.busy:
@@ -291,16 +291,16 @@ func (r *proberRun) dueServers(now time.Time) []*server {
 
 // pause returns the time until the next probe of a server, given how long it has been down.
 func (r *proberRun) pause(down time.Duration) time.Duration {
-	longest := min(max(down/4, r.Interval), maxPause)
+	longest := min(max(down/4, r.Interval), maxProbeDelay)
 	return longest - rand.N(longest/4+1)
 }
 
 // start begins a probe when a slot is free; false if ctx ended before.
-func (r *proberRun) start(ctx context.Context, s *server) bool {
+func (r *proberRun) start(ctx context.Context, s *target) bool {
 	r.mu.Lock()
 	slots := r.slots
 	if s.down {
-		slots = r.oldSlots // dueServers has seen that one is free
+		slots = r.downSlots // dueServers has seen that one is free
 	}
 	s.busy = true
 	r.mu.Unlock()
@@ -320,8 +320,8 @@ func (r *proberRun) start(ctx context.Context, s *server) bool {
 }
 
 // examine probes a server and returns the verdicts that follow from its answer.  Those that follow
-// from silence are judgeSilent's.
-func (r *proberRun) examine(ctx context.Context, s *server) []fsm.Verdict {
+// from silence are suspectUnresponsive's.
+func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	r.mu.Lock()
 	members, wasDown := s.members, s.down
 	s.turn++
@@ -336,53 +336,53 @@ func (r *proberRun) examine(ctx context.Context, s *server) []fsm.Verdict {
 	if ctx.Err() != nil {
 		return nil
 	}
-	sign := signOf(err)
-	if sign == silent && time.Since(began) > r.Timeout+r.Timeout/10 {
-		sign = unclear // this process did not run when the answer may have come
+	result := classifyProbe(err)
+	if result == probeNoAnswer && time.Since(began) > r.Timeout+r.Timeout/10 {
+		result = probeInconclusive // this process did not run when the answer may have come
 	}
-	r.note(s, sign, err)
+	r.recordResult(s, result, err)
 
-	switch sign {
-	case unclear, silent:
+	switch result {
+	case probeInconclusive, probeNoAnswer:
 		return nil
-	case refused:
+	case probeRefused:
 		return verdictsOn(members, fsm.Suspect, err.Error())
 	}
-	isNews := sign == missing && asked.health == fsm.Alive
-	if len(members) > 1 && (isListDue || isNews) && (err == nil || sign == missing) { // a server that refused this connection refuses the next
+	isNews := result == probeMissing && asked.health == fsm.Alive
+	if len(members) > 1 && (isListDue || isNews) && (err == nil || result == probeMissing) { // a server that refused this connection refuses the next
 		if verdicts, ok := r.examineAll(ctx, s, members); ok {
 			return verdicts
 		}
 	}
 	switch {
-	case sign == missing:
-		return verdictsOn([]probed{asked}, fsm.Suspect, err.Error())
+	case result == probeMissing:
+		return verdictsOn([]targetMember{asked}, fsm.Suspect, err.Error())
 	case wasDown: // the other objects are taken for there until their turn comes
 		return verdictsOn(members, fsm.Alive, "")
 	}
-	return verdictsOn([]probed{asked}, fsm.Alive, "")
+	return verdictsOn([]targetMember{asked}, fsm.Alive, "")
 }
 
-// note keeps what the next probes of a server depend on.
-func (r *proberRun) note(s *server, sign sign, err error) {
+// recordResult keeps what the next probes of a server depend on.
+func (r *proberRun) recordResult(s *target, result probeResult, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch sign {
-	case unclear:
-	case silent:
+	switch result {
+	case probeInconclusive:
+	case probeNoAnswer:
 		s.silent++
 		s.reason = err.Error()
 	default:
 		s.silent = 0
 	}
-	if s.down && sign != lives {
+	if s.down && result != probeAlive {
 		now := time.Now()
 		s.due = now.Add(r.pause(now.Sub(s.since)))
 	}
 }
 
 // examineAll asks a server which objects it has; false if it does not tell.
-func (r *proberRun) examineAll(ctx context.Context, s *server, members []probed) (verdicts []fsm.Verdict, ok bool) {
+func (r *proberRun) examineAll(ctx context.Context, s *target, members []targetMember) (verdicts []fsm.Verdict, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	ids, err := r.list(ctx, s.uri)
@@ -411,7 +411,7 @@ func (r *proberRun) examineAll(ctx context.Context, s *server, members []probed)
 }
 
 // verdictsOn returns the verdicts on those members whose health the registry has otherwise.
-func verdictsOn(members []probed, health fsm.Health, reason string) []fsm.Verdict {
+func verdictsOn(members []targetMember, health fsm.Health, reason string) []fsm.Verdict {
 	var verdicts []fsm.Verdict
 	for _, m := range members {
 		if m.health != health {
@@ -468,43 +468,43 @@ func (r *proberRun) apply(ctx context.Context, verdicts []fsm.Verdict) {
 	}
 }
 
-// sign is what a probe says of a server.
-type sign int
+// probeResult is what a probe says of a server.
+type probeResult int
 
 const (
-	lives   sign = iota
-	silent       // or something that may be chance
-	refused      // nobody listens there, for certain
-	missing      // it lives and does not have the object, for certain
-	unclear      // this node was not able to probe
+	probeAlive        probeResult = iota
+	probeNoAnswer                 // or something that may be chance
+	probeRefused                  // nobody listens there, for certain
+	probeMissing                  // it lives and does not have the object, for certain
+	probeInconclusive             // this node was not able to probe
 )
 
-// signOf reads the outcome of a probe.
-func signOf(err error) sign {
+// classifyProbe reads the outcome of a probe.
+func classifyProbe(err error) probeResult {
 	switch {
 	case err == nil:
-		return lives
+		return probeAlive
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return refused
-	case isOwnTrouble(err):
-		return unclear
+		return probeRefused
+	case isLocalError(err):
+		return probeInconclusive
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
-		return lives // it does not take this node's certificate
+		return probeAlive // it does not take this node's certificate
 	}
 	reason, ok := refusal(err)
 	switch {
 	case !ok:
-		return silent
+		return probeNoAnswer
 	case strings.Contains(reason, "unknown object"):
-		return missing
+		return probeMissing
 	}
-	return lives // "no free workers", or a daemon that wants another handshake
+	return probeAlive // "no free workers", or a daemon that wants another handshake
 }
 
-// isOwnTrouble reports whether an error says something of this node alone: it has no file
+// isLocalError reports whether an error says something of this node alone: it has no file
 // descriptors or no memory left, cannot resolve any name, or has no usable certificate or secret.
-func isOwnTrouble(err error) bool {
+func isLocalError(err error) bool {
 	for _, code := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM} {
 		if errors.Is(err, code) {
 			return true

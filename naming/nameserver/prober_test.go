@@ -429,8 +429,8 @@ func TestOldMembersDelayNobody(t *testing.T) {
 		b.join(t, "g", "live")
 		advance := b.start(t)
 		advance(40 * time.Second)
-		if b.most > maxOldProbes+1 {
-			t.Errorf("got %d probes at once, want no more than %d of old members", b.most, maxOldProbes)
+		if b.most > maxDownProbes+1 {
+			t.Errorf("got %d probes at once, want no more than %d of old members", b.most, maxDownProbes)
 		}
 		b.set("live", errRefused)
 		if advance(time.Second); b.health(t, "g", "live").Health != fsm.Suspect {
@@ -453,9 +453,9 @@ func TestShortAbsence(t *testing.T) {
 	})
 }
 
-// TestOwnTrouble has a node whose own trouble makes probes fail: it must not say that the servers
+// TestLocalErrors has a node whose own trouble makes probes fail: it must not say that the servers
 // are dead.
-func TestOwnTrouble(t *testing.T) {
+func TestLocalErrors(t *testing.T) {
 	t.Parallel()
 	six := numbered("s", 6)
 	tests := []struct {
@@ -618,8 +618,8 @@ func TestProberOutlivesTheStore(t *testing.T) {
 	})
 }
 
-// TestSigns probes real servers of every kind.
-func TestSigns(t *testing.T) {
+// TestClassifyProbe probes real servers of every kind.
+func TestClassifyProbe(t *testing.T) {
 	t.Parallel()
 	good := namingtest.Listen(t, core.DaemonOptions{})
 	guarded := namingtest.Listen(t, core.DaemonOptions{ValidateHandshake: func(context.Context, any) (any, error) {
@@ -641,16 +641,16 @@ func TestSigns(t *testing.T) {
 	tests := []struct {
 		name string
 		uri  python.URI
-		want sign
+		want probeResult
 	}{
-		{"alive", good.URI("o"), lives},
-		{"another object took the port", good.URI("other"), missing},
-		{"nobody listens", at(namingtest.FreeAddress(t)), refused},
-		{"accepts and says nothing", at(startRaw(t, func(net.Conn) {})), silent},
-		{"hangs up", at(startRaw(t, func(c net.Conn) { c.Close() })), silent},
-		{"speaks otherwise", at(startRaw(t, func(c net.Conn) { fmt.Fprint(c, "HTTP/1.1 400 Bad Request\r\n\r\n"+string(make([]byte, 100))) })), silent},
-		{"no free workers", full.URI("o"), lives},
-		{"another handshake", guarded.URI("o"), lives},
+		{"alive", good.URI("o"), probeAlive},
+		{"another object took the port", good.URI("other"), probeMissing},
+		{"nobody listens", at(namingtest.FreeAddress(t)), probeRefused},
+		{"accepts and says nothing", at(startRaw(t, func(net.Conn) {})), probeNoAnswer},
+		{"hangs up", at(startRaw(t, func(c net.Conn) { c.Close() })), probeNoAnswer},
+		{"speaks otherwise", at(startRaw(t, func(c net.Conn) { fmt.Fprint(c, "HTTP/1.1 400 Bad Request\r\n\r\n"+string(make([]byte, 100))) })), probeNoAnswer},
+		{"no free workers", full.URI("o"), probeAlive},
+		{"another handshake", guarded.URI("o"), probeAlive},
 	}
 	for _, tt := range tests {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -660,7 +660,7 @@ func TestSigns(t *testing.T) {
 		}
 		err := newProbeClient(core.ProxyOptions{}).connect(ctx, tt.uri)
 		cancel()
-		if got := signOf(err); got != tt.want {
+		if got := classifyProbe(err); got != tt.want {
 			t.Errorf("%s: got sign %d of %v, want %d", tt.name, got, err, tt.want)
 		}
 	}

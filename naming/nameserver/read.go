@@ -15,9 +15,9 @@ import (
 // that this node cannot answer and asks another.  It is longer than an election takes.
 const storeTimeout = 5 * time.Second
 
-// forStore returns a context that ends after storeTimeout at the latest.  Most callers of this
+// withStoreTimeout returns a context that ends after storeTimeout at the latest.  Most callers of this
 // project wait for less, and then it is ctx itself.
-func forStore(ctx context.Context) (context.Context, context.CancelFunc) {
+func withStoreTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if d, ok := ctx.Deadline(); ok && time.Until(d) <= storeTimeout {
 		return ctx, func() {}
 	}
@@ -33,7 +33,7 @@ func (s *Server) view(ctx context.Context) (*fsm.View, error) {
 func (s *Server) read(ctx context.Context) (*fsm.View, error) { return s.viewBy(ctx, s.readStore) }
 
 func (s *Server) viewBy(ctx context.Context, read func(context.Context) (*fsm.View, error)) (*fsm.View, error) {
-	ctx, cancel := forStore(ctx)
+	ctx, cancel := withStoreTimeout(ctx)
 	defer cancel()
 	v, err := read(ctx)
 	if err != nil {

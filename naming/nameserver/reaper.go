@@ -66,7 +66,7 @@ func (r *Reaper) round(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var dead []corpse
+	var dead []expiredMember
 	for g := range v.Groups("") {
 		dead = append(dead, r.overdue(&g, time.Now())...)
 		if len(dead) >= maxReaped {
@@ -94,15 +94,15 @@ func (r *Reaper) round(ctx context.Context) error {
 	return nil
 }
 
-// corpse is a member that has been dead for long enough.
-type corpse struct {
+// expiredMember is a member that has been dead for long enough.
+type expiredMember struct {
 	fsm.Verdict
 	uri    python.URI
 	others bool // another member of the group is alive
 }
 
 // overdue returns the members of a group that may leave, those that died first at the beginning.
-func (r *Reaper) overdue(g *fsm.Group, now time.Time) []corpse {
+func (r *Reaper) overdue(g *fsm.Group, now time.Time) []expiredMember {
 	if len(g.Members) < 2 {
 		return nil
 	}
@@ -111,26 +111,26 @@ func (r *Reaper) overdue(g *fsm.Group, now time.Time) []corpse {
 	})
 	slices.SortStableFunc(dead, func(a, b fsm.Member) int { return int(min(max(a.Since-b.Since, -1), 1)) })
 	others := slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive })
-	var corpses []corpse
+	var expired []expiredMember
 	for _, m := range dead {
 		if uri, err := python.ParseURI(m.URI); err == nil {
-			corpses = append(corpses, corpse{fsm.Verdict{Group: g.Name, Member: m.ID, Joined: m.Joined, Health: fsm.Suspect}, uri, others})
+			expired = append(expired, expiredMember{fsm.Verdict{Group: g.Name, Member: m.ID, Joined: m.Joined, Health: fsm.Suspect}, uri, others})
 		}
 	}
-	return corpses
+	return expired
 }
 
 // confirm looks at the servers of dead members and returns those that are to leave, in the same
 // order, as far as one command can name them.
-func (r *Reaper) confirm(ctx context.Context, dead []corpse) []fsm.Verdict {
+func (r *Reaper) confirm(ctx context.Context, dead []expiredMember) []fsm.Verdict {
 	leave := make([]bool, len(dead))
-	inParallel(dead, func(i int, c corpse) {
+	inParallel(dead, func(i int, c expiredMember) {
 		probing, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
-		switch signOf(r.probe(probing, c.uri)) {
-		case refused, missing:
+		switch classifyProbe(r.probe(probing, c.uri)) {
+		case probeRefused, probeMissing:
 			leave[i] = true
-		case silent:
+		case probeNoAnswer:
 			leave[i] = c.others
 		}
 	})
@@ -140,7 +140,7 @@ func (r *Reaper) confirm(ctx context.Context, dead []corpse) []fsm.Verdict {
 			verdicts = append(verdicts, c.Verdict)
 		}
 	}
-	return fitting(verdicts)
+	return fitInCommand(verdicts)
 }
 
 // inParallel calls f for each item, for 16 at a time, and returns when all calls have returned.
@@ -157,8 +157,8 @@ func inParallel[T any](items []T, f func(i int, item T)) {
 	calls.Wait()
 }
 
-// fitting returns as many of the verdicts as one command can hold, the first ones.
-func fitting(verdicts []fsm.Verdict) []fsm.Verdict {
+// fitInCommand returns as many of the verdicts as one command can hold, the first ones.
+func fitInCommand(verdicts []fsm.Verdict) []fsm.Verdict {
 	n, bytes := 0, 0
 	for ; n < min(len(verdicts), maxReaped); n++ {
 		if bytes += len(verdicts[n].Group) + len(verdicts[n].Member) + 32; bytes > protocol.MaxCommandBytes {

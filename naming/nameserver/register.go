@@ -118,7 +118,7 @@ func registerCommand(lease string, names []fsm.Registration) fsm.Command {
 	if len(names) > 1 {
 		return fsm.Command{Kind: fsm.KindRegisterAll, Registrations: names}
 	}
-	return keptBy(lease, registerStep(names[0]))
+	return withLease(lease, registerStep(names[0]))
 }
 
 func registerStep(r fsm.Registration) fsm.Command {
@@ -135,9 +135,9 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 			return fsm.Result{}, err
 		}
 		planned, joining := joinInsteadOfReplace(v, names)
-		next := sentLike(c, registerCommand(c.Lease.ID, planned))
+		next := withOrigin(c, registerCommand(c.Lease.ID, planned))
 		if v.Format() > 0 { // before that there are no transactions
-			next = sentLike(c, fsm.Command{Kind: fsm.KindTransact, Lease: c.Lease})
+			next = withOrigin(c, fsm.Command{Kind: fsm.KindTransact, Lease: c.Lease})
 			for _, r := range planned {
 				next.Conditions, next.Steps = append(next.Conditions, unchanged(v, r.Name)), append(next.Steps, registerStep(r))
 			}
@@ -155,7 +155,7 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 			return result, nil
 		}
 		if len(joining) > 0 {
-			s.journal.record(ctx, "join instead of replace", slog.String("group", summary(joining)))
+			s.changeLog.record(ctx, "join instead of replace", slog.String("group", summary(joining)))
 		}
 		break
 	}

@@ -63,7 +63,7 @@ func (s *Server) removeStock(ctx context.Context, c *fsm.Command) (count int, er
 	var spared []string
 	for len(names) > 0 {
 		p := planRemoval(v, names, c.Kind != fsm.KindRemove)
-		done, err := s.commitIf(ctx, v, sentLike(c, p.command))
+		done, err := s.commitIf(ctx, v, withOrigin(c, p.command))
 		if err != nil {
 			return count, err
 		}
@@ -74,7 +74,7 @@ func (s *Server) removeStock(ctx context.Context, c *fsm.Command) (count int, er
 		}
 	}
 	if len(spared) > 0 {
-		s.journal.record(ctx, "remove spares live members", slog.String("name", summary(spared)))
+		s.changeLog.record(ctx, "remove spares live members", slog.String("name", summary(spared)))
 	}
 	return count, nil
 }
@@ -113,7 +113,7 @@ func planRemoval(v *fsm.View, names []string, spareEntries bool) removal {
 			continue
 		case slices.ContainsFunc(g.Members, isAlive):
 			p.spared = append(p.spared, name)
-			for _, m := range expendable(&g) {
+			for _, m := range removableMembers(&g) {
 				if bytes += len(name) + len(m.ID) + 16; bytes < protocol.MaxCommandBytes/2 { // the reaper takes the rest
 					p.command.Steps = append(p.command.Steps, fsm.Command{Kind: fsm.KindLeave, Name: name, Member: fsm.Member{ID: m.ID}})
 				}
@@ -139,9 +139,9 @@ func isLiveMember(v *fsm.View, e *fsm.Entry) bool {
 	})
 }
 
-// expendable returns the dead members that a group can lose.  One that asks for a primary stays
+// removableMembers returns the dead members that a group can lose.  One that asks for a primary stays
 // unless a live one asks too, or else all standbys would begin to work at once.
-func expendable(g *fsm.Group) []fsm.Member {
+func removableMembers(g *fsm.Group) []fsm.Member {
 	asked := slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Primary && isAlive(m) })
 	return slices.DeleteFunc(slices.Clone(g.Members), func(m fsm.Member) bool { return isAlive(m) || m.Primary && !asked })
 }

@@ -21,8 +21,8 @@ func (s *Server) replicatedHere(name string) python.URI {
 	return uri
 }
 
-// takers returns the nodes as a group that takes the calls of a replicated object, this one first.
-func (s *Server) takers(v *fsm.View, name string) fsm.Group {
+// nodeGroup returns the nodes as a group that takes the calls of a replicated object, this one first.
+func (s *Server) nodeGroup(v *fsm.View, name string) fsm.Group {
 	own := s.replicatedHere(name).String()
 	g := fsm.Group{Name: name, Version: v.Revision(), Members: []fsm.Member{{ID: own, URI: own}}}
 	for _, n := range v.Nodes() {

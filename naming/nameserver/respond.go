@@ -37,7 +37,7 @@ func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready fun
 			return fmt.Errorf("naming: respond: %w", err)
 		}
 		if err != nil {
-			deadline.Sleep(ctx, respondPause) // a socket that keeps failing must not take a processor
+			deadline.Sleep(ctx, readRetryDelay) // a socket that keeps failing must not take a processor
 			continue
 		}
 		if string(buf[:n]) != protocol.BroadcastRequest || !ready() {
@@ -50,23 +50,23 @@ func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready fun
 	}
 }
 
-// respondPause is the time between two attempts to read from a socket that fails.
-const respondPause = 50 * time.Millisecond
+// readRetryDelay is the time between two attempts to read from a socket that fails.
+const readRetryDelay = 50 * time.Millisecond
 
 // replyTo is uri as the asker can use it.
-func replyTo(asker net.Addr, uri python.URI) string {
+func replyTo(client net.Addr, uri python.URI) string {
 	if host, err := netip.ParseAddr(uri.Host); uri.Host != "" && (err != nil || !host.IsUnspecified()) {
 		return uri.String()
 	}
-	if local, ok := facing(asker); ok {
+	if local, ok := localAddressFor(client); ok {
 		uri.Host = local
 	}
 	return uri.String()
 }
 
-// facing returns the address of this machine that packets to the asker come from.  Nothing is sent.
-func facing(asker net.Addr) (string, bool) {
-	c, err := net.Dial("udp", asker.String())
+// localAddressFor returns the address of this machine that packets to the asker come from.  Nothing is sent.
+func localAddressFor(client net.Addr) (string, bool) {
+	c, err := net.Dial("udp", client.String())
 	if err != nil {
 		return "", false
 	}

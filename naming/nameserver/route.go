@@ -16,11 +16,11 @@ import (
 
 // Groups returns the groups of the name server for programs of the same process, such as the
 // [failover.Router] of a node.  A name is a group of one.
-func (s *Server) Groups() Registry { return ownGroups{s} }
+func (s *Server) Groups() Registry { return localRegistry{s} }
 
-type ownGroups struct{ server *Server }
+type localRegistry struct{ server *Server }
 
-func (o ownGroups) Group(ctx context.Context, name string) (failover.Group, error) {
+func (o localRegistry) Group(ctx context.Context, name string) (failover.Group, error) {
 	v, err := o.server.read(ctx)
 	if err != nil {
 		return failover.Group{}, err
@@ -29,13 +29,13 @@ func (o ownGroups) Group(ctx context.Context, name string) (failover.Group, erro
 	return callableGroup(&g), err
 }
 
-func (o ownGroups) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
+func (o localRegistry) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
 	g, err := o.server.groupAfter(ctx, name, version, protocol.WatchWait)
 	return callableGroup(&g), err
 }
 
 // List does what [Client.List] does.
-func (o ownGroups) List(ctx context.Context, q protocol.Query) (iter.Seq2[string, protocol.Entry], error) {
+func (o localRegistry) List(ctx context.Context, q protocol.Query) (iter.Seq2[string, protocol.Entry], error) {
 	if protocol.CountFilters(q) > 1 {
 		return nil, protocol.TooManyFilters()
 	}

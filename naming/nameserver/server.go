@@ -68,10 +68,10 @@ type Server struct {
 	events python.URI
 	route  routes
 	router atomic.Pointer[python.URI] // at the node that passes calls for these routes on
-	guard  rights
+	guard  authorizer
 	log    *slog.Logger
 
-	journal     *journal
+	changeLog   *changeLogger
 	consistency Consistency
 	leader      func() string // may be nil
 	pager       pager
@@ -89,7 +89,7 @@ func NewServer(s Store, opts ServerOptions) *Server {
 		opts.Guard = openGuard{}
 	}
 	server := &Server{
-		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: rights{opts.Guard}, log: log, journal: newJournal(log), consistency: opts.Consistency, leader: opts.Leader,
+		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: authorizer{opts.Guard}, log: log, changeLog: newChangeLogger(log), consistency: opts.Consistency, leader: opts.Leader,
 		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain,
 	}
 	server.router.Store(&opts.URI)

@@ -27,7 +27,7 @@ func inBothFormats(t *testing.T, test func(t *testing.T, s *subject, log *bytes.
 		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
 			log := new(bytes.Buffer)
 			s := newSubjectWith(ServerOptions{URI: ownURI, Logger: slog.New(slog.NewTextHandler(log, nil))})
-			s.journal.bursts = map[string]*burst{"": {lines: -1000, timer: time.NewTimer(time.Hour)}} // a line for every change
+			s.changeLog.bursts = map[string]*burst{"": {lines: -1000, timer: time.NewTimer(time.Hour)}} // a line for every change
 			s.store.Do(t, fsm.Command{Kind: fsm.KindSetFormat, Format: format})
 			test(t, s, log)
 		})

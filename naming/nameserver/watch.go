@@ -50,7 +50,7 @@ func (s *Server) changes(ctx context.Context, args []any) (any, error) {
 		}
 	}
 	var err error
-	if sel.sees, err = s.guard.seen(ctx); err != nil {
+	if sel.visible, err = s.guard.visibleNames(ctx); err != nil {
 		return nil, err
 	}
 	waiting, cancel := s.waiting(ctx, wait)
@@ -140,7 +140,7 @@ func (s *Server) listAt(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, python.ValueError.New("revision %d is still to come: the latest is %d", revision, v.Revision())
 	}
-	sees, err := s.guard.seen(ctx)
+	visible, err := s.guard.visibleNames(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -149,13 +149,13 @@ func (s *Server) listAt(ctx context.Context, args []any) (any, error) {
 	if args[2] == any(protocol.InBlocks) {
 		withTags = protocol.InBlocks
 	}
-	return filter{sees: sees, accept: notOwn}.answer(ctx, s.all(past, prefix), withTags, &s.pager)
+	return filter{visible: visible, accept: notOwn}.answer(ctx, s.all(past, prefix), withTags, &s.pager)
 }
 
 // selection says which changes a watcher wants.
 type selection struct {
 	name, prefix, tag string
-	sees              func(name string) bool // says which names the watcher may know about; nil means all
+	visible           func(name string) bool // says which names the watcher may know about; nil means all
 }
 
 // since returns the selected changes after a revision, and the revision up to which they are
@@ -186,7 +186,7 @@ func (s *selection) since(v *fsm.View, after uint64) (list []protocol.ChangeReco
 
 // wants reports whether the name of a change is selected.
 func (s *selection) wants(c *fsm.Change) bool {
-	return (s.sees == nil || s.sees(c.Name)) && (s.name == "" || c.Name == s.name) && strings.HasPrefix(c.Name, s.prefix)
+	return (s.visible == nil || s.visible(c.Name)) && (s.name == "" || c.Name == s.name) && strings.HasPrefix(c.Name, s.prefix)
 }
 
 // tagged reports for each of the latest changes of v whether the tag selects it.  It returns nil if

@@ -34,7 +34,7 @@ func (s *Server) admit(ctx context.Context, c *fsm.Command) error {
 
 // commit runs a command that was admitted, or that stands for one.
 func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) {
-	ctx, cancel := forStore(ctx)
+	ctx, cancel := withStoreTimeout(ctx)
 	defer cancel()
 	r, err := s.store.Apply(ctx, c)
 	if err != nil && strings.Contains(err.Error(), fsm.ErrUnknownCommand.Error()) {
@@ -96,9 +96,9 @@ func identify(ctx context.Context, c *fsm.Command) error {
 	return nil
 }
 
-// keptBy returns a command that does what c does, and has the lease keep it.  Without a lease it is
+// withLease returns a command that does what c does, and has the lease keep it.  Without a lease it is
 // c.
-func keptBy(lease string, c fsm.Command) fsm.Command {
+func withLease(lease string, c fsm.Command) fsm.Command {
 	switch {
 	case lease == "":
 		return c

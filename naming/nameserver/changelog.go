@@ -17,22 +17,22 @@ import (
 )
 
 const (
-	journalWindow  = time.Second
-	journalLines   = 10  // of one client in that time, each about one change; the other changes share a line
-	journalClients = 100 // that are counted apart; all others share lines
+	changeLogWindow  = time.Second
+	changeLogLines   = 10  // of one client in that time, each about one change; the other changes share a line
+	changeLogClients = 100 // that are counted apart; all others share lines
 )
 
-// journal logs who changed what, at level info.  A client that changes much at once, in a batch or
-// a loop, gets a line with the number of its changes for each journalWindow, so that it cannot
+// changeLogger logs who changed what, at level info.  A client that changes much at once, in a batch or
+// a loop, gets a line with the number of its changes for each changeLogWindow, so that it cannot
 // flood the log.
-type journal struct {
+type changeLogger struct {
 	log *slog.Logger
 
 	mu     sync.Mutex // guards what follows
 	bursts map[string]*burst
 }
 
-// burst is what a client has changed within a journalWindow.
+// burst is what a client has changed within a changeLogWindow.
 type burst struct {
 	lines   int
 	counted map[string]int // changes without a line of their own, by what was done
@@ -40,35 +40,37 @@ type burst struct {
 	timer   *time.Timer
 }
 
-func newJournal(log *slog.Logger) *journal { return &journal{log: log, bursts: map[string]*burst{}} }
+func newChangeLogger(log *slog.Logger) *changeLogger {
+	return &changeLogger{log: log, bursts: map[string]*burst{}}
+}
 
 // record logs a change that the caller of ctx made.
-func (j *journal) record(ctx context.Context, action string, attrs ...slog.Attr) {
-	if !j.log.Enabled(ctx, slog.LevelInfo) {
+func (l *changeLogger) record(ctx context.Context, action string, attrs ...slog.Attr) {
+	if !l.log.Enabled(ctx, slog.LevelInfo) {
 		return
 	}
 	who, host := caller(ctx)
 	attrs = slices.Concat([]slog.Attr{slog.String("action", action)}, attrs, who)
-	if j.count(ctx, host, action, attrs) {
-		j.log.LogAttrs(ctx, slog.LevelInfo, "change", attrs...)
+	if l.count(ctx, host, action, attrs) {
+		l.log.LogAttrs(ctx, slog.LevelInfo, "change", attrs...)
 	}
 }
 
 // count adds a change to those of a client, and reports whether it gets a line of its own.
-func (j *journal) count(ctx context.Context, client, action string, attrs []slog.Attr) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	b := j.bursts[client]
-	if b == nil && len(j.bursts) >= journalClients {
+func (l *changeLogger) count(ctx context.Context, client, action string, attrs []slog.Attr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	b := l.bursts[client]
+	if b == nil && len(l.bursts) >= changeLogClients {
 		client = "others"
-		b = j.bursts[client]
+		b = l.bursts[client]
 	}
 	if b == nil {
 		b = &burst{counted: map[string]int{}}
-		b.timer = time.AfterFunc(journalWindow, func() { j.end(client) })
-		j.bursts[client] = b
+		b.timer = time.AfterFunc(changeLogWindow, func() { l.end(client) })
+		l.bursts[client] = b
 	}
-	if b.lines < journalLines {
+	if b.lines < changeLogLines {
 		b.lines++
 		return true
 	}
@@ -82,24 +84,24 @@ func (j *journal) count(ctx context.Context, client, action string, attrs []slog
 
 // end closes the window of a client.  While the client goes on like that, its next changes are only
 // counted.
-func (j *journal) end(client string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	b := j.bursts[client]
+func (l *changeLogger) end(client string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	b := l.bursts[client]
 	if b == nil {
 		return
 	}
 	if len(b.counted) == 0 {
-		delete(j.bursts, client)
+		delete(l.bursts, client)
 		return
 	}
-	j.sum(b)
+	l.sum(b)
 	b.counted = map[string]int{}
-	b.timer.Reset(journalWindow)
+	b.timer.Reset(changeLogWindow)
 }
 
 // sum writes the line for the changes that got none of their own.
-func (j *journal) sum(b *burst) {
+func (l *changeLogger) sum(b *burst) {
 	total := 0
 	counts := make([]any, 0, len(b.counted))
 	for action, n := range b.counted {
@@ -107,19 +109,19 @@ func (j *journal) sum(b *burst) {
 		counts = append(counts, slog.Int(action, n))
 	}
 	attrs := []slog.Attr{slog.Int("count", total), slog.Group("actions", counts...), {Key: "last", Value: slog.GroupValue(b.last...)}}
-	j.log.LogAttrs(context.Background(), slog.LevelInfo, "more changes", attrs...)
+	l.log.LogAttrs(context.Background(), slog.LevelInfo, "more changes", attrs...)
 }
 
 // flush writes what is still to be written.
-func (j *journal) flush() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for client, b := range j.bursts {
+func (l *changeLogger) flush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for client, b := range l.bursts {
 		b.timer.Stop()
 		if len(b.counted) > 0 {
-			j.sum(b)
+			l.sum(b)
 		}
-		delete(j.bursts, client)
+		delete(l.bursts, client)
 	}
 }
 
@@ -147,7 +149,7 @@ func caller(ctx context.Context) (attrs []slog.Attr, host string) {
 }
 
 // Flush logs changes that were only counted so far.  It is for a server that ends.
-func (s *Server) Flush() { s.journal.flush() }
+func (s *Server) Flush() { s.changeLog.flush() }
 
 // changed logs what a command did; one that changed nothing is for level debug.
 func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
@@ -210,7 +212,7 @@ func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 		s.log.LogAttrs(ctx, slog.LevelDebug, "no change", append(attrs, slog.String("action", action), slog.Int("code", int(r.Code)))...)
 		return
 	}
-	s.journal.record(ctx, action, attrs...)
+	s.changeLog.record(ctx, action, attrs...)
 }
 
 // summary returns the first of several texts, and how many more there are.

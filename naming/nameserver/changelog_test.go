@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestJournal: each change leaves a line, and many at once a number.
-func TestJournal(t *testing.T) {
+// TestChangeLog: each change leaves a line, and many at once a number.
+func TestChangeLog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -50,16 +50,16 @@ func TestJournal(t *testing.T) {
 		if got := lines(); len(got) != 1 || !strings.HasSuffix(got[0], `action=register name="b1, b2, b3, b4, b5 and 2 more" count=7 revision=7`) {
 			t.Errorf("a batch: got %q, want one line with the number of names", got)
 		}
-		time.Sleep(2 * journalWindow)
+		time.Sleep(2 * changeLogWindow)
 		lines()
 		for range 500 {
 			s.must(t, "register", "a", uri1)
 			time.Sleep(time.Millisecond)
 		}
-		time.Sleep(2 * journalWindow)
+		time.Sleep(2 * changeLogWindow)
 		got := lines()
-		if len(got) != journalLines+1 || !strings.Contains(got[journalLines], `msg="more changes" count=490 actions.register=490 last.action=register last.name=a`) {
-			t.Errorf("500 changes in half a second: got %d lines, the last %q; want %d, and one that counts the others", len(got), got[len(got)-1], journalLines)
+		if len(got) != changeLogLines+1 || !strings.Contains(got[changeLogLines], `msg="more changes" count=490 actions.register=490 last.action=register last.name=a`) {
+			t.Errorf("500 changes in half a second: got %d lines, the last %q; want %d, and one that counts the others", len(got), got[len(got)-1], changeLogLines)
 		}
 		for range 20 {
 			s.must(t, "register", "a", uri1)

@@ -15,8 +15,8 @@ import (
 // project number their changes.
 func isStock(c *fsm.Command) bool { return c.Session == "" }
 
-// sentLike returns c with the actor and the reason of an admitted command.
-func sentLike(admitted *fsm.Command, c fsm.Command) fsm.Command {
+// withOrigin returns c with the actor and the reason of an admitted command.
+func withOrigin(admitted *fsm.Command, c fsm.Command) fsm.Command {
 	c.Actor, c.Reason = admitted.Actor, admitted.Reason
 	return c
 }
@@ -37,7 +37,7 @@ func (s *Server) commitIf(ctx context.Context, v *fsm.View, c fsm.Command) (done
 		return r.Code == fsm.OK, err
 	}
 	for _, step := range c.Steps {
-		if _, err := s.commit(ctx, sentLike(&c, step)); err != nil {
+		if _, err := s.commit(ctx, withOrigin(&c, step)); err != nil {
 			return false, err
 		}
 	}
