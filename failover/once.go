@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // A call whose method is declared [expose.Once] is not repeated on suspicion.  When there was no
@@ -41,7 +42,9 @@ func (c *call) settle(ctx context.Context, r *replica, id core.CallID) (done boo
 		defer cancel()
 	}
 	err, known := c.glance(ctx, r, id)
-	for timeout := askTimeout; ; timeout = min(2*timeout, 10*askTimeout) {
+	timeouts := backoff.New(askTimeout, 10*askTimeout)
+	for {
+		timeout := timeouts.Next()
 		if ended := c.ended(ctx); ended != nil && !known {
 			c.maybe = true
 			return true, c.fail(join(ended, lost))
