@@ -7,6 +7,7 @@ import (
 	"iter"
 	"math"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -147,6 +148,20 @@ func TestEncodedCallsAgreeWithFunc(t *testing.T) {
 				t.Errorf("%s%.80v: got %.200v, want %.200v", m.Name, args, got, want)
 			}
 		}
+	}
+}
+
+// stack reports the goroutine's stack, which shows how the daemon called it.
+type stack struct{}
+
+func (stack) Stack(int, map[string]int) string { return string(debug.Stack()) }
+
+func TestDaemonPassesArgumentsEncoded(t *testing.T) {
+	t.Parallel()
+	var got string
+	err := serve(t, stack{}, expose.Options{}).Call(t.Context(), "stack", &got, 1, map[string]int{"a": 1})
+	if err != nil || !strings.Contains(got, "RunEncoded") {
+		t.Errorf("got %v, want a call through RunEncoded:\n%s", err, got)
 	}
 }
 
