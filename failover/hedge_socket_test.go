@@ -30,7 +30,7 @@ func TestHedgedResults(t *testing.T) {
 		uris = append(uris, uri)
 	}
 	t.Cleanup(func() { close(ended) }) // before the servers wait for their calls
-	p := failover.New("echo", failover.Static(uris...), failover.Options{})
+	p := failover.New("echo", failover.Static(uris...), forBusyMachine(failover.Options{}))
 	defer p.Close()
 	invoke := func(n int64, keyword bool) int64 {
 		call := core.NewInvocation("echo")

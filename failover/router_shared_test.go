@@ -73,7 +73,7 @@ func TestRouterDrains(t *testing.T) {
 	l, members := startThree(t)
 	uris := []python.URI{members[0].uri, members[1].uri, members[2].uri}
 	routers := []*core.Daemon{routeBy(t, failover.Static(uris...)), routeBy(t, failover.Static(uris...))}
-	p := failover.New("accounts", failover.Static(routers[0].URI("accounts"), routers[1].URI("accounts")), failover.Options{})
+	p := failover.New("accounts", failover.Static(routers[0].URI("accounts"), routers[1].URI("accounts")), forBusyMachine(failover.Options{}))
 	defer p.Close()
 	stop := make(chan struct{})
 	var callers sync.WaitGroup
@@ -101,7 +101,7 @@ func TestRouterDrains(t *testing.T) {
 		for before := ran(); ran() < before+1000; {
 			time.Sleep(time.Millisecond)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if err := d.Shutdown(ctx); err != nil {
 			t.Error(errors.Join(fmt.Errorf("shutdown"), err))
 		}

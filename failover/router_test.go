@@ -31,7 +31,7 @@ func route(t *testing.T, members ...*server) python.URI {
 
 func routeBy(t *testing.T, r failover.Resolver) *core.Daemon {
 	t.Helper()
-	return serveRouter(t, failover.NewRouter(r, failover.Options{}))
+	return serveRouter(t, failover.NewRouter(r, forBusyMachine(failover.Options{})))
 }
 
 func serveRouter(t *testing.T, r *failover.Router) *core.Daemon {
@@ -240,7 +240,7 @@ func TestRouterIsObserved(t *testing.T) {
 	t.Parallel()
 	m := start(t, "member", &ledger{runs: make(map[int]int)})
 	var seen outcomes
-	r := failover.NewRouter(failover.Static(m.uri), failover.Options{Observer: &seen, CallTimeout: 50 * time.Millisecond})
+	r := failover.NewRouter(failover.Static(m.uri), forBusyMachine(failover.Options{Observer: &seen}))
 	d := serveRouter(t, r)
 	p := stock(t, d.URI("accounts"))
 	for range 2 {
@@ -252,6 +252,7 @@ func TestRouterIsObserved(t *testing.T) {
 		t.Errorf("after two calls: got %d calls and %d clients, want 2 and 1", got, r.Clients())
 	}
 	m.listener.kill()
+	d = serveRouter(t, failover.NewRouter(failover.Static(m.uri), failover.Options{Observer: &seen, CallTimeout: 50 * time.Millisecond}))
 	if err := stock(t, d.URI("accounts")).Call(t.Context(), "deposit", nil, 0); err == nil {
 		t.Error("a call without a member: got no error")
 	}

@@ -120,7 +120,8 @@ func start(t testing.TB, name string, l *ledger) *server {
 	if s.Daemon, err = core.NewDaemon(s.listener, core.DaemonOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	s.uri, err = s.Register("bank", s.bank, expose.Options{Contracts: map[string]expose.Contract{
+	// The id is random: the port of a killed server may go to a server of another test.
+	s.uri, err = s.Register("", s.bank, expose.Options{Contracts: map[string]expose.Contract{
 		"balance": expose.ReadOnly,
 		"wait":    expose.ReadOnly,
 	}})
@@ -144,12 +145,18 @@ func startThree(t testing.TB) (*ledger, []*server) {
 	return l, []*server{start(t, "a", l), start(t, "b", l), start(t, "c", l)}
 }
 
+// forBusyMachine returns opts with timeouts that a test process which is starved of CPU does not hit.
+func forBusyMachine(opts failover.Options) failover.Options {
+	opts.CallTimeout, opts.SilenceTimeout = time.Minute, time.Minute
+	return opts
+}
+
 func newProxy(t testing.TB, opts failover.Options, servers ...*server) *failover.Proxy {
 	var uris []python.URI
 	for _, s := range servers {
 		uris = append(uris, s.uri)
 	}
-	p := failover.New("bank", failover.Static(uris...), opts)
+	p := failover.New("bank", failover.Static(uris...), forBusyMachine(opts))
 	t.Cleanup(func() { p.Close() })
 	return p
 }
@@ -279,7 +286,7 @@ func TestDrainedReplicasPlainCalls(t *testing.T) {
 	var r registry
 	uris := []python.URI{servers[0].uri, servers[1].uri, servers[2].uri}
 	r.set(uris...)
-	p := failover.New("bank", &r, failover.Options{Refresh: 50 * time.Millisecond})
+	p := failover.New("bank", &r, forBusyMachine(failover.Options{Refresh: 50 * time.Millisecond}))
 	defer p.Close()
 	calls, stop := load(t, p, "deposit", 16)
 	for i, s := range servers {
@@ -309,7 +316,7 @@ func TestUnregisteredObject(t *testing.T) {
 	p := newProxy(t, failover.Options{}, servers...)
 	calls, stop := load(t, p, "deposit", 8)
 	await(t, calls, 200)
-	servers[0].Unregister("bank")
+	servers[0].Unregister(servers[0].uri.Object)
 	await(t, calls, 500)
 	for id, err := range stop() {
 		t.Errorf("call %d: %v", id, err)
@@ -372,7 +379,7 @@ func TestReplicasThatCannotBeReached(t *testing.T) {
 			good, bad := start(t, "good", l), tt.bad(t)
 			// The bad one is in the caller's zone and so the first choice.
 			zoned := resolver{{ID: "good", URI: good.uri, Alive: true}, {ID: "bad", URI: bad, Zone: "here", Alive: true}}
-			p := failover.New("bank", zoned, failover.Options{Zone: "here", ConnectTimeout: 100 * time.Millisecond})
+			p := failover.New("bank", zoned, forBusyMachine(failover.Options{Zone: "here", ConnectTimeout: 100 * time.Millisecond}))
 			defer p.Close()
 			for id := range 50 {
 				if err := p.Call(t.Context(), "deposit", nil, id); err != nil {
@@ -450,15 +457,20 @@ func TestHalfOpenLater(t *testing.T) {
 	}
 	l := &ledger{runs: make(map[int]int)}
 	s := start(t, "a", l)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	p := newProxy(t, failover.Options{
 		ConnectTimeout: 100 * time.Millisecond, AttemptTimeout: time.Minute, Proxy: core.ProxyOptions{Dial: dial, Plain: true},
+		Observer: onRetry(func() {
+			if silent.Load() {
+				cancel() // the attempt before has been given up
+			}
+		}),
 	}, s)
 	waiting := make(chan error)
 	go func() { waiting <- p.Call(t.Context(), "wait", nil) }() // keeps the only good connection busy
 	<-s.bank.waiting
 	silent.Store(true)
-	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-	defer cancel()
 	err := p.Call(ctx, "deposit", nil, 1)
 	e, ok := errors.AsType[*failover.CallError](err)
 	if !ok || e.Outcome != core.CallNotExecuted || e.Attempts < 2 {
@@ -467,6 +479,18 @@ func TestHalfOpenLater(t *testing.T) {
 	close(s.bank.block)
 	if err := <-waiting; err != nil {
 		t.Errorf("the call on the good connection: %v", err)
+	}
+}
+
+// onRetry is an observer that is called at each retry.
+type onRetry func()
+
+func (f onRetry) Group(string) failover.GroupObserver { return f }
+func (f onRetry) ObserveCall(core.Observation)        {}
+
+func (f onRetry) ObserveEvent(e failover.Event) {
+	if e == failover.EventRetry {
+		f()
 	}
 }
 

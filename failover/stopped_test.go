@@ -11,8 +11,10 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -116,13 +118,27 @@ func begin(call func(by *string) error) chan outcome {
 	return done
 }
 
+// firstForTwo returns a Picker of the first member that holds back one call until another has come.
+// Otherwise a second call that is late would avoid the member at which the first one waits.
+func firstForTwo() Picker {
+	var picks atomic.Int32
+	both := make(chan struct{})
+	return func([]Member) int {
+		if picks.Add(1) == 2 {
+			close(both)
+		}
+		<-both
+		return 0
+	}
+}
+
 // TestStoppedMember stops the process of a member while calls are under way there.  Nothing but its
 // silence ends them.
 func TestStoppedMember(t *testing.T) {
 	t.Parallel()
 	a, b := startMember(t, "a"), startMember(t, "b")
 	p := New("member", Static(a.uri, b.uri), Options{
-		CallTimeout: -1, AttemptTimeout: 1 << 40, Pick: func([]Member) int { return 0 },
+		CallTimeout: -1, AttemptTimeout: 1 << 40, ConnectTimeout: time.Minute, Pick: firstForTwo(),
 	})
 	defer p.Close()
 	call := func(method string) chan outcome {
@@ -147,7 +163,7 @@ func TestStoppedMember(t *testing.T) {
 func TestStoppedRoutedMember(t *testing.T) {
 	t.Parallel()
 	a, b := startMember(t, "a"), startMember(t, "b")
-	router := NewRouter(Static(a.uri, b.uri), Options{Pick: func([]Member) int { return 0 }})
+	router := NewRouter(Static(a.uri, b.uri), Options{CallTimeout: time.Minute, ConnectTimeout: time.Minute, Pick: firstForTwo()})
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{Forward: router.Forward})
 	if err != nil {
 		t.Fatal(err)
