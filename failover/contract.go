@@ -8,7 +8,7 @@ import (
 
 // agreed returns what the caller and the server declare of a method together: the more permissive
 // of the two about repeating and hedging, and the shorter deadline.
-func agreed(caller, server expose.Contract) expose.Contract {
+func mergeContracts(caller, server expose.Contract) expose.Contract {
 	c := mayRepeat(caller.Repeat(), server.Repeat())
 	if caller|server == c {
 		return c // mostly: neither says more

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-func TestAgreed(t *testing.T) {
+func TestMergeContracts(t *testing.T) {
 	t.Parallel()
 	plain, idempotent, readOnly, once := expose.Plain, expose.Idempotent, expose.ReadOnly, expose.Once
 	for _, tt := range []struct{ caller, server, want expose.Contract }{
@@ -30,19 +30,19 @@ func TestAgreed(t *testing.T) {
 		{once, idempotent, idempotent},
 		{once.Within(time.Minute), once, once.Within(time.Minute)},
 	} {
-		if got := agreed(tt.caller, tt.server); got != tt.want {
+		if got := mergeContracts(tt.caller, tt.server); got != tt.want {
 			t.Errorf("caller %v, server %v: got %v, want %v", tt.caller, tt.server, got, tt.want)
 		}
 	}
 }
 
 // Only the server can say that it keeps answers.
-func TestAgreedOnce(t *testing.T) {
+func TestMergeContractsOnce(t *testing.T) {
 	t.Parallel()
-	if got := agreed(expose.Plain, expose.Once); got != expose.Once {
+	if got := mergeContracts(expose.Plain, expose.Once); got != expose.Once {
 		t.Errorf("by the server: got %v", got)
 	}
-	if got := agreed(expose.Once, expose.Plain); got != expose.Plain {
+	if got := mergeContracts(expose.Once, expose.Plain); got != expose.Plain {
 		t.Errorf("by the caller: got %v", got)
 	}
 }

@@ -133,13 +133,13 @@ type Proxy struct {
 	end  context.CancelCauseFunc
 	work sync.WaitGroup // refreshing and probing
 
-	view    atomic.Pointer[view]    // nil before the first fetch and after Close; replaced under mu
-	fetched atomic.Int64            // when the last fetch began
-	due     atomic.Int64            // when calls begin the next one
-	paces   paces                   // of the methods that are hedged
-	hedges  sync.Pool               // of *hedge
-	last    atomic.Pointer[Receipt] // see LastCall
-	watched atomic.Int64            // when somebody last looked for members that are silent
+	view            atomic.Pointer[view]    // nil before the first fetch and after Close; replaced under mu
+	fetched         atomic.Int64            // when the last fetch began
+	due             atomic.Int64            // when calls begin the next one
+	methodLatencies methodLatencies         // of the methods that are hedged
+	hedges          sync.Pool               // of *hedge
+	last            atomic.Pointer[Receipt] // see LastCall
+	watched         atomic.Int64            // when somebody last looked for members that are silent
 
 	mu      sync.Mutex // guards what follows
 	closed  bool

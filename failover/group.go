@@ -86,7 +86,7 @@ type view struct {
 	installed  int64
 	candidates []candidate
 	members    []Member // of the candidates, for a [Picker]; nil without one
-	near       int      // the first of them get all calls while one of them is well
+	subset     int      // the first of them get all calls while one of them is well
 }
 
 type candidate struct {
@@ -227,7 +227,7 @@ func (p *Proxy) installLocked(g Group) (gone []*replica) {
 			replica: r, tier: tierOf(m, p.opts.Zone), weight: max(m.Weight, 1), hash: hashOf(cmp.Or(m.ID, m.URI.String())), member: &m,
 		})
 	}
-	next.chooseNear(p.opts.Subset, p.id)
+	next.chooseSubset(p.opts.Subset, p.id)
 	for i := 0; p.opts.Pick != nil && i < len(next.candidates); i++ {
 		next.members = append(next.members, *next.candidates[i].member)
 	}
@@ -244,7 +244,7 @@ func (p *Proxy) installLocked(g Group) (gone []*replica) {
 // the last call does it.
 func (p *Proxy) retireLocked(r *replica) bool {
 	r.retired.Store(true)
-	if r.underWay.Load() == 0 {
+	if r.inflight.Load() == 0 {
 		return true
 	}
 	p.retired[r] = struct{}{}
@@ -253,7 +253,7 @@ func (p *Proxy) retireLocked(r *replica) bool {
 
 // leave ends a call's use of r.
 func (p *Proxy) leave(r *replica) {
-	if r.underWay.Add(-1) > 0 || !r.retired.Load() {
+	if r.inflight.Add(-1) > 0 || !r.retired.Load() {
 		return
 	}
 	p.mu.Lock()

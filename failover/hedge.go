@@ -23,19 +23,19 @@ import (
 const (
 	// hedgeLeast is the least time after which a second member is asked.  Within it the processor
 	// may simply have had other work.
-	hedgeLeast = 2 * time.Millisecond
+	minHedgeDelay = 2 * time.Millisecond
 	// maxPaces bounds how many methods are measured, should a program take their names from others.
-	maxPaces = 256
+	maxMeasuredMethods = 256
 )
 
 // pace is the time in nanoseconds within which 19 of 20 calls of a method are answered; 0 before
 // the first.
-type pace struct{ atomic.Int64 }
+type latencyP95 struct{ atomic.Int64 }
 
 // observe takes a call into account.  A slow one raises the time by as much as 19 fast ones lower
 // it (Ma, Muthukrishnan and Sandler, Frugal streaming for estimating quantiles).  Callers that
 // observe at once may lose one, which does no harm.
-func (c *pace) observe(took int64) {
+func (c *latencyP95) observe(took int64) {
 	const share = 20
 	old := c.Load()
 	next := old
@@ -47,25 +47,25 @@ func (c *pace) observe(took int64) {
 	default:
 		next -= old / 100
 	}
-	if next = max(next, int64(hedgeLeast)); next != old {
+	if next = max(next, int64(minHedgeDelay)); next != old {
 		c.Store(next)
 	}
 }
 
 // paces are those of a group's methods.  The map is replaced as a whole.
-type paces struct {
-	byMethod atomic.Pointer[map[string]*pace]
+type methodLatencies struct {
+	byMethod atomic.Pointer[map[string]*latencyP95]
 }
 
 // of returns the pace of a method; nil if there are too many methods.
-func (p *paces) of(method string) *pace {
+func (p *methodLatencies) of(method string) *latencyP95 {
 	known := p.byMethod.Load()
 	if known != nil {
-		if found := (*known)[method]; found != nil || len(*known) >= maxPaces {
+		if found := (*known)[method]; found != nil || len(*known) >= maxMeasuredMethods {
 			return found
 		}
 	}
-	next := map[string]*pace{method: new(pace)}
+	next := map[string]*latencyP95{method: new(latencyP95)}
 	if known != nil {
 		maps.Copy(next, *known)
 	}
@@ -111,13 +111,13 @@ type hedge struct {
 // hedged sends the request to r, and to another member as well if r takes long.  If that one
 // answers first, it is c.other, and the result is its.
 func (c *call) hedged(ctx context.Context, r *replica, limit time.Time) error {
-	p, usual := c.p, c.p.paces.of(c.req.name)
+	p, p95 := c.p, c.p.methodLatencies.of(c.req.name)
 	ctx, cancel := context.WithDeadline(ctx, limit)
 	defer cancel()
-	if usual == nil || usual.Load() == 0 {
+	if p95 == nil || p95.Load() == 0 {
 		err := c.req.send(ctx, r)
-		if err == nil && usual != nil {
-			usual.observe(p.now() - c.sent)
+		if err == nil && p95 != nil {
+			p95.observe(p.now() - c.sent)
 		}
 		return err
 	}
@@ -129,11 +129,11 @@ func (c *call) hedged(ctx context.Context, r *replica, limit time.Time) error {
 	if c.req.kind == invoke {
 		h.args = c.req.encoded.Args
 	}
-	h.begin(time.Duration(usual.Load()))
+	h.begin(time.Duration(p95.Load()))
 	err := c.req.send(ctx, r)
 	inTime := h.timer.Stop()
 	if err == nil || !inTime {
-		usual.observe(p.now() - c.sent)
+		p95.observe(p.now() - c.sent)
 	}
 	if inTime {
 		h.running.Done()
@@ -165,16 +165,16 @@ func (h *hedge) run() {
 	if r == nil || !v.isBest(r) || !p.budget.withdraw(now) {
 		return
 	}
-	r.underWay.Add(1)
+	r.inflight.Add(1)
 	defer p.leave(r)
 	h.by, h.start = r, now
-	if r.offer.Load() == nil {
+	if r.metadata.Load() == nil {
 		if h.err = r.connect(h.ctx, p.opts.ConnectTimeout); h.err != nil {
 			return
 		}
 		h.start = p.now()
 	}
-	if !agreed(h.req.contract, r.contract(h.req.name)).MayHedge() {
+	if !mergeContracts(h.req.contract, r.contract(h.req.name)).MayHedge() {
 		h.by = nil
 		return
 	}
@@ -228,18 +228,18 @@ func (c *call) decide(h *hedge, err error) error {
 	c.attempts++
 	if !isAnswered(h.err) {
 		c.tried = append(c.tried, h.by)
-		c.maybe = c.maybe || classify(h.err).outcome == core.CallUnknown
-		c.p.lost(h.ctx, h.by, h.start, h.err)
+		c.mayHaveRun = c.mayHaveRun || classify(h.err).outcome == core.CallUnknown
+		c.p.attemptLost(h.ctx, h.by, h.start, h.err)
 		return err
 	}
-	c.p.lost(h.ctx, h.first, c.sent, err)
+	c.p.attemptLost(h.ctx, h.first, c.sent, err)
 	h.adopt()
 	c.other, c.sent = h.by, h.start
 	return h.err
 }
 
 // lost is told of an attempt without an answer.  That the other one was faster is no fault.
-func (p *Proxy) lost(ctx context.Context, r *replica, start int64, err error) {
+func (p *Proxy) attemptLost(ctx context.Context, r *replica, start int64, err error) {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		p.overdue(ctx, r, start, err)
 		return

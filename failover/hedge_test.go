@@ -36,26 +36,26 @@ func TestHedge(t *testing.T) {
 	const ms = time.Millisecond
 	raised := python.ValueError.New("no")
 	for _, tt := range []struct {
-		name          string
-		opts          Options
-		method        string
-		first, second func(context.Context, string) error // whoever is asked first, and then
-		asked         int                                 // members
-		winner        int                                 // of them
-		took          time.Duration
-		err           error
+		name            string
+		opts            Options
+		method          string
+		first, second   func(context.Context, string) error // whoever is asked first, and then
+		outcomeResolver int                                 // members
+		winner          int                                 // of them
+		took            time.Duration
+		err             error
 	}{
-		{"slow", Options{}, "get", takes(time.Second), takes(ms), 2, 1, hedgeLeast + ms, nil},
-		{"hanging", Options{}, "get", hang, takes(ms), 2, 1, hedgeLeast + ms, nil},
+		{"slow", Options{}, "get", takes(time.Second), takes(ms), 2, 1, minHedgeDelay + ms, nil},
+		{"hanging", Options{}, "get", hang, takes(ms), 2, 1, minHedgeDelay + ms, nil},
 		{"the first is faster", Options{}, "get", takes(3 * ms), takes(time.Second), 2, 0, 3 * ms, nil},
-		{"the first is cut off", Options{}, "get", cutOffAfter(3 * ms), takes(4 * ms), 2, 1, hedgeLeast + 4*ms, nil},
-		{"the second raises", Options{}, "get", takes(time.Second), raise(raised), 2, 1, hedgeLeast, raised},
+		{"the first is cut off", Options{}, "get", cutOffAfter(3 * ms), takes(4 * ms), 2, 1, minHedgeDelay + 4*ms, nil},
+		{"the second raises", Options{}, "get", takes(time.Second), raise(raised), 2, 1, minHedgeDelay, raised},
 		{"the second fails", Options{}, "get", takes(3 * ms), cutOff, 2, 0, 3 * ms, nil},
-		{"fast enough", Options{}, "get", takes(hedgeLeast - 1), answer, 1, 0, hedgeLeast - 1, nil},
+		{"fast enough", Options{}, "get", takes(minHedgeDelay - 1), answer, 1, 0, minHedgeDelay - 1, nil},
 		{"idempotent", Options{}, "put", takes(20 * ms), answer, 1, 0, 20 * ms, nil},
 		{"plain", Options{}, "plain", takes(20 * ms), answer, 1, 0, 20 * ms, nil},
 		{"idempotent and hedged", Options{Contracts: map[string]expose.Contract{"put": expose.Idempotent.Hedged()}},
-			"put", takes(20 * ms), answer, 2, 1, hedgeLeast, nil},
+			"put", takes(20 * ms), answer, 2, 1, minHedgeDelay, nil},
 		{"unwanted", Options{NoHedging: true}, "get", takes(20 * ms), answer, 1, 0, 20 * ms, nil},
 		{"a policy", Options{Pick: PickRandom}, "get", takes(20 * ms), answer, 1, 0, 20 * ms, nil},
 	} {
@@ -82,8 +82,8 @@ func TestHedge(t *testing.T) {
 					t.Errorf("got %v after %v, want %v after %v", err, took, tt.err, tt.took)
 				}
 				members := g.called()
-				if len(members) != tt.asked || tt.asked == 2 && members[0] == members[1] {
-					t.Fatalf("asked %q, want %d members", members, tt.asked)
+				if len(members) != tt.outcomeResolver || tt.outcomeResolver == 2 && members[0] == members[1] {
+					t.Fatalf("asked %q, want %d members", members, tt.outcomeResolver)
 				}
 				if err == nil && from != members[tt.winner] {
 					t.Errorf("asked %q, and the result is that of %s", members, from)

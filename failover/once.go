@@ -17,7 +17,7 @@ import (
 // did not run, and never will.
 
 // asked is an endpoint that can say what became of calls; a *core.Proxy is one.
-type asked interface {
+type outcomeResolver interface {
 	Resolve(ctx context.Context, id core.CallID, out any) error
 	ResolveInvocation(ctx context.Context, id core.CallID, v *core.Invocation) error
 }
@@ -27,26 +27,26 @@ const (
 	// know it as well.  It doubles with each round.
 	askTimeout = 100 * time.Millisecond
 	// glanceTimeout is the same for the one that is asked before the member that was called.
-	glanceTimeout = 5 * time.Millisecond
+	neighborTimeout = 5 * time.Millisecond
 	// maxAsked bounds the other members that are asked in one round.
 	maxAsked = 16
 )
 
 // settle finds out what became of a call that r has not answered.  It reports whether that was the
 // end of the call, and its result.
-func (c *call) settle(ctx context.Context, r *replica, id core.CallID) (done bool, err error) {
+func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (done bool, err error) {
 	lost := c.last
 	if !c.deadline.IsZero() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, c.deadline)
 		defer cancel()
 	}
-	err, known := c.glance(ctx, r, id)
+	err, known := c.askNeighbor(ctx, r, id)
 	timeouts := backoff.New(askTimeout, 10*askTimeout)
 	for {
 		timeout := timeouts.Next()
 		if ended := c.ended(ctx); ended != nil && !known {
-			c.maybe = true
+			c.mayHaveRun = true
 			return true, c.fail(join(ended, lost))
 		}
 		if !known {
@@ -61,11 +61,11 @@ func (c *call) settle(ctx context.Context, r *replica, id core.CallID) (done boo
 			c.p.budget.refund(c.attempts - 1)
 			return true, err
 		case known:
-			c.maybe = true
+			c.mayHaveRun = true
 			return true, c.fail(join(err, lost))
 		}
 		if errors.Is(err, core.ErrStillRuns) {
-			c.wait(ctx, pauseBase)
+			c.wait(ctx, backoffBase)
 		} else {
 			c.sleep(ctx)
 		}
@@ -76,12 +76,12 @@ func (c *call) settle(ctx context.Context, r *replica, id core.CallID) (done boo
 // with its process.  That one finds the call in the directory at once, while the callers would try
 // to connect to r one after the other.  Only a result counts, or that the call never runs: r may
 // live, and know more.
-func (c *call) glance(ctx context.Context, r *replica, id core.CallID) (err error, known bool) {
+func (c *call) askNeighbor(ctx context.Context, r *replica, id core.CallID) (err error, known bool) {
 	id, others := id.WithoutNotes(), c.others(r)
-	if !isCut(c.last) || !id.IsShared() || len(others) == 0 {
+	if !isDisconnect(c.last) || !id.IsShared() || len(others) == 0 {
 		return nil, false
 	}
-	err = c.ask(ctx, others[0], id, glanceTimeout)
+	err = c.ask(ctx, others[0], id, neighborTimeout)
 	e, _ := errors.AsType[*core.ResolveError](err)
 	return err, err == nil || e != nil && e.Outcome == core.CallNotExecuted
 }
@@ -133,11 +133,11 @@ func (c *call) askOthers(ctx context.Context, r *replica, id core.CallID, timeou
 
 // ask asks one member.
 func (c *call) ask(ctx context.Context, r *replica, id core.CallID, timeout time.Duration) error {
-	e, ok := r.endpoint.(asked)
+	e, ok := r.endpoint.(outcomeResolver)
 	if !ok {
 		return errUnknownCall
 	}
-	r.underWay.Add(1)
+	r.inflight.Add(1)
 	defer c.p.leave(r)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -46,11 +46,11 @@ func (e *CallError) LogValue() slog.Value {
 
 // class is what an error of one attempt means for the call and for the replica.
 type class struct {
-	outcome   core.CallOutcome
-	elsewhere bool // another replica may do better
-	fault     bool // it speaks against the replica
-	answered  bool // the server answered: the replica works
-	barred    bool // the replica would not let us in the next time either
+	outcome      core.CallOutcome
+	retryable    bool // another replica may do better
+	fault        bool // it speaks against the replica
+	answered     bool // the server answered: the replica works
+	unauthorized bool // the replica would not let us in the next time either
 }
 
 // classify is the only place that knows what errors mean (CORBA 3.0, 23.2.6).  The outermost error
@@ -75,7 +75,7 @@ func classify(err error) class {
 	if errors.Is(err, core.ErrClosed) {
 		// The proxy of a member that left the group meanwhile.  Nothing was sent, and the replica
 		// is not to blame.
-		return class{outcome: core.CallNotExecuted, elsewhere: true}
+		return class{outcome: core.CallNotExecuted, retryable: true}
 	}
 	// Not from core: nobody knows what was sent.
 	return class{outcome: core.CallUnknown}
@@ -104,10 +104,10 @@ func classifyTransport(e *core.TransportError) class {
 	if !e.Written {
 		// Not a byte of the request left, so no server can have run it: no connection, a refused
 		// handshake, a connection found dead before writing, a context that ended before.
-		return class{outcome: core.CallNotExecuted, elsewhere: true, fault: true, barred: errors.Is(e, core.ErrNotAdmitted)}
+		return class{outcome: core.CallNotExecuted, retryable: true, fault: true, unauthorized: errors.Is(e, core.ErrNotAdmitted)}
 	}
 	// The request, or a part of it, left this machine; whether it arrived and ran cannot be known.
-	return class{outcome: core.CallUnknown, elsewhere: true, fault: true}
+	return class{outcome: core.CallUnknown, retryable: true, fault: true}
 }
 
 // builtinTimeout is what a server of this project raises when a call comes too late.
@@ -124,12 +124,12 @@ func classifyRemote(e *python.Exception) class {
 		// wait any more: another one may run the method.  Every replica would say the same of a
 		// member that does not exist and of a request that cannot be read.
 		other := lost || e.Is(python.DaemonError) || e.Is(builtinTimeout)
-		return class{outcome: core.CallNotExecuted, elsewhere: other, fault: other}
+		return class{outcome: core.CallNotExecuted, retryable: other, fault: other}
 	case lost:
 		// ConnectionClosedError and TimeoutError among them.  The method, or the server on its
 		// behalf, lost somebody that it depends on; how far it had come is not said.  By Pyro's
 		// convention the caller may try another server.
-		return class{outcome: core.CallUnknown, elsewhere: true, fault: true}
+		return class{outcome: core.CallUnknown, retryable: true, fault: true}
 	}
 	// The method ran and raised it, or returned what the server cannot send.
 	return class{outcome: core.CallException, answered: true}

@@ -31,26 +31,26 @@ func TestClassify(t *testing.T) {
 		err  error
 		want class
 	}{
-		{"refused", transport(false, syscall.ECONNREFUSED), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"reset before writing", transport(false, syscall.ECONNRESET), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"reset after writing", transport(true, syscall.ECONNRESET), class{outcome: core.CallUnknown, elsewhere: true, fault: true}},
-		{"end instead of a reply", transport(true, io.ErrUnexpectedEOF), class{outcome: core.CallUnknown, elsewhere: true, fault: true}},
-		{"context ended before writing", transport(false, context.Canceled), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"context ended after writing", transport(true, context.DeadlineExceeded), class{outcome: core.CallUnknown, elsewhere: true, fault: true}},
+		{"refused", transport(false, syscall.ECONNREFUSED), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"reset before writing", transport(false, syscall.ECONNRESET), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"reset after writing", transport(true, syscall.ECONNRESET), class{outcome: core.CallUnknown, retryable: true, fault: true}},
+		{"end instead of a reply", transport(true, io.ErrUnexpectedEOF), class{outcome: core.CallUnknown, retryable: true, fault: true}},
+		{"context ended before writing", transport(false, context.Canceled), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"context ended after writing", transport(true, context.DeadlineExceeded), class{outcome: core.CallUnknown, retryable: true, fault: true}},
 		{"reply too large", local(true, python.MessageTooLargeError), class{outcome: core.CallException, answered: true}},
-		{"name server raised", transport(false, remote(python.NamingError, false, "line")), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"name server's outcome", transport(false, &CallError{Outcome: core.CallUnknown, Err: io.EOF}), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"wrapped", fmt.Errorf("x: %w", transport(false, io.EOF)), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"joined", errors.Join(io.EOF, transport(false, io.EOF)), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"draining", remote(python.ConnectionClosedError, true), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"unknown object", remote(python.DaemonError, true), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
-		{"remote connection closed", remote(python.ConnectionClosedError, false, "line"), class{outcome: core.CallUnknown, elsewhere: true, fault: true}},
-		{"remote timeout", remote(python.TimeoutError, false), class{outcome: core.CallUnknown, elsewhere: true, fault: true}},
-		{"remote communication", remote(python.CommunicationError, false), class{outcome: core.CallUnknown, elsewhere: true, fault: true}},
+		{"name server raised", transport(false, remote(python.NamingError, false, "line")), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"name server's outcome", transport(false, &CallError{Outcome: core.CallUnknown, Err: io.EOF}), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"wrapped", fmt.Errorf("x: %w", transport(false, io.EOF)), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"joined", errors.Join(io.EOF, transport(false, io.EOF)), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"draining", remote(python.ConnectionClosedError, true), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"unknown object", remote(python.DaemonError, true), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
+		{"remote connection closed", remote(python.ConnectionClosedError, false, "line"), class{outcome: core.CallUnknown, retryable: true, fault: true}},
+		{"remote timeout", remote(python.TimeoutError, false), class{outcome: core.CallUnknown, retryable: true, fault: true}},
+		{"remote communication", remote(python.CommunicationError, false), class{outcome: core.CallUnknown, retryable: true, fault: true}},
 		{"server cannot send the result", remote(python.SerializeError, false, "line"), class{outcome: core.CallException, answered: true}},
 		{"server cannot read the request", remote(python.SerializeError, true, "line"), class{outcome: core.CallNotExecuted}},
 		{"server cannot read the request, ValueError", remote(python.ValueError, true), class{outcome: core.CallNotExecuted}},
-		{"too late", remote("builtins.TimeoutError", true), class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}},
+		{"too late", remote("builtins.TimeoutError", true), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
 		{"request too large", remote(python.MessageTooLargeError, true), class{outcome: core.CallNotExecuted}},
 		{"no such member, found here", local(false, python.AttributeError.New("no x")), class{outcome: core.CallNotExecuted}},
 		{"argument that cannot be sent", local(false, errors.New("chan int")), class{outcome: core.CallNotExecuted}},
@@ -62,7 +62,7 @@ func TestClassify(t *testing.T) {
 		{"method raised ValueError", remote(python.ValueError, false), class{outcome: core.CallException, answered: true}},
 		{"method raised own class", remote("bank.Overdrawn", false), class{outcome: core.CallException, answered: true}},
 		{"naming error", remote(python.NamingError, false), class{outcome: core.CallException, answered: true}},
-		{"closed", core.ErrClosed, class{outcome: core.CallNotExecuted, elsewhere: true}},
+		{"closed", core.ErrClosed, class{outcome: core.CallNotExecuted, retryable: true}},
 		{"context of somebody else", context.Canceled, class{outcome: core.CallUnknown}},
 		{"another's error", errors.New("x"), class{outcome: core.CallUnknown}},
 		{"call error, unknown", &CallError{Outcome: core.CallUnknown, Err: transport(false, io.EOF)}, class{outcome: core.CallUnknown}},
@@ -87,17 +87,17 @@ func TestClassify(t *testing.T) {
 
 func TestClassifyConnect(t *testing.T) {
 	t.Parallel()
-	elsewhere := class{outcome: core.CallNotExecuted, elsewhere: true, fault: true}
+	retryable := class{outcome: core.CallNotExecuted, retryable: true, fault: true}
 	tests := []struct {
 		name string
 		err  error
 		want class
 	}{
-		{"refused", transport(false, syscall.ECONNREFUSED), elsewhere},
-		{"no members", transport(false, python.PyroError), elsewhere},
+		{"refused", transport(false, syscall.ECONNREFUSED), retryable},
+		{"no members", transport(false, python.PyroError), retryable},
 		{"mistake in the options", local(false, errors.New("core: unknown serializer")), class{outcome: core.CallNotExecuted}},
-		{"silent", transport(true, context.DeadlineExceeded), elsewhere},
-		{"not admitted", notAdmitted, class{outcome: core.CallNotExecuted, elsewhere: true, fault: true, barred: true}},
+		{"silent", transport(true, context.DeadlineExceeded), retryable},
+		{"not admitted", notAdmitted, class{outcome: core.CallNotExecuted, retryable: true, fault: true, unauthorized: true}},
 	}
 	for _, tt := range tests {
 		if got := classifyConnect(tt.err); got != tt.want {

@@ -30,7 +30,7 @@ func (p *Proxy) pick(v *view, tried []*replica, now int64, key keyHash) *replica
 		tier := c.tier
 		if key != anyMember {
 			tier &^= tierOtherZone // a key has the same member for the clients of all zones
-			if capacity > 0 && float64(c.underWay.Load()) >= capacity*float64(c.weight) {
+			if capacity > 0 && float64(c.inflight.Load()) >= capacity*float64(c.weight) {
 				tier |= tierBusy
 			}
 		}
@@ -77,7 +77,7 @@ func (p *Proxy) keyCapacity(v *view, key keyHash) float64 {
 	}
 	calls, weights := int64(1), 0
 	for i := range v.candidates {
-		calls += v.candidates[i].underWay.Load()
+		calls += v.candidates[i].inflight.Load()
 		weights += v.candidates[i].weight
 	}
 	return max(p.opts.KeyLoad, 1) * float64(calls) / float64(weights)
@@ -106,23 +106,23 @@ func (p *Proxy) ejectedTier(r *replica, until, now int64, key keyHash) int {
 //     square of their ratio: a member that is three times as slow keeps 4/9 of its calls, one that
 //     is twenty times as slow 1/100, which is enough to notice that it has recovered.
 func (c *candidate) yields(other *candidate, now int64) bool {
-	calls, otherCalls := c.underWay.Load(), other.underWay.Load()
+	calls, otherCalls := c.inflight.Load(), other.inflight.Load()
 	ratio := (1 + float64(calls)/float64(c.weight)) / (1 + float64(otherCalls)/float64(other.weight))
 	if latency, otherLatency := c.expect(now, calls), other.expect(now, otherCalls); latency > 0 && otherLatency > 0 {
-		ratio *= (latency + float64(grain)) / (otherLatency + float64(grain))
+		ratio *= (latency + float64(latencyFloor)) / (otherLatency + float64(latencyFloor))
 	}
 	switch {
 	case ratio > 1 && calls > 0 && otherCalls == 0 && c.weight == other.weight:
 		return true
-	case ratio > alike:
-		return rand.Float64()*ratio*ratio > alike*alike
+	case ratio > similarCost:
+		return rand.Float64()*ratio*ratio > similarCost*similarCost
 	}
 	return false
 }
 
 // pickBy chooses the replica for an attempt by the caller's policy; nil if all were tried.
 func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *replica {
-	places := make([]int, 0, 8) // of the candidates that are equally good
+	indexes := make([]int, 0, 8) // of the candidates that are equally good
 	best := math.MaxInt
 	for i := range v.candidates {
 		if v.isEnough(i, best) {
@@ -137,18 +137,18 @@ func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *rep
 			continue
 		}
 		if tier < best {
-			best, places = tier, places[:0]
+			best, indexes = tier, indexes[:0]
 		}
-		places = append(places, i)
+		indexes = append(indexes, i)
 	}
-	n := len(places)
+	n := len(indexes)
 	if n == 0 {
 		return nil
 	}
 	members := v.members[:n:n]
-	if places[n-1] != n-1 { // mostly they are the first ones, which need no copy
+	if indexes[n-1] != n-1 { // mostly they are the first ones, which need no copy
 		members = make([]Member, n)
-		for i, place := range places {
+		for i, place := range indexes {
 			members[i] = v.members[place]
 		}
 	}
@@ -156,5 +156,5 @@ func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *rep
 	if i < 0 || i >= n {
 		i = 0
 	}
-	return v.candidates[places[i]].replica
+	return v.candidates[indexes[i]].replica
 }

@@ -108,10 +108,10 @@ func TestPickOfTwoChoices(t *testing.T) {
 		{"slower", func(r *replica) { r.latency.Store(math.Float64bits(float64(20 * time.Millisecond))) }, 0.01},
 		{"a little slower", func(r *replica) { r.latency.Store(math.Float64bits(float64(1900 * time.Microsecond))) }, 1.0 / 3},
 		{"one reply came late", func(r *replica) { r.succeed(int64(time.Second), int64(time.Second)) }, 1.0 / 3},
-		{"busier", func(r *replica) { r.underWay.Add(5) }, 0},
+		{"busier", func(r *replica) { r.inflight.Add(5) }, 0},
 		{"faster", func(r *replica) { r.latency.Store(math.Float64bits(float64(time.Microsecond))) }, 0.63},
 		{"not measured", func(r *replica) { r.latency.Store(0) }, 1.0 / 3},
-		{"not measured, one call finds out", func(r *replica) { r.latency.Store(0); r.underWay.Add(1) }, 0},
+		{"not measured, one call finds out", func(r *replica) { r.latency.Store(0); r.inflight.Add(1) }, 0},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -194,9 +194,9 @@ func TestLatencyIsAveraged(t *testing.T) {
 		least, most float64 // the average, in milliseconds
 	}{
 		{"same", []reply{{1, 1}, {2, 1}}, 0.999, 1.001},
-		{"one comes late", []reply{{1000, 1000}}, 1.5, alike},
-		{"three come late", []reply{{1000, 1000}, {2000, 1000}, {3000, 1000}}, 2 * alike, 20},
-		{"many came late at once", []reply{{100, 100}, {100, 100}, {100, 100}, {100, 100}, {100, 100}}, 1.5, alike},
+		{"one comes late", []reply{{1000, 1000}}, 1.5, similarCost},
+		{"three come late", []reply{{1000, 1000}, {2000, 1000}, {3000, 1000}}, 2 * similarCost, 20},
+		{"many came late at once", []reply{{100, 100}, {100, 100}, {100, 100}, {100, 100}, {100, 100}}, 1.5, similarCost},
 		{"long ago", []reply{{latencyForget.Milliseconds() + 1, 1000}, {latencyForget.Milliseconds() + 2, 500}}, 500, 500},
 	}
 	for _, tt := range tests {

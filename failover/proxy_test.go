@@ -365,7 +365,7 @@ func TestContextEnd(t *testing.T) {
 		{"cancelled, nobody connects", withCause, refuse, "plain", []error{context.Canceled, shutdown}, core.CallNotExecuted, time.Second},
 		{"cancelled, written", withCause, hang, "plain", []error{context.Canceled, shutdown}, core.CallUnknown, time.Second},
 		{"no deadline", nil, refuse, "plain", []error{context.DeadlineExceeded}, core.CallNotExecuted, 3 * time.Second},
-		{"no deadline, written", nil, hang, "plain", []error{context.DeadlineExceeded}, core.CallUnknown, 3*time.Second},
+		{"no deadline, written", nil, hang, "plain", []error{context.DeadlineExceeded}, core.CallUnknown, 3 * time.Second},
 		{"no deadline, read-only", nil, hang, "get", []error{context.DeadlineExceeded}, core.CallUnknown, 3 * time.Second},
 	}
 	for _, tt := range tests {
@@ -486,16 +486,16 @@ func TestPauses(t *testing.T) {
 		var total time.Duration
 		for i := range 1000 {
 			d := elapsed(func() { c.sleep(t.Context()) })
-			if d < pauseBase || d > pauseMax {
-				t.Fatalf("pause %d: got %v, want %v to %v", i, d, pauseBase, pauseMax)
+			if d < backoffBase || d > backoffMax {
+				t.Fatalf("pause %d: got %v, want %v to %v", i, d, backoffBase, backoffMax)
 			}
-			if i == 0 && d > 2*pauseBase {
-				t.Errorf("first pause: got %v, want at most %v", d, 2*pauseBase)
+			if i == 0 && d > 2*backoffBase {
+				t.Errorf("first pause: got %v, want at most %v", d, 2*backoffBase)
 			}
 			total += d
 		}
-		if mean := total / 1000; mean < pauseMax/4 {
-			t.Errorf("mean pause: got %v, want it to grow towards %v", mean, pauseMax)
+		if mean := total / 1000; mean < backoffMax/4 {
+			t.Errorf("mean pause: got %v, want it to grow towards %v", mean, backoffMax)
 		}
 	})
 }
@@ -509,7 +509,7 @@ func TestGroupComesBackDuringACall(t *testing.T) {
 		g.replica("b").set(refuse)
 		time.AfterFunc(3*time.Second, func() { g.replica("b").set(answer) })
 		d := elapsed(func() { mustCall(t, p, "plain") })
-		if d < 3*time.Second || d > 3*time.Second+2*pauseMax {
+		if d < 3*time.Second || d > 3*time.Second+2*backoffMax {
 			t.Errorf("call took %v, want 3 s and a pause", d)
 		}
 	})
@@ -525,8 +525,8 @@ func TestRequestThatEndsConnections(t *testing.T) {
 		for _, r := range g.replicas {
 			r.set(cutOff)
 		}
-		if e := callError(t, p.Call(t.Context(), "crash", nil), core.CallUnknown); e.Attempts < freeCuts || e.Attempts > 8 {
-			t.Errorf("got %d attempts in 10 s, want %d to 8", e.Attempts, freeCuts)
+		if e := callError(t, p.Call(t.Context(), "crash", nil), core.CallUnknown); e.Attempts < freeDisconnects || e.Attempts > 8 {
+			t.Errorf("got %d attempts in 10 s, want %d to 8", e.Attempts, freeDisconnects)
 		}
 		const outage = 3 * time.Second
 		time.AfterFunc(outage, func() {
@@ -534,7 +534,7 @@ func TestRequestThatEndsConnections(t *testing.T) {
 				r.set(answer)
 			}
 		})
-		if d := elapsed(func() { mustCall(t, p, "crash") }); d > 2*outage+2*pauseMax {
+		if d := elapsed(func() { mustCall(t, p, "crash") }); d > 2*outage+2*backoffMax {
 			t.Errorf("call took %v, want at most twice as long as the outage", d)
 		}
 	})
@@ -664,7 +664,7 @@ func TestAllEjectedAreUsed(t *testing.T) {
 		}
 		callError(t, p.Call(t.Context(), "plain", nil), core.CallNotExecuted)
 		g.replica("c").set(answer)
-		if d := elapsed(func() { mustCall(t, p, "plain") }); d > pauseMax {
+		if d := elapsed(func() { mustCall(t, p, "plain") }); d > backoffMax {
 			t.Errorf("first call after the outage took %v", d)
 		}
 	})
@@ -814,7 +814,7 @@ func TestBudgetNeverRefusesASingleCaller(t *testing.T) {
 		g.replica("a").set(flaky)
 		g.replica("b").set(flaky)
 		for range 2000 {
-			if d := elapsed(func() { mustCall(t, p, "get") }); d > 2*pauseMax {
+			if d := elapsed(func() { mustCall(t, p, "get") }); d > 2*backoffMax {
 				t.Fatalf("a call took %v", d)
 			}
 		}

@@ -47,8 +47,8 @@ type replica struct {
 	uri      python.URI
 	endpoint endpoint
 
-	offer    atomic.Pointer[core.Metadata] // what the object offers; nil: not connected since the last failure
-	underWay atomic.Int64                  // calls
+	metadata atomic.Pointer[core.Metadata] // what the object offers; nil: not connected since the last failure
+	inflight atomic.Int64                  // calls
 	retired  atomic.Bool                   // left the group
 	probing  atomic.Bool                   // one probe at a time
 	ejected  atomic.Int64                  // until when it is left out; 0: it is in; or untilPinged
@@ -58,7 +58,7 @@ type replica struct {
 	mu    sync.Mutex // held to change ejected, latency, measured, and what follows
 	fails int        // ejections since the last call that succeeded
 	first float64    // the latency of the first reply, until there is a second; 0: none
-	silence
+	liveness
 }
 
 func newReplica(uri python.URI, e endpoint) *replica { return &replica{uri: uri, endpoint: e} }
@@ -77,13 +77,13 @@ func (r *replica) connect(ctx context.Context, timeout time.Duration) error {
 	if err != nil {
 		return err
 	}
-	r.offer.Store(&m)
+	r.metadata.Store(&m)
 	return nil
 }
 
 // contract is what the server declares of a method.
 func (r *replica) contract(method string) expose.Contract {
-	if o := r.offer.Load(); o != nil {
+	if o := r.metadata.Load(); o != nil {
 		return o.Contracts[method]
 	}
 	return expose.Plain
@@ -130,7 +130,7 @@ func (r *replica) observeLocked(now, nanos int64) {
 	switch {
 	case old > 0 && age <= int64(latencyForget):
 		keep := (1 - latencyGain*min(float64(age)/sample, 1)) * fade(age)
-		sample = min(old*keep+sample*(1-keep), alike*old)
+		sample = min(old*keep+sample*(1-keep), similarCost*old)
 	case r.first == 0:
 		r.first = sample
 		return
@@ -159,7 +159,7 @@ func (r *replica) succeed(now, nanos int64) (back bool) {
 func (r *replica) fail(now int64) (first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.offer.Store(nil) // what comes back may be another version of the server
+	r.metadata.Store(nil) // what comes back may be another version of the server
 	if now < r.ejected.Load() {
 		return false
 	}
@@ -190,9 +190,9 @@ const (
 	// alike is the ratio of two costs up to which members count as equally fast.  Equal members
 	// differ by chance all the time: if the cheaper one always won, a lone caller would stay with
 	// one of them.
-	alike = 2
+	similarCost = 2
 	// grain is added to latencies before they are compared.  A call over loopback takes 30 µs, and
 	// a hundred times as long when the processor has other work: that says nothing about the
 	// member.
-	grain = 200 * time.Microsecond
+	latencyFloor = 200 * time.Microsecond
 )

@@ -15,14 +15,14 @@ import (
 
 // Pauses after all members failed: short enough that the end of an election is noticed soon.
 const (
-	pauseBase = 5 * time.Millisecond
-	pauseMax  = 250 * time.Millisecond
+	backoffBase = 5 * time.Millisecond
+	backoffMax  = 250 * time.Millisecond
 )
 
 // freeCuts is how many connections may end with a request before it is repeated ever more slowly.
 // It may be what ends them: it crashes the server, or is too large for one in Python.  At the pace
 // of other failures it would take down all members as fast as they are started again.
-const freeCuts = 3
+const freeDisconnects = 3
 
 // request is what one call sends, to as many replicas as it takes.
 type request struct {
@@ -85,19 +85,19 @@ type call struct {
 	deadline time.Time // of the whole call; zero means none
 	bounded  bool      // the caller or the contract has set it, and not CallTimeout
 
-	attempts int
-	sent     int64      // when the attempt under way was sent, which is after connecting
-	rounds   int        // how often all members failed
-	tried    []*replica // in this round
-	other    *replica   // has answered in place of the one that was asked, see hedge
-	barred   int        // of them, those who will not let us in
-	maybe    bool       // the outcome of an attempt is unknown
-	last     error      // of the last attempt
-	tries    []Try      // of them, those that failed, and all for a receipt
-	cuts     int        // attempts with which the connection ended
-	pause    time.Duration
-	number   Number // the same for all attempts
-	settled  func() // to be called when nobody sends the numbered call again; nil if it has no number
+	attempts     int
+	sent         int64      // when the attempt under way was sent, which is after connecting
+	rounds       int        // how often all members failed
+	tried        []*replica // in this round
+	other        *replica   // has answered in place of the one that was asked, see hedge
+	unauthorized int        // of them, those who will not let us in
+	mayHaveRun   bool       // the outcome of an attempt is unknown
+	last         error      // of the last attempt
+	tries        []Try      // of them, those that failed, and all for a receipt
+	disconnects  int        // attempts with which the connection ended
+	pause        time.Duration
+	number       Number // the same for all attempts
+	endNumber    func() // to be called when nobody sends the numbered call again; nil if it has no number
 }
 
 // intercepted makes a call by the interceptor.
@@ -152,8 +152,8 @@ func (p *Proxy) observeCall(start int64, err error) {
 func (p *Proxy) try(ctx context.Context, req request) error {
 	c := call{p: p, req: req}
 	defer func() {
-		if c.settled != nil {
-			c.settled()
+		if c.endNumber != nil {
+			c.endNumber()
 		}
 	}()
 	now := p.now()
@@ -167,11 +167,11 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 		}
 		r := c.pick(v, now)
 		switch {
-		case r == nil && c.barred > 0 && c.barred == len(c.tried):
+		case r == nil && c.unauthorized > 0 && c.unauthorized == len(c.tried):
 			return c.fail(c.last)
 		case r == nil:
 			c.rounds++
-			c.tried, c.barred = c.tried[:0], 0
+			c.tried, c.unauthorized = c.tried[:0], 0
 			c.sleep(ctx)
 		case c.attempts > 0 && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
@@ -185,7 +185,7 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 		if ended := c.ended(ctx); ended != nil {
 			return c.fail(join(ended, c.last))
 		}
-		if limit := p.opts.ReachTimeout; limit > 0 && !c.maybe && now-c.begun >= int64(limit) {
+		if limit := p.opts.ReachTimeout; limit > 0 && !c.mayHaveRun && now-c.begun >= int64(limit) {
 			return c.fail(join(ErrUnreachable, c.last))
 		}
 	}
@@ -251,8 +251,8 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	if err != nil && contract.Repeat() == expose.Once {
 		if id := core.CallIDOf(err); id != "" {
 			c.last = err
-			c.blame(ctx, r, start, true)
-			return c.settle(ctx, r, id)
+			c.eject(ctx, r, start, true)
+			return c.resolveOutcome(ctx, r, id)
 		}
 	}
 	if err == nil || result.answered {
@@ -266,9 +266,9 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	switch {
 	case err == nil:
 		return true, nil
-	case !result.elsewhere && result.outcome == core.CallNotExecuted && c.maybe:
+	case !result.retryable && result.outcome == core.CallNotExecuted && c.mayHaveRun:
 		return true, c.fail(err) // this replica did not run it, but one before may have
-	case !result.elsewhere:
+	case !result.retryable:
 		return true, err
 	}
 
@@ -277,20 +277,20 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	}
 	c.last = err
 	c.tried = append(c.tried, r)
-	c.maybe = c.maybe || result.outcome == core.CallUnknown
-	if result.barred {
-		c.barred++
+	c.mayHaveRun = c.mayHaveRun || result.outcome == core.CallUnknown
+	if result.unauthorized {
+		c.unauthorized++
 	}
 	if result.fault {
-		c.blame(ctx, r, start, result.outcome == core.CallUnknown)
+		c.eject(ctx, r, start, result.outcome == core.CallUnknown)
 	}
 	if result.outcome == core.CallUnknown && !isRepeatable(contract) {
 		return true, c.fail(join(c.ended(ctx), err))
 	}
 	p.refetch(p.now())
-	if isCut(err) {
-		if c.cuts++; c.cuts >= freeCuts {
-			c.wait(ctx, pauseMax<<min(c.cuts-freeCuts+1, 7))
+	if isDisconnect(err) {
+		if c.disconnects++; c.disconnects >= freeDisconnects {
+			c.wait(ctx, backoffMax<<min(c.disconnects-freeDisconnects+1, 7))
 		}
 	}
 	return false, nil
@@ -315,7 +315,7 @@ func (c *call) note(r *replica, start int64, err error) {
 
 // isCut reports whether the connection ended after the request had been sent, and not because
 // nothing was heard.
-func isCut(err error) bool {
+func isDisconnect(err error) bool {
 	e, ok := outermost(err).(*core.TransportError)
 	return ok && e.Written && !errors.Is(e, context.DeadlineExceeded) && !errors.Is(e, core.ErrSilent)
 }
@@ -323,13 +323,13 @@ func isCut(err error) bool {
 // send makes one attempt, connecting if r was not connected before.  It returns what its error
 // means and what the method allows.
 func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, error) {
-	r.underWay.Add(1)
+	r.inflight.Add(1)
 	defer c.p.leave(r)
 	if c.req.kind == forward {
 		return c.forward(ctx, r)
 	}
-	if r.offer.Load() == nil && c.req.kind != doAttempt {
-		if err := r.connect(ctx, c.bound(c.patience(c.p.opts.ConnectTimeout))); err != nil {
+	if r.metadata.Load() == nil && c.req.kind != doAttempt {
+		if err := r.connect(ctx, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout))); err != nil {
 			return classifyConnect(err), expose.Plain, err
 		}
 		c.sent = c.p.now()
@@ -338,7 +338,7 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 	c.within(contract.Deadline())
 	limit := c.deadline
 	if isRepeatable(contract) {
-		end := c.p.epoch.Add(time.Duration(c.p.now()) + c.patience(c.p.opts.AttemptTimeout))
+		end := c.p.epoch.Add(time.Duration(c.p.now()) + c.roundTimeout(c.p.opts.AttemptTimeout))
 		if limit.IsZero() || end.Before(limit) {
 			limit = end
 		}
@@ -368,14 +368,14 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 
 // setNumber gives the call a number, unless it has one: that of its caller, or another one.
 func (c *call) setNumber(ctx context.Context) (isNew bool) {
-	if isNew = c.settled == nil; !isNew {
+	if isNew = c.endNumber == nil; !isNew {
 		return false
 	}
 	if n, chosen := ctx.Value(numberKey{}).(Number); chosen {
-		c.number, c.settled = n, func() {}
+		c.number, c.endNumber = n, func() {}
 		return true
 	}
-	c.number, c.settled = c.p.numbers.Next()
+	c.number, c.endNumber = c.p.numbers.Next()
 	return true
 }
 
@@ -384,12 +384,12 @@ func (c *call) contract(r *replica) expose.Contract {
 	switch {
 	case c.req.kind == batch:
 		return batchContract(c.req.calls.Methods(), func(method string) expose.Contract {
-			return agreed(c.p.opts.Contracts[method], r.contract(method))
+			return mergeContracts(c.p.opts.Contracts[method], r.contract(method))
 		})
 	case c.req.kind == writeAttr && c.req.contract.Repeat() != expose.Idempotent:
 		return expose.Plain // if it is declared read-only, that is about reading it
 	}
-	return agreed(c.req.contract, r.contract(c.req.name))
+	return mergeContracts(c.req.contract, r.contract(c.req.name))
 }
 
 // forward is send for a client of a [Router].  Nobody knows how long that client waits, nor how
@@ -411,7 +411,7 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 		ctx, cancel = context.WithDeadline(ctx, c.deadline)
 		defer cancel()
 	}
-	err := c.req.session.send(ctx, r, c.req.forwarded, c.bound(c.patience(c.p.opts.ConnectTimeout)))
+	err := c.req.session.send(ctx, r, c.req.forwarded, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout)))
 	switch {
 	case err == nil:
 		return class{}, expose.Plain, nil
@@ -425,7 +425,7 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 	if !c.bounded {
 		c.deadline = c.deadline.Add(time.Since(start))
 	}
-	if c.settled != nil {
+	if c.endNumber != nil {
 		return result, expose.Numbered, err
 	}
 	if core.CallIDOf(err) != "" {
@@ -436,7 +436,7 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 
 // blame ejects r for an error.  That there was no answer in time is none: the method may be slow,
 // or its caller impatient.
-func (c *call) blame(ctx context.Context, r *replica, start int64, sent bool) {
+func (c *call) eject(ctx context.Context, r *replica, start int64, sent bool) {
 	if c.ended(ctx) != nil || sent && errors.Is(c.last, context.DeadlineExceeded) {
 		c.p.overdue(ctx, r, start, c.last)
 		return
@@ -454,7 +454,7 @@ func (c *call) isOneway(r *replica) bool {
 	case forward:
 		return c.req.forwarded != nil && c.req.forwarded.IsOneway()
 	case callMethod, invoke:
-		o := r.offer.Load()
+		o := r.metadata.Load()
 		return o != nil && len(o.Oneway) > 0 && !c.p.opts.Proxy.AwaitOneway && slices.Contains(o.Oneway, c.req.name)
 	}
 	return false
@@ -476,7 +476,7 @@ func (c *call) ended(ctx context.Context) error {
 // fail is the result of a call without an answer.
 func (c *call) fail(err error) error {
 	outcome := core.CallNotExecuted
-	if c.maybe {
+	if c.mayHaveRun {
 		outcome = core.CallUnknown
 	}
 	return &CallError{Group: c.p.group, Method: c.req.name, Outcome: outcome, Attempts: c.attempts, Tries: c.tries, Err: err}
@@ -484,7 +484,7 @@ func (c *call) fail(err error) error {
 
 // patience returns d, doubled with each round in which no replica answered: they may all be slow.
 // Past the fifth round nothing is gained by more patience.
-func (c *call) patience(d time.Duration) time.Duration {
+func (c *call) roundTimeout(d time.Duration) time.Duration {
 	return d << min(c.rounds, 5)
 }
 
@@ -499,7 +499,7 @@ func (c *call) bound(d time.Duration) time.Duration {
 // sleep pauses with decorrelated jitter (M. Brooker, Exponential Backoff And Jitter) until the call
 // ends at the latest.
 func (c *call) sleep(ctx context.Context) {
-	c.pause = min(pauseBase+rand.N(max(3*c.pause-pauseBase, pauseBase)), pauseMax)
+	c.pause = min(backoffBase+rand.N(max(3*c.pause-backoffBase, backoffBase)), backoffMax)
 	c.wait(ctx, c.pause)
 }
 

@@ -127,10 +127,10 @@ type session struct {
 // Forward implements core.Forwarder.
 func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 	if r.IsQuestion() {
-		return lost(s.ask(ctx, r))
+		return clientError(s.ask(ctx, r))
 	}
 	if !r.IsBound() {
-		return lost(s.group.do(ctx, request{kind: forward, name: r.Method(), session: s, forwarded: r, out: r}))
+		return clientError(s.group.do(ctx, request{kind: forward, name: r.Method(), session: s, forwarded: r, out: r}))
 	}
 	if s.proxy == nil {
 		return python.ConnectionClosedError.New("the server has gone")
@@ -140,49 +140,49 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 	if s.group.observer != nil {
 		s.group.observeCall(start, err)
 	}
-	return lost(err)
+	return clientError(err)
 }
 
 // ask passes on the question what became of a call, to one member after the other until one knows
 // it.  The client learns that nobody does only if each has said so, or has ended.  The client
 // stays with the member that was asked last: a Go proxy has a connection for the question alone.
-func (s *session) ask(ctx context.Context, r *core.Forwarded) (unheard error) {
+func (s *session) ask(ctx context.Context, r *core.Forwarded) (unreachable error) {
 	v := s.group.view.Load()
 	if v == nil {
 		return core.ErrClosed
 	}
-	var members, doubted []*replica // those that may hang come last
+	var members, suspects []*replica // those that may hang come last
 	for _, c := range v.candidates {
 		if c.ejected.Load() == 0 {
 			members = append(members, c.replica)
 		} else {
-			doubted = append(doubted, c.replica)
+			suspects = append(suspects, c.replica)
 		}
 	}
 	answered := false // r has a reply
-	for _, member := range append(members, doubted...) {
+	for _, member := range append(members, suspects...) {
 		short, cancel := context.WithTimeout(ctx, s.group.opts.ConnectTimeout)
 		err := s.send(short, member, r, s.group.opts.ConnectTimeout)
 		cancel()
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, core.ErrUnknownCall) || lost(err) == nil: // a stock server raises an exception
+		case errors.Is(err, core.ErrUnknownCall) || clientError(err) == nil: // a stock server raises an exception
 			answered = true
 		case s.proxy != nil || !errors.Is(err, syscall.ECONNREFUSED):
 			s.group.suspect(member)
-			unheard = err
+			unreachable = err
 		}
 	}
-	if unheard == nil && !answered {
+	if unreachable == nil && !answered {
 		return ErrUnreachable
 	}
-	return unheard
+	return unreachable
 }
 
 // lost is what a client gets of the error of a call: nil if a server has answered, and otherwise
 // what the client would see of a server that dies.
-func lost(err error) error {
+func clientError(err error) error {
 	last := err
 	if call, ok := outermost(err).(*CallError); ok && call.Attempts == 1 {
 		last = call.Err // with more of them, an earlier one may have run
@@ -228,7 +228,7 @@ func (s *session) stays(tried []*replica) *replica {
 
 // contract is what may be done with a method.
 func (s *session) contract(method string) expose.Contract {
-	return agreed(s.group.opts.Contracts[method], s.visitor.Contracts()[method])
+	return mergeContracts(s.group.opts.Contracts[method], s.visitor.Contracts()[method])
 }
 
 // send sends the request to a member, which has the client from then on.  Without a request it only

@@ -241,9 +241,9 @@ func TestBrokenConnectionSparesNotedCall(t *testing.T) {
 		}
 		return nc, err
 	}
-	var ran, asked atomic.Int64
+	var ran, outcomeResolver atomic.Int64
 	opts := expose.Options{Outcome: func(context.Context, string) (any, bool, error) {
-		asked.Add(1)
+		outcomeResolver.Add(1)
 		return nil, false, nil
 	}}
 	pay := func(ctx context.Context, _ *core.Daemon) (any, error) {
@@ -255,6 +255,6 @@ func TestBrokenConnectionSparesNotedCall(t *testing.T) {
 		failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute, Proxy: core.ProxyOptions{Dial: dial}})
 	defer p.Close()
 	if err := p.Call(t.Context(), "pay", nil); err != nil || ran.Load() != 1 {
-		t.Errorf("got %v after %d runs and %d questions to the object, want one run", err, ran.Load(), asked.Load())
+		t.Errorf("got %v after %d runs and %d questions to the object, want one run", err, ran.Load(), outcomeResolver.Load())
 	}
 }

@@ -15,12 +15,12 @@ const defaultSubset = 32
 // as keys find their members.  So clients need not know of each other, the members have equal
 // shares of the clients but for chance, and one that comes or goes changes one member of a few
 // clients.
-func (v *view) chooseNear(n int, client keyHash) {
-	v.near = len(v.candidates)
-	if n < 0 || n >= v.near {
+func (v *view) chooseSubset(n int, client keyHash) {
+	v.subset = len(v.candidates)
+	if n < 0 || n >= v.subset {
 		return
 	}
-	v.near = n
+	v.subset = n
 	type rank struct {
 		tier, place int
 		draw        float64
@@ -39,4 +39,4 @@ func (v *view) chooseNear(n int, client keyHash) {
 
 // isEnough reports whether the first i members have one that is well, of the given tier, so that
 // nobody has to look at the others.
-func (v *view) isEnough(i, best int) bool { return i == v.near && best < tierSuspect }
+func (v *view) isEnough(i, best int) bool { return i == v.subset && best < tierSuspect }

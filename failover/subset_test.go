@@ -12,8 +12,8 @@ import (
 // nearOf returns which members a client calls, of a group with these weights.
 func nearOf(members []candidate, subset int, client uint64) []uint64 {
 	v := &view{candidates: slices.Clone(members)}
-	v.chooseNear(subset, keyOf(fmt.Sprint(client)))
-	near := make([]uint64, v.near)
+	v.chooseSubset(subset, keyOf(fmt.Sprint(client)))
+	near := make([]uint64, v.subset)
 	for i := range near {
 		near[i] = v.candidates[i].hash
 	}

@@ -25,30 +25,30 @@ const (
 	// muteAfter is for how long calls may wait in vain at a member that answers PINGs: its object
 	// may be locked for good.  By default no call lasts longer, so a method that is merely slow
 	// would have answered one.
-	muteAfter = 10 * time.Second
+	stuckAfter = 10 * time.Second
 	// untilPinged is the value of replica.ejected while the replica is only suspected.  Calls by
 	// key stay with it: their state is there.
 	untilPinged = 1
 )
 
 // silence is what is known of the answers of a replica, whose mu guards it.
-type silence struct {
-	answered int64         // when a call was answered last: all that costs time on the way of a call that goes well
-	pinged   int64         // when a PING was answered last
-	watched  int64         // since when calls are under way and none was answered, as far as watch can tell
-	vain     time.Duration // for how long calls have waited in vain since the last one that was answered
-	counted  int64         // until when vain is counted
+type liveness struct {
+	answered   int64         // when a call was answered last: all that costs time on the way of a call that goes well
+	pinged     int64         // when a PING was answered last
+	watched    int64         // since when calls are under way and none was answered, as far as watch can tell
+	unanswered time.Duration // for how long calls have waited in vain since the last one that was answered
+	counted    int64         // until when vain is counted
 }
 
 // heard is when anything was answered last.
-func (s *silence) heard() int64 { return max(s.answered, s.pinged) }
+func (s *liveness) heard() int64 { return max(s.answered, s.pinged) }
 
 // wait counts a call that waited from start until now, with others perhaps.
-func (s *silence) wait(start, now int64) {
+func (s *liveness) wait(start, now int64) {
 	if s.answered >= s.counted {
-		s.vain, s.counted = 0, s.answered
+		s.unanswered, s.counted = 0, s.answered
 	}
-	s.vain += time.Duration(max(now-max(start, s.counted), 0))
+	s.unanswered += time.Duration(max(now-max(start, s.counted), 0))
 	s.counted = max(now, s.counted)
 }
 
@@ -101,12 +101,12 @@ func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop 
 }
 
 // overdue records a call from start on that ended without an answer.
-func (r *replica) overdue(start, now int64) (suspected, mute bool) {
+func (r *replica) overdue(start, now int64) (suspected, stuck bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.slowLocked(now, now-start)
 	r.wait(start, now)
-	if r.vain >= muteAfter {
+	if r.unanswered >= stuckAfter {
 		return false, true
 	}
 	if now-r.heard() < int64(suspectAfter) {
@@ -136,7 +136,7 @@ func (r *replica) post(start, now, silentAfter int64) (suspected, back bool) {
 func (r *replica) isSilent(now, silentAfter int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.underWay.Load() == 0 || r.heard() > r.watched || r.ejected.Load() != 0 {
+	if r.inflight.Load() == 0 || r.heard() > r.watched || r.ejected.Load() != 0 {
 		r.watched = now
 		return false
 	}
@@ -170,8 +170,8 @@ func (p *Proxy) watch(now int64) {
 
 // overdue is told of a call that r did not answer in time.
 func (p *Proxy) overdue(ctx context.Context, r *replica, start int64, err error) {
-	switch suspected, mute := r.overdue(start, p.now()); {
-	case mute:
+	switch suspected, stuck := r.overdue(start, p.now()); {
+	case stuck:
 		p.failed(ctx, r, err)
 	case suspected:
 		p.probe(r)

@@ -34,7 +34,7 @@ func TestCallsLeaveAMemberThatHangs(t *testing.T) {
 	call := func(method string) func(context.Context, *Proxy) error {
 		return func(ctx context.Context, p *Proxy) error { return p.Call(ctx, method, nil) }
 	}
-	for _, patience := range []time.Duration{time.Millisecond, 50 * time.Millisecond, 200 * time.Millisecond, 700 * time.Millisecond, time.Second, time.Minute} {
+	for _, roundTimeout := range []time.Duration{time.Millisecond, 50 * time.Millisecond, 200 * time.Millisecond, 700 * time.Millisecond, time.Second, time.Minute} {
 		for _, tt := range []struct {
 			name  string
 			calls func(context.Context, *Proxy) error
@@ -47,7 +47,7 @@ func TestCallsLeaveAMemberThatHangs(t *testing.T) {
 			{"packets dropped", call("plain"), stopped, false},
 			{"packets dropped from the start", call("plain"), stopped, true},
 		} {
-			t.Run(fmt.Sprint(tt.name, " ", patience), func(t *testing.T) {
+			t.Run(fmt.Sprint(tt.name, " ", roundTimeout), func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					p, near, _ := inZone(t, idempotent)
@@ -61,7 +61,7 @@ func TestCallsLeaveAMemberThatHangs(t *testing.T) {
 					for time.Since(start) < 30*time.Second {
 						began := time.Since(start)
 						wg.Go(func() {
-							ctx, cancel := context.WithTimeout(t.Context(), patience)
+							ctx, cancel := context.WithTimeout(t.Context(), roundTimeout)
 							defer cancel()
 							if err := tt.calls(ctx, p); err != nil && began > 400*time.Millisecond {
 								t.Errorf("call at %v: %v", began, err)
@@ -156,9 +156,9 @@ func TestOnewayCallsLeaveAMemberThatHangs(t *testing.T) {
 func TestSlowMethodEjectsNobody(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	for _, patience := range []time.Duration{time.Millisecond, 100 * time.Millisecond, 800 * time.Millisecond} {
+	for _, roundTimeout := range []time.Duration{time.Millisecond, 100 * time.Millisecond, 800 * time.Millisecond} {
 		for _, others := range []bool{false, true} {
-			t.Run(fmt.Sprint(patience, " others ", others), func(t *testing.T) {
+			t.Run(fmt.Sprint(roundTimeout, " others ", others), func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					events := newRecorder()
@@ -170,8 +170,8 @@ func TestSlowMethodEjectsNobody(t *testing.T) {
 						return nil
 					})
 					start := time.Now()
-					for time.Since(start) < muteAfter-2*time.Second || others && time.Since(start) < time.Minute {
-						ctx, cancel := context.WithTimeout(t.Context(), patience)
+					for time.Since(start) < stuckAfter-2*time.Second || others && time.Since(start) < time.Minute {
+						ctx, cancel := context.WithTimeout(t.Context(), roundTimeout)
 						if err := p.Call(ctx, "slow", nil); !errors.Is(err, context.DeadlineExceeded) {
 							t.Fatalf("got %v, want that it takes too long", err)
 						}
@@ -209,8 +209,8 @@ func TestMuteObjectIsLeft(t *testing.T) {
 			cancel()
 			pass(10 * time.Millisecond)
 		}
-		if failed > int(muteAfter/(100*time.Millisecond))+40 {
-			t.Errorf("%d calls in a minute failed, want those of %v and a few", failed, muteAfter)
+		if failed > int(stuckAfter/(100*time.Millisecond))+40 {
+			t.Errorf("%d calls in a minute failed, want those of %v and a few", failed, stuckAfter)
 		}
 	})
 }
