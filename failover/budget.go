@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// A retry takes one token, and gives it back if the call gets its answer: then it was worth its
-// load.  Retries that were not add a fifth to the load at most over time, since each call brings a
-// fifth of a token, when a proxy has many callers and its group is down.  Time brings budgetRate
-// tokens a second while there are fewer than budgetReserve: a few callers always have enough, and
-// many find a reserve when a replica dies under them.
+// The retry budget is a token bucket that prevents retry storms.  A retry takes one token, and
+// returns it if the call then gets a reply.  Each call adds a fifth of a token, so futile retries
+// add at most a fifth to the load of a group that is down.  Below budgetReserve, the bucket also
+// refills at budgetRate tokens a second: a few callers always have enough, and many callers find a
+// reserve when a member dies.
 //
-// Nothing is refused for lack of tokens: the retry waits.
+// A retry without a token waits; it is never refused.
 const (
-	budgetShare   = 5 // calls that bring one token
+	budgetShare   = 5 // calls that earn one token
 	budgetRate    = 10
 	budgetReserve = 100
 	budgetMax     = 1000
 )
 
-// budget counts in calls: a token is budgetShare of them.
+// budget is the retry budget.  Its unit is a call, and a token is budgetShare of them.
 type budget struct {
 	calls atomic.Int64
 
@@ -36,7 +36,7 @@ func newBudget() *budget {
 
 // deposit counts a call.
 func (b *budget) deposit() {
-	// Callers that pass the test together overshoot the limit by their number, which does no harm.
+	// Concurrent callers may overshoot the limit by their number, which is harmless.
 	if b.calls.Load() < budgetMax*budgetShare {
 		b.calls.Add(1)
 	}

@@ -6,12 +6,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// agreed returns what the caller and the server declare of a method together: the more permissive
-// of the two about repeating and hedging, and the shorter deadline.
+// mergeContracts combines the caller's and the server's contract of a method: the more permissive
+// retry and hedging policy, and the shorter deadline.
 func mergeContracts(caller, server expose.Contract) expose.Contract {
 	c := mayRepeat(caller.Repeat(), server.Repeat())
 	if caller|server == c {
-		return c // mostly: neither says more
+		return c // the common case: no deadline and no hedging flag
 	}
 	if caller.MayHedge() || server.MayHedge() {
 		c = c.Hedged()
@@ -25,7 +25,7 @@ func mergeContracts(caller, server expose.Contract) expose.Contract {
 
 func mayRepeat(caller, server expose.Contract) expose.Contract {
 	switch {
-	case caller == expose.Once || caller == expose.Numbered: // only the server can know what became of calls
+	case caller == expose.Once || caller == expose.Numbered: // only a server can deduplicate calls
 		return server
 	case server == expose.Once && caller != expose.Plain:
 		return caller
@@ -33,14 +33,15 @@ func mayRepeat(caller, server expose.Contract) expose.Contract {
 	return max(caller, server)
 }
 
-// isRepeatable reports whether a call whose outcome is unknown may be sent again at once.
+// isRepeatable reports whether a call with an unknown outcome may be retried without querying the
+// outcome.
 func isRepeatable(c expose.Contract) bool {
 	return c.Repeat() == expose.Idempotent || c.Repeat() == expose.ReadOnly || c.Repeat() == expose.Numbered
 }
 
-// batchContract is that of calls that run one after the other.  Twice A and B is A, B, A, B: even
-// if both are idempotent, B may depend on what A does to what B has changed.  With one of them
-// among calls that change nothing there is no such thing.  A batch has no deadline of its own.
+// batchContract returns the contract of a batch.  Retrying A, B runs A, B, A, B.  That is unsafe
+// even if both are idempotent, because the second A sees what B has changed.  One idempotent call
+// among read-only ones is safe.  A batch has no deadline of its own.
 func batchContract(methods []string, contract func(method string) expose.Contract) expose.Contract {
 	all := expose.ReadOnly
 	for _, method := range methods {
@@ -58,7 +59,7 @@ func batchContract(methods []string, contract func(method string) expose.Contrac
 	return all
 }
 
-// within ends the call when a declared deadline has passed since it began.  That replaces
+// within applies a contract's deadline, counted from the start of the call.  It replaces
 // [Options].CallTimeout, but not an earlier deadline of the caller.
 func (c *call) within(d time.Duration) {
 	if d <= 0 {

@@ -20,10 +20,9 @@ type Conn interface {
 // conn.
 type Attempt func(ctx context.Context, member python.URI, conn Conn) error
 
-// Do is Call for callers that want to know of each attempt: it runs attempt for one member after
-// the other, until it returns nil, or an error after which Call would not go to another member
-// either. The contract says whether an attempt with an unknown outcome may be repeated. Name is for
-// errors.
+// Do is Call for callers that make each attempt themselves.  It runs attempt for one member after
+// the other, until that returns nil or an error that Call would not retry either.  The contract
+// says whether an attempt with an unknown outcome may be retried.  The name appears in errors.
 func (p *Proxy) Do(ctx context.Context, name string, contract expose.Contract, attempt Attempt) error {
 	return p.do(ctx, request{kind: doAttempt, name: name, contract: contract, attempt: attempt})
 }

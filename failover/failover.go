@@ -15,26 +15,27 @@ import (
 
 // Options set up a [Proxy]; the zero value is useful.
 type Options struct {
-	// Contracts declares methods of the group by name, in addition to what the servers declare; the
-	// more permissive of the two counts. That of an attribute is about setting it, which is plain
-	// unless it is declared idempotent.
+	// Contracts declares contracts by method name, in addition to those that the servers declare;
+	// the more permissive of the two applies.  The contract of an attribute is about setting it,
+	// which is plain unless it is declared idempotent.
 	Contracts map[string]expose.Contract
-	// AttemptTimeout bounds one attempt at an idempotent or read-only call, so that a silent
-	// replica costs no more than this; zero or less means 750 ms.  The timeout doubles after each
-	// round in which all members failed, so that a slow method finishes in the end.  Calls that must
-	// not be retried wait for their context, unless the member stops answering pings.
+	// AttemptTimeout bounds one attempt at an idempotent or read-only call, so that an unresponsive
+	// member costs no more than this; zero or less means 750 ms.  The timeout doubles after each
+	// round in which all members failed, so that a slow method finishes in the end.  Calls that
+	// must not be retried wait for their context, unless the member stops answering pings.
 	AttemptTimeout time.Duration
-	// ConnectTimeout bounds connecting to one replica, in place of Proxy.ConnectTimeout; zero or
-	// less means 500 ms.  It doubles likewise, for members that take long to find out who is there.
+	// ConnectTimeout bounds connecting to one member, in place of Proxy.ConnectTimeout; zero or
+	// less means 500 ms.  It doubles like AttemptTimeout, for members whose authentication is slow.
 	ConnectTimeout time.Duration
-	// SilenceTimeout is how long a member may answer neither calls nor PING while calls wait for
-	// it, in place of Proxy.SilenceTimeout; zero or less means a second.  New calls avoid the
-	// member after 200 ms, or half of that time if it is less.  Before all of it has passed the
-	// calls under way end: those that may run twice are sent to another member, and the callers of
-	// the others learn that nobody knows whether they ran ([core.ErrSilent]).  A server that is
-	// paused for less than half of it, by its garbage collector or a busy machine, loses no call.
-	// Between machines of one network 300 ms will do.  Stock Python servers answer no PING during a
-	// call, which waits for its context there.
+	// SilenceTimeout is the keepalive timeout: how long a member may answer neither calls nor PING
+	// while calls wait for it.  It replaces Proxy.SilenceTimeout; zero or less means a second.
+	//
+	// New calls avoid the member after 200 ms, or after half of the timeout if that is less.  Calls
+	// in flight end before the timeout has passed: those that may run twice are retried on another
+	// member, and the others fail with an unknown outcome ([core.ErrSilent]).  A server that is
+	// paused for less than half of the timeout, by its garbage collector or a busy machine, loses
+	// no call.  Within one network 300 ms is enough.  Stock Python servers answer no PING during a
+	// call, so calls to them wait for their context.
 	SilenceTimeout time.Duration
 	// CallTimeout bounds a whole call whose context has no deadline; zero means 10 s, negative no
 	// bound.
@@ -42,43 +43,43 @@ type Options struct {
 	// KeepReceipt keeps the receipt of the last call for [Proxy.LastCall].  It costs each call some
 	// allocations.
 	KeepReceipt bool
-	// ReachTimeout ends a call earlier that no member has received so far ([ErrUnreachable]).  It
-	// is for callers who give methods much time, but want to hear soon that no server runs.  Zero
-	// means that a call looks for a member until its time is over.
+	// ReachTimeout fails a call with [ErrUnreachable] if no member has received it within this
+	// time.  It is for callers that give methods a long deadline, but want to fail fast when no
+	// server runs.  Zero means that a call keeps trying until its deadline.
 	ReachTimeout time.Duration
-	// Refresh is how old the member list may get while calls are made; zero or less means 2 s.  It
-	// is also read again after a failure.  A [Follower] tells changes at once.
+	// Refresh is the maximum age of the member list while calls are made; zero or less means 2 s.
+	// The list is also fetched again after a failure.  A [Follower] reports changes at once.
 	Refresh time.Duration
 	// Zone, if not empty, is preferred: members of other zones are called only when none of it
 	// answers.
 	Zone string
 	// Pick is the load-balancing policy; nil means power of two choices, by weights, latencies and
-	// calls under way.
+	// calls in flight.
 	Pick Picker
-	// Subset is how many members of a large group this proxy calls, so that thousands of clients do
-	// not all connect to thousands of servers.  Each proxy has others, chosen by chance and by the
-	// members' weights, and keeps them for as long as they are in the group.  The rest gets calls
-	// only when none of them is well.  Zero means 32; negative means all.  Calls by key go to the
-	// member of their key in any case.
+	// Subset is how many members of a large group this proxy calls (subsetting), so that thousands
+	// of clients do not all connect to thousands of servers.  Each proxy chooses its subset at
+	// random, by the members' weights, and keeps those members for as long as they are in the
+	// group.  The others get calls only when no member of the subset is healthy.  Zero means 32;
+	// negative means all.  Calls by key always go to the member of their key.
 	Subset int
-	// KeyLoad bounds what keys that are in great demand do to the members they belong to: one that
-	// has more than KeyLoad times the average of the calls under way, say 1.25, gives up further
-	// ones to the next member for that key.  It is for caches: members with a state need all calls
-	// of a key.  Zero means no bound.
+	// KeyLoad bounds the load of hot keys (consistent hashing with bounded loads).  A member that
+	// has more than KeyLoad times the average number of calls in flight, say 1.25, spills further
+	// calls to the key's next member.  It is for caches: stateful members need all calls of a key.
+	// Zero means no bound.
 	KeyLoad float64
-	// NoHedging sends each call to one member at a time.  Otherwise, without a policy of Pick, a
-	// second member is asked as well when the first takes longer than 19 of 20 calls of the method,
-	// if the method only reads or its contract allows it ([expose.Contract.Hedged]).
+	// NoHedging sends each call to one member at a time.  Otherwise a call that exceeds the
+	// method's p95 latency is also sent to a second member, if Pick is nil and the method is
+	// read-only or its contract allows it ([expose.Contract.Hedged]).
 	NoHedging bool
 	// Proxy are the options for the connection to each member.
 	Proxy core.ProxyOptions
-	// Logger gets members that were ejected and came back; nil discards them.
+	// Logger logs when members are ejected and come back; nil discards that.
 	Logger *slog.Logger
-	// Observer is told of calls, attempts and members; nil costs nothing.
+	// Observer is notified of calls, attempts and ejections; nil costs nothing.
 	Observer Observer
-	// Intercept, when not nil, is asked to make each call, with all of its attempts, for what
-	// concerns all calls (package tracing makes spans).  It calls run once, with ctx or a context
-	// that is made of it, and returns the error of run.  Proxy.Intercept makes the attempts.
+	// Intercept, when not nil, wraps each call with all of its attempts (package tracing makes
+	// spans with it).  It calls run once, with ctx or a context derived from it, and returns the
+	// error of run.  Proxy.Intercept wraps the single attempts.
 	Intercept func(ctx context.Context, group, method string, run func(ctx context.Context) error) error
 }
 
@@ -106,12 +107,12 @@ func (o Options) withDefaults() Options {
 
 // Proxy calls an object group.  It is safe for concurrent use.
 //
-// A call goes to one member, picked by power of two choices among the healthy ones; if it fails
-// there it goes to the next, as the package comment says.  When all members failed it starts anew
-// after a pause, until the context or CallTimeout ends: members may come back, unless none of them
-// let the caller in ([core.ErrNotAdmitted]).  Members that fail are left out for a while, then
-// probed.  One that answers nothing while calls wait for it, however short their deadlines are, is
-// asked by a PING, and left out until it answers that; see SilenceTimeout for the calls that wait.
+// A call goes to one healthy member, picked by power of two choices, and fails over to the next as
+// the package comment describes.  When all members have failed, the proxy backs off and starts a
+// new round, until the context or CallTimeout ends or all members have denied access
+// ([core.ErrNotAdmitted]).  A member that fails is ejected for a while, then probed.  A member that
+// answers nothing while calls wait for it, however short their deadlines are, is avoided until it
+// answers a PING; SilenceTimeout says what happens to the waiting calls.
 //
 // An error is a *[CallError] if no replica answered, a *python.Exception if the method raised it,
 // core.ErrClosed after Close, and a *core.LocalError if it is a mistake of the caller.
@@ -123,11 +124,11 @@ type Proxy struct {
 	dial     func(python.URI) endpoint
 	epoch    time.Time // times of replicas are nanoseconds since then
 	budget   *budget
-	numbers  Numbers       // of calls whose methods are numbered
-	id       keyHash       // of this client among others, see view.chooseNear
+	numbers  Numbers       // idempotency keys for [expose.Numbered] methods
+	id       keyHash       // random identity of this client, see view.chooseSubset
 	observer GroupObserver // nil if nobody observes
 
-	// life ends with Close.  It is kept because refreshing and probing serve all calls, so they
+	// life ends with Close.  It is stored because refreshing and probing serve all calls, and so
 	// belong to no call's context.
 	life context.Context
 	end  context.CancelCauseFunc
@@ -135,16 +136,16 @@ type Proxy struct {
 
 	view            atomic.Pointer[view]    // nil before the first fetch and after Close; replaced under mu
 	fetched         atomic.Int64            // when the last fetch began
-	due             atomic.Int64            // when calls begin the next one
-	methodLatencies methodLatencies         // of the methods that are hedged
+	due             atomic.Int64            // when a call should start the next fetch
+	methodLatencies methodLatencies         // p95 of each hedged method
 	hedges          sync.Pool               // of *hedge
 	last            atomic.Pointer[Receipt] // see LastCall
-	watched         atomic.Int64            // when somebody last looked for members that are silent
+	watched         atomic.Int64            // when watch last checked for silent members
 
 	mu      sync.Mutex // guards what follows
 	closed  bool
-	fetch   *fetch                // the one under way
-	retired map[*replica]struct{} // left the group, calls still under way
+	fetch   *fetch                // the fetch in progress
+	retired map[*replica]struct{} // members that left the group with calls in flight
 }
 
 var (
@@ -179,8 +180,7 @@ func newProxy(group string, r Resolver, opts Options, dial func(python.URI) endp
 	return p
 }
 
-// Call implements core.Caller.  It and Invoke are written out, the other calls are those of a
-// [Keyed] without a key.
+// Call implements core.Caller.
 func (p *Proxy) Call(ctx context.Context, method string, out any, args ...any) error {
 	return p.do(ctx, request{kind: callMethod, name: method, out: out, args: args, contract: p.opts.Contracts[method]})
 }
@@ -195,8 +195,9 @@ func (p *Proxy) Invoke(ctx context.Context, v *core.Invocation) error {
 	return p.do(ctx, request{kind: invoke, name: v.Method(), encoded: v, contract: p.opts.Contracts[v.Method()]})
 }
 
-// Batch returns an empty batch of calls, all of which go to one member.  It may be sent again, when
-// its outcome is unknown, if its methods are read-only, but for one at most that is idempotent.
+// Batch returns an empty batch of calls, all of which go to one member.  A batch with an unknown
+// outcome is retried only if all of its methods are read-only, except for at most one idempotent
+// one.
 func (p *Proxy) Batch() *core.Batch { return core.NewBatch(p) }
 
 // SendBatch implements core.BatchSender.
@@ -204,22 +205,22 @@ func (p *Proxy) SendBatch(ctx context.Context, calls core.BatchCalls, results *a
 	return Keyed{proxy: p}.SendBatch(ctx, calls, results)
 }
 
-// Attr implements core.Caller: reading an attribute is a read-only call.  What has an effect when
-// it is read, as a property of Python's may, should be a method.
+// Attr implements core.Caller.  Reading an attribute is a read-only call, so a Python property with
+// side effects should be a method.
 func (p *Proxy) Attr(ctx context.Context, name string, out any) error {
 	return Keyed{proxy: p}.Attr(ctx, name, out)
 }
 
-// SetAttr implements core.Caller.  It is sent again, when its outcome is unknown, only if
-// [Options].Contracts declares the attribute idempotent: a repetition that comes late undoes what
-// others have set meanwhile.
+// SetAttr implements core.Caller.  After an unknown outcome it is retried only if
+// [Options].Contracts declares the attribute idempotent, because a late retry would overwrite what
+// other clients have set meanwhile.
 func (p *Proxy) SetAttr(ctx context.Context, name string, value any) error {
 	return Keyed{proxy: p}.SetAttr(ctx, name, value)
 }
 
-// Close implements core.Caller. It returns when no goroutine of the proxy is left; the resolver
-// stays open. The Resolver and the Observer are called by those goroutines: one that closes the
-// proxy has to do so on a goroutine of its own, or it waits for itself.
+// Close implements core.Caller.  It waits for the proxy's goroutines, and leaves the resolver open.
+// Those goroutines call the Resolver and the Observer, which would therefore deadlock if they
+// called Close synchronously.
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	var open []*replica
@@ -258,5 +259,5 @@ func (p *Proxy) backgroundLocked(timeout time.Duration, fn func(ctx context.Cont
 	return true
 }
 
-// now is the time on the clock of the replicas' states.
+// now returns the nanoseconds since the proxy's epoch.
 func (p *Proxy) now() int64 { return int64(time.Since(p.epoch)) }

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// fetchTimeout bounds one question to the resolver.  Callers that wait for it have their own,
-	// mostly shorter bounds.
+	// fetchTimeout bounds one request to the resolver.  Calls that wait for it have their own
+	// deadlines, usually shorter.
 	fetchTimeout = 10 * time.Second
-	// refetchDelay is the least time between two fetches that failed calls ask for.
+	// refetchDelay is the minimum interval between fetches that failed calls trigger.
 	refetchDelay = 100 * time.Millisecond
-	// staleLimit is how long answers older than the list in use are taken for those of a stale
-	// node.  If nobody knows the newer version for this time, the registry was restored from a
+	// staleLimit is how long a list with an older version is ignored as coming from a lagging node.
+	// If the newer version does not reappear within this time, the registry was restored from a
 	// backup.
 	staleLimit = 30 * time.Second
 )
@@ -33,12 +33,12 @@ var ErrUnreachable = errors.New("no member can be reached")
 
 // Member is one replica of a group.
 type Member struct {
-	ID     string     // says whose the calls of a key are; empty means the URI
+	ID     string     // identity in the hashing of keys; empty means the URI
 	URI    python.URI // a PYRO URI
 	Zone   string
-	Weight int  // of the calls it gets, and of the keys, relative to the others; 0 means 1
-	Alive  bool // as the name server sees it; others are tried last
-	// Standby members get no calls: another one works.
+	Weight int  // relative share of the calls and of the keys; 0 means 1
+	Alive  bool // result of the name server's health check; other members are tried last
+	// Standby members get no calls while another member is active.
 	Standby bool
 }
 
@@ -56,8 +56,8 @@ type Resolver interface {
 	Group(ctx context.Context, name string) (Group, error)
 }
 
-// Follower is a [Resolver] that can wait for a change.  While calls are made the proxy waits there,
-// and so hears of each change at once.
+// Follower is a [Resolver] that supports long polling.  While calls are made, the proxy keeps a
+// poll open, and so sees each change at once.
 type Follower interface {
 	Resolver
 	// GroupAfter is like Group, but returns only when the group has a later version than the given
@@ -80,31 +80,31 @@ func (s static) Group(_ context.Context, name string) (Group, error) {
 	return Group{Name: name, Members: s}, nil
 }
 
-// view is a group with the state of its members.  It is never changed.
+// view is an immutable member list, with the state of each member.
 type view struct {
 	version    uint64
 	installed  int64
 	candidates []candidate
-	members    []Member // of the candidates, for a [Picker]; nil without one
-	subset     int      // the first of them get all calls while one of them is well
+	members    []Member // the candidates as a [Picker] sees them; nil without one
+	subset     int      // so many leading candidates get all calls while one of them is healthy
 }
 
 type candidate struct {
 	*replica
 	tier   int // 0 is called first, see pick
 	weight int
-	hash   uint64 // of the member, for calls by key
+	hash   uint64 // hash of the member's ID, for calls by key
 	member *Member
 }
 
-// fetch is a question to the resolver; any number of callers wait for the answer.
+// fetch is a request to the resolver, whose result any number of calls wait for.
 type fetch struct {
 	done chan struct{}
 	err  error // set before done is closed
 }
 
-// refresh renews the list in the background: when it is old, or as soon as it changes if the
-// resolver can tell.
+// refresh fetches the list in the background if it is due.  With a Follower, the fetch waits for a
+// change.
 func (p *Proxy) refresh(now int64) {
 	if now >= p.due.Load() {
 		p.startFetch()
@@ -141,8 +141,8 @@ func (p *Proxy) refetch(now int64) {
 	}
 }
 
-// startFetch returns the fetch under way, which it starts if there is none; nil if the proxy is
-// closed.
+// startFetch returns the fetch in progress, and starts one if there is none.  It returns nil if the
+// proxy is closed.
 func (p *Proxy) startFetch() *fetch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -192,12 +192,12 @@ func (p *Proxy) finishFetch(f *fetch, g Group) {
 	close(f.done)
 }
 
-// installLocked makes g the list in use and returns the replicas to close: those that left and have
-// no calls under way.
+// installLocked makes g the current list.  It returns the replicas to close: those that left and
+// have no calls in flight.
 //
-// Two answers are ignored.  One is older than what is known, from a node that lags behind.  The
-// other is empty: calls to members that are gone fail as surely as calls to none, and members that
-// were only taken for dead still serve.
+// It ignores a list that is older than the current one, which comes from a lagging node.  It also
+// ignores an empty list: calls to members that are gone fail no worse than calls to none, and
+// members that were wrongly declared dead still serve.
 func (p *Proxy) installLocked(g Group) (gone []*replica) {
 	now, old := p.now(), p.view.Load()
 	if len(g.Members) == 0 {
@@ -262,12 +262,12 @@ func (p *Proxy) leave(r *replica) {
 	r.close()
 }
 
-// Members are called in the order of their tiers, one of a higher tier only if none of a lower one
-// is left.  Ejected members come last, but they are used when nothing else is left (a panic floor):
-// then calls are the best probes.
+// Members are tried in the order of their tiers, the lowest first.  Ejected members come last, but
+// they are still used when no other is left, as in Envoy's panic mode: calls are then the best
+// probes.
 const (
 	tierOtherZone = 1
-	tierBusy      = 1 // in its place for calls by key, see Options.KeyLoad
+	tierBusy      = 1 // replaces tierOtherZone for calls by key, see Options.KeyLoad
 	tierSuspect   = 2
 	tierEjected   = 4
 )

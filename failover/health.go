@@ -8,42 +8,42 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
-// A member may hang: its process is stopped, its machine swaps, a firewall drops its packets.
-// Connections stay open then, and calls end when their callers give up.  A single call cannot tell
-// that from a method that is slow, nor a deadline of 50 ms from impatience.  So a member that
-// answered nothing while calls waited for it is suspected: others are preferred from then on, and a
-// PING asks whether it lives.  If the PING is answered, which takes no longer than a round trip,
-// the member is back as if nothing had been; if not, it is ejected.
+// This file detects members that hang: the process is stopped, the machine swaps, or a firewall
+// drops its packets.  Connections stay open then, and calls end only at their deadlines.  A single
+// call cannot tell that from a slow method or a short deadline.  So a member that has answered
+// nothing while calls waited for it becomes a suspect: the proxy prefers other members, and sends
+// it a PING as a health check.  If it answers, which takes one round trip, it is healthy again;
+// otherwise it is ejected.
 const (
-	// suspectAfter is how long a member has to be silent, when a call ends without an answer, to be
-	// suspected: where methods are slower than callers are patient, it bounds the PINGs to ten a
-	// second.
+	// suspectAfter is how long a member must have been silent for a timed-out call to make it a
+	// suspect.  It limits the PINGs to ten a second when methods are slower than their callers'
+	// deadlines.
 	suspectAfter = 100 * time.Millisecond
-	// silentAtMost is the same while calls are under way, and for calls that have no answer, unless
-	// half of [Options].SilenceTimeout is less.
+	// silentAtMost is the same threshold while calls are still in flight, and for oneway calls.
+	// Half of [Options].SilenceTimeout applies if that is less.
 	silentAtMost = 200 * time.Millisecond
-	// muteAfter is for how long calls may wait in vain at a member that answers PINGs: its object
-	// may be locked for good.  By default no call lasts longer, so a method that is merely slow
-	// would have answered one.
+	// stuckAfter is how long calls may go unanswered before a member is ejected although it answers
+	// PINGs: its object may be deadlocked.  It equals the default CallTimeout, so a method that is
+	// merely slow would have answered some call.
 	stuckAfter = 10 * time.Second
-	// untilPinged is the value of replica.ejected while the replica is only suspected.  Calls by
-	// key stay with it: their state is there.
+	// untilPinged is the value of replica.ejected while the replica is only a suspect.  Calls by
+	// key stay with it, because their state is there.
 	untilPinged = 1
 )
 
-// silence is what is known of the answers of a replica, whose mu guards it.
+// liveness records when a replica last answered.  The replica's mu guards it.
 type liveness struct {
-	answered   int64         // when a call was answered last: all that costs time on the way of a call that goes well
-	pinged     int64         // when a PING was answered last
-	watched    int64         // since when calls are under way and none was answered, as far as watch can tell
-	unanswered time.Duration // for how long calls have waited in vain since the last one that was answered
-	counted    int64         // until when vain is counted
+	answered   int64         // time of the last reply; the only field that a successful call updates
+	pinged     int64         // time of the last answered PING
+	watched    int64         // since when watch has seen calls in flight and no reply
+	unanswered time.Duration // time that calls have waited since the last reply
+	counted    int64         // end of the period that unanswered covers
 }
 
-// heard is when anything was answered last.
+// heard returns the time of the last reply to a call or a PING.
 func (s *liveness) heard() int64 { return max(s.answered, s.pinged) }
 
-// wait counts a call that waited from start until now, with others perhaps.
+// wait counts a call that waited from start until now.  Overlapping waits count once.
 func (s *liveness) wait(start, now int64) {
 	if s.answered >= s.counted {
 		s.unanswered, s.counted = 0, s.answered
@@ -52,15 +52,14 @@ func (s *liveness) wait(start, now int64) {
 	s.counted = max(now, s.counted)
 }
 
-// suspectLocked leaves the replica out until a PING is answered.  The caller has to see to the
-// PING.
+// suspectLocked makes the replica a suspect until it answers a PING, which the caller must send.
 func (r *replica) suspectLocked() {
 	if r.ejected.Load() == 0 {
 		r.ejected.Store(untilPinged)
 	}
 }
 
-// suspect has others preferred to r until it answers a PING.
+// suspect makes r a suspect, and probes it.
 func (p *Proxy) suspect(r *replica) {
 	r.mu.Lock()
 	r.suspectLocked()
@@ -68,8 +67,9 @@ func (p *Proxy) suspect(r *replica) {
 	p.probe(r)
 }
 
-// guard ends a call whose connection carries no other, and no PING therefore, when r falls silent:
-// it asks over the proxy's own connection, unless r was heard otherwise.
+// guard is the keepalive for a call on a connection that is not multiplexed, and so cannot carry a
+// PING.  Unless r has answered recently, guard pings it over the proxy's own connection, and
+// cancels the returned context if that fails.
 func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	pause := p.opts.SilenceTimeout / 2
@@ -100,7 +100,7 @@ func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop 
 	}
 }
 
-// overdue records a call from start on that ended without an answer.
+// overdue records a call that began at start and timed out.
 func (r *replica) overdue(start, now int64) (suspected, stuck bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,8 +116,8 @@ func (r *replica) overdue(start, now int64) (suspected, stuck bool) {
 	return true, false
 }
 
-// post records a call without an answer that was written.  Where there are no others, a PING is all
-// that is ever heard of the replica.
+// post records a oneway call that was written.  If all calls are oneway, only a PING can show that
+// the replica is alive.
 func (r *replica) post(start, now, silentAfter int64) (suspected, back bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,7 +132,8 @@ func (r *replica) post(start, now, silentAfter int64) (suspected, back bool) {
 	return false, false
 }
 
-// isSilent suspects the replica if it has had calls under way for silentAfter and answered none.
+// isSilent makes the replica a suspect if it has had calls in flight for silentAfter and answered
+// none.
 func (r *replica) isSilent(now, silentAfter int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -147,11 +148,11 @@ func (r *replica) isSilent(now, silentAfter int64) bool {
 	return true
 }
 
-// silentAfter is for how long a member has to be silent to be suspected while calls are under way,
-// and for calls that have no answer.
+// silentAfter returns how long a member may be silent, with calls in flight or after oneway calls,
+// before it becomes a suspect.
 func (o *Options) silentAfter() int64 { return int64(min(o.SilenceTimeout/2, silentAtMost)) }
 
-// watch looks for members that are silent, so that new calls do not join those that wait there.
+// watch checks for silent members, so that new calls do not pile up behind those that wait there.
 func (p *Proxy) watch(now int64) {
 	last := p.watched.Load()
 	if now-last < p.opts.silentAfter()/2 || !p.watched.CompareAndSwap(last, now) {
@@ -168,7 +169,7 @@ func (p *Proxy) watch(now int64) {
 	}
 }
 
-// overdue is told of a call that r did not answer in time.
+// overdue records a call that r did not answer in time, and probes or ejects r if necessary.
 func (p *Proxy) overdue(ctx context.Context, r *replica, start int64, err error) {
 	switch suspected, stuck := r.overdue(start, p.now()); {
 	case stuck:
@@ -178,7 +179,7 @@ func (p *Proxy) overdue(ctx context.Context, r *replica, start int64, err error)
 	}
 }
 
-// posted is told of a call without an answer that was written to r.
+// posted records a oneway call that was written to r.
 func (p *Proxy) posted(ctx context.Context, r *replica, start int64) {
 	switch suspected, back := r.post(start, p.now(), p.opts.silentAfter()); {
 	case suspected:
@@ -224,7 +225,7 @@ func (p *Proxy) succeeded(ctx context.Context, r *replica, start int64) {
 	}
 }
 
-// failed records that r did not answer, or would not let the proxy in.
+// failed ejects r, which did not answer or denied access.
 func (p *Proxy) failed(ctx context.Context, r *replica, err error) {
 	if r.fail(p.now()) {
 		p.observe(EventEjected)

@@ -14,27 +14,28 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// Now and then a member takes long for a call that it mostly answers at once: it collects garbage,
-// its disk is busy, or it has just been stopped.  If the method may run twice at the same time, a
-// second member is asked when the first has not answered after the time that nearly all calls of
-// the method take.  The first answer wins, and the other attempt is cancelled (Dean and Barroso,
-// The Tail at Scale).  That costs one call of twenty more, and the retry budget bounds it.
+// Hedged requests cut tail latency (Dean and Barroso, The Tail at Scale).  A member is sometimes
+// slow because it collects garbage, its disk is busy, or it has just been stopped.  If the method
+// may run twice concurrently, the proxy calls a second member once the first has exceeded the
+// method's p95 latency.  The first reply wins, and the other attempt is canceled.  That adds about
+// 5 % to the load, and the retry budget bounds it.
 
 const (
-	// hedgeLeast is the least time after which a second member is asked.  Within it the processor
-	// may simply have had other work.
+	// minHedgeDelay is the minimum delay before a hedged attempt.  A shorter wait may be mere CPU
+	// scheduling.
 	minHedgeDelay = 2 * time.Millisecond
-	// maxPaces bounds how many methods are measured, should a program take their names from others.
+	// maxMeasuredMethods bounds the memory of a program that takes method names from its own
+	// clients.
 	maxMeasuredMethods = 256
 )
 
-// pace is the time in nanoseconds within which 19 of 20 calls of a method are answered; 0 before
-// the first.
+// latencyP95 estimates the 95th percentile of a method's latency, in nanoseconds.  It is 0 before
+// the first call.
 type latencyP95 struct{ atomic.Int64 }
 
-// observe takes a call into account.  A slow one raises the time by as much as 19 fast ones lower
-// it (Ma, Muthukrishnan and Sandler, Frugal streaming for estimating quantiles).  Callers that
-// observe at once may lose one, which does no harm.
+// observe adds a sample.  A slow one raises the estimate by as much as 19 fast ones lower it (Ma,
+// Muthukrishnan and Sandler, Frugal Streaming for Estimating Quantiles).  Concurrent callers may
+// lose a sample, which is harmless.
 func (c *latencyP95) observe(took int64) {
 	const share = 20
 	old := c.Load()
@@ -52,12 +53,12 @@ func (c *latencyP95) observe(took int64) {
 	}
 }
 
-// paces are those of a group's methods.  The map is replaced as a whole.
+// methodLatencies holds the estimates for a group's methods, in a copy-on-write map.
 type methodLatencies struct {
 	byMethod atomic.Pointer[map[string]*latencyP95]
 }
 
-// of returns the pace of a method; nil if there are too many methods.
+// of returns the estimate for a method; nil if there are too many methods.
 func (p *methodLatencies) of(method string) *latencyP95 {
 	known := p.byMethod.Load()
 	if known != nil {
@@ -69,12 +70,12 @@ func (p *methodLatencies) of(method string) *latencyP95 {
 	if known != nil {
 		maps.Copy(next, *known)
 	}
-	p.byMethod.CompareAndSwap(known, &next) // whoever loses measures from the next call on
+	p.byMethod.CompareAndSwap(known, &next) // the loser of a race loses one sample
 	return next[method]
 }
 
-// mayHedge reports whether a second member may be asked while the first works on the call.  A
-// policy or a key has chosen that very member for a reason.
+// mayHedge reports whether the call may be hedged.  It may not if a Picker or a key has chosen a
+// particular member.
 func (c *call) mayHedge(contract expose.Contract) bool {
 	p := c.p
 	if !contract.MayHedge() || c.req.key != anyMember || p.opts.Pick != nil || p.opts.NoHedging {
@@ -88,28 +89,28 @@ func (c *call) mayHedge(contract expose.Contract) bool {
 	return false
 }
 
-// hedge is the second attempt at a call, which begins when its timer fires.  Until then it costs
-// little, since most calls do not get that far: a proxy uses a hedge again whose timer was stopped.
+// hedge is the second attempt at a call, which begins when its timer fires.  Most calls finish
+// before that, and the proxy then reuses the hedge and its timer.
 type hedge struct {
 	p     *Proxy
 	timer *time.Timer
 
-	ctx    context.Context    // of both attempts
-	cancel context.CancelFunc // ends it: one of them was answered
+	ctx    context.Context    // context of both attempts
+	cancel context.CancelFunc // cancels ctx when one attempt has a reply
 	req    request
-	args   expose.Encoder // of req.encoded, from before the first attempt
-	tried  []*replica     // before
-	first  *replica       // has the first attempt
+	args   expose.Encoder // copy of req.encoded.Args from before the first attempt
+	tried  []*replica     // members tried before the first attempt
+	first  *replica       // member of the first attempt
 
 	running sync.WaitGroup // guards what follows
-	by      *replica       // that was asked; nil if there was no second attempt
+	by      *replica       // member of the second attempt; nil if there was none
 	start   int64
 	twin    request // req with a result of its own
 	err     error
 }
 
-// hedged sends the request to r, and to another member as well if r takes long.  If that one
-// answers first, it is c.other, and the result is its.
+// hedged sends the request to r, and also to another member if r is slow.  If that member replies
+// first, hedged stores it in c.other and returns its result.
 func (c *call) hedged(ctx context.Context, r *replica, limit time.Time) error {
 	p, p95 := c.p, c.p.methodLatencies.of(c.req.name)
 	ctx, cancel := context.WithDeadline(ctx, limit)
@@ -153,7 +154,7 @@ func (h *hedge) begin(after time.Duration) {
 	}
 }
 
-// run makes the second attempt, if another member is well and the retry budget has something left.
+// run makes the second attempt, if another member is healthy and the retry budget has a token.
 func (h *hedge) run() {
 	defer h.running.Done()
 	p, now := h.p, h.p.now()
@@ -189,8 +190,8 @@ func (v *view) isBest(r *replica) bool {
 	return r.ejected.Load() == 0 && slices.ContainsFunc(v.candidates, func(c candidate) bool { return c.replica == r && c.tier == 0 })
 }
 
-// copyRequest makes twin; it returns false if the result has nowhere to go, which the first attempt
-// will notice.
+// copyRequest fills in h.twin.  It returns false if out is no valid pointer, which the first
+// attempt will report.
 func (h *hedge) copyRequest() bool {
 	h.twin = h.req
 	if h.req.kind == invoke {
@@ -210,8 +211,8 @@ func (h *hedge) copyRequest() bool {
 
 func isAnswered(err error) bool { return err == nil || classify(err).answered }
 
-// decide ends a call whose first attempt has returned err after the second had begun.  It waits for
-// that one, and returns the answer of the first if there is one.
+// decide finishes a call whose first attempt returned err after the hedge's timer had fired.  It
+// waits for the second attempt, and prefers the reply of the first.
 func (c *call) decide(h *hedge, err error) error {
 	answered := isAnswered(err)
 	if answered {
@@ -238,7 +239,8 @@ func (c *call) decide(h *hedge, err error) error {
 	return h.err
 }
 
-// lost is told of an attempt without an answer.  That the other one was faster is no fault.
+// attemptLost records an attempt that got no reply.  Being canceled because the other attempt won
+// is no fault of r.
 func (p *Proxy) attemptLost(ctx context.Context, r *replica, start int64, err error) {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		p.overdue(ctx, r, start, err)
@@ -257,7 +259,7 @@ func (h *hedge) adopt() {
 	}
 }
 
-// drop forgets the result of the second attempt.  If that is a stream, somebody has to close it.
+// drop discards the result of the second attempt, and closes it if it is a stream.
 func (h *hedge) drop() {
 	if h.req.kind == invoke {
 		h.twin.encoded.Free()

@@ -8,9 +8,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// Keyed calls, of a group's members, the one that a key belongs to.  [Proxy.ByKey] makes it.  It is
-// small, costs nothing to make, and is safe for concurrent use.  As a [core.Invoker] it serves
-// generated proxies, too.
+// Keyed sends calls to the member that owns a key.  [Proxy.ByKey] returns one.  It is a small
+// value, costs nothing to make, and is safe for concurrent use.  It is a [core.Invoker], so
+// generated proxies can use it too.
 type Keyed struct {
 	proxy *Proxy
 	key   keyHash
@@ -22,23 +22,21 @@ var (
 	_ core.BatchSender = Keyed{}
 )
 
-// ByKey returns who makes calls that belong together, as those about one account, of one session,
-// or to one part of a cache:
+// ByKey returns a caller with key affinity (sticky routing), for calls that belong together, such
+// as those about one account, one session or one shard of a cache:
 //
 //	err := accounts.ByKey("irmen").Call(ctx, "deposit", &balance, 10)
 //
-// All clients send the calls of a key to the same member as long as it lives, and otherwise to the
-// same other one, whatever their zones are.  The keys are spread by the members' weights.  When a
-// member comes or goes, or its weight changes, only that part of the keys moves that it gets or
-// gives.
+// All clients, whatever their zones, send the calls of a key to the same member while it is alive,
+// and otherwise to the same fallback.  Keys are distributed by the members' weights.  When a member
+// joins, leaves or changes its weight, only the keys that it gains or loses move.
 //
-// Members do not share their state.  The key returns to a member that comes back, which does not
-// know what happened meanwhile.  And for as long as clients learn of a change at different times
-// ([Options].Refresh), they may use two members for one key: it is no lock.
+// Members do not share their state.  A key returns to a member that comes back, although that
+// member has missed the calls in between.  And while clients have different member lists
+// ([Options].Refresh), they may use two members for one key: affinity is no lock.
 //
-// The member is only suspected while it does not answer, and keeps its keys until it does not
-// answer a PING either, or a call failed there.  A call that may be repeated goes to the next
-// member after [Options].AttemptTimeout, as any other.
+// A member that is merely slow keeps its keys until it misses a PING too, or a call fails there.  A
+// call that may be retried still goes to the next member after [Options].AttemptTimeout.
 func (p *Proxy) ByKey(key string) Keyed { return Keyed{p, keyOf(key)} }
 
 // Call implements core.Caller.
@@ -83,12 +81,11 @@ func (k Keyed) Close() error { return nil }
 
 // keyHash is the hash of a key, or anyMember.
 //
-// Keys find their members by rendezvous hashing (Thaler and Ravishankar, Using name-based mappings
-// to increase hit rates): each member has a number that is drawn for the key, and the smallest
-// wins.  So nothing needs to be stored or agreed on, and a member that leaves changes nothing
-// between the others.  Exponentially distributed numbers, divided by the weights, give each member
-// its share (Schindelhauer and Schomaker, Weighted distributed hash tables: the logarithmic
-// method).
+// Keys map to members by rendezvous hashing (Thaler and Ravishankar, Using Name-Based Mappings to
+// Increase Hit Rates): each member draws a number for the key, and the smallest wins.  So clients
+// store nothing and need no coordination, and a member that leaves moves no key between the others.
+// Exponentially distributed numbers, divided by the weights, give each member its share
+// (Schindelhauer and Schomaker, Weighted Distributed Hash Tables: the logarithmic method).
 //
 // Clients of different versions work side by side: what the functions below return must never
 // change.

@@ -10,19 +10,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/seqno"
 )
 
-// NumberAnnotation is the id of the annotation in which numbers travel.
+// NumberAnnotation is the id of the annotation that carries a call's [Number].
 const NumberAnnotation = once.Annotation
 
-// MaxUnderWay is how far the sequence numbers of a session run ahead of the oldest call under way.
-// A server has to remember at least as many results of a session.
+// MaxUnderWay is how far the sequence numbers of a session may run ahead of its oldest call in
+// flight.  A server must remember at least that many results per session.
 const MaxUnderWay = seqno.Window
 
-// Number is what tells a call from all others, and is the same each time that the call is sent.  A
-// server that remembers the results of numbered calls runs each of them once, however often it is
-// sent (Raft thesis, 6.3).
+// Number is the idempotency key of a call: it is unique, and the same in every retry.  A server
+// that remembers results by Number deduplicates retries, and so runs each call once (Raft thesis,
+// 6.3).
 type Number once.Number
 
-// NumberOf returns the number of a call that a method serves.  It is false if the call has none.
+// NumberOf returns the number of the call that a method serves; ok is false if the call has none.
 func NumberOf(info *core.CallInfo) (n Number, ok bool, err error) {
 	if info == nil {
 		return Number{}, false, nil
@@ -35,8 +35,8 @@ func NumberOf(info *core.CallInfo) (n Number, ok bool, err error) {
 	return Number(number), err == nil, err
 }
 
-// Context returns a context whose call has the number.  A [Proxy] gives numbers by itself; this is
-// for programs that make a call again after a restart, and know which number it had.
+// Context returns a context whose call has the number.  A [Proxy] assigns numbers by itself;
+// Context is for programs that retry a call after a restart, and have stored its number.
 func (n Number) Context(ctx context.Context) context.Context {
 	ctx = core.WithAnnotation(ctx, NumberAnnotation, n.annotation())
 	return context.WithValue(ctx, numberKey{}, n)
@@ -49,8 +49,8 @@ func (n Number) annotation() []byte {
 	return binary.BigEndian.AppendUint64(b, n.Floor)
 }
 
-// Numbers gives numbers to the calls of a client.  The zero value is ready, and safe for concurrent
-// use.
+// Numbers assigns idempotency keys to the calls of a client.  The zero value is ready, and safe for
+// concurrent use.
 type Numbers struct {
 	source seqno.Source[[16]byte]
 }

@@ -11,29 +11,29 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
-// A call whose method is declared [expose.Once] is not repeated on suspicion.  When there was no
-// answer, somebody who can know is asked what became of it: the member that was called, or another
-// one of its machine that has the same directory for answers.  The call is sent again only if it
-// did not run, and never will.
+// A call of an [expose.Once] method is never retried blindly.  After a lost reply, the proxy
+// queries a reply cache for the outcome: that of the member that was called, or that of another
+// member which shares its cache directory.  The call is retried only if it did not run, and never
+// will.
 
-// asked is an endpoint that can say what became of calls; a *core.Proxy is one.
+// outcomeResolver is an endpoint that can query the outcome of a call; a *core.Proxy is one.
 type outcomeResolver interface {
 	Resolve(ctx context.Context, id core.CallID, out any) error
 	ResolveInvocation(ctx context.Context, id core.CallID, v *core.Invocation) error
 }
 
 const (
-	// askTimeout is how long one member may take to say what became of a call, while others may
-	// know it as well.  It doubles with each round.
+	// askTimeout bounds the query to one member, since others may know the outcome too.  It doubles
+	// with each round.
 	askTimeout = 100 * time.Millisecond
-	// glanceTimeout is the same for the one that is asked before the member that was called.
+	// neighborTimeout bounds the query of askNeighbor.
 	neighborTimeout = 5 * time.Millisecond
 	// maxAsked bounds the other members that are asked in one round.
 	maxAsked = 16
 )
 
-// settle finds out what became of a call that r has not answered.  It reports whether that was the
-// end of the call, and its result.
+// resolveOutcome queries the outcome of a call that r has not answered.  If that ends the call,
+// done is true and err is its result.
 func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (done bool, err error) {
 	lost := c.last
 	if !c.deadline.IsZero() {
@@ -72,10 +72,10 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (
 	}
 }
 
-// glance asks another member for a moment when the connection to r has ended, as it mostly does
-// with its process.  That one finds the call in the directory at once, while the callers would try
-// to connect to r one after the other.  Only a result counts, or that the call never runs: r may
-// live, and know more.
+// askNeighbor briefly queries one other member after the connection to r broke, which usually means
+// that r's process died.  The neighbor finds the call in the shared directory at once, whereas the
+// callers would try to reconnect to r one after the other.  Only a result or "never runs" is final
+// here, since r may be alive and know more.
 func (c *call) askNeighbor(ctx context.Context, r *replica, id core.CallID) (err error, known bool) {
 	id, others := id.WithoutNotes(), c.others(r)
 	if !isDisconnect(c.last) || !id.IsShared() || len(others) == 0 {
@@ -86,11 +86,11 @@ func (c *call) askNeighbor(ctx context.Context, r *replica, id core.CallID) (err
 	return err, err == nil || e != nil && e.Outcome == core.CallNotExecuted
 }
 
-// askAround asks the member that was called, and the others if the call may be known to them.
-// Known means that nobody will ever know more.
+// askAround queries the member that was called, and the others if they may know the call. known
+// reports that the answer is final.
 func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeout time.Duration) (err error, known bool) {
 	hangs := errors.Is(c.last, core.ErrSilent)
-	if hangs { // it would only cost time to ask it
+	if hangs { // query r last, since it would probably time out
 		if err := c.askOthers(ctx, r, id, timeout); isFinal(err) {
 			return err, true
 		}
@@ -99,18 +99,18 @@ func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeou
 	switch {
 	case isFinal(own):
 		return own, true
-	case errors.Is(own, core.ErrStillRuns): // and nobody knows more
+	case errors.Is(own, core.ErrStillRuns): // no other member can know more
 		return own, false
 	case !hangs:
 		if err := c.askOthers(ctx, r, id, timeout); isFinal(err) {
 			return err, true
 		}
 	}
-	if id.IsNoted() { // some member will be able to look
+	if id.IsNoted() { // some member will be able to check with Options.Outcome
 		return own, false
 	}
-	// What the member does not know itself is lost with its memory, or was removed from the
-	// directory. So it is if its process has ended and had no directory.
+	// The outcome is lost for good if r does not know the call, because r restarted or the entry
+	// expired, or if r's process has ended and its cache was in memory.
 	gone := errors.Is(own, core.ErrUnknownCall) || !id.IsShared() && errors.Is(own, syscall.ECONNREFUSED)
 	return own, gone
 }
@@ -147,14 +147,14 @@ func (c *call) ask(ctx context.Context, r *replica, id core.CallID, timeout time
 	return e.Resolve(ctx, id, c.req.out)
 }
 
-// isFinal reports whether the error of a question says what became of the call, or that nobody can
-// know.
+// isFinal reports whether the result of a query is the outcome of the call, or says that it can
+// never be known.
 func isFinal(err error) bool {
 	e, ok := errors.AsType[*core.ResolveError](err)
 	return !ok || e.Final
 }
 
-// others returns members that may have the directory of r, those on the same host first.
+// others returns the members that may share r's cache directory, those on the same host first.
 func (c *call) others(r *replica) []*replica {
 	v := c.p.view.Load()
 	if v == nil {

@@ -10,10 +10,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// CallError is a call that failed on every replica that was tried.  It wraps the last error, and
-// the context's if that ended the call.  An exception that the method itself raised is no
-// CallError: it is returned as the *python.Exception it is, and so is a mistake that was found
-// before anything was sent.
+// CallError is the error of a call that failed on every member that was tried.  It wraps the last
+// error, and the context's error if that ended the call.  An exception that the method raised is
+// returned as a plain *python.Exception instead, and a mistake found before anything was sent is
+// not wrapped either.
 type CallError struct {
 	Group    string
 	Method   string
@@ -23,7 +23,7 @@ type CallError struct {
 	Err      error
 }
 
-// Error tells what was called, what is known of it and the last error.
+// Error returns the method, the group, the outcome and the last error.
 func (e *CallError) Error() string {
 	attempts := "attempts"
 	if e.Attempts == 1 {
@@ -38,7 +38,7 @@ func (e *CallError) Unwrap() error { return e.Err }
 // CallOutcome returns e.Outcome, for [core.OutcomeOf].
 func (e *CallError) CallOutcome() core.CallOutcome { return e.Outcome }
 
-// LogValue implements [slog.LogValuer]: what is known of the call, with all attempts.
+// LogValue implements [slog.LogValuer], with all attempts.
 func (e *CallError) LogValue() slog.Value {
 	return slog.GroupValue(slog.String("group", e.Group), slog.String("method", e.Method), slog.String("outcome", e.Outcome.String()),
 		slog.Int("attempts", e.Attempts), slog.String("error", e.Err.Error()), logTries(e.Tries))
@@ -48,25 +48,25 @@ func (e *CallError) LogValue() slog.Value {
 type class struct {
 	outcome      core.CallOutcome
 	retryable    bool // another replica may do better
-	fault        bool // it speaks against the replica
+	fault        bool // the error counts against the replica's health
 	answered     bool // the server answered: the replica works
-	unauthorized bool // the replica would not let us in the next time either
+	unauthorized bool // the replica denied access, and would do so again
 }
 
-// classify is the only place that knows what errors mean (CORBA 3.0, 23.2.6).  The outermost error
-// counts: the cause of a TransportError may be what a name server raised, and that of a LocalError
-// looks like an exception, but the method raised neither.
+// classify maps an error to its class (CORBA 3.0, 23.2.6).  The outermost error decides: a
+// TransportError may wrap an exception of a name server, and a LocalError may wrap what looks like
+// an exception, but the method raised neither.
 func classify(err error) class {
 	switch e := outermost(err).(type) {
 	case *CallError:
-		// A group proxy below already tried all there is.
+		// A nested group proxy has already made all retries.
 		return class{outcome: e.Outcome}
 	case *core.TransportError:
 		return classifyTransport(e)
 	case *python.Exception:
 		return classifyRemote(e)
 	case *core.LocalError:
-		// Found here by core; it will be the same with every replica.
+		// A local error would be the same with every replica.
 		if e.Executed {
 			return class{outcome: core.CallException, answered: true}
 		}
@@ -77,7 +77,7 @@ func classify(err error) class {
 		// is not to blame.
 		return class{outcome: core.CallNotExecuted, retryable: true}
 	}
-	// Not from core: nobody knows what was sent.
+	// The error is not core's, so it is unknown what was sent.
 	return class{outcome: core.CallUnknown}
 }
 
@@ -115,20 +115,20 @@ const builtinTimeout python.ExceptionClass = "builtins.TimeoutError"
 
 // classifyRemote classifies an exception.
 func classifyRemote(e *python.Exception) class {
-	// An answer that could not be sent, or a request that could not be read, is a
-	// CommunicationError to Pyro, but the connection is well.
+	// Pyro reports an unsendable reply or an unreadable request as a CommunicationError, although
+	// the connection is intact.
 	lost := e.Is(python.CommunicationError) && !e.Is(python.ProtocolError)
 	switch {
 	case e.NotExecuted:
-		// The server is draining, does not have the object, or noticed that its caller does not
-		// wait any more: another one may run the method.  Every replica would say the same of a
-		// member that does not exist and of a request that cannot be read.
+		// If the server is draining, lacks the object or found the deadline expired, another one
+		// may run the method.  An unknown method or an unreadable request would fail on every
+		// replica.
 		other := lost || e.Is(python.DaemonError) || e.Is(builtinTimeout)
 		return class{outcome: core.CallNotExecuted, retryable: other, fault: other}
 	case lost:
-		// ConnectionClosedError and TimeoutError among them.  The method, or the server on its
-		// behalf, lost somebody that it depends on; how far it had come is not said.  By Pyro's
-		// convention the caller may try another server.
+		// This includes ConnectionClosedError and TimeoutError.  The method, or the server on its
+		// behalf, lost the connection to a dependency at an unknown point.  By Pyro's convention
+		// the caller may try another server.
 		return class{outcome: core.CallUnknown, retryable: true, fault: true}
 	}
 	// The method ran and raised it, or returned what the server cannot send.
@@ -148,8 +148,7 @@ func endOf(ctx context.Context) error {
 	return join(ctx.Err(), context.Cause(ctx))
 }
 
-// join returns an error that is both, the first being the reason that the call ended, if any, the
-// second what happened last.
+// join wraps both the reason why the call ended, if any, and the error of its last attempt.
 func join(ended, last error) error {
 	switch {
 	case ended == nil || errors.Is(last, ended):

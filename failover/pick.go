@@ -6,14 +6,14 @@ import (
 	"slices"
 )
 
-// pick chooses the replica for an attempt.  It draws two from the best tier by their weights, and
-// takes the first unless that yields to the second (Mitzenmacher, The Power of Two Choices).  With
-// a key, the draw depends on nothing but the key and the members, and the first one has it.  pick
-// returns nil if all were tried.
+// pick chooses the replica for an attempt; nil if all were tried.  It draws two from the best tier
+// by weight, and takes the first unless that yields to the second (Mitzenmacher, The Power of Two
+// Choices in Randomized Load Balancing).  With a key, the draw depends only on the key and the
+// members, and the first always wins.
 //
-// Whoever gets the smallest of exponentially distributed numbers with the weights as rates is a
-// weighted draw, and the two smallest are two draws without replacement (Efraimidis and Spirakis,
-// Weighted random sampling): one pass, no list.
+// Each member draws an exponentially distributed number with its weight as the rate.  The two
+// smallest are a weighted sample without replacement (Efraimidis and Spirakis, Weighted Random
+// Sampling), which takes one pass and no allocation.
 func (p *Proxy) pick(v *view, tried []*replica, now int64, key keyHash) *replica {
 	if choose := p.opts.Pick; choose != nil && key == anyMember {
 		return p.pickBy(choose, v, tried, now)
@@ -67,10 +67,9 @@ func (p *Proxy) pick(v *view, tried []*replica, now int64, key keyHash) *replica
 	return first.replica
 }
 
-// keyCapacity returns how many calls a member of weight 1 may have under way before it gives up
-// calls by key to others; 0 if there is no bound.  It is one call at least, and KeyLoad times the
-// average otherwise, counting the call that is to be made (Mirrokni, Thorup and Zadimoghaddam,
-// Consistent hashing with bounded loads).
+// keyCapacity returns how many calls in flight a member of weight 1 may have before calls by key
+// spill to others; 0 if there is no bound.  It is KeyLoad times the average, counting the new call
+// (Mirrokni, Thorup and Zadimoghaddam, Consistent Hashing with Bounded Loads).
 func (p *Proxy) keyCapacity(v *view, key keyHash) float64 {
 	if p.opts.KeyLoad <= 0 || key == anyMember {
 		return 0
@@ -83,8 +82,8 @@ func (p *Proxy) keyCapacity(v *view, key keyHash) float64 {
 	return max(p.opts.KeyLoad, 1) * float64(calls) / float64(weights)
 }
 
-// ejectedTier returns what is added to the tier of a replica that is left out until then, and has
-// the replica probed when that time has come.
+// ejectedTier returns the tier penalty of an ejected replica, and probes the replica once its
+// ejection time is over.
 func (p *Proxy) ejectedTier(r *replica, until, now int64, key keyHash) int {
 	if now >= until {
 		p.probe(r)
@@ -95,8 +94,8 @@ func (p *Proxy) ejectedTier(r *replica, until, now int64, key keyHash) int {
 	return tierEjected
 }
 
-// yields reports whether a call for which c was drawn goes to other.  One more call costs a
-// member's latency times the calls that share it, in relation to its weight.
+// yields reports whether a call that drew c should go to other instead.  A member's cost is its
+// latency times its calls in flight, relative to its weight.
 //
 //   - An idle member gets the call of a busy one with the same weight, unless it costs more.  That
 //     changes no shares, as both have the same chance to be the idle one.  With different weights
@@ -122,7 +121,7 @@ func (c *candidate) yields(other *candidate, now int64) bool {
 
 // pickBy chooses the replica for an attempt by the caller's policy; nil if all were tried.
 func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *replica {
-	indexes := make([]int, 0, 8) // of the candidates that are equally good
+	indexes := make([]int, 0, 8) // indexes of the candidates in the best tier
 	best := math.MaxInt
 	for i := range v.candidates {
 		if v.isEnough(i, best) {
@@ -146,7 +145,7 @@ func (p *Proxy) pickBy(choose Picker, v *view, tried []*replica, now int64) *rep
 		return nil
 	}
 	members := v.members[:n:n]
-	if indexes[n-1] != n-1 { // mostly they are the first ones, which need no copy
+	if indexes[n-1] != n-1 { // a prefix, the common case, needs no copy
 		members = make([]Member, n)
 		for i, place := range indexes {
 			members[i] = v.members[place]

@@ -13,20 +13,20 @@ import (
 
 // Picker is a load-balancing policy: it returns the index of the member that an attempt goes to.
 //
-// It chooses among the members that are equally good for the call: healthy ones of the preferred
-// zone, if there are any, without those that the call has tried. There is at least one. They are in
-// the order in which the [Resolver] lists them. An index out of range stands for the first member.
-// Many goroutines call a Picker at once, on the way of every attempt, so it has to be quick. It
-// must neither change the slice nor keep it.
+// It chooses among the members that are equally good for the call: the healthy ones of the
+// preferred zone, if there are any, without those that the call has tried.  There is at least one,
+// and they are in the order of the [Resolver].  An index out of range means the first member.  A
+// Picker is called concurrently, on the path of every attempt, so it must be fast.  It must neither
+// change the slice nor keep it.
 //
 // Calls by key ([Proxy.ByKey]) do not ask it.
 type Picker func(members []Member) int
 
-// PickInOrder is a policy by which the first member gets all calls while it is well, and again when
-// it is back; otherwise the next one has them.
+// PickInOrder is a priority policy: the first healthy member gets all calls, and they fail back
+// when an earlier member recovers.
 func PickInOrder([]Member) int { return 0 }
 
-// PickRandom is a policy that knows nothing but the members' weights.
+// PickRandom is the weighted random policy.
 func PickRandom(members []Member) int {
 	all := 0
 	for i := range members {
@@ -39,14 +39,14 @@ func PickRandom(members []Member) int {
 	})
 }
 
-// PickRoundRobin returns a policy by which members take turns, those with a greater weight more
-// often. It suits calls that all cost the same. Each [Proxy] needs one of its own.
+// PickRoundRobin returns a weighted round-robin policy.  It suits calls that all cost the same.
+// Each [Proxy] needs one of its own.
 func PickRoundRobin() Picker {
 	var mu sync.Mutex // guards credit
 	credit := make(map[python.URI]int)
-	// Each member earns its weight with every call, and the richest one pays for the call with what
-	// all have earned: the smooth weighted round robin of nginx, which does not give a heavy member
-	// its calls in a row.
+	// This is nginx's smooth weighted round robin, which interleaves the calls of a heavy member
+	// with the others.  At each call every member earns its weight, and the richest one pays the
+	// sum of the weights.
 	return func(members []Member) int {
 		mu.Lock()
 		defer mu.Unlock()
@@ -66,10 +66,10 @@ func PickRoundRobin() Picker {
 	}
 }
 
-// PickFirst returns a policy that stays with one member until a call fails there or the member does
-// not answer, and then with the next one (the policy of that name in gRPC). The first member is
-// chosen at random, so that clients spread. It suits calls that should arrive in the order in which
-// they are made, or a server that remembers its clients. Each [Proxy] needs one of its own.
+// PickFirst returns a sticky policy, gRPC's pick_first: it stays with one member until a call fails
+// there or the member stops answering.  Each choice is random, so that clients spread out.  It
+// suits calls that should arrive in order, or servers with per-client state.  Each [Proxy] needs
+// one of its own.
 func PickFirst() Picker {
 	var mu sync.Mutex // guards current
 	var current python.URI
@@ -88,7 +88,7 @@ func PickFirst() Picker {
 // share is the part of the calls that the member gets, relative to the others.
 func (m *Member) share() int { return max(m.Weight, 1) }
 
-// policies are those that settings can name, the default first.
+// policies lists the policies by name, the default first.
 var policies = []struct {
 	name string
 	make func() Picker

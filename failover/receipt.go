@@ -11,15 +11,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Receipt tells how a call to a group went: which members were tried, what happened to each, and
-// how long it took.  [WithReceipt] asks for one, and so does [Proxy.LastCall].  As a
-// [slog.LogValuer] it is an attribute for logs, and its String is for people.
+// Receipt is the trace of one call to a group: which members were tried, with what result, and how
+// long it took.  [WithReceipt] and [Proxy.LastCall] provide one.  It is a [slog.LogValuer] for
+// logs, and its String is for people.
 type Receipt struct {
 	Group   string
 	Method  string
 	Outcome core.CallOutcome
-	Took    time.Duration // with all attempts, the pauses between them, and finding the members
-	Members int           // that were known when the call began; 0 if it had to find them
+	Took    time.Duration // includes all attempts, the backoff between them, and resolving the members
+	Members int           // number of members known when the call began; 0 if it had to resolve them
 	// Age is how long ago the list of members was confirmed when the call began.
 	Age time.Duration
 	// Tries are the attempts in their order.  Of more than 32, the first and the latest are kept.
@@ -31,7 +31,7 @@ type Try struct {
 	Member  python.URI
 	After   time.Duration // since the call began
 	Connect time.Duration // until the member was connected; 0 if it was already
-	Took    time.Duration // with Connect
+	Took    time.Duration // includes Connect
 	Outcome core.CallOutcome
 	Err     error // nil if the call succeeded
 }
@@ -41,8 +41,8 @@ const maxTries = 32
 
 type receiptKey struct{}
 
-// WithReceipt returns a context whose calls of a [Proxy] store in r how they went, when they end.
-// It is for one call at a time: the next one replaces what the last one stored.
+// WithReceipt returns a context whose calls through a [Proxy] fill in r when they end.  It is for
+// one call at a time: each call overwrites r.
 func WithReceipt(ctx context.Context, r *Receipt) context.Context {
 	return context.WithValue(ctx, receiptKey{}, r)
 }
@@ -53,8 +53,9 @@ func ReceiptFrom(ctx context.Context) *Receipt {
 	return r
 }
 
-// LastCall returns the receipt of the call that has ended last, whichever goroutine made it.  It is
-// nil before the first, and without [Options].KeepReceipt.  The caller must not change it.
+// LastCall returns the receipt of the call that ended last, whichever goroutine made it.  It
+// returns nil before the first call, and without [Options].KeepReceipt.  The caller must not change
+// the receipt.
 func (p *Proxy) LastCall() *Receipt { return p.last.Load() }
 
 // String returns a line for the call, and one for each attempt.
@@ -83,7 +84,7 @@ func (r *Receipt) LogValue() slog.Value {
 		slog.Duration("took", r.Took), slog.Int("members", r.Members), slog.Duration("age", r.Age), logTries(r.Tries))
 }
 
-// logTries returns the attempts as one text each, as handlers print groups of groups badly.
+// logTries returns one string per attempt, because slog's handlers print nested groups badly.
 func logTries(tries []Try) slog.Attr {
 	texts := make([]string, len(tries))
 	for i, t := range tries {
@@ -100,7 +101,7 @@ func address(uri python.URI) string {
 	return at
 }
 
-// short returns d with three digits or so.
+// short rounds d to about three significant digits.
 func short(d time.Duration) time.Duration {
 	for unit := time.Microsecond; unit < time.Hour; unit *= 10 {
 		if d < 100*unit {

@@ -14,17 +14,16 @@ import (
 )
 
 const (
-	// latencyGain is the part of a reply in the average of latencies, as in TCP's round-trip time
-	// (RFC 6298).
+	// latencyGain is the weight of a sample in the moving average (EWMA) of the latency, as for
+	// TCP's round-trip time (RFC 6298).
 	latencyGain = 1.0 / 8
-	// latencyDecay is the time in which what was measured fades to 1/e.  Much shorter and a slow
-	// replica is tried too often; much longer and one that recovered stays idle.
+	// latencyDecay is the time in which the average decays to 1/e.  If it is much shorter, a slow
+	// replica is tried too often; if much longer, one that has recovered stays idle.
 	latencyDecay = 10 * time.Second
-	// latencyForget is the age at which a measurement says nothing any more.
+	// latencyForget is the age at which the average is discarded.
 	latencyForget = 4 * latencyDecay
-	// ejectBase is how long a replica is left out after its first failure.  It doubles with each
-	// further failure up to ejectMax.  A probe costs one PING, so even the longest need not be
-	// long.
+	// ejectBase is how long a replica is ejected after its first failure.  The time doubles with
+	// each further failure, up to ejectMax.  That can be short, since a probe costs only one PING.
 	ejectBase = 100 * time.Millisecond
 	ejectMax  = 3 * time.Second
 )
@@ -47,13 +46,13 @@ type replica struct {
 	uri      python.URI
 	endpoint endpoint
 
-	metadata atomic.Pointer[core.Metadata] // what the object offers; nil: not connected since the last failure
+	metadata atomic.Pointer[core.Metadata] // nil if the proxy has not connected since the last failure
 	inflight atomic.Int64                  // calls
 	retired  atomic.Bool                   // left the group
 	probing  atomic.Bool                   // one probe at a time
-	ejected  atomic.Int64                  // until when it is left out; 0: it is in; or untilPinged
+	ejected  atomic.Int64                  // end of the ejection; 0 if not ejected; untilPinged if only suspected
 	latency  atomic.Uint64                 // bits of a float64, nanoseconds, moving average; 0: not measured
-	measured atomic.Int64                  // when
+	measured atomic.Int64                  // time of the last sample
 
 	mu    sync.Mutex // held to change ejected, latency, measured, and what follows
 	fails int        // ejections since the last call that succeeded
@@ -63,13 +62,13 @@ type replica struct {
 
 func newReplica(uri python.URI, e endpoint) *replica { return &replica{uri: uri, endpoint: e} }
 
-// close is called after the last call, or by Proxy.Close in the midst of them.
+// close is called after the last call, or by Proxy.Close while calls are in flight.
 func (r *replica) close() {
 	// core.Proxy.Close has nothing to report that a caller could act on.
 	_ = r.endpoint.Close()
 }
 
-// connect learns the contracts of the replica's methods, which takes a connection.
+// connect connects to the replica and stores the contracts of its methods.
 func (r *replica) connect(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(core.WithConnectTimeout(ctx, timeout), timeout)
 	defer cancel()
@@ -89,9 +88,9 @@ func (r *replica) contract(method string) expose.Contract {
 	return expose.Plain
 }
 
-// expect is the latency to expect, in nanoseconds, from a replica with this number of calls under
-// way; 0 if nothing is known.  While a call is finding that out, the others prefer every replica
-// that is known to answer.
+// expect returns the expected latency in nanoseconds, given the number of calls in flight; 0 if it
+// is unknown.  While a first call is measuring it, other calls prefer any replica that is known to
+// answer.
 func (r *replica) expect(now, calls int64) float64 {
 	latency := r.estimate(now)
 	if latency == 0 && calls > 0 {
@@ -100,8 +99,8 @@ func (r *replica) expect(now, calls int64) float64 {
 	return latency
 }
 
-// estimate returns the latency in nanoseconds, 0 if nothing is known.  It fades while no calls are
-// made, so that a replica that was slow once gets another chance.
+// estimate returns the average latency in nanoseconds; 0 if it is unknown.  It decays while no
+// calls are made, so that a replica that was slow once gets another chance.
 func (r *replica) estimate(now int64) float64 {
 	age := max(now-r.measured.Load(), 0)
 	if age > int64(latencyForget) {
@@ -110,20 +109,20 @@ func (r *replica) estimate(now int64) float64 {
 	return math.Float64frombits(r.latency.Load()) * fade(age)
 }
 
-// fade returns which part remains of what was measured age nanoseconds ago.
+// fade returns the decay factor for a sample that is age nanoseconds old.
 func fade(age int64) float64 {
 	if age < int64(latencyDecay/100) {
-		return 1 // or nearly so, for all replicas that are called often
+		return 1 // close enough, and saves math.Exp for busy replicas
 	}
 	return math.Exp(-float64(age) / float64(latencyDecay))
 }
 
-// observeLocked takes a call's duration into the average.
+// observeLocked adds a call's duration to the average.
 //
-// One reply that came late, whatever the reason, is no sign of a slow replica.  So it doubles the
-// average at most, up to which replicas are alike, and of the first two replies the faster one
-// counts.  Replies that come late together, after a pause of the server for instance, count as one:
-// the weight of each is the part of its duration that has passed since the one before.
+// One outlier does not make a replica slow.  So a sample can raise the average by a factor of at
+// most similarCost, and of the first two samples only the faster one counts.  Replies that are late
+// together, after a pause of the server for instance, count as one: each is weighted by the
+// fraction of its duration that has passed since the previous sample.
 func (r *replica) observeLocked(now, nanos int64) {
 	sample := float64(max(nanos, 1))
 	old, age := math.Float64frombits(r.latency.Load()), max(now-r.measured.Load(), 0)
@@ -154,8 +153,8 @@ func (r *replica) succeed(now, nanos int64) (back bool) {
 	return back
 }
 
-// fail ejects the replica.  Calls that fail together count once: while it is out, further failures
-// are no news.  It reports whether this is the first ejection since the last success.
+// fail ejects the replica.  Failures during an ejection do not extend it, so calls that fail
+// together count once.  It reports whether this is the first ejection since the last success.
 func (r *replica) fail(now int64) (first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,21 +163,21 @@ func (r *replica) fail(now int64) (first bool) {
 		return false
 	}
 	pause := min(ejectBase<<min(r.fails, 10), ejectMax)
-	pause = pause/2 + rand.N(pause) // so that clients do not come back in step
+	pause = pause/2 + rand.N(pause) // jitter, so that clients do not all come back at once
 	r.fails++
 	r.ejected.Store(now + int64(pause))
 	return r.fails == 1
 }
 
-// slowLocked records a call that had no answer in that time.
+// slowLocked records a call that timed out after nanos, as a lower bound of the latency.
 func (r *replica) slowLocked(now, nanos int64) {
 	if float64(nanos) > r.estimate(now) {
 		r.observeLocked(now, nanos)
 	}
 }
 
-// readmit ends the ejection after a probe that succeeded.  Only a call shows that the object works
-// as well, so the number of ejections stays and the next one is longer.
+// readmit ends the ejection after a successful probe.  Only a call proves that the object works
+// too, so the count of ejections stays, and the next one is longer.
 func (r *replica) readmit(now int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -187,12 +186,11 @@ func (r *replica) readmit(now int64) {
 }
 
 const (
-	// alike is the ratio of two costs up to which members count as equally fast.  Equal members
-	// differ by chance all the time: if the cheaper one always won, a lone caller would stay with
+	// similarCost is the ratio of costs up to which two members count as equally fast.  Equal
+	// members always differ by noise: if the cheaper one always won, a single caller would stick to
 	// one of them.
 	similarCost = 2
-	// grain is added to latencies before they are compared.  A call over loopback takes 30 µs, and
-	// a hundred times as long when the processor has other work: that says nothing about the
-	// member.
+	// latencyFloor is added to latencies before they are compared.  A call over loopback takes 30
+	// µs, or a hundred times as long when the CPU is busy, which says nothing about the member.
 	latencyFloor = 200 * time.Microsecond
 )

@@ -13,15 +13,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// Pauses after all members failed: short enough that the end of an election is noticed soon.
+// Bounds of the backoff after all members failed.  They are short, so that a call notices the end
+// of an election soon.
 const (
 	backoffBase = 5 * time.Millisecond
 	backoffMax  = 250 * time.Millisecond
 )
 
-// freeCuts is how many connections may end with a request before it is repeated ever more slowly.
-// It may be what ends them: it crashes the server, or is too large for one in Python.  At the pace
-// of other failures it would take down all members as fast as they are started again.
+// freeDisconnects is how many connections may break during a request before its retries back off
+// exponentially.  The request may be the cause: it crashes the server, or is too large for a Python
+// one.  Retried at the normal rate, it would take down all members as fast as they restart.
 const freeDisconnects = 3
 
 // request is what one call sends, to as many replicas as it takes.
@@ -29,18 +30,18 @@ type request struct {
 	kind     kind
 	name     string
 	out      any
-	value    any // of writeAttr
+	value    any // the new value, for writeAttr
 	args     []any
 	encoded  *core.Invocation // in place of out and args
 	calls    *core.BatchCalls // in place of args; out is nil or a *any
 	contract expose.Contract  // as the caller declares it
 	key      keyHash          // chooses the replica
-	attempt  Attempt          // of doAttempt
+	attempt  Attempt          // for doAttempt
 
-	intercepted bool // Options.Intercept makes the call already
+	intercepted bool // the call is already inside Options.Intercept
 
 	receipt   *Receipt        // nil if nobody wants one
-	session   *session        // of forward
+	session   *session        // for forward
 	forwarded *core.Forwarded // nil if the session only connects
 }
 
@@ -77,39 +78,40 @@ func (r *request) send(ctx context.Context, to *replica) error {
 	return e.Call(ctx, r.name, r.out, r.args...)
 }
 
-// call is one call on its way through the replicas.
+// call is the state of one call across its attempts.
 type call struct {
 	p        *Proxy
 	req      request
 	begun    int64
-	deadline time.Time // of the whole call; zero means none
-	bounded  bool      // the caller or the contract has set it, and not CallTimeout
+	deadline time.Time // deadline of the whole call; zero means none
+	bounded  bool      // the deadline comes from the caller or the contract, not from CallTimeout
 
 	attempts     int
-	sent         int64      // when the attempt under way was sent, which is after connecting
+	sent         int64      // when the current attempt was sent, after connecting
 	rounds       int        // how often all members failed
-	tried        []*replica // in this round
-	other        *replica   // has answered in place of the one that was asked, see hedge
-	unauthorized int        // of them, those who will not let us in
-	mayHaveRun   bool       // the outcome of an attempt is unknown
-	last         error      // of the last attempt
-	tries        []Try      // of them, those that failed, and all for a receipt
-	disconnects  int        // attempts with which the connection ended
+	tried        []*replica // members tried in this round
+	other        *replica   // the member whose hedged attempt won, see hedge
+	unauthorized int        // how many of tried denied access
+	mayHaveRun   bool       // the outcome of some attempt is unknown
+	last         error      // error of the last attempt
+	tries        []Try      // the failed attempts, or all if there is a receipt
+	disconnects  int        // attempts during which the connection broke
 	pause        time.Duration
 	number       Number // the same for all attempts
-	endNumber    func() // to be called when nobody sends the numbered call again; nil if it has no number
+	endNumber    func() // releases number once the call will not be retried; nil if it has none
 }
 
-// intercepted makes a call by the interceptor.
+// intercepted makes a call through Options.Intercept.
 func intercepted(ctx context.Context, p *Proxy, req request) error {
 	req.intercepted = true
 	return p.opts.Intercept(ctx, p.group, req.name, func(ctx context.Context) error { return p.do(ctx, req) })
 }
 
-// do makes a call, and tells the observer of it, and who wants a receipt.
+// do runs the retry loop, then reports the result to the observer and fills in the caller's
+// Receipt.
 func (p *Proxy) do(ctx context.Context, req request) error {
-	if p.opts.Intercept != nil && !req.intercepted && req.kind != forward { // the client of a router makes that one
-		return intercepted(ctx, p, req) // a function of its own, which moves its copy of req to the heap
+	if p.opts.Intercept != nil && !req.intercepted && req.kind != forward { // a router's client intercepts its own calls
+		return intercepted(ctx, p, req) // separate, because its closure moves req to the heap
 	}
 	req.receipt = ReceiptFrom(ctx)
 	if req.receipt == nil && p.opts.KeepReceipt {
@@ -143,12 +145,12 @@ func (p *Proxy) observeCall(start int64, err error) {
 	p.observer.ObserveCall(core.Observation{Took: time.Duration(p.now() - start), Outcome: core.OutcomeOf(err)})
 }
 
-// try makes a call: the one retry loop.
+// try is the retry loop.
 //
-// A replica that failed is not tried again before all others were; then there is a pause, and the
-// next round.  Retries beyond the budget wait likewise.  The loop ends with an answer, an error
-// that another replica would give as well, a round in which no replica let us in, an unknown
-// outcome of a call that must not be repeated, the end of the time, or Close.
+// Each round tries every member at most once, and a backoff separates the rounds.  A retry that
+// exceeds the retry budget backs off too.  The loop ends with a reply, an error that every member
+// would return, a round in which all members denied access, an unknown outcome of a call that must
+// not be retried, the deadline, or Close.
 func (p *Proxy) try(ctx context.Context, req request) error {
 	c := call{p: p, req: req}
 	defer func() {
@@ -234,7 +236,7 @@ func (c *call) begin(ctx context.Context, now int64) error {
 	return c.fail(err)
 }
 
-// attempt sends the request to r.  It reports whether that was the end of the call, and its result.
+// attempt sends the request to r.  If that ends the call, done is true and err is its result.
 func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool, err error) {
 	p := c.p
 	p.observe(EventAttempt)
@@ -261,7 +263,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		} else {
 			p.succeeded(ctx, r, c.sent)
 		}
-		p.budget.refund(c.attempts - 1) // each but the first took one
+		p.budget.refund(c.attempts - 1) // each retry took a token
 	}
 	switch {
 	case err == nil:
@@ -273,7 +275,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	}
 
 	if d, ok := ctx.Deadline(); ok && c.last != nil && result.outcome == core.CallNotExecuted && !time.Now().Before(d) {
-		err = fmt.Errorf("%w (before that: %v)", err, c.last) // this attempt was cut off, and may say nothing
+		err = fmt.Errorf("%w (before that: %v)", err, c.last) // the deadline cut this attempt short, so its error hides the cause
 	}
 	c.last = err
 	c.tried = append(c.tried, r)
@@ -296,7 +298,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	return false, nil
 }
 
-// note remembers an attempt from start on, if it failed or somebody wants a receipt.
+// note records an attempt that began at start, if it failed or the caller wants a receipt.
 func (c *call) note(r *replica, start int64, err error) {
 	if err == nil && c.req.receipt == nil {
 		return
@@ -313,15 +315,15 @@ func (c *call) note(r *replica, start int64, err error) {
 	}
 }
 
-// isCut reports whether the connection ended after the request had been sent, and not because
-// nothing was heard.
+// isDisconnect reports whether the connection broke after the request had been sent.  A timeout
+// does not count.
 func isDisconnect(err error) bool {
 	e, ok := outermost(err).(*core.TransportError)
 	return ok && e.Written && !errors.Is(e, context.DeadlineExceeded) && !errors.Is(e, core.ErrSilent)
 }
 
-// send makes one attempt, connecting if r was not connected before.  It returns what its error
-// means and what the method allows.
+// send makes one attempt, and connects first if necessary.  It returns the class of the error and
+// the method's contract.
 func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, error) {
 	r.inflight.Add(1)
 	defer c.p.leave(r)
@@ -366,7 +368,8 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 	return classify(err), contract, err
 }
 
-// setNumber gives the call a number, unless it has one: that of its caller, or another one.
+// setNumber gives the call its idempotency key, unless it has one: the key in ctx, or else a new
+// one.
 func (c *call) setNumber(ctx context.Context) (isNew bool) {
 	if isNew = c.endNumber == nil; !isNew {
 		return false
@@ -379,7 +382,7 @@ func (c *call) setNumber(ctx context.Context) (isNew bool) {
 	return true
 }
 
-// contract is what may be done with the request at r.
+// contract returns the contract of the request at r.
 func (c *call) contract(r *replica) expose.Contract {
 	switch {
 	case c.req.kind == batch:
@@ -387,14 +390,14 @@ func (c *call) contract(r *replica) expose.Contract {
 			return mergeContracts(c.p.opts.Contracts[method], r.contract(method))
 		})
 	case c.req.kind == writeAttr && c.req.contract.Repeat() != expose.Idempotent:
-		return expose.Plain // if it is declared read-only, that is about reading it
+		return expose.Plain // a read-only contract is about reading the attribute
 	}
 	return mergeContracts(c.req.contract, r.contract(c.req.name))
 }
 
-// forward is send for a client of a [Router].  Nobody knows how long that client waits, nor how
-// long the method may take, unless its contract says so.  So an attempt has no limit, and does not
-// count as time without a member.
+// forward is send for a client of a [Router].  The router knows neither the client's deadline nor
+// how long the method may take, unless its contract has a deadline.  So an attempt has no timeout,
+// and its duration does not count against CallTimeout.
 func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract, error) {
 	start := time.Now()
 	if r := c.req.forwarded; r != nil {
@@ -434,8 +437,8 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 	return result, batchContract(c.req.forwarded.Methods(), c.req.session.contract), err
 }
 
-// blame ejects r for an error.  That there was no answer in time is none: the method may be slow,
-// or its caller impatient.
+// eject ejects r after an error.  A timeout only makes r a suspect: the method may be slow, or the
+// caller's deadline short.
 func (c *call) eject(ctx context.Context, r *replica, start int64, sent bool) {
 	if c.ended(ctx) != nil || sent && errors.Is(c.last, context.DeadlineExceeded) {
 		c.p.overdue(ctx, r, start, c.last)
@@ -444,7 +447,8 @@ func (c *call) eject(ctx context.Context, r *replica, start int64, sent bool) {
 	c.p.failed(ctx, r, c.last)
 }
 
-// isOneway reports whether the request has no answer, so that its success says nothing about r.
+// isOneway reports whether the request has no reply, so that its success says nothing about r's
+// health.
 func (c *call) isOneway(r *replica) bool {
 	switch c.req.kind {
 	case oneway:
@@ -473,7 +477,7 @@ func (c *call) ended(ctx context.Context) error {
 	return nil
 }
 
-// fail is the result of a call without an answer.
+// fail returns the error of a call that got no reply.
 func (c *call) fail(err error) error {
 	outcome := core.CallNotExecuted
 	if c.mayHaveRun {
@@ -482,8 +486,8 @@ func (c *call) fail(err error) error {
 	return &CallError{Group: c.p.group, Method: c.req.name, Outcome: outcome, Attempts: c.attempts, Tries: c.tries, Err: err}
 }
 
-// patience returns d, doubled with each round in which no replica answered: they may all be slow.
-// Past the fifth round nothing is gained by more patience.
+// roundTimeout returns d, doubled for each round in which no member replied, since they may all be
+// slow.  It stops growing after five rounds.
 func (c *call) roundTimeout(d time.Duration) time.Duration {
 	return d << min(c.rounds, 5)
 }
@@ -496,8 +500,8 @@ func (c *call) bound(d time.Duration) time.Duration {
 	return min(d, time.Until(c.deadline))
 }
 
-// sleep pauses with decorrelated jitter (M. Brooker, Exponential Backoff And Jitter) until the call
-// ends at the latest.
+// sleep backs off with decorrelated jitter (M.  Brooker, Exponential Backoff And Jitter), at most
+// until the call ends.
 func (c *call) sleep(ctx context.Context) {
 	c.pause = min(backoffBase+rand.N(max(3*c.pause-backoffBase, backoffBase)), backoffMax)
 	c.wait(ctx, c.pause)

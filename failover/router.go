@@ -14,19 +14,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Router gives programs that know no groups what a [Proxy] gives: they call a name at one server,
-// and that passes their calls on to a live member.  Its method Forward is for
-// [core.DaemonOptions].Forward.
+// Router is a server-side load balancer for clients that know nothing of groups, such as stock
+// Pyro5.  They call a name at one server, which forwards their calls to a live member.  Its method
+// Forward is for [core.DaemonOptions].Forward.
 //
-// Each client has a connection to one member of its own, so sessions and item streams work as
-// without the router.  It stays with that member until a call fails there or the member leaves the
-// group.  Then the next one gets the call, if it did not run or may run twice, and the calls after
-// it.  Of a method that is [expose.Once] the client gets the answer that was kept.  Otherwise the
-// client gets a ConnectionClosedError, as from a server that dies.
+// Each client gets its own connection to one member, so sessions and item streams work as they do
+// without the router.  The client sticks to that member until a call fails there or the member
+// leaves the group.  The next member then gets the later calls, and the failed one if that did not
+// run or may run twice.  For an [expose.Once] method the client gets the cached reply.  Otherwise
+// it gets a ConnectionClosedError, as from a server that died.
 //
-// A call for which no member can be reached ends after [Options].CallTimeout, by default five
-// seconds.  A method may take as long as it likes: AttemptTimeout does not apply.  The other
-// options mean what they mean for a Proxy.
+// A call that reaches no member fails after [Options].CallTimeout, five seconds by default.
+// AttemptTimeout does not apply, so a method may run for any time.  The other options mean the same
+// as for a Proxy.
 type Router struct {
 	resolver Resolver
 	opts     Options
@@ -47,14 +47,14 @@ func NewRouter(r Resolver, opts Options) *Router {
 		opts.CallTimeout = 5 * time.Second
 	}
 	if opts.Subset == 0 {
-		opts.Subset = -1 // it stands for all of its clients, each of which has one member
+		opts.Subset = -1 // the router acts for many clients, which should spread over all members
 	}
 	return &Router{resolver: r, opts: opts, groups: make(map[string]*routed)}
 }
 
 // Forward connects a client to a member of the group that it calls.
 func (r *Router) Forward(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.opts.CallTimeout) // less than the daemon gives a handshake, so that the client hears why
+	ctx, cancel := context.WithTimeout(ctx, r.opts.CallTimeout) // shorter than the daemon's handshake timeout, so that the client gets the reason
 	defer cancel()
 	s := &session{router: r, visitor: v, group: r.enter(v.Object)}
 	if err := s.group.do(ctx, request{kind: forward, name: "connect", session: s}); err != nil {
@@ -64,7 +64,7 @@ func (r *Router) Forward(ctx context.Context, v *core.Visitor) (core.Forwarder, 
 	return s, nil
 }
 
-// connectError is what a client is told that cannot be connected.
+// connectError returns the error for a client that the router cannot connect.
 func connectError(group string, err error) error {
 	switch {
 	case errors.Is(err, python.NamingError):
@@ -90,7 +90,7 @@ func (r *Router) enter(name string) *routed {
 	return g
 }
 
-// Clients returns how many clients the router passes on.
+// Clients returns the number of connected clients.
 func (r *Router) Clients() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,7 +120,7 @@ type session struct {
 	router  *Router
 	group   *routed
 	visitor *core.Visitor
-	member  *replica    // that has the client; nil before the first
+	member  *replica    // the client's current member; nil before the first
 	proxy   *core.Proxy // connected to member; nil if none is
 }
 
@@ -143,9 +143,9 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 	return clientError(err)
 }
 
-// ask passes on the question what became of a call, to one member after the other until one knows
-// it.  The client learns that nobody does only if each has said so, or has ended.  The client
-// stays with the member that was asked last: a Go proxy has a connection for the question alone.
+// ask forwards a query for the outcome of a call to one member after the other, until one knows it.
+// The client is told "unknown" only if every member has said so or is down.  The session stays with
+// the last member queried, which is harmless: a Go proxy opens a connection just for the query.
 func (s *session) ask(ctx context.Context, r *core.Forwarded) (unreachable error) {
 	v := s.group.view.Load()
 	if v == nil {
@@ -180,12 +180,12 @@ func (s *session) ask(ctx context.Context, r *core.Forwarded) (unreachable error
 	return unreachable
 }
 
-// lost is what a client gets of the error of a call: nil if a server has answered, and otherwise
-// what the client would see of a server that dies.
+// clientError returns what the client gets for the error of a call: nil if a member has replied,
+// and otherwise what it would see if a server died.
 func clientError(err error) error {
 	last := err
 	if call, ok := outermost(err).(*CallError); ok && call.Attempts == 1 {
-		last = call.Err // with more of them, an earlier one may have run
+		last = call.Err // after several attempts, an earlier one may have run
 	}
 	switch outermost(last).(type) {
 	case *python.Exception:
@@ -218,7 +218,8 @@ func (s *session) disconnect() {
 	}
 }
 
-// stays returns the member that has the client, unless a call failed there or it left the group.
+// stays returns the client's current member, unless the call has failed there or it has left the
+// group.
 func (s *session) stays(tried []*replica) *replica {
 	if s.member == nil || s.member.retired.Load() || slices.Contains(tried, s.member) {
 		return nil
@@ -226,13 +227,13 @@ func (s *session) stays(tried []*replica) *replica {
 	return s.member
 }
 
-// contract is what may be done with a method.
+// contract returns the contract of a method.
 func (s *session) contract(method string) expose.Contract {
 	return mergeContracts(s.group.opts.Contracts[method], s.visitor.Contracts()[method])
 }
 
-// send sends the request to a member, which has the client from then on.  Without a request it only
-// connects.
+// send sends the request to a member, which becomes the client's current one.  With a nil request
+// it only connects.
 func (s *session) send(ctx context.Context, to *replica, r *core.Forwarded, connectTimeout time.Duration) error {
 	if s.member != to {
 		s.disconnect()

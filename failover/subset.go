@@ -9,12 +9,11 @@ import (
 // would leave a client with few members when some of them fail, and spread the load less evenly.
 const defaultSubset = 32
 
-// chooseNear brings those members to the front that a client calls first.
+// chooseSubset moves the client's subset of n members to the front.
 //
-// Of members that are equally good for the client, it takes those with the smallest draws for it,
-// as keys find their members.  So clients need not know of each other, the members have equal
-// shares of the clients but for chance, and one that comes or goes changes one member of a few
-// clients.
+// Within a tier it uses rendezvous hashing, with the client as the key.  So clients need no
+// coordination, members get about equal numbers of clients, and a member that joins or leaves
+// changes one member in the subsets of a few clients.
 func (v *view) chooseSubset(n int, client keyHash) {
 	v.subset = len(v.candidates)
 	if n < 0 || n >= v.subset {
@@ -37,6 +36,6 @@ func (v *view) chooseSubset(n int, client keyHash) {
 	}
 }
 
-// isEnough reports whether the first i members have one that is well, of the given tier, so that
-// nobody has to look at the others.
+// isEnough reports whether a scan may stop before candidate i: the subset ends there, and its best
+// tier is healthy.
 func (v *view) isEnough(i, best int) bool { return i == v.subset && best < tierSuspect }
