@@ -8,9 +8,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// RunBatched runs the first of some calls of a batch, which is one of m, and those of m that follow
-// it if m can run them together.  It returns the results of the calls that have succeeded, and the
-// error of the one after them.  A call is a sequence of name, arguments and keyword arguments.
+// RunBatched runs calls[0], which is a call of m in a batch, and with Together also the calls of m
+// that directly follow it.  It returns the results of the successful calls, and the error of the
+// first failed one.  A call is a sequence of name, arguments and keyword arguments.
 func (m *Method) RunBatched(ctx context.Context, calls []any) ([]any, error) {
 	if together := m.sameAgain(calls); len(together) > 1 {
 		return m.runTogether(ctx, together)
@@ -23,7 +23,7 @@ func (m *Method) RunBatched(ctx context.Context, calls []any) ([]any, error) {
 	return []any{result}, nil
 }
 
-// sameAgain returns the arguments of the first calls that m can run together.
+// sameAgain returns the arguments of the leading calls that m.Together can run.
 func (m *Method) sameAgain(calls []any) (together [][]any) {
 	if m.Together == nil {
 		return nil
@@ -34,7 +34,7 @@ func (m *Method) sameAgain(calls []any) (together [][]any) {
 			break
 		}
 		args, err := m.unpack(parts[1], parts[2])
-		if err != nil { // found again, and told, when its turn comes
+		if err != nil { // reported when the batch reaches that call
 			break
 		}
 		together = append(together, args)

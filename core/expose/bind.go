@@ -10,9 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Bind makes the values of m's parameters from those of a call, with the TypeErrors of CPython
-// (ceval.c, initialize_locals; there is no self to be counted).  args is returned as it is where it
-// fits.
+// Bind binds the positional and keyword arguments of a call to m's parameters, with the TypeErrors
+// of CPython (ceval.c, initialize_locals; self is not counted).  It returns args itself if they
+// already match.
 func (m *Method) Bind(args []any, kwargs map[string]any) ([]any, error) {
 	if len(kwargs) == 0 && (len(args) == len(m.Params) || len(args) > len(m.Params) && m.Variadic) {
 		if m.Kwargs {

@@ -10,30 +10,31 @@ import (
 	"time"
 )
 
-// Contract is what a method promises to its callers.  The server declares it ([Options], [Method]),
-// it travels in the handshake, and proxies follow it.
+// Contract is the retry policy and the deadline of a method.  The server declares it ([Options],
+// [Method]) and sends it in the handshake, and proxies follow it.
 //
-// It says whether a call may run more than once, which decides what a proxy may do when a call's
-// outcome is unknown: Plain, Idempotent, ReadOnly, Once or Numbered.  Within and Hedged say more:
+// Plain, Idempotent, ReadOnly, Once and Numbered say whether a call may run more than once, and so
+// whether a proxy may retry it when its outcome is unknown.  Within adds a deadline, and Hedged
+// allows hedged requests:
 //
 //	"balance": expose.ReadOnly.Within(200 * time.Millisecond)
 //
-// A call that is sent again may run late, after calls of others.  What sets or deletes something is
-// therefore idempotent only if nobody else writes there: otherwise the repetition undoes a later
-// write, which was acknowledged.
+// A retry may run late, after the calls of other clients.  So a method that sets or deletes
+// something is idempotent only if there is a single writer: otherwise the retry could undo a later,
+// acknowledged write.
 type Contract uint64
 
-// What may be repeated.  Idempotent allows more than Plain, and ReadOnly more than Idempotent.
+// The retry policies.  Idempotent allows more than Plain, and ReadOnly more than Idempotent.
 const (
-	Plain      Contract = iota // running twice may differ from running once: never sent again when the outcome is unknown
-	Idempotent                 // running again, perhaps later, changes nothing more: may be sent again
-	ReadOnly                   // changes nothing: may be sent again, and to several replicas at once
-	Once                       // the server keeps the answers, so that proxies find out what became of a call: it is sent again only if it did not run
-	Numbered                   // all members of the group know a call by its number, and run it once however often it is sent; package replica declares it
+	Plain      Contract = iota // not safe to run twice: never retried when the outcome is unknown
+	Idempotent                 // running again, even later, has no further effect: may be retried
+	ReadOnly                   // has no effect: may be retried and hedged
+	Once                       // the server has a reply cache, where proxies query the outcome: retried only if it did not run
+	Numbered                   // all members deduplicate calls by idempotency key, so each runs once; package replica declares it
 )
 
-// A Contract has the constants above in the lowest bits, then a bit for Hedged, and the deadline in
-// milliseconds in the upper half.  So it stays a constant that maps and comparisons know.
+// A Contract packs the retry policy into the lowest bits, then a bit for Hedged, and the deadline
+// in milliseconds into the upper half.  So it stays a comparable constant.
 const (
 	repeatBits    Contract = 7
 	hedgeBit      Contract = 8
@@ -41,9 +42,9 @@ const (
 	maxDeadline            = 1<<31 - 1 // in milliseconds: 24 days
 )
 
-// Within returns c with a deadline for each call of the method, with all of its repetitions.  It
-// counts for callers who set none or a later one.  Parts of a millisecond are rounded up; zero
-// takes the deadline away.
+// Within returns c with a deadline for each call of the method, retries included.  It applies to
+// callers that set no deadline or a later one.  Fractions of a millisecond are rounded up; zero
+// removes the deadline.
 func (c Contract) Within(d time.Duration) Contract {
 	ms := min((max(d, 0)+time.Millisecond-1)/time.Millisecond, maxDeadline)
 	return c&(repeatBits|hedgeBit) | Contract(ms)<<deadlineShift
@@ -54,9 +55,9 @@ func (c Contract) Deadline() time.Duration {
 	return time.Duration(c>>deadlineShift) * time.Millisecond
 }
 
-// Hedged returns c for a method whose slow calls may be sent to a second replica, while the first
-// still works on them.  It changes only Idempotent: ReadOnly allows that anyway, and the others
-// cannot.
+// Hedged returns c with hedged requests allowed: a slow call may be sent to a second replica while
+// the first still runs it.  It affects only Idempotent, since ReadOnly is always hedged and the
+// others never.
 func (c Contract) Hedged() Contract {
 	if c.Repeat() == Idempotent {
 		c |= hedgeBit
@@ -67,8 +68,7 @@ func (c Contract) Hedged() Contract {
 // MayHedge reports whether two replicas may run a call at the same time.
 func (c Contract) MayHedge() bool { return c.Repeat() == ReadOnly || c&hedgeBit != 0 }
 
-// Repeat returns what c says about repeating a call, and nothing else: Plain, Idempotent, ReadOnly,
-// Once or Numbered.
+// Repeat returns the retry policy alone: Plain, Idempotent, ReadOnly, Once or Numbered.
 func (c Contract) Repeat() Contract { return c & repeatBits }
 
 // repeatNames are the names of the constants, in their order.
@@ -97,8 +97,8 @@ const (
 	withinWord = "within"
 )
 
-// AppendContracts appends the contracts of an object's methods as annotation PCCT has them, in the
-// order of names.
+// AppendContracts appends the contracts of an object's methods in the format of annotation PCCT,
+// sorted by name.
 func AppendContracts(dst []byte, contracts map[string]Contract) []byte {
 	for _, name := range slices.Sorted(maps.Keys(contracts)) {
 		c := contracts[name]

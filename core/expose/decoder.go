@@ -12,20 +12,20 @@ import (
 )
 
 // Decoder reads the arguments of a method ([Method].Direct), or the result of a call, in order and
-// without boxing them.  Errors stick: after the first one all values are zero.  What a type takes
-// is what [python.Convert] says.
+// without boxing them.  Errors are sticky: after the first one all values are zero.  Values are
+// converted as by [python.Convert].
 type Decoder struct {
-	msgpack.Unread // what there is to read, for package core
+	msgpack.Unread // the input, for package core
 
-	Method *Method // whose arguments they are; nil for a result
+	Method *Method // the method whose arguments these are; nil for a result
 
 	values []any   // in place of Unread's values, if boxed
 	outer  [][]any // what follows values: the rest of the containers around them, innermost last
 	boxed  bool
-	kwargs python.Kwargs // of arguments
+	kwargs python.Kwargs // keyword arguments
 
-	shares  bool   // strings are parts of block
-	block   string // a copy of what was unread when there were blockAt bytes of it, or of its first part
+	shares  bool   // strings are substrings of block
+	block   string // copy of a prefix of the input, taken when blockAt bytes were unread
 	blockAt int
 }
 
@@ -106,8 +106,8 @@ func (d *Decoder) IsList() bool {
 }
 
 // ShareTexts makes the strings that are read from now on share memory, in blocks of a few
-// kilobytes.  That is faster for many short ones.  A string that is kept keeps its block.
-// It is for results, and does nothing for arguments: their decoder serves one call after the other.
+// kilobytes.  That is faster for many short strings, but retaining one retains its whole block.  It
+// applies only to results, since the decoder for arguments is reused between calls.
 func (d *Decoder) ShareTexts() { d.shares = d.Method == nil }
 
 // text returns a copy of the text of size bytes that ends n bytes after the start of what is
@@ -125,7 +125,7 @@ func (d *Decoder) text(n, size int) string {
 
 const blockBytes = 4 << 10
 
-// Bytes reads bytes, which are the caller's own.  None is nil.
+// Bytes reads bytes, which the caller then owns.  None is nil.
 func (d *Decoder) Bytes() []byte {
 	if part, n := msgpack.ScanBin(d.B); n > 0 && d.Failed == nil {
 		v := d.own(part)
@@ -137,8 +137,8 @@ func (d *Decoder) Bytes() []byte {
 	return v
 }
 
-// own returns what part holds in memory that is the caller's: a copy, or the memory that part is in
-// if that is most of it.
+// own returns part in memory that the caller owns: a copy, or the message's buffer itself if part
+// fills most of it.
 func (d *Decoder) own(part []byte) []byte {
 	if d.Memory != nil && len(part) >= wire.LargeBytes && len(part) >= cap(d.Memory)/2 {
 		d.Memory = nil
@@ -173,7 +173,8 @@ func (d *Decoder) Value(out any) {
 	d.Pos++
 }
 
-// scalar is Value for the most frequent types; false if the next value is something else.
+// scalar is the fast path of Value for basic types.  It reads nothing and returns false unless the
+// next value has exactly the type that out points to.
 func (d *Decoder) scalar(out any) bool {
 	switch out := out.(type) {
 	case *int64:
@@ -231,7 +232,7 @@ func (d *Decoder) More() bool { return d.Failed == nil && d.Left > 0 }
 // Err returns the first error: a TypeError for a caller if the values are arguments.
 func (d *Decoder) Err() error { return d.Failed }
 
-// next takes a value, decoded for out.
+// next decodes the next value.  The type of out decides whether dicts keep their order.
 func (d *Decoder) next(out any) (any, error) {
 	if d.Left == 0 {
 		return nil, errors.New("there is no such value")
@@ -259,7 +260,7 @@ func (d *Decoder) next(out any) (any, error) {
 	return python.InOrderFor(python.Msgpack{}, out).ParseValue(part)
 }
 
-// take is done with a value of n bytes.
+// take consumes a value of n bytes.
 func (d *Decoder) take(n int) {
 	d.B = d.B[n:]
 	d.Left--
@@ -278,7 +279,7 @@ func (d *Decoder) fail(err error) {
 	d.Failed = python.TypeError.New("%s() %s: %v", d.Method.Name, what, err)
 }
 
-// fault makes an error of reading a result the one of the call.
+// fault wraps an error of decoding a result into the call's error.
 func (d *Decoder) fault(err error) error {
 	if d.Fault == nil {
 		return err

@@ -11,14 +11,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Details tell people what Pyro's metadata does not: how methods are called and what they do.  A
-// daemon gives them to whoever calls get_metadata of "Pyro.Daemon" with the keyword details=True,
-// as one key more, so that no other program ever sees them.  Stock daemons answer with a TypeError.
+// Details is the introspection data that Pyro's metadata lacks: signatures and docstrings.  A
+// daemon adds it as one more key when get_metadata of "Pyro.Daemon" is called with details=True, so
+// other clients never see it.  Stock daemons answer such a call with a TypeError.
 type Details struct {
 	Class   string            `pyro:"class"`
 	Doc     string            `pyro:"doc"`
 	Methods map[string]string `pyro:"methods"` // signatures, as Python writes them: "(name: str) -> str"
-	Docs    map[string]string `pyro:"docs"`    // of methods that have one
+	Docs    map[string]string `pyro:"docs"`    // docstrings of the methods that have one
 }
 
 // Details returns the details of the object as they are sent.
@@ -128,14 +128,13 @@ var knownHints = map[reflect.Type]string{
 	reflect.TypeFor[python.ProxyState](): "Proxy",
 }
 
-// proxy is what a core.Proxy is, which this package does not know.
+// proxy matches *core.Proxy, which this package cannot import.
 type proxy interface {
 	python.Marshaler
 	URI() python.URI
 }
 
-// typeHint returns the name that Python has for values of type t.  It is for people: what a struct
-// consists of is not in it.
+// typeHint returns Python's type hint for t.  It is for people, and omits the fields of structs.
 func typeHint(t reflect.Type) string {
 	if t.Kind() == reflect.Pointer && t.Elem().Kind() != reflect.Pointer { // a type may be a pointer to itself
 		t = t.Elem()
@@ -174,8 +173,8 @@ func typeHint(t reflect.Type) string {
 	return "Any"
 }
 
-// listHint names the items only if they are simple, so that a type that holds itself ends
-// somewhere.
+// listHint names the item type only if it is simple, so that the recursion ends for recursive
+// types.
 func listHint(list string, item reflect.Type) string {
 	if k := item.Kind(); k == reflect.Slice || k == reflect.Array || k == reflect.Pointer || k == reflect.Func {
 		return list

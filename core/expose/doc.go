@@ -1,9 +1,10 @@
-// Package expose says what callers see of an object.
+// Package expose defines the remote interface of an object: the methods and attributes that clients
+// see.
 //
-// Of an ordinary Go value they see its exported methods under snake_case names.  [Options] change
-// names, and expose fields.  An object that needs defaults, keyword arguments or names that Go does
-// not have is a [Servant], which lists its members.  A [Factory] makes an object for each client,
-// or for each call.  core.Daemon.Register takes all of them:
+// Clients see the exported methods of an ordinary Go value under snake_case names.  [Options]
+// rename methods and expose fields.  An object that needs default values, keyword arguments or
+// names that Go cannot express is a [Servant], which lists its members.  A [Factory] makes an
+// object for each client, or for each call. core.Daemon.Register takes all of them:
 //
 //	d.Register("bank", &Bank{}, expose.Options{
 //		Contracts: map[string]expose.Contract{"balance": expose.ReadOnly},

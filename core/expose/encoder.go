@@ -14,13 +14,13 @@ import (
 )
 
 // Encoder writes the arguments of a call, or the result of a method ([Method].Direct), one value
-// after the other and without boxing them.  Errors stick: the first one fails the call.
+// after the other and without boxing them.  Errors are sticky: the first one fails the call.
 type Encoder struct {
-	msgpack.Written // what came of it, for package core
+	msgpack.Written // the output, for package core
 
 	Replacer python.Replacer // sees each value before serializers do; nil for none
 
-	to *boxing // keeps the values in place of Written; nil if they are to be encoded
+	to *boxing // collects the values in place of Written; nil if they are encoded
 }
 
 // Int writes an int.
@@ -135,7 +135,7 @@ func (e *Encoder) value(v any) {
 	}
 }
 
-// Join copies the large value to where it belongs.
+// Join copies the large value that Bytes has borrowed into the buffer.
 func (e *Encoder) Join() {
 	if e.Large != nil {
 		e.B = slices.Insert(bufpool.Grown(e.B, len(e.Large)), e.Cut, e.Large...)
@@ -146,10 +146,10 @@ func (e *Encoder) Join() {
 // Err returns the first error.
 func (e *Encoder) Err() error { return e.Failed }
 
-// boxing is what an Encoder keeps a result in, rather than to encode it.
+// boxing collects the result of an Encoder as a Go value, unencoded.
 type boxing struct {
 	value any
-	tuple python.Tuple // that is being written; nil if there is none
+	tuple python.Tuple // the tuple being written; nil if there is none
 }
 
 func (b *boxing) begin(n int) {

@@ -7,8 +7,8 @@ import (
 	"reflect"
 )
 
-// InstanceMode says for how long an object that a [Factory] has made serves calls (Pyro5 docs,
-// "Controlling Instance modes and Instance creation").
+// InstanceMode is the lifetime of the objects that a [Factory] makes (Pyro5 docs, "Controlling
+// Instance modes and Instance creation").
 type InstanceMode uint8
 
 // The modes of instances.
@@ -23,14 +23,14 @@ const (
 	InstancePerCall
 )
 
-// Factory is registered in place of an object and makes objects when they are needed.  Objects that
-// are an io.Closer are closed when they have served: those of a session when the connection has
-// ended, the single one when it is unregistered or the daemon has stopped, and neither before the
-// calls and streams that they serve have ended.
+// Factory is registered in place of an object, and makes objects on demand.  An object that is an
+// io.Closer is closed at the end of its lifetime: a session's when the connection ends, the single
+// one when it is unregistered or the daemon stops, and in any case only after its calls and streams
+// have ended.
 type Factory struct {
-	// Like is any object of the kind that New makes; callers see its members.  None of them is
-	// called.  For a [Servant] whose members depend on an implementation, such as a generated one,
-	// that may be nil here.
+	// Like is a prototype of what New makes, from which the members are taken.  None of them is
+	// called.  For a [Servant] that wraps an implementation, such as a generated one, the
+	// implementation may be nil.
 	Like any
 	Mode InstanceMode
 	// New makes an object.  Its error is that of the call; the next call tries again.  ctx is that

@@ -5,11 +5,11 @@ import (
 	"reflect"
 )
 
-// interceptor is what [Options].Intercept says.
+// interceptor is the type of [Options].Intercept.
 type interceptor func(ctx context.Context, member string, run func(ctx context.Context) error) error
 
-// intercept makes all members go through f.  It is done once, so that objects without an
-// interceptor pay nothing for it.
+// intercept wraps all members with f.  It does so at registration, so that objects without an
+// interceptor pay nothing.
 func (s *Servant) intercept(f interceptor) {
 	for i := range s.Methods {
 		s.Methods[i].intercept(f)
@@ -21,7 +21,7 @@ func (s *Servant) intercept(f interceptor) {
 
 func (m *Method) intercept(f interceptor) {
 	name, run, direct, together := m.Name, m.Func, m.Direct, m.Together
-	if m.code == 0 { // tracebacks name the method, and not what is around it
+	if m.code == 0 { // tracebacks name the method, not its wrapper
 		m.code = codeOf(run, direct)
 	}
 	if run != nil {
@@ -50,7 +50,7 @@ func (m *Method) intercept(f interceptor) {
 	}
 }
 
-// codeOf returns where the code of a method begins that has either Func or Direct.
+// codeOf returns the entry point of a method's Func or Direct.
 func codeOf(run func(context.Context, []any) (any, error), direct func(context.Context, *Decoder, *Encoder) error) uintptr {
 	if direct != nil {
 		return reflect.ValueOf(direct).Pointer()

@@ -11,13 +11,13 @@ import (
 // error last. A last parameter of type [python.Kwargs] takes keyword arguments of any name, as
 // Python's **kwargs; one of type ...any has them as a last value of that type, if there are some.
 //
-// Some exported methods are not meant for callers, who see them only if Names names them: those by
-// which Go handles a value (String, Error, MarshalText and the like), those that an embedded type
-// of another package has (Lock and Unlock of a sync.Mutex), and Close of what a [Factory] makes.
+// Some exported methods are hidden unless Names lists them: those of Go's standard interfaces
+// (String, Error, MarshalText and the like), those promoted from an embedded type of another
+// package (Lock and Unlock of a sync.Mutex), and Close of an object that a [Factory] makes.
 //
-// A result is encoded after its method has returned and given back the locks that it took. So a
-// method returns a copy of a map or slice that other calls change, unless the object is Serial: Go
-// ends the whole process when a map changes while it is read.
+// A result is encoded after its method has returned and released its locks.  So unless the object
+// is Serial, a method must return a copy of any map or slice that other calls change: Go aborts the
+// whole process when a map is written while it is read.
 type Options struct {
 	// Names maps names of Go methods to the names under which they are called; "" or "-" hides one.
 	Names map[string]string
@@ -26,50 +26,50 @@ type Options struct {
 	Params map[string][]string
 	// Oneway lists exposed methods whose callers do not wait for a reply.
 	Oneway []string
-	// Contracts declares what may be repeated and how long calls may take, by exposed name.
+	// Contracts declares retry policies and deadlines, by exposed name.
 	Contracts map[string]Contract
-	// Outcome makes calls of [Once] methods end with an answer even if their server died in the
-	// midst of the method, hangs, or is cut off.  For that, methods write the ids of their calls
-	// (core.CallIDFrom) where all members of the object's group can look: a database, mostly, in
-	// the transaction that has the effect.  A member that lives is then asked what became of a
-	// call.  It returns true and the result if the id is there.
+	// Outcome lets clients learn the outcome of a call of a [Once] method even if its server
+	// crashed in the middle of the method, hangs, or is partitioned away.  For that, methods record
+	// the id of their call (core.CallIDFrom) in a store that all members of the group share:
+	// usually a database, in the same transaction as the effect.  Clients then query a live member,
+	// which calls Outcome.  It returns the result and true if the id is there.
 	//
-	// If it returns false, the call must never have an effect, although its server may still live,
-	// and go on: write the id there before, so that the late transaction fails.  A method that
-	// raises an exception has written no id, so it may run again.  Oneway calls, and those of
-	// clients that do not number them, have no id.  An error means that nobody can tell now, and
-	// the client asks again.
+	// If it returns false, the call must never take effect, although its server may still be
+	// running it.  So Outcome must first fence the call: it records the id itself, which makes the
+	// late transaction fail.  A method that raised an exception has recorded no id, so it may run
+	// again.  Oneway calls, and calls of clients that send no ids, have none.  An error means that
+	// the outcome is unknown for now, and the client asks again.
 	Outcome func(ctx context.Context, call string) (result any, ran bool, err error)
-	// Docs say what methods do, by exposed name, for people who ask (see [Details]).
+	// Docs holds the docstrings of methods, by exposed name (see [Details]).
 	Docs map[string]string
-	// Readable and Writable list fields of a struct that callers see as attributes, by exposed
-	// name: snake_case, or that of a `pyro:"name"` tag. They can read both and set those of
-	// Writable, to None only if the field is a pointer or an interface. Fields need Lock, Serial
-	// or both.
+	// Readable and Writable list the fields of a struct that clients see as attributes, by exposed
+	// name: snake_case, or that of a `pyro:"name"` tag.  Clients can read both kinds and set those
+	// in Writable, to None only if the field is a pointer or an interface.  Fields need Lock,
+	// Serial or both.
 	Readable, Writable []string
-	// Lock is the lock of the object's own methods, such as &bank.mu. It is held while an
-	// attribute is read, until its value has been encoded, and while one is set; of a sync.RWMutex,
-	// readers hold the read lock. What is called meanwhile must not take it: methods that encode
-	// the value, such as MarshalText, Read and Write of a [Servant], and hooks of the daemon. An
-	// iterator that is an attribute runs without it. The objects of a [Factory] cannot have one.
+	// Lock is the lock that the object's own methods take, such as &bank.mu.  The daemon holds it
+	// while it sets an attribute, and while it reads and encodes one; for reading, it takes the
+	// read lock of a sync.RWMutex.  Code that runs meanwhile must not take it: marshaling methods
+	// such as MarshalText, Read and Write of a [Servant], and the daemon's hooks.  An attribute
+	// that is an iterator runs without it.  The objects of a [Factory] cannot have a Lock.
 	Lock sync.Locker
-	// Serial runs one call of the object at a time, until its result has been encoded; reading or
-	// setting an attribute is a call, too. Iterators that its methods return take turns with them
-	// for each item, which is encoded after that.
+	// Serial runs one call of the object at a time, including the encoding of its result.  Reading
+	// or setting an attribute counts as a call.  So does producing each item of an iterator that a
+	// method returned, but the item is encoded afterwards.
 	Serial bool
-	// Intercept, when not nil, is asked to run each method, and to read and set each attribute, for
-	// what concerns all of them (package tracing makes spans).  It calls run once, with ctx or a
-	// context that is made of it, and returns the error of run.  Calls that never reach the object,
-	// such as those with wrong arguments, do not reach it either.
+	// Intercept, when not nil, wraps each method call and each access to an attribute (package
+	// tracing makes spans with it).  It calls run once, with ctx or a context derived from it, and
+	// returns the error of run.  It does not see calls that never reach the object, such as those
+	// with a wrong number of arguments.
 	Intercept func(ctx context.Context, member string, run func(ctx context.Context) error) error
 	// Force replaces what is registered under the id.
 	Force bool
 	// IdleTimeout unregisters the object when nobody has called it for this duration, and no call
 	// of it runs.  Zero means never.
 	IdleTimeout time.Duration
-	// OnIdle is called then.
+	// OnIdle is called when IdleTimeout has unregistered the object.
 	OnIdle func(id string)
-	// HideFields asks for what is the default: no field is exposed.
+	// HideFields has no effect: fields are hidden by default.
 	//
 	// Deprecated: Leave it out.  Only the fields in Readable and Writable are exposed.
 	HideFields bool

@@ -23,8 +23,8 @@ var (
 	kwargsType  = reflect.TypeFor[python.Kwargs]()
 )
 
-// reflectServant describes a Go value by its exported methods, and the fields that opts names.  A
-// Factory may have made it.
+// reflectServant describes a Go value by its exported methods, and the fields that opts names. made
+// says that a Factory has made the value.
 func reflectServant(obj any, opts Options, made bool) (*Servant, error) {
 	v := reflect.ValueOf(obj)
 	if !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
@@ -154,7 +154,7 @@ func isValueType(t reflect.Type) bool {
 	return true
 }
 
-// convertArg is Convert for a type; what most arguments are goes without it.
+// convertArg converts arg to type t as python.Convert does, with a fast path for basic types.
 func convertArg(t reflect.Type, arg any) (reflect.Value, error) {
 	switch v := arg.(type) {
 	case string, bool, float64, []byte:
@@ -175,8 +175,8 @@ func convertArg(t reflect.Type, arg any) (reflect.Value, error) {
 	return out, python.ConvertValue(out, arg, 0)
 }
 
-// addFields exposes the fields that opts names as attributes. Whoever reads or writes one holds
-// the locks of the object, see [object.enter].
+// addFields exposes the fields that opts names as attributes.  The daemon holds the object's locks
+// while it reads or writes one.
 func addFields(s *Servant, v reflect.Value, opts Options) error {
 	if len(opts.Readable)+len(opts.Writable) == 0 {
 		return nil
@@ -255,7 +255,7 @@ func (f *objectField) write(_ context.Context, value any) error {
 	}
 	var converted reflect.Value
 	if value == nil && v.Kind() != reflect.Pointer && v.Kind() != reflect.Interface {
-		err = python.Mismatch(v, value) // also of a map, into which a method could not write any more
+		err = python.Mismatch(v, value) // even for a map, since methods could not write to a nil one
 	} else {
 		converted, err = convertArg(v.Type(), value)
 	}
@@ -266,8 +266,8 @@ func (f *objectField) write(_ context.Context, value any) error {
 	return nil
 }
 
-// plumbing are the interfaces by which Go's own packages and this one handle a value, as Python
-// does by the special methods that Pyro5 never exposes (__str__, __reduce__ and others).
+// plumbing lists the interfaces through which libraries handle a value.  Their methods are hidden,
+// as Pyro5 hides Python's special methods (__str__, __reduce__ and others).
 var plumbing = []reflect.Type{
 	errorType, reflect.TypeFor[fmt.Stringer](), reflect.TypeFor[fmt.GoStringer](), reflect.TypeFor[fmt.Formatter](),
 	reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](), reflect.TypeFor[encoding.TextAppender](),
@@ -276,12 +276,11 @@ var plumbing = []reflect.Type{
 	reflect.TypeFor[slog.LogValuer](), reflect.TypeFor[python.BytesAppender](),
 }
 
-// notForCallers returns the exported methods of t that callers see only if they were asked for by
-// name: those of an interface of plumbing, those that an embedded type of another package has, such
-// as Lock of a sync.Mutex, and Close of what a factory makes, which the daemon calls.
+// notForCallers returns the exported methods of t that are hidden unless Options.Names lists them:
+// those of a plumbing interface, those promoted from an embedded type of another package, such as
+// Lock of a sync.Mutex, and Close of a factory's object, which the daemon calls.
 //
-// Reflection does not tell a promoted method from one of t itself that hides it. The latter has to
-// be named as well.
+// Reflection cannot tell a promoted method from one of t that shadows it, so that is hidden too.
 func notForCallers(t reflect.Type, fromFactory bool) map[string]bool {
 	unasked := make(map[string]bool)
 	add := func(t reflect.Type) {

@@ -8,13 +8,12 @@ import (
 	"unicode"
 )
 
-// Servant is an object spelled out member by member, for those that reflection cannot describe
-// (defaults, keyword arguments, names that are no Go names).  It is registered like any other
-// object.
+// Servant describes an object member by member, where reflection cannot (default values, keyword
+// arguments, names that Go cannot express).  It is registered like any other object.
 type Servant struct {
 	// Class is the type's name in error texts, as in "'Bank' object has no attribute 'x'".
 	Class      string
-	Doc        string // what the object is, for people
+	Doc        string // docstring of the object
 	Methods    []Method
 	Attributes []Attribute
 }
@@ -41,10 +40,9 @@ type Method struct {
 	Oneway   bool
 	Contract Contract
 	Func     func(ctx context.Context, args []any) (any, error)
-	// Together, if not nil, runs calls of this method that follow each other in a batch, in place
-	// of one Func after the other.  It gets the arguments of each as Func would.  It returns the
-	// results of the calls before the first one that failed, and the error of the failed call: the
-	// calls after it must not run.
+	// Together, if not nil, runs consecutive calls of this method in a batch at once, in place of
+	// Func.  It gets the arguments of each call as Func would.  It returns the results of the calls
+	// before the first failure, and the error of that failure; the calls after it must not run.
 	Together func(ctx context.Context, calls [][]any) (results []any, err error)
 	// Streams says that the result is an iterator (iter.Seq, iter.Seq2): the context then lasts
 	// until the item stream has ended, and the caller's deadline is that of the call alone, not of
@@ -53,17 +51,16 @@ type Method struct {
 	// Direct, in place of Func, reads its arguments and writes its one result without boxing them.
 	// It is for generated skeletons.
 	Direct func(ctx context.Context, args *Decoder, result *Encoder) error
-	// Ordered has the dicts among the arguments read in their order: Func gets each as a
-	// [python.Dict], those with text keys as well.  Direct needs it to read a Dict or an
-	// [python.Ordered].
+	// Ordered preserves the order of dicts among the arguments: Func gets each as a [python.Dict],
+	// even one with text keys.  Direct needs it to read a Dict or a [python.Ordered].
 	Ordered bool
-	// Waits says that the method mostly waits, for a disk or another server.  On a connection that
-	// calls share it then runs on a goroutine of its own from its first call on, until it proves to
-	// be short.  Without Waits the daemon finds that out by itself, once a call has held up its
-	// connection for some milliseconds.
+	// Waits declares that the method usually blocks, on a disk or another server.  On a multiplexed
+	// connection it then gets its own goroutine from the first call on, until it proves to be fast.
+	// Without Waits, the daemon detects that by itself, once a call has held up its connection for
+	// some milliseconds.
 	Waits bool
-	// Signature and Doc are for people who ask what the object offers, see [Details].  An empty
-	// Signature is made from Params.
+	// Signature and Doc are for introspection, see [Details].  An empty Signature is derived from
+	// Params.
 	Signature, Doc string
 
 	code uintptr // entry point of the Go method, if Func or Direct only wraps it
@@ -79,7 +76,7 @@ type Attribute struct {
 	Read func(ctx context.Context) (any, error)
 	// Write is nil if the attribute is read-only; the caller gets an AttributeError.
 	Write func(ctx context.Context, value any) error
-	// Ordered has the dicts in the value for Write read in their order, as Method.Ordered does.
+	// Ordered preserves the order of dicts in the value for Write, as Method.Ordered does.
 	Ordered bool
 }
 
@@ -103,8 +100,8 @@ func (m *Method) RunEncoded(ctx context.Context, args *Decoder, result *Encoder)
 	return m.bound.callEncoded(ctx, args, result)
 }
 
-// Place is where the code of the method begins, as a line of a traceback.  An error of Go does not
-// know where it was made.
+// Place returns the source location of the method as a line of a traceback.  It stands in for the
+// stack, which Go errors do not have.
 func (m *Method) Place() []string {
 	code := m.code
 	if code == 0 {
@@ -130,7 +127,7 @@ var privateDunders = map[string]bool{
 	"__getstate__": true, "__setstate__": true, "__reduce__": true, "__reduce_ex__": true, "__subclasshook__": true,
 }
 
-// IsPrivate reports whether Pyro5 hides a member of that name whatever is asked for.
+// IsPrivate reports whether Pyro5 refuses to expose a member of that name.
 func IsPrivate(name string) bool {
 	if !strings.HasPrefix(name, "_") {
 		return false

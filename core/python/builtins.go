@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// These functions judge a value that a serializer has read as Python's built-in functions would.
-// They are for servers that stand in for one in Python, and have to raise the same exceptions.
+// These functions apply Python's built-ins to decoded values.  They are for Go servers that replace
+// a Python one, and must raise the same exceptions.
 
 // Truth is Python's bool(v).  Values of other types than Python's own are true.
 func Truth(v any) bool {
@@ -58,9 +58,9 @@ func CheckHashable(v any) error {
 	return nil
 }
 
-// Members returns what Python's set(v) is made of, with repetitions: the items of a collection, the
-// keys of a dict, the numbers in bytes.  The slice may be v itself.  The error is a [TypeError] if
-// an item is not hashable, or if v is none of these; a str is none.
+// Members returns the items that Python's set(v) would take, with duplicates: the items of a
+// collection, the keys of a dict, or the numbers in bytes.  The slice may be v itself.  The error
+// is a [TypeError] if an item is not hashable, or if v is anything else, a str included.
 func Members(v any) ([]any, error) {
 	items, ok := Sequence(v)
 	switch v := v.(type) {

@@ -105,8 +105,8 @@ func appendSortedKeys(keys []string, m map[string]any) []string {
 	return keys
 }
 
-// classValue turns a dict that was read, and whose values are done, into the value it stands for.
-// A dict without a class is returned as it is.  m is the caller's no longer.
+// classValue turns a decoded dict into the object that it stands for.  A dict without a class is
+// returned as it is.  classValue takes ownership of m.
 func classValue(m map[string]any) (any, error) {
 	class, ok := classOf(m)
 	if !ok {
@@ -129,7 +129,7 @@ func classOf(m map[string]any) (string, bool) {
 	switch class := m[classKey].(type) {
 	case string:
 		return class, true
-	case []byte: // of a writer without a type for text
+	case []byte: // from a writer that has no text type
 		return string(class), true
 	}
 	return "", false
@@ -164,8 +164,8 @@ func exceptionFrom(class string, m map[string]any) (*Exception, error) {
 	return e, nil
 }
 
-// tracebackLines returns v as lines of text; false if that is not what it is, which leaves it an
-// ordinary attribute.
+// tracebackLines returns v as lines of text.  If v is something else it returns false, and v stays
+// an ordinary attribute.
 func tracebackLines(v any) ([]string, bool) {
 	items, ok := Sequence(v)
 	if !ok {
@@ -174,7 +174,7 @@ func tracebackLines(v any) ([]string, bool) {
 	return Texts(items)
 }
 
-// exceptionClass adds the module that Python leaves out, or names otherwise than Python 3 does.
+// exceptionClass qualifies a class name with its module, as Python 3 names it.
 func exceptionClass(class string) ExceptionClass {
 	if name, ok := strings.CutPrefix(class, "exceptions."); ok {
 		return ExceptionClass("builtins." + name)

@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
-// Convert stores a value that came from the wire in out, a non-nil pointer.  What fits by its type
-// is stored as it is, anything in *any.  Otherwise it converts
+// Convert stores a decoded value in out, a non-nil pointer.  An assignable value is stored as it
+// is, so *any takes everything.  Otherwise it converts
 //
 //   - int to float kinds, and a float without a fraction to int kinds; int and float to complex
 //     kinds
@@ -43,8 +43,8 @@ import (
 //   - Python's OrderedDict to what a dict becomes
 //   - None to the zero value, pointers to new values, interfaces to what has their methods
 //
-// Numbers that do not fit are errors, and so is all else; the error names the path to it:
-// `[2].amount: got str "x", want int`.  What out points to is unspecified after an error.
+// A number out of range is an error, as is any other mismatch.  The error has the path to the
+// value: `[2].amount: got str "x", want int`.  After an error, the contents of out are unspecified.
 func Convert(out, value any) error {
 	if convertBasic(out, value) {
 		return nil
@@ -159,7 +159,7 @@ var (
 	textUnmarshalerType = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// ConvertValue is [Convert] for a variable that reflect knows, inside of depth others.
+// ConvertValue is [Convert] into a reflect.Value. depth is how deeply dst is nested; 0 at the top.
 func ConvertValue(dst reflect.Value, value any, depth int) error {
 	if depth > 2*limits.Depth { // pointers count as well
 		return limits.ErrTooDeep
@@ -206,9 +206,8 @@ func convertPointer(dst reflect.Value, value any, depth int) error {
 	return nil
 }
 
-// convertOwn stores values of registered types, which are no values of the wire: without the
-// pointer, or with one that dst's interface asks for; and the error of a registered type that an
-// exception stands for.
+// convertOwn handles values of registered types.  It removes a pointer, or adds one if dst's
+// interface needs it, and unwraps the registered error that an exception stands for.
 func convertOwn(dst, src reflect.Value) bool {
 	if e, ok := src.Interface().(*Exception); ok && e.cause != nil {
 		cause := reflect.ValueOf(e.cause)
@@ -238,7 +237,7 @@ func convertOwn(dst, src reflect.Value) bool {
 // convertValue converts a value of the wire by the type or kind of dst.
 func convertValue(dst reflect.Value, value any, depth int) error {
 	if reflect.PointerTo(dst.Type()).Implements(unmarshalerType) {
-		return Mismatch(dst, value) // it is made behind a pointer alone
+		return Mismatch(dst, value) // an Unmarshaler is made only for a pointer
 	}
 	switch dst.Type() {
 	case timeType:
@@ -292,8 +291,8 @@ func convertValue(dst reflect.Value, value any, depth int) error {
 	return convertScalar(dst, value)
 }
 
-// convertible returns a value of a type that is read from the wire.  Others come from inside of the
-// program, such as a default, or are of a registered type.
+// convertible reduces value to one of the types that decoders produce.  Other types come from the
+// program itself, as default values do, or are registered.
 func convertible(value any) (any, error) {
 	switch v := value.(type) {
 	case ClassDict:
@@ -326,7 +325,10 @@ func orderedDict(c ClassDict) any {
 	return d
 }
 
-// Mismatch returns the error of a value that does not fit into dst.
+// Mismatch returns the error for a value that does not fit into dst.
+//
+// Bytes in place of a number get a hint: Python's marshal writes anything that has a buffer as
+// bytes, so numpy.float64(1.5) arrives as its eight raw bytes, without an error at the sender.
 func Mismatch(dst reflect.Value, value any) error {
 	if _, isBytes := value.([]byte); isBytes && (dst.CanInt() || dst.CanUint() || dst.CanFloat()) {
 		return fmt.Errorf("got %s, want %s (marshal sends numbers of numpy as bytes: send x.item())", Describe(value), dst.Type())
@@ -664,8 +666,7 @@ func convertStruct(dst reflect.Value, value any, depth int) error {
 	return convertItems(dst, items, depth)
 }
 
-// errNoField is the error of a dict or an object of which nothing would be left in a struct of type
-// t.
+// errNoField is the error for a dict or an object none of whose keys is a field of struct type t.
 func errNoField(t reflect.Type, value any, keys []string) error {
 	const shown = 8
 	var fields []string

@@ -1,5 +1,5 @@
-// Package python has Python's values in Go: what crosses the wire between Pyro's programs, how each
-// of Pyro's serializers writes and reads it, and the exceptions.
+// Package python represents Python's values and exceptions in Go, and implements Pyro's serializers
+// for them.
 //
 // Most values are Go's own: a str is a string, a list is []any, a dict with text keys is
 // map[string]any. The others are types of this package, such as [Tuple], [Set] and [Dict]; value.go
@@ -10,12 +10,12 @@
 //	if errors.Is(err, python.KeyError) { ... }
 //	return python.ValueError.New("amount is %d, want more than 0", amount)
 //
-// Types of a program's own cross the wire as instances of Python's classes once they are registered
-// with [RegisterClass] and [RegisterError], or if they implement [Marshaler] and [Unmarshaler].
+// A program's own types are sent as instances of Python classes if they are registered with
+// [RegisterClass] or [RegisterError], or implement [Marshaler] and [Unmarshaler].
 //
-// A format is a [Serializer]: [Serpent], [Marshal], [JSON] and [Msgpack] are Pyro5's, [XML] is this
-// project's, and [Pickle] serves programs with Pyro4. Each has a file of its own, which says what
-// single values look like. The walk over a value is the same for all and stands in write.go.
+// Each format is a [Serializer]: [Serpent], [Marshal], [JSON] and [Msgpack] are Pyro5's, [XML] is
+// this project's, and [Pickle] is for Pyro4 programs.  Each has its own file, which encodes single
+// values.  The traversal of a value, which all share, is in write.go.
 //
-// The package opens no connections. Package core does, and calls objects with these values.
+// The package does no I/O.  Package core sends these values.
 package python

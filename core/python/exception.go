@@ -79,10 +79,10 @@ type Exception struct {
 	Attributes map[string]any // its other attributes, without the traceback
 	Traceback  []string       // the remote stack, outermost call first; lines end in a newline
 
-	// NotExecuted is set when the server says that it did not run the method, because it is
-	// draining, does not have the object, or could not read the request: sending the call again
-	// does no harm, whatever the method does.  It is not sent on: a method that returns the error
-	// of a call it made did run.
+	// NotExecuted is set when the server reports that it did not run the method: it is draining,
+	// does not have the object, or could not read the request.  A retry is then safe, whatever the
+	// method does.  The flag is not forwarded, since a method that returns the error of a nested
+	// call did run.
 	NotExecuted bool
 
 	cause error
@@ -131,9 +131,9 @@ func (e *Exception) Text() string {
 // Is reports whether target is e's class or a class above it.
 func (e *Exception) Is(target error) bool { return e.Class.Is(target) }
 
-// ExceptionOf is the exception that an error of a method travels as: the one it wraps, or a
-// RuntimeError with its text, or Python's own TimeoutError for a deadline.  (Pyro's TimeoutError
-// would say that the connection to this server is in trouble.)
+// ExceptionOf returns the exception that is sent for a method's error: the one that err wraps,
+// Python's built-in TimeoutError for an expired deadline, or else a RuntimeError with err's text.
+// (Pyro's own TimeoutError would tell the client that the connection has failed.)
 func ExceptionOf(err error) (e *Exception) {
 	defer func() {
 		if recover() != nil { // a nil pointer became an error
@@ -158,7 +158,7 @@ func ExceptionOf(err error) (e *Exception) {
 	return &Exception{Class: class, Args: []any{err.Error()}}
 }
 
-// sendableClass replaces names that no Python client can make an exception of.
+// sendableClass replaces class names from which no Python client can construct an exception.
 func sendableClass(c ExceptionClass) ExceptionClass {
 	switch {
 	case c == "":

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// Bounds on integers; package bounds has those on values.
+// Limits on integers; package limits has those on values.
 const (
 	// maxIntDigits is how many decimal digits an integer may have: Python's own limit, because the
 	// conversion from and to decimal takes time in proportion to the square of the length.
@@ -23,7 +23,7 @@ var (
 	errTooLong    = errors.New("text, bytes or container of 4 GiB or more")
 )
 
-// Empty containers that need no memory of their own, because nothing can be added to them in place.
+// Empty containers are shared.  That is safe, because nothing can be added to them in place.
 var (
 	emptyList  any = []any{}
 	emptyTuple any = Tuple{}

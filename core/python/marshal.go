@@ -172,9 +172,9 @@ func appendMarshalHead(dst []byte, code byte, n int) []byte {
 	return binary.LittleEndian.AppendUint32(append(dst, code), uint32(n))
 }
 
-// marshalReader reads from left to right.  A value is read into at most what its bytes allow: every
-// member of a container takes a byte at least, and all containers together get no more members than
-// the message has bytes.
+// marshalReader is the decoder.  Its allocations are bounded by the input: every member of a
+// container takes at least a byte, so all containers together get no more members than the message
+// has bytes.
 type marshalReader struct {
 	data  []byte
 	pos   int
@@ -183,9 +183,8 @@ type marshalReader struct {
 	items dictStack
 	// ordered is that of Options.
 	ordered bool
-	// size is that of the value so far, with references written out; sizeLimit bounds it, because a
-	// list of references to a list of references to... grows exponentially for whoever walks over
-	// it.
+	// size is the size of the value so far, with references expanded.  sizeLimit bounds it, because
+	// nested references expand exponentially (a billion laughs attack).
 	size, sizeLimit int
 	deepest         int // containers around the innermost value so far
 }
@@ -198,8 +197,8 @@ type marshalObject struct {
 	height int // how deep it nests
 }
 
-// marshalSizeLimit is what a message may grow to by references: one unit for a value and one for a
-// byte of text or bytes.
+// marshalSizeLimit bounds the expanded size of a message.  A value counts as one unit, and so does
+// each byte of a text or of bytes.
 func marshalSizeLimit(length int) int { return 16<<20 + 16*length }
 
 var marshalReaders = sync.Pool{New: func() any { return new(marshalReader) }}
@@ -312,7 +311,7 @@ func (r *marshalReader) coded(code byte, depth int) (any, error) {
 	if code&marshalFlagRef == 0 {
 		return r.object(code, depth)
 	}
-	// The index is that of the type byte's turn, before what the object contains.
+	// The reference index is assigned at the type byte, before the object's contents.
 	index, size, deepest := len(r.refs), r.size, r.deepest
 	r.refs = append(r.refs, marshalObject{})
 	r.deepest = depth

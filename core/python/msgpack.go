@@ -114,7 +114,7 @@ func (msgpackParts) bytes(w *writer, b []byte) {
 	w.buf = append(msgpack.AppendBinHeader(w.buf, len(b)), b...)
 }
 
-// msgpackOwn lets values write themselves that would take much memory otherwise.
+// msgpackOwn lets large values encode themselves, which avoids an intermediate copy.
 func msgpackOwn(w *writer, v any) bool {
 	switch v := v.(type) {
 	case BytesAppender:
@@ -134,7 +134,7 @@ func msgpackOwn(w *writer, v any) bool {
 	return true
 }
 
-// MsgpackWriter is where a [MsgpackMarshaler] writes itself to.
+// MsgpackWriter is the output of a [MsgpackMarshaler].
 type MsgpackWriter struct{ w *writer }
 
 // Grow makes room for n bytes, so that they are not copied later.
@@ -170,8 +170,7 @@ func (msgpackParts) date(w *writer, d Date) {
 	w.buf = binary.LittleEndian.AppendUint64(msgpack.AppendExtHeader(w.buf, msgpackDate, 8), uint64(dateOrdinal(d)))
 }
 
-// key writes the key of a dict: no array, because that is read as a list, which is no key in
-// Python.
+// key writes the key of a dict.  It rejects arrays, which Python would decode as unhashable lists.
 func (msgpackParts) key(w *writer, k any) {
 	switch k.(type) {
 	case Tuple, FrozenSet:
@@ -191,13 +190,13 @@ func (msgpackParts) open(w *writer, c container, n int) {
 
 func (msgpackParts) end(*writer, container, int, int) {}
 
-// msgpackReader reads a message that was checked: what a length says is there.
+// msgpackReader decodes a message that msgpack.Check has validated, so it can trust all lengths.
 type msgpackReader struct {
 	data    []byte // what is not read yet
 	items   dictStack
 	ordered bool // see Options
 
-	object, method string // of the request before, which the next one often repeats
+	object, method string // interned from the previous request, which the next one often repeats
 }
 
 var msgpackReaders = sync.Pool{New: func() any { return new(msgpackReader) }}
@@ -370,8 +369,9 @@ func msgpackExtension(extension int8, b []byte) (any, error) {
 	return nil, fmt.Errorf("extension type %d with %d bytes is unknown", extension, len(b))
 }
 
-// parseNumber reads the text of a number: of an integer as a rule, but also of numpy's floats and
-// of Python's fractions.
+// parseNumber reads the text in extension msgpackLong.  That is usually an integer, but Pyro5
+// writes every numbers.Number that msgpack does not know in this way: numpy.float32(0.5) as "0.5",
+// and a Fraction as "1/3".  Pyro5's own reader raises ValueError for those.
 func parseNumber(b []byte) (any, error) {
 	n, err := parseInt(b)
 	if err == nil || len(b) > maxIntDigits {

@@ -7,19 +7,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
-// Python's dicts keep the order of their items; Go's maps have none.  A dict with text keys is a
-// map[string]any all the same, since that is what programs in Go expect, unless the type that asks
-// for it has a [Dict] or an [Ordered] in it: then the message is parsed by a serializer that
-// returns a Dict for every dict, and nothing is lost.
+// Python's dicts keep the order of their items; Go's maps do not.  A dict with text keys is still
+// decoded as a map[string]any, which Go programs expect, unless the target type contains a [Dict]
+// or an [Ordered].  Then the message is parsed with the option Ordered, which returns every dict as
+// a Dict.
 
-// Ordered is any value in which the order of dicts matters: where a method's parameter or the
-// variable for a result has this type, each dict in it is a [Dict], at any depth.  It is written as
-// its Value.  Programs that pass on what they do not know use it in place of any.
+// Ordered wraps any value in which the order of dicts matters.  If a parameter or the variable for
+// a result has this type, each dict in it is a [Dict], at any depth.  It is sent as its Value.
+// Programs that forward unknown values use it in place of any.
 type Ordered struct {
 	Value any
 }
 
-// inner returns the value in o, and in that if it is an Ordered, too.
+// inner unwraps o, and any Ordered nested directly in it.
 func (o Ordered) inner() (any, error) {
 	for range limits.Depth {
 		v := reflect.ValueOf(o.Value)

@@ -15,11 +15,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 )
 
-// Pickle is the format of Python's own objects, and of many programs with Pyro4.  A pickle is a
-// program for a small stack machine, which can have Python import and call anything.  What programs
-// send to a name server needs none of that: plain data, addresses and proxies.  This file reads and
-// writes these alone.  Nothing is ever called: the few names that a pickle may refer to stand in
-// [pickleGlobals], and each has its meaning here.
+// Pickle is Python's native format, which many Pyro4 programs use.  A pickle is a program for a
+// small stack machine, and can make Python import and call anything.  Clients of a name server need
+// none of that, only plain data, URIs and proxies, and this file reads and writes only those.
+// Nothing is ever executed: [pickleGlobals] is the allowlist of names, and each is implemented
+// here.
 //
 // It is for daemons that accept it ([core.DaemonOptions].AcceptPickle), and for protocol 48: Pyro5
 // has no pickle.
@@ -99,7 +99,7 @@ const (
 // that is being built takes more memory.
 const maxPickledValues = 1 << 20
 
-// What a pickle builds beside containers, in the way of these.
+// The kinds of objects that a pickle builds, numbered after the containers.
 const (
 	pickledBytes   = aDict + 1 + iota // made of a list, of bytes, or of text in Latin-1
 	pickledComplex                    // of two floats
@@ -147,13 +147,12 @@ func (s Pickle) ParseValue(data []byte) (any, error) {
 	return v, nil
 }
 
-// pickleNode is a container or an object.  The machine fills it after others have referred to it,
-// so that its value is made when all is read.
+// pickleNode is a container or an object.  The machine may still fill it after others have referred
+// to it, so its value is built only when the whole pickle has been read.
 type pickleNode struct {
 	kind  container
 	state pickleState
-	// For values that are made: how many values and bytes it is with references written out, and
-	// how deep it nests.
+	// Set once the value is built: its size with references expanded, and its nesting depth.
 	height uint8
 	size   int
 	items  []any // of a dict: keys and values by turns
@@ -397,7 +396,8 @@ func pickledLong(b []byte) any {
 	return intValue(n)
 }
 
-// put remembers the value on top of the stack.  Python counts the places from 0, without gaps.
+// put memoizes the value on top of the stack.  Python numbers the memo's entries from 0, without
+// gaps.
 func (r *pickleReader) put(op byte) error {
 	index := uint64(len(r.memo))
 	var err error
@@ -499,7 +499,7 @@ func (r *pickleReader) add(op byte) error {
 	return nil
 }
 
-// global pushes what a name stands for, if it is one of the few.
+// global pushes what a name stands for, if it is in the allowlist.
 func (r *pickleReader) global(op byte) error {
 	var name string
 	if op == pickleStackGlobal {
@@ -687,9 +687,8 @@ func (r *pickleReader) dict(items []any) (any, error) {
 	return d, nil
 }
 
-// bytesOfPickle is what Python's bytes, bytearray and codecs.encode make of their arguments, as far
-// as pickles have them: nothing, bytes, or text whose characters are the bytes, perhaps with
-// "latin1".
+// bytesOfPickle emulates Python's bytes, bytearray and codecs.encode for the arguments that occur
+// in pickles: none, bytes, or a Latin-1 text, optionally followed by "latin1".
 func bytesOfPickle(args []any) (any, error) {
 	if len(args) == 0 {
 		return []byte{}, nil
@@ -799,8 +798,8 @@ var pickleContainers = [...]struct{ open, end string }{
 func (pickleParts) open(w *writer, c container, _ int)   { w.raw(pickleContainers[c].open) }
 func (pickleParts) end(w *writer, c container, _, _ int) { w.raw(pickleContainers[c].end) }
 
-// pickleObject writes the object of a class that a dict stands for: one of the few that every
-// program with Pyro4 has. A pickle that names another class would have its reader import that.
+// pickleObject writes the object that a class dict stands for, if every Pyro4 program has its
+// class.  Naming any other class would make the reader import it.
 func pickleObject(w *writer, d Dict) {
 	class, _ := d[0].Value.(string)
 	fields, _ := TextItems(d)

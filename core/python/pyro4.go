@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// What Pyro4 calls otherwise than Pyro5.
+// This file translates between Pyro4's and Pyro5's names and states.
 
 // Pyro4Only is set in the ids of serializers that Pyro4 alone has.
 const Pyro4Only = 0x80
@@ -18,7 +18,7 @@ var pyro4Serializers = [...]Serializer{
 	Msgpack{Options{Pyro4: true}},
 }
 
-// Pyro4Serializers returns those of Pyro4 but for pickle and its kin.
+// Pyro4Serializers returns Pyro4's serializers, except pickle, dill and cloudpickle.
 func Pyro4Serializers() []Serializer { return slices.Clone(pyro4Serializers[:]) }
 
 // Pyro4SerializerByName returns one of [Pyro4Serializers].
@@ -78,7 +78,7 @@ func pyro4Class(class string) string {
 	return class
 }
 
-// pyro4Reduced is what reduce returned, for Pyro4: it changes the dicts that stand for objects.
+// pyro4Reduced adapts a result of reduce to Pyro4, by changing the dicts that stand for objects.
 func pyro4Reduced(v any) any {
 	d, ok := v.(Dict)
 	if !ok || len(d) == 0 || d[0].Key != any(classKey) {
@@ -103,9 +103,9 @@ func pyro4Reduced(v any) any {
 // Proxy.__getstate_for_dict__).
 func proxyState4(s Tuple) Tuple { return Tuple{s[0], s[1], s[2], s[3], 0.0, nil, s[4], 0, s[5]} }
 
-// proxyState5 is the state of a proxy as Pyro5 has it.  Pyro4's has 9 items, or 8 without the
-// serializer; Pyrolite's has 7: no HMAC key either.  Their settings are those of the sender's
-// program, its secrets not to be used by others.
+// proxyState5 converts the state of a proxy to Pyro5's form.  Pyro4's has 9 items, or 8 without the
+// serializer; Pyrolite's has 7, without the HMAC key too.  The extra items are dropped: they are
+// the sender's own settings and secrets.
 func proxyState5(s []any) []any {
 	switch len(s) {
 	case 7:

@@ -7,8 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
-// This file makes values of what was read, which is the same for every format. The parsers differ
-// too much to have more in common.
+// This file builds values from what the parsers have read.  That is all that the formats' parsers
+// have in common.
 
 // newContainer returns the list, tuple or set of items.
 func newContainer(c container, items []any) (any, error) {
@@ -29,8 +29,8 @@ func newContainer(c container, items []any) (any, error) {
 	return FrozenSet(items), nil
 }
 
-// dictStack collects the items of dicts while they are read.  Nested dicts share it: each takes
-// what it pushed.
+// dictStack collects the items of dicts while they are read.  Nested dicts share it, and each pops
+// its own items.
 type dictStack []dictItem
 
 type dictItem struct {
@@ -52,8 +52,8 @@ func (s *dictStack) push(key, v any) {
 	*s = append(*s, dictItem{key: key, value: v})
 }
 
-// take removes the items from start on and returns the dict of them, or what it stands for.  If
-// ordered, the dict is a Dict in any case; objects are not concerned.
+// take pops the items from start on, and returns their dict, or the object that it stands for.  If
+// ordered, a dict that is no object is always a Dict.
 func (s *dictStack) take(start int, ordered bool) (any, error) {
 	items := (*s)[start:]
 	defer func() {
@@ -89,7 +89,7 @@ func takeDict(items []dictItem) Dict {
 	return d
 }
 
-// requestOf makes a request of the tuple that it is in most formats, if that could be read.
+// requestOf makes a request from the 4-tuple v, unless err is set.
 func requestOf(format string, v any, err error) (Request, error) {
 	if err != nil {
 		return Request{}, err

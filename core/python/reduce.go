@@ -16,10 +16,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
-// reduce turns a Go value that no writer knows by its type into one that all do: nil, bool, int64,
+// reduce turns any Go value into one of the types that all writers know: nil, bool, int64,
 // *big.Int, float64, complex128, string, []byte, []any, Tuple, Set, FrozenSet, map[string]any,
-// Dict, Ellipsis, Date or time.Time.  It goes one level deep: what a container holds is reduced
-// when its turn comes.
+// Dict, Ellipsis, Date or time.Time.  It is shallow: the items of a container are reduced when the
+// writer reaches them.
 func reduce(v any) (any, error) {
 	rv := reflect.ValueOf(v)
 	if !rv.IsValid() || rv.Kind() == reflect.Pointer && rv.IsNil() {
@@ -307,7 +307,7 @@ func reduceKey(k any) (any, error) {
 	return k, checkHashable(k)
 }
 
-// reduceScalar is reduce for what is likely to need none.
+// reduceScalar is reduce with a fast path for values that are already reduced.
 func reduceScalar(v any) (any, error) {
 	switch v.(type) {
 	case string, int64, bool, []byte, float64, Tuple, FrozenSet, nil:

@@ -10,12 +10,11 @@ import (
 	"sync/atomic"
 )
 
-// The registry of types by class name belongs to the process, like those of Pyro (Pyro5 docs,
-// "Customizing serialization"): values are read and written where no option of a proxy or daemon
-// reaches.
+// The registry of types is global to the process, as Pyro's is (Pyro5 docs, "Customizing
+// serialization"), because values are also encoded and decoded outside of any proxy or daemon.
 
-// typeRegistry says how registered types travel.  It is never changed: registering makes another
-// one.
+// typeRegistry maps registered types to Python classes.  It is immutable: a registration replaces
+// it by a copy.
 type typeRegistry struct {
 	classes    map[string]*classCodec       // by the class that is read
 	types      map[reflect.Type]*classCodec // by the type that is written, without pointers
@@ -57,9 +56,9 @@ type errorCodec struct {
 // register_class_to_dict writes a class name of one's choice (Pyro5 docs, "Customizing
 // serialization").  Without the latter, Python writes the module and the name of the class.
 //
-// RegisterClass is for the start of a program, before values are read; it panics if class is Pyro's
-// own, or T has no fields or another class has T already with [RegisterClassFuncs].  It is safe for
-// concurrent use.
+// Call RegisterClass at the start of the program, before any value is read.  It panics if class is
+// one of Pyro's own, if T has no fields, or if [RegisterClassFuncs] has registered T for another
+// class.  It is safe for concurrent use.
 func RegisterClass[T any](class string) {
 	typ := reflect.TypeFor[T]()
 	base := baseType(typ)
@@ -89,9 +88,9 @@ func RegisterClassFuncs[T any](class string, encode func(T) (map[string]any, err
 	})
 }
 
-// RegisterError makes errors of type E, a struct or a pointer to one, travel as exceptions of a
-// class, and exceptions of that class be found by errors.As(err, &e) with an e of type E, in the
-// [Exception] that a call returns.
+// RegisterError sends errors of type E, a struct or a pointer to one, as exceptions of a class.  In
+// the other direction, errors.As finds an E in the [Exception] that a call returns if that has the
+// class.
 //
 // The exported fields of E are attributes of the exception, both ways.  A field that is tagged
 // `pyro:"args"` has the exception's args; without it they are the text of the error.  Python makes
@@ -224,7 +223,7 @@ func registeredClass(v any) (d Dict, ok bool, err error) {
 		return nil, false, nil
 	}
 	if rv, ok = asType(c.typ, rv); !ok {
-		return nil, false, nil // a pointer to a pointer: its turn comes
+		return nil, false, nil // a pointer to a pointer; reduce comes back with the inner one
 	}
 	d, err = c.dict(rv)
 	return d, true, err
@@ -339,8 +338,8 @@ func objectOf(v any) (ClassDict, bool, error) {
 // argsField is the name of the field of an error type that has the arguments of the exception.
 const argsField = "args"
 
-// registeredError returns the exception that err travels as if it, or an error that it wraps, is
-// registered and none above is an exception.
+// registeredError returns the exception for err if err wraps a registered error, and no exception
+// comes before that in the chain.
 func registeredError(err error) *Exception {
 	r := registry.Load()
 	if r == nil || len(r.exceptions) == 0 {
@@ -350,8 +349,8 @@ func registeredError(err error) *Exception {
 	return e
 }
 
-// exception looks at err, which whole is or wraps, and at what it wraps; done is true if the search
-// is over.
+// exception searches err, a part of the chain of whole, and what err wraps. done is true if the
+// search is over.
 func (r *typeRegistry) exception(err, whole error) (e *Exception, done bool) {
 	if _, ok := err.(*Exception); ok || err == nil {
 		return nil, ok
@@ -401,7 +400,7 @@ func (c *errorCodec) exception(v reflect.Value, whole error) *Exception {
 	return e
 }
 
-// argsOf is the list that v is, or one of v alone.
+// argsOf returns v if it is a list, and otherwise a list of v alone.
 func argsOf(v any) []any {
 	reduced, err := reduce(v)
 	if items, ok := Sequence(reduced); ok && err == nil {

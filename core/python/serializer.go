@@ -10,9 +10,8 @@ type Request struct {
 	Kwargs map[string]any // nil is sent as None
 }
 
-// BytesAppender is a value that is sent as bytes: those that it appends to dst.  With msgpack they
-// go straight into the message, so that a large []byte need not be made for it.  AppendBytes is
-// called once.
+// BytesAppender is a value that is sent as the bytes that it appends to dst.  With msgpack they go
+// straight into the message, which saves a large temporary []byte.  AppendBytes is called once.
 type BytesAppender interface {
 	AppendBytes(dst []byte) []byte
 }
@@ -25,11 +24,10 @@ type MsgpackMarshaler interface {
 	WriteMsgpack(w *MsgpackWriter)
 }
 
-// Serializer turns payloads into bytes and back.  Implementations have no state and are safe for
-// concurrent use.  Parsing never keeps data, never panics, and takes memory in proportion to
-// len(data) however the message lies about its lengths.  Values that nest deeper than 200 levels,
-// the request itself included, are errors in both directions: so are values that contain
-// themselves.
+// Serializer encodes and decodes payloads.  Implementations are stateless and safe for concurrent
+// use.  Parsing never retains data, never panics, and allocates in proportion to len(data),
+// whatever lengths the message claims.  Nesting deeper than 200 levels, the request included, is an
+// error in both directions, and so is a cyclic value.
 //
 // AppendRequest and AppendValue return dst as it was with an error if the format cannot express a
 // value.

@@ -174,7 +174,7 @@ func appendSerpentChar(dst []byte, r rune, quote byte) []byte {
 	return fmt.Appendf(dst, `\U%08x`, r)
 }
 
-// key marks what is in a key or in a set, where bytes cannot be a dict of base64.
+// key notes that the writer is inside a key or a set, where bytes cannot be a base64 dict.
 func (serpentParts) key(w *writer, k any) {
 	w.hashed++
 	w.value(k)

@@ -322,7 +322,7 @@ func (r serpentReader) name() (any, error) {
 	case "set":
 		r.pos += n
 		return r.emptySet()
-	case "np", "numpy": // what numpy 2 shows of its numbers, which serpent takes for Python's
+	case "np", "numpy": // serpent writes numpy 2's repr, "np.float64(1.5)", which its own reader refuses too
 		return nil, errors.New("a number of numpy, which serpent cannot express: send x.item(), or a.tolist() of an array")
 	}
 	return nil, fmt.Errorf("%s is no literal", excerpt(name))
@@ -510,8 +510,7 @@ func (r serpentReader) content(quote []byte, raw, isBytes bool) error {
 	return limits.ErrTruncated
 }
 
-// plain returns how many bytes come up to the next, perhaps beyond this one, that may mean
-// something else than itself.
+// plain returns the length of the run of bytes up to the next one that may be special.
 func (r serpentReader) plain() int {
 	for i, c := range r.data[r.pos+1:] {
 		if c == '\'' || c == '"' || c == '\\' || c < ' ' || c >= utf8.RuneSelf {

@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
-// What serpent and json, the formats made of text, have in common.
+// This file has what the text formats, serpent and json, have in common.
 
 // textReader is the state of reading a text from left to right.
 type textReader struct {

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// Some classes of Python's library have a text form, from which Python makes them again, but Pyro
-// sends the attributes of their objects.
+// Some classes of Python's standard library have a canonical text form, but Pyro sends the
+// attributes of their objects.  This file rebuilds the text from the attributes.
 
 const fractionClass = "fractions.Fraction"
 
-// convertTextual stores an object of such a class where its text can be stored.  done is false if
-// the class is another one, or dst is no such place.
+// convertTextual stores the text of such an object in dst. done is false if the class is another
+// one, or dst cannot take a text.
 func convertTextual(dst reflect.Value, c ClassDict, depth int) (done bool, err error) {
 	if dst.Kind() != reflect.String && !(dst.CanAddr() && reflect.PointerTo(dst.Type()).Implements(textUnmarshalerType)) {
 		return false, nil
@@ -50,6 +50,8 @@ func textOfClass(c ClassDict) (text string, ok bool, err error) {
 			return fmt.Sprintf("%s/%d", a, bits), true, nil
 		}
 	case name == "IPv4Interface", name == "IPv6Interface":
+		// Pyro5 sends an object's __dict__ if it has one, and else its slots.  An interface has
+		// both, with the address in a slot, so 10.0.0.1/24 and 10.0.0.2/24 are the same message.
 		return "", false, fmt.Errorf("got %s, which Pyro sends without its address: send str(x)", c.Class)
 	default:
 		return "", false, nil

@@ -43,7 +43,8 @@ type Marshaler interface {
 	MarshalPython() (any, error)
 }
 
-// Unmarshaler is a pointer type whose values [Convert] makes, and lets read themselves.
+// Unmarshaler is a pointer type that decodes itself.  [Convert] allocates the value and calls its
+// method.
 type Unmarshaler interface {
 	// UnmarshalPython sets the receiver, which is new, from a value that came from the wire and is
 	// not None.

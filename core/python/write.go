@@ -9,11 +9,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
-// This file has the walk over a value that writes it, which is the same for every format. The
-// [writer] knows the types, how deep they nest, the order of dicts, and what stands for an object.
-// A [format] says what each part looks like.
+// This file has the traversal that encodes a value, which all formats share.  The [writer] knows
+// the types, the nesting depth, the order of dicts, and how objects become dicts.  A [format]
+// encodes the single parts.
 
-// format is what the walk has to know of a format.
+// format describes a format to the writer.
 type format struct {
 	header, footer string // of a message
 
@@ -88,7 +88,8 @@ func newWriter(dst []byte, f *format, o Options) *writer {
 	return w
 }
 
-// message returns dst with the message, or as it was with the error. w is done then.
+// message returns dst with the message appended, or dst unchanged and the error.  It returns w to
+// the pool.
 func (w *writer) message(dst []byte, name string) ([]byte, error) {
 	err := w.err
 	if err == nil {
@@ -220,7 +221,7 @@ func (w *writer) bigInt(n *big.Int) {
 	}
 }
 
-// other writes a value of a type that is none of Python's as the one that it stands for.
+// other writes a value of any other Go type, after reducing it.
 func (w *writer) other(v any) {
 	if w.format.own != nil && w.format.own(w, v) {
 		return
@@ -251,8 +252,8 @@ func (w *writer) end(c container, n, start int) {
 	w.parts.end(w, c, n, start)
 }
 
-// nest fails if there cannot be n items in a container here. That is how the walk over a value ends
-// that contains itself.
+// nest fails if a container of n items would exceed the limits.  The limit on depth is what ends
+// the traversal of a cyclic value.
 func (w *writer) nest(n int) {
 	if w.depth >= limits.Depth {
 		w.fail(limits.ErrTooDeep)

@@ -11,8 +11,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// grace is how long the calls, beyond the time they are made for, may take before the client gives
-// up.
+// grace is how long calls may run past the end of the measurement before the client gives up.
 const grace = 30 * time.Second
 
 // measure is the client command.
@@ -102,7 +101,7 @@ func (c *client) makeCallers(ctx context.Context) (busy, idle []caller, err erro
 	return busy, idle, nil
 }
 
-// closedLoop measures callers that make a call when the one before has ended.
+// closedLoop measures callers that each make their next call as soon as the last one has returned.
 func (c *client) closedLoop(ctx context.Context) (*Result, error) {
 	busy, idle, err := c.makeCallers(ctx)
 	if err != nil {
@@ -269,8 +268,8 @@ func (p *pool) size() int {
 	return len(p.conns)
 }
 
-// Close closes the connections.  Their errors say nothing: what matters was answered before, or
-// failed for another reason.
+// Close closes the connections, and ignores their errors: by then every call has its reply or its
+// own error.
 func (p *pool) Close() {
 	p.mu.Lock()
 	p.closed = true

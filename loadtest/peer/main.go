@@ -55,10 +55,11 @@ type options struct {
 	plain      bool
 }
 
-// Main is a program for p: args are "server" or "client" and their flags, stdout gets what the
-// driver waits for.  The server runs until ctx ends, which is no error; for a client it is.  The
-// error is one line, and matches [ErrUsage] if args are wrong; errors of the system measured are in
-// its text alone.  "-h" prints help.
+// Main runs the server or the client of p. args are "server" or "client" and their flags, or "-h"
+// for help; stdout gets the output for the driver.  The server runs until ctx ends, and then
+// returns nil; a client whose ctx ends returns an error.  An error is one line, and matches
+// [ErrUsage] if args are wrong.  It includes errors of the measured system as text, without
+// wrapping them.
 func Main(ctx context.Context, p Peer, args []string, stdout io.Writer) error {
 	if len(args) == 0 {
 		return usagef("got no command: start with server or client, or see -h")

@@ -1,7 +1,7 @@
-// Package peer measures one remote-call system in works that are the same for all of them, so that
-// systems can be compared.  A system is a [Peer]: how it serves, and how a client connects.  [Main]
-// makes a server command and a client command of it, which a driver starts as two processes, and
-// which talk to the driver in one line and one JSON object:
+// Package peer benchmarks one RPC system with standard workloads, called works, so that systems can
+// be compared.  A [Peer] says how a system serves and how its client connects.  [Main] turns it
+// into a server command and a client command.  A driver starts them as two processes, and reads one
+// line from the server and one JSON object from the client:
 //
 //	server -work W2
 //	    prints "ADDR token pids=1234 ctl=127.0.0.1:4001" and serves until it gets SIGTERM
@@ -23,10 +23,10 @@ import (
 
 // Conn is a client's connection to the peer's server.
 //
-// The contexts that a client passes never end, since one that can end costs some systems a timer or
-// a goroutine each call and others nothing: Close is what ends a call that hangs.  Close may be
-// called at any time, and more than once; it is called by another goroutine than the methods.  The
-// methods are called by several goroutines at once if Peer.Mux is set, otherwise by one.
+// The client passes contexts that never end, since cancellation costs some systems a timer or a
+// goroutine per call, and others nothing.  Only Close ends a call that hangs.  Close may be called
+// at any time, more than once, and concurrently with the other methods.  Those are called
+// concurrently only if Peer.Mux is set.
 type Conn interface {
 	// Add returns a+b, computed by the server.
 	Add(ctx context.Context, a, b int64) (int64, error)
@@ -52,16 +52,16 @@ type Broker interface {
 	Publish(ctx context.Context, p []byte) error
 	// Flush sends what Publish left in buffers.
 	Flush(ctx context.Context) error
-	// Subscribe returns when events that are published from then on are heard.
+	// Subscribe returns once the subscription is active.
 	Subscribe(ctx context.Context) error
-	// Next returns the next event, which may be overwritten by the call after it.  Events that the
-	// system has lost it leaves out.
+	// Next returns the next event, which the following call may overwrite.  It skips events that
+	// the system has lost.
 	Next(ctx context.Context) ([]byte, error)
 	Close() error
 }
 
-// Service is what a server does for its clients, whatever the system.  Its methods are safe for
-// concurrent use.
+// Service is the application behind every system's server.  Its methods are safe for concurrent
+// use.
 type Service struct{ received atomic.Int64 }
 
 // Add returns a+b.
@@ -75,7 +75,7 @@ func (s *Service) Received() int64 { return s.received.Load() }
 
 // Peer is a system that is measured.
 type Peer struct {
-	// Mux says that many callers share one connection.  Otherwise each has a connection of its own.
+	// Mux says that callers share one multiplexed connection.  Otherwise each has its own.
 	Mux bool
 	// Serve serves clients that connect to ln, which it closes.  It returns when ctx ends, or
 	// serving fails, and has ended its goroutines then.

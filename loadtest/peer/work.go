@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// work is what the callers of a run do.
+// work is a workload.
 type work struct {
 	name      string
 	callers   int                            // unless the command line says otherwise
@@ -18,7 +18,7 @@ type work struct {
 	events    bool                           // for a Broker
 }
 
-// caller makes its n-th call and checks the answer.
+// caller makes its n-th call and checks the reply.
 type caller func(ctx context.Context, n int64) error
 
 var works = []work{
@@ -31,10 +31,10 @@ var works = []work{
 	{name: "W7", callers: 1, events: true},
 }
 
-// Works are the names of the works with calls, in order, which every system does.
+// Works returns the names of the RPC workloads, which every system supports, in order.
 func Works() []string { return new(Peer).works() }
 
-// works are the names of those that the peer does.
+// works returns the names of the workloads that p supports.
 func (p *Peer) works() []string {
 	var names []string
 	for _, w := range works {

@@ -1,7 +1,12 @@
-// Package msgpack is the project's one codec for MessagePack
-// (https://github.com/msgpack/msgpack/blob/master/spec.md). It reads and writes single values
-// without boxing them, and checks messages before anything of them is decoded. What values mean to
-// Python is the concern of package python.
+// Package msgpack is the project's codec for MessagePack
+// (https://github.com/msgpack/msgpack/blob/master/spec.md).  It reads and writes single values
+// without boxing them, and validates messages before they are decoded.  Package python maps the
+// values to Python's types.
+//
+// Integers are read only as int64 or uint64, and callers check the range before they narrow one.
+// Python has a single integer type, so a sender cannot know that a value is too large for the
+// receiver.  A decoder that writes straight into the target may truncate silently:
+// vmihailenco/msgpack v5.4.1 reads 300 into an int8 as 44, and -1 into a uint64 as 1<<64-1.
 package msgpack
 
 import (
@@ -37,8 +42,8 @@ const (
 	IsExt
 )
 
-// widths says what begins with a byte from 0xc0 to 0xdf, and how many bytes of a number or a length
-// come after it.
+// widths gives, for each first byte from 0xc0 to 0xdf, the kind of the value and the width of the
+// number or length that follows.
 var widths = [32]struct {
 	kind  Kind
 	width uint8
@@ -142,8 +147,8 @@ func ScanFloat(b []byte) (v float64, size int) {
 	return math.Float64frombits(n), size
 }
 
-// ScanText returns the text at the start of b and how many bytes it has with its length; 0 if there
-// is none. It is a part of b.
+// ScanText returns the text at the start of b, as a subslice of b, and its encoded size; 0 if there
+// is none.
 func ScanText(b []byte) (text []byte, size int) {
 	if start, end := shortText(b); end > 0 {
 		return b[start:end], end
@@ -151,8 +156,8 @@ func ScanText(b []byte) (text []byte, size int) {
 	return scanBytes(b, IsText)
 }
 
-// shortText returns where the text is that b begins with, if that has less than 256 bytes, as most
-// have.  Else end is 0.
+// shortText is the fast path for texts of less than 256 bytes.  It returns the bounds of the text
+// at the start of b; end is 0 if there is no such text.
 func shortText(b []byte) (start, end int) {
 	switch {
 	case len(b) < 2:
@@ -178,8 +183,8 @@ func scanBytes(b []byte, want Kind) (part []byte, size int) {
 	return b[size : size+int(n)], size + int(n)
 }
 
-// ScanArray returns how many values the array at the start of b has, and how many bytes that takes;
-// 0 if there is none.
+// ScanArray returns the length of the array at the start of b, and the size of its header; 0 if
+// there is none.
 func ScanArray(b []byte) (count, size int) {
 	if len(b) > 0 && b[0]&0xf0 == 0x90 {
 		return int(b[0] & 0x0f), 1
@@ -258,7 +263,7 @@ func AppendText(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// AppendBinHeader appends what stands before n bytes.
+// AppendBinHeader appends the header for n bytes.
 func AppendBinHeader(b []byte, n int) []byte {
 	switch {
 	case n <= math.MaxUint8:
@@ -269,7 +274,7 @@ func AppendBinHeader(b []byte, n int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, 0xc6), uint32(n))
 }
 
-// AppendArrayHeader appends what stands before the n values of an array.
+// AppendArrayHeader appends the header of an array of n values.
 func AppendArrayHeader(b []byte, n int) []byte {
 	switch {
 	case n < 16:
@@ -280,7 +285,7 @@ func AppendArrayHeader(b []byte, n int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, 0xdd), uint32(n))
 }
 
-// AppendMapHeader appends what stands before the n pairs of a map.
+// AppendMapHeader appends the header of a map of n pairs.
 func AppendMapHeader(b []byte, n int) []byte {
 	switch {
 	case n < 16:
@@ -291,7 +296,7 @@ func AppendMapHeader(b []byte, n int) []byte {
 	return binary.BigEndian.AppendUint32(append(b, 0xdf), uint32(n))
 }
 
-// AppendExtHeader appends what stands before the n bytes of an extension.
+// AppendExtHeader appends the header of an extension of n bytes.
 func AppendExtHeader(b []byte, extension int8, n int) []byte {
 	switch {
 	case n == 1, n == 2, n == 4, n == 8, n == 16:
@@ -314,19 +319,19 @@ func DoubleBits(f float64) uint64 {
 	return math.Float64bits(f)
 }
 
-// Check walks over a message without decoding it.
+// Check validates the structure of a message without decoding it.
 type Check struct {
 	Data []byte
 	Pos  int
-	// AnyText leaves it to others to check that text is UTF-8.
+	// AnyText skips the check that texts are UTF-8.
 	AnyText bool
 
-	count int // of values so far
+	count int // values seen so far
 }
 
-// Skip walks over n values inside of depth containers.
+// Skip validates and skips n values that are nested in depth containers.
 func (c *Check) Skip(n uint64, depth int) error {
-	// A value takes at least a byte; so a count that lies is found before it is walked.
+	// A value takes at least a byte, so an impossible count is rejected before the walk.
 	if n > uint64(len(c.Data)-c.Pos) {
 		return limits.ErrTruncated
 	}

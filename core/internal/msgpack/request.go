@@ -6,12 +6,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
 )
 
-// AppendTarget appends the start of a request, which says what is called.
+// AppendTarget appends the start of a request: the object id and the method name.
 func AppendTarget(b []byte, object, method string) []byte {
 	return AppendText(AppendText(append(b, 0x94), object), method)
 }
 
-// ScanTarget reads the object and the method of a request, which take n bytes; 0 if it is none.
+// ScanTarget reads the object id and the method name of a request, which take n bytes; n is 0 if b
+// is no request.
 func ScanTarget(b []byte) (object, method []byte, n int) {
 	if len(b) == 0 || b[0] != 0x94 {
 		return nil, nil, 0
@@ -27,15 +28,14 @@ func ScanTarget(b []byte) (object, method []byte, n int) {
 	return object, method, 1 + first + second
 }
 
-// Arguments are those of a request without keyword arguments, still encoded. They point into the
-// message.
+// Arguments are the encoded positional arguments of a request.  They alias the message.
 type Arguments struct {
 	B []byte // values one after the other, whose structure was checked
 	N int
 }
 
-// Scan makes a the arguments in what follows the method in a request; false if there are keyword
-// arguments, or it is no request.
+// Scan sets a from the part of a request that follows the method name.  It returns false if that is
+// malformed or has keyword arguments.
 func (a *Arguments) Scan(b []byte) (ok bool) {
 	a.B, a.N, ok = scanArguments(b)
 	return ok
@@ -91,7 +91,7 @@ func scanArguments(b []byte) (args []byte, count int, ok bool) {
 		return nil, 0, false
 	}
 	n, left := 0, count
-	for ; left > 0 && n < len(b); left-- { // most are integers, for which the check is slow
+	for ; left > 0 && n < len(b); left-- { // fast path for leading integers
 		if c := b[n]; c < 0x80 || c >= 0xe0 {
 			n++
 		} else if c >= 0xcc && c <= 0xd3 {

@@ -1,15 +1,15 @@
 package msgpack
 
-// Written is what an Encoder of package expose has written.
+// Written is the output of an expose.Encoder.
 type Written struct {
-	B      []byte // encoded values, perhaps behind something else
+	B      []byte // encoded values, possibly after a header
 	N      int    // how many there are
-	Large  []byte // belongs into B at offset Cut: one long value is not copied
+	Large  []byte // one large value that is not copied; it belongs in B at offset Cut
 	Cut    int
 	Failed error // the first error
 }
 
-// Unread is what a Decoder of package expose has still to read.
+// Unread is the remaining input of an expose.Decoder.
 type Unread struct {
 	B         []byte // encoded values, whose structure was checked
 	Decoded   any    // in place of B, if IsDecoded
@@ -17,11 +17,11 @@ type Unread struct {
 	Ordered   bool // decoded values have their dicts in order
 	Left, Pos int  // how many values are left, and which one is next, from 0
 
-	// Memory is the memory that B is part of. Whoever reads many bytes takes it, and leaves nil
-	// here. It is nil as well if it is not to be given away.
+	// Memory is the buffer that B is part of; nil if it must not be given away.  A reader of a
+	// large value may take it in place of a copy, and then sets it to nil.
 	Memory []byte
 
-	Name   string                // of the method whose result it is
-	Fault  func(err error) error // makes an error of reading a result the one of the call
+	Name   string                // name of the method whose result this is
+	Fault  func(err error) error // wraps an error of decoding into the call's error
 	Failed error                 // the first error
 }
