@@ -6,7 +6,7 @@ import "slices"
 func (t *txn) command(c *Command) Result {
 	t.time = max(t.time, c.Time)
 	t.actor, t.reason = c.Actor, c.Reason
-	if t.swept != t.time && t.sessions.sweep(t.time) { // the commands of an entry have one time
+	if t.swept != t.time && t.sessions.sweep(t.time) { // all commands of an entry have the same time
 		t.swept = t.time
 	}
 	t.forget()
@@ -28,7 +28,7 @@ func (t *txn) command(c *Command) Result {
 	return r
 }
 
-// run gives c a revision and does what c asks for.  A command that is refused changes nothing else.
+// run assigns c a revision and executes it.  A refused command changes nothing else.
 func (t *txn) run(c *Command) Result {
 	t.revision++
 	r := Result{Code: FormatNeeded}
@@ -39,7 +39,7 @@ func (t *txn) run(c *Command) Result {
 	return r
 }
 
-// do does what c asks for, at the present revision.
+// do executes c at the current revision.
 func (t *txn) do(c *Command) (r Result) {
 	switch c.Kind {
 	case KindInit:
@@ -165,7 +165,7 @@ func (t *txn) putNode(n Node) (code Code, text string) {
 	return OK, ""
 }
 
-// named returns the id of the node that has a name, unless that is the node id.
+// named returns the id of the node, other than id, that has the name.
 func (t *txn) named(name, id string) string {
 	for other, n := range t.nodes.all() {
 		if n.Name == name && name != "" && other != id && !n.Removed {
@@ -175,8 +175,8 @@ func (t *txn) named(name, id string) string {
 	return ""
 }
 
-// startNode makes the last of the incarnations the node's latest one, if the process knows the one
-// that was the latest so far.
+// startNode records the last of the incarnations as the node's latest, provided that they include
+// the previous latest one.
 func (t *txn) startNode(id string, incarnations []uint64) Code {
 	if n, ok := t.nodes.get(id); ok && n.Removed {
 		return NodeRemoved
@@ -192,7 +192,7 @@ func (t *txn) startNode(id string, incarnations []uint64) Code {
 	return OK
 }
 
-// removeNode leaves a tombstone, also for a node that was never here.
+// removeNode leaves a tombstone, even for an unknown node.
 func (t *txn) removeNode(id string) {
 	n := Node{ID: id}
 	if old, ok := t.nodes.get(id); ok {

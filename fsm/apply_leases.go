@@ -10,7 +10,7 @@ func (t *txn) grant(l Lease) {
 	t.leases = t.leases.put(l.ID, &Lease{ID: l.ID, TTL: l.TTL, Granted: t.revision})
 }
 
-// endLeases ends leases and what they keep.  It returns how many there were.
+// endLeases ends leases and removes what is attached to them.  It returns how many existed.
 func (t *txn) endLeases(ids []string) int {
 	n := 0
 	for _, id := range ids {
@@ -19,7 +19,7 @@ func (t *txn) endLeases(ids []string) int {
 			continue
 		}
 		n++
-		t.leases = t.leases.remove(id) // first, so that keep has nothing to do for what goes now
+		t.leases = t.leases.remove(id) // first, so that keep ignores what is removed next
 		for _, k := range l.kept.all() {
 			switch k.kind {
 			case keptEntry:
@@ -34,8 +34,8 @@ func (t *txn) endLeases(ids []string) int {
 	return n
 }
 
-// lock claims a lock for a lease.  The text is the lease that holds it, if the claim is refused for
-// that.
+// lock claims a lock for a lease.  If the claim is refused because the lock is held, text is the
+// holder's lease.
 func (t *txn) lock(c *Command) (code Code, text string) {
 	if _, ok := t.leases.get(c.Lease.ID); !ok {
 		return LeaseEnded, ""
@@ -78,8 +78,8 @@ func (t *txn) unlock(name, lease string) int {
 	return 1
 }
 
-// setClaims replaces the claims of a lock by others, which nobody else may have.  The first one
-// becomes the holder if it was not.
+// setClaims replaces the claims of a lock, and takes ownership of the slice.  The first claim
+// becomes the holder.
 func (t *txn) setClaims(old Lock, claims []Claim) {
 	var before, now *Claim
 	if len(old.Claims) > 0 {

@@ -116,8 +116,8 @@ func (t *txn) prefixed(prefix string) []string {
 	return names
 }
 
-// remove removes names that exist, and returns how many.  That counts a group that ended by itself,
-// because the entry of its last member was removed just before.
+// remove removes existing names, and returns how many.  The count includes a group that has just
+// ended because the entry of its last member was removed.
 func (t *txn) remove(names []string) int {
 	for _, name := range names {
 		e, ok := t.entries.get(name)
@@ -160,9 +160,9 @@ func (t *txn) joinExplicitly(group string, m Member) Code {
 	return OK
 }
 
-// join adds m to a group, or begins a new life of the member with m's id.  The latest join decides
-// all about a member.  If the member is alive and says nothing new, join changes nothing, so that
-// servers can repeat it as often as they like.
+// join adds m to a group, or starts a new incarnation of the member with m's id.  The latest join
+// determines all fields of a member.  If the member is alive and unchanged, join does nothing, so
+// servers can repeat it freely.
 func (t *txn) join(group string, m Member) {
 	m.Since, m.Joined, m.AliveSince = t.time, t.revision, t.revision
 	if !m.ByTag {
@@ -178,7 +178,7 @@ func (t *txn) join(group string, m Member) {
 	}
 	g := *old
 	i, found := g.find(m.ID)
-	var before *Member // a copy, since changes are kept for longer than the slice
+	var before *Member // a copy, since changes outlive the slice
 	if found {
 		before = new(old.Members[i])
 		if before.sameServer(&m) && before.Health == Alive {
@@ -197,7 +197,7 @@ func (t *txn) join(group string, m Member) {
 	t.note(Change{Kind: ChangeMemberJoined, Name: group, Member: &m, OldMember: before})
 }
 
-// leave takes a member out and returns 1.  It returns 0 if there is no such member, or if byTag is
+// leave removes a member and returns 1.  It returns 0 if there is no such member, or if byTag is
 // set and the member did not join by a tag.
 func (t *txn) leave(group, id string, byTag bool) int {
 	old, ok := t.groups.get(group)
@@ -223,8 +223,8 @@ func (t *txn) leave(group, id string, byTag bool) int {
 	return 1
 }
 
-// leaveDead takes a member out if it is suspected, and still in the life that v is about.  It
-// returns 1 if it did so.
+// leaveDead removes a member if it is suspect, and still in the incarnation that v is about.  It
+// returns 1 if it did.
 func (t *txn) leaveDead(v *Verdict, keepLast bool) int {
 	g, ok := t.groups.get(v.Group)
 	if !ok {

@@ -13,7 +13,7 @@ func (t *txn) noteSubscribers() {
 	t.note(Change{Kind: ChangeSubscribers})
 }
 
-// subscribe makes or extends a subscriber, and returns how many patterns are new.
+// subscribe creates or extends a subscriber, and returns how many patterns are new.
 func (t *txn) subscribe(c *Subscriber) int {
 	s := Subscriber{URI: c.URI}
 	if old, ok := t.subscribers.get(c.URI); ok {
@@ -22,7 +22,7 @@ func (t *txn) subscribe(c *Subscriber) int {
 	before := len(s.Patterns)
 	s.Patterns = normalTags(slices.Concat(s.Patterns, c.Patterns))
 	if len(s.Patterns) == 0 {
-		return 0 // nobody subscribes to nothing
+		return 0 // a subscriber needs a pattern
 	}
 	s.Serializer, s.Policy, s.Queue, s.Modified = c.Serializer, c.Policy, c.Queue, t.revision
 	if by := subscribedBy(t); by != "" {
@@ -49,7 +49,7 @@ func (t *txn) own(s *Subscriber, owner string) {
 	}
 }
 
-// unsubscribe takes out patterns, all if none are named, and returns how many it took out.
+// unsubscribe removes patterns, or all if none are named, and returns how many it removed.
 func (t *txn) unsubscribe(uri string, patterns []string, ifModified uint64) int {
 	old, ok := t.subscribers.get(uri)
 	if !ok || ifModified != 0 && ifModified != old.Modified {

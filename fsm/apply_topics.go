@@ -8,7 +8,7 @@ import (
 // topicTxn is the part of a transaction that is about topics.
 type topicTxn struct{ *txn }
 
-// do does what a command about topics asks for.
+// do executes a command about topics.
 func (t topicTxn) do(c *Command) (r Result) {
 	switch c.Kind {
 	case KindPutTopic:
@@ -29,7 +29,7 @@ func (t topicTxn) do(c *Command) (r Result) {
 		r.Count = t.removeCursor(c.Name, c.Cursor.Name)
 	case KindDiskFull:
 		if n, ok := t.nodes.get(c.Node.ID); ok && n.Removed {
-			r.Code = NodeRemoved // nobody could take it back
+			r.Code = NodeRemoved // a removed node could never clear the mark
 			break
 		}
 		t.full = t.full.put(c.Node.ID, struct{}{})
@@ -39,7 +39,7 @@ func (t topicTxn) do(c *Command) (r Result) {
 	return r
 }
 
-// putTopic makes a topic, or changes its limits and settings.
+// putTopic creates a topic, or changes its limits and settings.
 func (t topicTxn) putTopic(c *Command) {
 	changed := Topic{Name: c.Name, Created: t.revision, First: 1}
 	if old, ok := t.topics.get(c.Name); ok {
@@ -72,8 +72,8 @@ func (t topicTxn) removeTopics(names []string) (n int) {
 	return n
 }
 
-// append adds events to a topic.  Result.Number is that of the last one, also if it was there
-// before.
+// append adds events to a topic.  Result.Number is the offset of the last one, even if it is a
+// duplicate.
 func (t topicTxn) append(c *Command) (r Result) {
 	old, ok := t.topics.get(c.Name)
 	if !ok {
@@ -141,7 +141,7 @@ func (t topicTxn) appendNew(topic *Topic, s *Segment, e *NewEvent) {
 	topic.Bytes += uint64(len(added))
 }
 
-// writeTo returns the write that goes on at the end of a segment.
+// writeTo returns the write that appends to a segment.
 func (t topicTxn) writeTo(topic uint64, s *Segment) *Write {
 	if n := len(t.writes); n > 0 {
 		w := &t.writes[n-1]
@@ -153,7 +153,7 @@ func (t topicTxn) writeTo(topic uint64, s *Segment) *Write {
 	return &t.writes[len(t.writes)-1]
 }
 
-// retain drops what exceeds the limits of a topic.
+// retain enforces the retention limits of a topic.
 func (t topicTxn) retain(topic *Topic) {
 	l := &topic.Limits
 	if l.Events > 0 && topic.Last-topic.First+1 > l.Events {
@@ -203,7 +203,7 @@ func (t topicTxn) expire() (n int) {
 	return n
 }
 
-// putCursor makes a cursor, or changes all of it but what it remembers.
+// putCursor creates a cursor, or changes its settings but not its position.
 func (t topicTxn) putCursor(topic string, c *Cursor) Code {
 	old, ok := t.topics.get(topic)
 	if !ok {

@@ -1,11 +1,11 @@
 package fsm
 
-// ChangeKind says what a [Change] is about.
+// ChangeKind is the type of a [Change].
 type ChangeKind uint8
 
-// The kinds of changes, and the fields of Change that each uses beside the first ones.  Entry,
-// Member and Claim tell what is there now, OldEntry, OldMember and OldClaim what was there before.
-// They are nil if there is or was nothing.
+// The kinds of changes, and the fields of Change that each uses besides the common ones.  Entry,
+// Member and Claim are the new values, OldEntry, OldMember and OldClaim the previous ones.  Each is
+// nil if there is no such value.
 const (
 	// ChangeNameSet has the Entry that was registered, and the one that it replaced.
 	ChangeNameSet ChangeKind = iota + 1
@@ -16,7 +16,7 @@ const (
 	// members left before.  A group that ends because its last member left, or because an entry
 	// replaced it, makes no such change.
 	ChangeNameRemoved
-	// ChangeMemberJoined has the group as Name, and the Member.  It may have begun a new life.
+	// ChangeMemberJoined has the group as Name, and the Member, which is new or has rejoined.
 	ChangeMemberJoined
 	// ChangeMemberLeft has the group as Name, and the member.  A group that is removed, or that an
 	// entry replaces, makes one for each member.  The last one has the group's tags as OldEntry.
@@ -27,36 +27,35 @@ const (
 	ChangeNodeSet
 	// ChangeNodeRemoved has the Node as it was.
 	ChangeNodeRemoved
-	// ChangeSubscribers says that a subscriber of the event server changed.  A command makes one
+	// ChangeSubscribers reports that a subscriber of the event broker changed.  A command makes one
 	// for each subscriber.
 	ChangeSubscribers
-	// ChangeNodeStarted has the Node.ID of a node that another process runs than before.
+	// ChangeNodeStarted has the Node.ID of a node that has a new incarnation.
 	ChangeNodeStarted
 	// ChangeRestored says that a snapshot replaced the state.  What changed is not known.
 	ChangeRestored
-	// ChangeLock has the lock as Name, and as Claim the one that holds it now.  Claims that wait
-	// make no change.
+	// ChangeLock has the lock as Name, and its new holder as Claim.  Waiting claims make no change.
 	ChangeLock
-	// ChangeTopic has the topic as Name.  It has new events, fewer old ones, another cursor, or is
-	// new or gone.  Several changes of one topic in a row make one of these.
+	// ChangeTopic has the topic as Name.  The topic was created or removed, or its events or
+	// cursors changed.  Consecutive changes of one topic are coalesced.
 	ChangeTopic
-	// ChangeDocument has the document as Name.  It has another text, or is new or gone.
+	// ChangeDocument has the document as Name.  It was created, changed or removed.
 	ChangeDocument
 )
 
-// Change is something that a log entry changed.  Commands that change nothing, refused and repeated
-// ones too, make no change.
+// Change is one effect of a log entry.  Commands that change nothing, including refused and
+// duplicate ones, make no Change.
 //
 // One command can make several changes, which all have its revision.  To tell them apart, number
 // them within the revision: every node sees them in the same order.
 //
-// What a change points to is shared.  Do not change it.
+// The values that a change points to are shared, and must not be modified.
 type Change struct {
 	Kind     ChangeKind
 	Revision uint64
 	Time     int64  // stamped by the leader, nanoseconds since 1970
-	Actor    string // who asked for it, see [Command]
-	Reason   string // the one that the command gave
+	Actor    string // who requested it, see [Command]
+	Reason   string // the command's reason
 
 	Name              string
 	Entry, OldEntry   *Entry
@@ -65,10 +64,10 @@ type Change struct {
 	Node              *Node
 }
 
-// history has the latest changes of names, groups and locks.
+// history holds the latest changes of names, groups and locks.
 //
-// The slice is shared by all views.  Only the goroutine that applies appends to it, behind the end
-// that the views see.
+// All views share the slice.  Only the applying goroutine appends to it, beyond the length that any
+// view sees.
 type history struct {
 	changes []Change
 	floor   uint64 // revision; changes up to this one may be missing
@@ -76,7 +75,7 @@ type history struct {
 
 func (h *history) add(c Change) {
 	if len(h.changes) == cap(h.changes) && len(h.changes) >= historyLength/4 {
-		// The start of the slice is dropped while its end grows.  With more room it moves less
+		// The front of the slice is dropped while its end grows.  Spare capacity makes it move less
 		// often.
 		h.changes = append(make([]Change, 0, len(h.changes)+historyLength), h.changes...)
 	}

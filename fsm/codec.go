@@ -79,11 +79,11 @@ func CheckEntry(entry []byte) error {
 }
 
 // DecodeEntry is the inverse of EncodeEntry.  The error wraps [ErrCorrupt] or [ErrUnknownCommand].
-// The commands take no more than a small multiple of the entry's size, and share no memory with it,
-// but for the data of events.
+// The commands take at most a small multiple of the entry's size.  They do not alias the entry,
+// except for the data of events.
 func DecodeEntry(entry []byte) ([]Command, error) { return decodeEntry(nil, entry) }
 
-// decodeEntry uses the memory of room, which is empty, if that is enough.
+// decodeEntry decodes into room, an empty slice, if its capacity suffices.
 func decodeEntry(room []Command, entry []byte) ([]Command, error) {
 	if err := CheckEntry(entry); err != nil {
 		return nil, err
@@ -95,9 +95,9 @@ func decodeEntry(room []Command, entry []byte) ([]Command, error) {
 	}
 	d := newDecoder(body[1:])
 	n := d.array(1)
-	// A Command is much larger than the byte that claims one, so n of them at once would let few
-	// bytes take much memory.  Nearly all commands have leastBytes, and then the slice need not
-	// grow.
+	// A Command is much larger than the byte that announces it, so preallocating n would let a
+	// small entry take much memory.  Nearly all commands have at least leastBytes, and then the
+	// slice need not grow.
 	const leastBytes = 32
 	commands := slices.Grow(room, min(n, len(body)/leastBytes+1))
 	for range n {

@@ -27,8 +27,8 @@ type coder interface {
 	fail(error)
 }
 
-// codeInt writes *n only when it changes.  Encoding a snapshot must not write at all, since others
-// read the same values.
+// codeInt writes *n only if it changes.  Encoding a snapshot must not write at all, since readers
+// share the values.
 func codeInt(c coder, n *int) {
 	v := int64(*n)
 	if c.int(&v); int(v) != *n {
@@ -149,15 +149,15 @@ func (s *sizer) byte(n *uint8)       { s.head(uint64(*n), 128) }
 func (s *sizer) bool(*bool)          { s.size++ }
 func (s *sizer) strs(list *[]string) { codeList(s, list, 1, coder.str) }
 
-// decoder reads fields from bytes in memory.  It believes no length that is larger than the bytes
-// that are left, and nothing nests deeper than the lists of fields do.  So neither memory nor
-// stack depends on what the bytes claim.
+// decoder reads fields from bytes in memory.  It rejects any length beyond the remaining bytes, and
+// nests no deeper than the lists of fields do.  So hostile input can exhaust neither memory nor
+// stack.
 type decoder struct {
 	data []byte
 	r    *bytes.Reader // over data
 	dec  *msgpack.Decoder
 	err  error
-	last string // of a list: most entries have the tag of the one before
+	last string // previous string of a list: most entries have the same tag as their predecessor
 }
 
 func newDecoder(data []byte) *decoder {
@@ -166,7 +166,7 @@ func newDecoder(data []byte) *decoder {
 	return d
 }
 
-// reset begins anew with other data.  An earlier error stays.
+// reset switches to other data.  An earlier error stays.
 func (d *decoder) reset(data []byte) {
 	d.data = data
 	d.r.Reset(data)
@@ -239,8 +239,8 @@ func (d *decoder) array(minBytes int) int {
 	return n
 }
 
-// fields takes another number of fields for a newer version, and not for damage: the checksum was
-// right.
+// fields treats a wrong number of fields as a newer version, not as corruption, since the checksum
+// matched.
 func (d *decoder) fields(want int) {
 	if n := d.array(1); d.err == nil && n != want {
 		d.fail(fmt.Errorf("%d fields, want %d: %w", n, want, ErrUnknownCommand))

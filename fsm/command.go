@@ -1,17 +1,16 @@
 package fsm
 
-// Kind says what a [Command] does.  The numbers are in logs and snapshots: they are never used
-// again for something else.
+// Kind is the type of a [Command].  The numbers are stored in logs and snapshots, and are never
+// reused.
 type Kind uint8
 
-// The kinds of commands, and the fields of Command that each uses.  Names and groups share one name
-// space: what is said of a name holds for both, unless an entry or a group is meant.  "Counts" says
-// what Result.Count is.
+// The kinds of commands, and the fields of Command that each uses.  Entries and groups share one
+// namespace, and "name" means either. "Counts" says what Result.Count is.
 const (
 	// KindInit uses ClusterID.  It is the first command of a cluster.  Later ones change nothing,
-	// and return the id that stands.
+	// and return the existing id.
 	KindInit Kind = 1
-	// KindRegister uses Name, URI, Tags and Safe; see Command.Tags.  It overwrites what has the
+	// KindRegister uses Name, URI, Tags and Safe; see Command.Tags.  It overwrites an existing
 	// name.
 	KindRegister Kind = 2
 	// KindRemove uses Names.  Counts the names that were there.
@@ -24,7 +23,7 @@ const (
 	// KindSetTags uses Name and Tags, which replace the tags.
 	KindSetTags Kind = 6
 	// KindJoin uses Name, which is the group, and of Member the ID (empty means the URI), URI, Zone
-	// and Weight.  It makes the member or updates it, and clears a verdict.
+	// and Weight.  It creates or updates the member, and marks it alive.
 	KindJoin Kind = 7
 	// KindLeave uses Name, which is the group, and Member.ID.  If an entry's tag made the member,
 	// the entry stays.  Counts 1 if it was a member.
@@ -37,75 +36,75 @@ const (
 	KindRemoveNode Kind = 11
 	// KindNoop changes nothing.
 	KindNoop Kind = 12
-	// KindSubscribe uses Subscriber without Previous, Assigned and Modified.  It makes the
-	// subscriber, or adds to its patterns and replaces all else.  Counts the new patterns.
+	// KindSubscribe uses Subscriber without Previous, Assigned and Modified.  It creates the
+	// subscriber, or adds to its patterns and replaces the other fields.  Counts the new patterns.
 	KindSubscribe Kind = 13
 	// KindUnsubscribe uses Name, which is a subscriber's URI, IfModified and Names, which are
-	// patterns; none means all.  A subscriber goes with its last pattern.  Counts the removed
+	// patterns; none means all.  A subscriber is removed with its last pattern.  Counts the removed
 	// patterns.
 	KindUnsubscribe Kind = 14
 	// KindAssign uses Assignments.  Counts those that changed something.
 	KindAssign Kind = 15
-	// KindStartNode uses Node.ID and Incarnations.  A process that has started says with it that it
-	// runs the node.
+	// KindStartNode uses Node.ID and Incarnations.  A process sends it at its start, to claim the
+	// node.
 	KindStartNode Kind = 16
 	// KindJoinPrimary is like KindJoin, and sets [Member].Primary.
 	KindJoinPrimary Kind = 17
 	// KindRegisterAll does what KindRegister does for each of Registrations, in their order, until
 	// one is refused.  Counts those before it; Result.Code is that of the refused one.
 	KindRegisterAll Kind = 18
-	// KindLeaveDead uses Verdicts and Safe.  Each member that a verdict names leaves its group, if
-	// the member is still suspected and in the life that the verdict is about.  So a member that
-	// came back stays.  With Safe the last member of a group stays as well, and so does the last
-	// one that is [Member].Primary.  Counts those that left.
+	// KindLeaveDead uses Verdicts and Safe.  It removes each member that a verdict names, if the
+	// member is still suspect and has not rejoined since.  With Safe it spares the last member of a
+	// group, and the last one that is [Member].Primary.  Counts the removed members.
 	KindLeaveDead Kind = 19
 	// KindPutNamedNode is like KindPutNode, with a Node.Name that no other node may have.
 	KindPutNamedNode Kind = 20
 
 	// KindSetFormat uses Format.  From then on the log may have the commands of that format, and
-	// the state has what belongs to it.  A lower format than the present one changes nothing.
+	// the state its features.  A format below the current one changes nothing.
 	KindSetFormat Kind = 21
 
 	// The kinds below are of format 1, see [Kind.Format].
 
-	// KindGrantLease uses Lease, without Granted.  It makes the lease, or changes its TTL.
+	// KindGrantLease uses Lease, without Granted.  It creates the lease, or changes its TTL.
 	KindGrantLease Kind = 22
-	// KindEndLeases uses Names, which are ids of leases.  All that a lease keeps goes with it:
-	// names are removed, members leave their groups, locks are given back.  Counts the leases.
+	// KindEndLeases uses Names, which are ids of leases.  Everything attached to a lease ends with
+	// it: names are removed, members leave their groups, locks are released.  Counts the leases.
 	KindEndLeases Kind = 23
 	// KindLock uses Name, which is the lock, Lease.ID, and URI, which is [Claim].Value.  The lease
-	// claims the lock: it gets it at once, or when the claims before it have ended.  A repetition
-	// changes only the value.  With Safe there is no waiting: the command is refused with
-	// [LockHeld] if another lease has the lock.
+	// acquires the lock at once, or queues behind the earlier claims.  A repeated claim changes
+	// only the value.  With Safe it is a try-lock: the command is refused with [LockHeld] if
+	// another lease has the lock.
 	KindLock Kind = 24
 	// KindUnlock uses Name and Lease.ID.  It ends the claim of a lease.  Counts 1 if there was one.
 	KindUnlock Kind = 25
 	// KindTransact uses Conditions, Steps and Lease.ID.  If all conditions hold, it runs the steps
-	// in their order, with one revision for all.  If one of them is refused, none has run.  Count
-	// is then the number of the condition or step, from 0.  Counts the steps otherwise.
+	// atomically, in order and with one revision.  If a condition fails or a step is refused,
+	// nothing changes, and Count is its index, from 0.  Otherwise it counts the steps.
 	//
 	// Steps may be of the kinds KindRegister, KindRemove, KindSetTags, KindJoin, KindJoinPrimary,
-	// KindLeave, KindLock and KindUnlock.  What they register or join is kept by the lease, if
-	// there is one, and goes when the lease ends.
+	// KindLeave, KindLock and KindUnlock.  What they register or join is attached to the lease, if
+	// there is one, and is removed when the lease ends.
 	KindTransact Kind = 26
 
-	// The kinds below are of format 2.  Names are those of topics, which are apart from all others.
+	// The kinds below are of format 2.  Their names are those of topics, which have their own
+	// namespace.
 
-	// KindPutTopic uses Name, Limits and Settings.  It makes the topic, or changes these.
+	// KindPutTopic uses Name, Limits and Settings.  It creates the topic, or updates these fields.
 	KindPutTopic Kind = 27
 	// KindRemoveTopics uses Names.  Counts the topics that were there.
 	KindRemoveTopics Kind = 28
-	// KindAppend uses Name, Events and Expect.  It adds events to a topic.  Counts those that were
-	// not there yet.  Result.Number is that of the last one.
+	// KindAppend uses Name, Events and Expect.  It appends events to a topic.  Counts those that
+	// are not duplicates.  Result.Number is the offset of the last one.
 	KindAppend Kind = 29
 	// KindPurge uses Name and Number.  It drops the events of a topic before that number.  Counts
 	// them.
 	KindPurge Kind = 30
 	// KindExpire drops the events of all topics that are older than [Limits].Age.  Counts the
-	// topics that had some.
+	// affected topics.
 	KindExpire Kind = 31
-	// KindPutCursor uses Name, and of Cursor all but Created and Acked.  It makes the cursor, or
-	// changes its settings.  Next counts only for a new one.  0 means the next event that comes.
+	// KindPutCursor uses Name, and of Cursor all but Created and Acked.  It creates the cursor, or
+	// changes its settings.  Next applies only to a new one; 0 means the next event to be appended.
 	KindPutCursor Kind = 32
 	// KindAck uses Name, and of Cursor the Name and Acked, which are the events that were
 	// acknowledged.
@@ -117,9 +116,9 @@ const (
 	KindDiskFull Kind = 35
 	KindDiskFree Kind = 36
 
-	// KindPutDocument uses Name, Settings, which is the text, and Expect, which is
-	// [Document].Modified: 0 does not ask for that.  It makes the document or replaces its text.
-	// Without a text there is no document any more.
+	// KindPutDocument uses Name, Settings, which is the text, and Expect, which must equal
+	// [Document].Modified unless it is 0.  It creates the document or replaces its text.  An empty
+	// text deletes the document.
 	KindPutDocument Kind = 37
 
 	// KindSetClock is of format 4.  It uses Number, which is the new time of the state in
@@ -130,9 +129,9 @@ const (
 	lastKind = KindSetClock
 )
 
-// Format is the highest format of the log and of the state that this program knows.  The cluster
-// begins with format 0 and goes to a higher one (KindSetFormat) once all nodes know it.  So a node
-// of an earlier version never meets what it cannot read, while nodes are updated one by one.
+// Format is the highest format of the log and of the state that this program knows.  A cluster
+// starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
+// rolling upgrade an older node never meets data that it cannot read.
 const Format = 4
 
 // Format returns the format that a state must have to take commands of this kind.
@@ -150,8 +149,8 @@ func (k Kind) Format() uint8 {
 	return 0
 }
 
-// reservedName belongs to the name server itself.  It is never stored: every node makes up its own
-// entry of that name.
+// reservedName belongs to the name server itself.  It is never stored: every node synthesizes its
+// own entry of that name.
 const reservedName = "Pyro.NameServer"
 
 // groupTag begins a tag that makes its entry a member of a group.  The rest of the tag is the
@@ -165,25 +164,25 @@ const primarySuffix = ":primary"
 type Command struct {
 	Kind Kind
 
-	// Session and Sequence name the command.  A command with the same session and sequence number
-	// runs once, and its repetitions get the result of the first run, revision included.  With an
-	// empty session a command runs every time.
+	// Session and Sequence are the command's idempotency key.  A command with the same session and
+	// sequence number runs once, and its duplicates get the first result, revision included.  With
+	// an empty session a command runs every time.
 	//
-	// Floor says that all commands with lower sequence numbers are answered and can be forgotten.
-	// Commands below the highest floor told do not run ([Forgotten]).
+	// Floor acknowledges all results with lower sequence numbers, which are then evicted.  Commands
+	// below the highest floor do not run ([Forgotten]).
 	//
-	// A session ends after an hour without a command, by Time.  The least recently used sessions
-	// end when there are more than 100,000, or when they have more than a million results to
-	// remember.  A session remembers 1,024 results.  Beyond that its floor rises by itself, so a
-	// client must not have more commands than that under way.
+	// A session expires after an hour without a command, by Time.  The least recently used sessions
+	// are evicted when there are more than 100,000, or when they cache more than a million results.
+	// A session caches 1,024 results.  Beyond that its floor rises by itself, so a client must not
+	// have more commands in flight.
 	Session  string
 	Sequence uint64
 	Floor    uint64
 
-	// Time is in nanoseconds since 1970, and stamped by the leader.  A time before that of an
-	// earlier command counts as the earlier command's: only KindSetClock moves the time back.
+	// Time is in nanoseconds since 1970, and stamped by the leader.  It is clamped to that of the
+	// previous command: only KindSetClock moves the time back.
 	Time   int64
-	Actor  string // who asked: an address or a principal
+	Actor  string // who requested it: an address or a principal
 	Reason string
 
 	Name  string
@@ -193,16 +192,16 @@ type Command struct {
 	// Tags are in any order.  Nil clears them.
 	//
 	// A tag "group:NAME" makes the entry a member of the group NAME, with the entry's name as its
-	// id. The member stays until the entry loses the tag or goes, or KindLeave takes the member
-	// out.  A tag "group:NAME:primary" sets Member.Primary, too.  KindRegister joins the groups of
-	// all its tags, which clears verdicts.  KindSetTags joins only the groups of new tags, since it
-	// is no sign of life of the server.
+	// id.  The member stays until the entry loses the tag or is removed, or KindLeave removes the
+	// member.  A tag "group:NAME:primary" also sets Member.Primary.  KindRegister joins the groups
+	// of all its tags, which marks the member alive.  KindSetTags joins only the groups of new
+	// tags, since it does not show that the server is alive.
 	//
 	// A KindRegister whose own Name is in such a tag comes from a server that registers a group's
-	// name. It makes no entry.  The server joins all groups of its tags, with its URI as id, and
+	// name.  It creates no entry.  The server joins all groups of its tags, with its URI as id, and
 	// its other tags are added to those of the group Name.  A group has no group tags.
 	//
-	// A group cannot have the name of an entry.  Joining it, by tag too, is refused with
+	// A group cannot have the name of an entry.  Joining it, also by tag, is refused with
 	// [AlreadyRegistered].
 	Tags []string
 
@@ -218,8 +217,7 @@ type Command struct {
 
 	Subscriber  Subscriber
 	Assignments []Assignment
-	// IfModified makes KindUnsubscribe do nothing unless the subscriber has this Modified.  0 does
-	// not ask for that.
+	// IfModified, unless it is 0, makes KindUnsubscribe conditional on the subscriber's Modified.
 	IfModified uint64
 
 	Format uint8
@@ -232,23 +230,23 @@ type Command struct {
 	Limits   Limits
 	Settings string
 	Events   []NewEvent
-	// Expect makes KindAppend do nothing unless the next event of the topic has this number.  0
-	// does not ask for that.  Events that are there already are no reason to refuse the command.
+	// Expect, unless it is 0, makes KindAppend a compare-and-append: the topic's next event must
+	// have this offset.  Events that are duplicates do not fail the condition.
 	Expect uint64
 	Number uint64
 	Cursor *Cursor // nil unless the kind uses it
 
-	// Incarnations name the starts of a node, the latest last, as its data directory knows them.
-	// The latest one that the state has must be among them.  If it is not, another process with a
-	// copy of the directory has run the node: [NodeSuperseded].
+	// Incarnations identify the starts of a node, the latest last, as recorded in its data
+	// directory.  They must include the latest one in the state.  If not, another process has run
+	// the node from a copy of the directory: [NodeSuperseded].
 	Incarnations []uint64
 }
 
 // Code is the outcome of a command as the state machine sees it.
 type Code uint8
 
-// The codes.  A command with a code other than OK changed nothing.  It has a revision all the same,
-// unless it is forgotten.
+// The codes.  A command with a code other than OK changed nothing.  It still has a revision, unless
+// the code is Forgotten.
 const (
 	OK Code = 0
 	// AlreadyRegistered refuses a KindRegister with Safe whose name exists, the name server's own
@@ -258,8 +256,8 @@ const (
 	UnknownName Code = 2
 	// NodeRemoved refuses a KindPutNode, KindStartNode or KindDiskFull of a node that was removed.
 	NodeRemoved Code = 3
-	// Forgotten means that the command did not run now, since its sequence number is below the
-	// session's floor.  Its result was given before, and is not known any more.
+	// Forgotten means that the command did not run, since its sequence number is below the
+	// session's floor.  Its earlier result is no longer cached.
 	Forgotten Code = 4
 	// NodeSuperseded refuses a KindStartNode of a process whose data directory does not know the
 	// node's latest start.
@@ -270,7 +268,7 @@ const (
 	// ConditionFailed refuses a KindTransact, and a KindAppend or KindPutDocument whose Expect is
 	// wrong.
 	ConditionFailed Code = 7
-	// LeaseEnded refuses a KindLock or KindTransact with a lease that has ended, or never was.
+	// LeaseEnded refuses a KindLock or KindTransact with a lease that has ended, or never existed.
 	LeaseEnded Code = 8
 	// LockHeld refuses a KindLock with Safe.  Result.Text is the id of the lease that has the lock.
 	LockHeld Code = 9
@@ -288,9 +286,9 @@ const (
 type Result struct {
 	Code     Code
 	Count    int
-	Revision uint64 // of the command; 0 if it was forgotten
-	Text     string // KindInit: the cluster id that stands
-	Number   uint64 // KindAppend: of the last event
+	Revision uint64 // revision of the command; 0 with the code Forgotten
+	Text     string // for KindInit, the cluster's id; see also the codes
+	Number   uint64 // for KindAppend, the offset of the last event
 }
 
 // Registration is one of the names that a KindRegisterAll registers.

@@ -2,9 +2,9 @@ package fsm
 
 import "iter"
 
-// ChangedTopics goes through the names of the topics that differ from those of an earlier view, new
-// and removed ones included.  Its cost depends on the number of changes, not of topics.  It may name
-// unchanged topics, too: all of them, if a snapshot was restored between the two views.
+// ChangedTopics yields the names of the topics that differ from those of an earlier view, including
+// new and removed ones.  Its cost depends on the number of changes, not of topics.  It may also
+// yield unchanged topics: all of them, if a snapshot was restored between the two views.
 func (v *View) ChangedTopics(earlier *View) iter.Seq[string] {
 	return changedKeys(earlier.topics, v.topics)
 }

@@ -2,15 +2,15 @@ package fsm
 
 import "iter"
 
-// Document is a text that the cluster keeps for its programs, such as the rules of who may do what.
-// Every node has it, and backups do.
+// Document is a text that the cluster stores for its own services, such as the ACL.  It is
+// replicated to every node, and included in backups.
 type Document struct {
 	Name     string
 	Text     string
 	Modified uint64 // revision of the last change
-	Time     int64  // of the last change, in nanoseconds since 1970
-	Actor    string // who made it, see [Command]
+	Time     int64  // time of the last change, in nanoseconds since 1970
+	Actor    string // who made that change, see [Command]
 }
 
-// Documents goes through the documents whose name begins with prefix, in the order of their names.
+// Documents yields the documents whose name begins with prefix, sorted by name.
 func (v *View) Documents(prefix string) iter.Seq[Document] { return withPrefix(v.documents, prefix) }

@@ -3,12 +3,13 @@ package fsm
 import "errors"
 
 var (
-	// ErrCorrupt refuses a log entry or snapshot whose bytes are damaged.
+	// ErrCorrupt is the error for a corrupt log entry or snapshot.
 	ErrCorrupt = errors.New("fsm: damaged data")
-	// ErrUnknownCommand refuses a log entry or snapshot of a newer version, and a log entry with a
-	// kind of command that is not known here.  The node must stop then: a replica that skips an
-	// entry is no replica.
+	// ErrUnknownCommand is the error for a log entry or snapshot of a newer version, and for an
+	// unknown kind of command.  The node must then stop, since skipping an entry would make it
+	// diverge.
 	ErrUnknownCommand = errors.New("fsm: unknown command")
-	// ErrEventsLost is the error of a store of events that the state counts, and that no node has.
+	// ErrEventsLost is the error of an event store for events that the state lists, but no node
+	// has.
 	ErrEventsLost = errors.New("events are lost on all nodes")
 )

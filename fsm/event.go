@@ -6,19 +6,19 @@ import (
 	"hash/crc32"
 )
 
-// Event is one that a topic keeps.
+// Event is an event in a durable topic.
 type Event struct {
-	Number uint64 // in its topic, from 1
+	Number uint64 // offset in its topic, from 1
 	Time   int64  // stamped by the leader, nanoseconds since 1970
-	ID     string // that its publisher gave it, or empty
-	Key    string // what it is about, or empty
+	ID     string // the publisher's idempotency key, or empty
+	Key    string // the publisher's key for its subject, or empty
 	Data   []byte
 }
 
 // NewEvent is an event that is to be appended to a topic.
 type NewEvent struct {
-	// ID names the event.  An event whose ID the topic has got already is not stored again.  The
-	// state remembers the latest 262,144 ids of all topics.
+	// ID is the event's idempotency key: an event whose ID the topic has seen is not stored again.
+	// The state remembers the latest 262,144 ids across all topics.
 	ID   string
 	Key  string
 	Data []byte // not copied
@@ -40,7 +40,7 @@ const (
 	eventFixed = 16
 )
 
-// AppendEvent adds an event to b as segments have it.
+// AppendEvent appends an event to b in the format of segments.
 func AppendEvent(b []byte, e *Event) []byte {
 	start := len(b)
 	if b == nil {
@@ -58,8 +58,8 @@ func AppendEvent(b []byte, e *Event) []byte {
 	return b
 }
 
-// EventSize returns how many bytes the first event of b has, which may be more than b.  It is 0 if
-// b is too short to tell.
+// EventSize returns the size of the first event in b, which may exceed len(b).  It is 0 if b is too
+// short to tell.
 func EventSize(b []byte) int {
 	if len(b) < eventFrame {
 		return 0
@@ -67,8 +67,8 @@ func EventSize(b []byte) int {
 	return eventFrame + int(binary.BigEndian.Uint32(b))
 }
 
-// ParseEvent returns the first event of b, and how many bytes it has.  If b ends before the event
-// does, n is 0.  The error wraps [ErrCorrupt].  The event's Data is a part of b.
+// ParseEvent returns the first event in b, and its size.  If the event is truncated, n is 0.  The
+// error wraps [ErrCorrupt].  The event's Data aliases b.
 func ParseEvent(b []byte) (e Event, n int, err error) {
 	if n = EventSize(b); n == 0 || n > len(b) {
 		return Event{}, 0, nil

@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// Bounds of the history.  They are part of the state machine: whoever changes one changes what a
-// log means.
+// Bounds of the history.  They are part of the state machine: changing one changes the meaning of
+// existing logs.
 const (
 	historyLength = 50_000 // changes
 	historyAge    = int64(30 * 24 * time.Hour)
 )
 
-// ErrForgotten says that the history does not go back that far.
+// ErrForgotten means that the requested revision was compacted out of the history.
 var ErrForgotten = errors.New("fsm: the history does not go back that far")
 
-// Since returns the changes of names, groups and locks after a revision, in their order.  It
-// returns them only if none of them is missing.  The error is [ErrForgotten] otherwise: read the
-// state then, and go on from [View.Revision].
+// Since returns the changes of names, groups and locks after a revision, in order.  If any of them
+// is no longer in the history, the error is [ErrForgotten]: read the state instead, and continue
+// from [View.Revision].
 //
-// The latest 50,000 changes are kept, for 30 days at most.
+// The history retains the latest 50,000 changes, for at most 30 days.
 func (v *View) Since(revision uint64) ([]Change, error) {
 	if v.format == 0 || revision < v.history.floor {
 		return nil, fmt.Errorf("%w: it begins after revision %d, want %d", ErrForgotten, v.history.floor, revision)
@@ -34,12 +34,12 @@ func (v *View) Since(revision uint64) ([]Change, error) {
 	return slices.Clip(changes[i:]), nil
 }
 
-// Oldest returns the lowest revision that Since and At take.
+// Oldest returns the lowest revision that Since and At accept.
 func (v *View) Oldest() uint64 { return v.history.floor }
 
-// At returns the names and groups as they were at a revision, in a view that has nothing else.  The
-// Version of a group that has changed since is 0.  The error is [ErrForgotten] if the history does
-// not go back that far, and another one if the revision is still to come.
+// At returns a view of only the names and groups, as of a revision.  The Version of a group that
+// has changed since is 0.  The error is [ErrForgotten] if the history does not go back that far,
+// and another one if the revision is in the future.
 func (v *View) At(revision uint64) (*View, error) {
 	if revision > v.revision {
 		return nil, fmt.Errorf("fsm: revision %d is still to come: the latest is %d", revision, v.revision)
@@ -56,7 +56,7 @@ func (v *View) At(revision uint64) (*View, error) {
 	return past, nil
 }
 
-// undo takes a change back, of which all later ones are taken back already.
+// undo reverts a change.  All later ones must have been reverted.
 func (v *View) undo(c *Change) {
 	switch c.Kind {
 	case ChangeNameSet, ChangeNameRemoved:

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Lease keeps names, members of groups and claims of locks for as long as its owner renews it.
+// Lease holds names, group members and claims of locks for as long as its owner renews it.
 //
-// The state machine has no clock, so it ends no lease by itself.  Renewals are not in the log.  The
-// leader counts the time of each lease, and proposes KindEndLeases for those that nobody renewed.
+// The state machine has no clock, so it never expires a lease itself, and renewals are not in the
+// log.  The leader times each lease, and proposes KindEndLeases for those that were not renewed.
 type Lease struct {
 	ID      string
-	TTL     time.Duration // the time after a renewal in which the lease surely does not end
+	TTL     time.Duration // the lease lasts at least this long after each renewal
 	Granted uint64        // revision; 0 if the lease is not renewable
 
 	kept tree[string, kept] // by kept.key
@@ -26,7 +26,7 @@ const OneLockPrefix = "one-lock-"
 // cannot be renewed, see [View.ForNewCluster].
 func (l *Lease) Renewable() bool { return l.Granted != 0 }
 
-// kept is something that a lease keeps: an entry, a member, or the claim of a lock.
+// kept is something that is attached to a lease: an entry, a member, or the claim of a lock.
 type kept struct {
 	kind   byte   // one of those below
 	name   string // of the entry, the group or the lock
@@ -47,10 +47,10 @@ func (k kept) key() string {
 	return string(k.kind) + strconv.Itoa(len(k.name)) + ":" + k.name + k.member
 }
 
-// Count returns the number of names, members and claims that the lease keeps.
+// Count returns the number of names, members and claims that are attached to the lease.
 func (l *Lease) Count() int { return l.kept.len() }
 
-// Keeps returns the names that the lease keeps, or in which it keeps members, and the locks that it
+// Keeps returns the names whose entries or members are attached to the lease, and the locks that it
 // claims.
 func (l *Lease) Keeps() (names, locks []string) {
 	for _, k := range l.kept.all() {
@@ -63,22 +63,22 @@ func (l *Lease) Keeps() (names, locks []string) {
 	return names, locks
 }
 
-// Lock is a lock, or an election: leases claim it, and the one that has waited for longest holds
-// it.  A lock exists while somebody claims it.  The names of locks are apart from all others.
+// Lock is a distributed lock, or a leader election: leases claim it, and acquire it in FIFO order.
+// A lock exists while it has claims.  Locks have their own namespace.
 type Lock struct {
 	Name   string
 	Claims []Claim // in the order of their revisions; the first one holds the lock
 }
 
-// Claim is that of a lease which holds a lock or waits for it.
+// Claim is a lease's place in the queue of a lock.
 type Claim struct {
 	Lease string // id
-	Value string // what the claimant tells about itself, such as a URI
-	Actor string // who asked
+	Value string // the claimant's description of itself, such as a URI
+	Actor string // who made the claim
 	Asked uint64 // revision
-	// Fence is the revision since which this claim holds the lock, or 0 while it waits.  It grows
-	// with each holder.  A resource that remembers the highest fence that it has seen, and refuses
-	// lower ones, is safe from a holder that does not know yet that it lost the lock.
+	// Fence is the fencing token: the revision at which this claim acquired the lock, or 0 while it
+	// waits.  It grows with each holder.  A resource that refuses tokens below the highest one it
+	// has seen is safe from a holder that has lost the lock without knowing.
 	Fence uint64
 	Since int64 // time of Asked, or of Fence, in nanoseconds since 1970
 }

@@ -13,7 +13,7 @@ type Entry struct {
 	Tags     []string // sorted, without duplicates
 	Created  uint64   // revision
 	Modified uint64   // revision
-	Lease    string   // id of the lease that keeps the entry; empty if it stays until it is removed
+	Lease    string   // id of the entry's lease; empty if it stays until it is removed
 }
 
 func (e *Entry) equals(o *Entry) bool {
@@ -40,27 +40,26 @@ type Member struct {
 	// ByTag says that the entry with the name ID has the tag "group:NAME", and so made the member.
 	// The member leaves when that entry goes.  Joining explicitly ends this.
 	ByTag bool
-	// Primary asks that one member of the group works at a time and the others stand by, see
-	// [Group.Primary].
+	// Primary requests active/standby for the group, see [Group.Primary].
 	Primary bool
-	Lease   string // id of the lease that keeps the member; empty if none does, or if an entry made it
+	Lease   string // id of the member's lease; empty if it has none, or was made by an entry's tag
 	Health  Health
-	Reason  string // of the last verdict
+	Reason  string // reason of the last verdict
 	Since   int64  // time of the last verdict, or of joining, in nanoseconds since 1970
-	// Joined is the revision of the last join that changed the member or cleared a verdict.  The
-	// member's present life began there, and verdicts about an earlier life are void.
+	// Joined identifies the member's incarnation.  It is the revision of the last join that changed
+	// the member or cleared a verdict.  Verdicts about an earlier incarnation are ignored.
 	Joined uint64
-	// AliveSince is the revision since which the member has been alive without a break.  For a
-	// suspect it is that of the time before the verdict.
+	// AliveSince is the revision since which the member has been continuously alive.  A suspect
+	// keeps the value from before the verdict.
 	AliveSince uint64
 }
 
-// Primary returns the one member that works, if any member of the group asks for that.  It is the
+// Primary returns the active member, if any member of the group requests active/standby.  It is the
 // member that has been alive for longest.  So it changes only when the primary dies or leaves, and
-// a member that comes back stands by.  If no member is alive, it is the one that was alive last.
+// a member that returns becomes a standby.  If no member is alive, it is the one that was alive
+// last.
 //
-// AliveSince of the primary grows with each change of primary, so it can serve as a fencing token
-// against the earlier ones.
+// AliveSince of the primary grows with each change of primary, so it can serve as a fencing token.
 func (g *Group) Primary() (m Member, ok bool) {
 	if !slices.ContainsFunc(g.Members, func(m Member) bool { return m.Primary }) {
 		return Member{}, false
@@ -73,7 +72,7 @@ func (g *Group) Primary() (m Member, ok bool) {
 	}), true
 }
 
-// Health says whether a member is taken to be alive.
+// Health is the result of a member's health checks.
 type Health uint8
 
 // The states of health.
@@ -85,7 +84,7 @@ const (
 // Verdict changes the health of one member.
 type Verdict struct {
 	Group, Member string
-	Joined        uint64 // the life of the member it speaks of
+	Joined        uint64 // the incarnation that the verdict is about, see [Member].Joined
 	Health        Health
 	Reason        string
 }
@@ -95,8 +94,8 @@ func (m *Member) sameServer(o *Member) bool {
 		m.ByTag == o.ByTag && m.Primary == o.Primary && m.Lease == o.Lease
 }
 
-// needs reports whether member i must stay.  Without it the group would end, or no member would ask
-// for a primary any more, and all would begin to work at once.
+// needs reports whether member i must stay.  Without it the group would end, or no member would
+// request a primary any more and all would become active at once.
 func (g *Group) needs(i int) bool {
 	others := slices.Concat(g.Members[:i], g.Members[i+1:])
 	isPrimary := func(m Member) bool { return m.Primary }
@@ -139,8 +138,7 @@ func GroupOfTag(tag string) (group string, ok bool) {
 	return group, ok && group != ""
 }
 
-// asksForPrimary reports whether the tags want one member of the group to work while the others
-// stand by.
+// asksForPrimary reports whether the tags request active/standby for the group.
 func asksForPrimary(tags []string, group string) bool {
 	return slices.Contains(tags, groupTag+group+primarySuffix)
 }

@@ -2,7 +2,7 @@ package fsm
 
 import "strings"
 
-// commandTime is less than what a cluster needs for a command, in nanoseconds.
+// commandTime is a lower bound of the time that a cluster needs for a command, in nanoseconds.
 const commandTime = 10_000
 
 // leastRise is by how much the revision of a new cluster rises if its clock is behind.
@@ -12,23 +12,23 @@ const leastRise = 100_000
 // earlier time has not been set.
 const Epoch = int64(1_735_689_600e9)
 
-// ForNewCluster returns the state with which a new cluster begins that takes the place of the old
-// one.  v is from a backup, or from the one node that is left.  now is in nanoseconds since 1970.
+// ForNewCluster returns the initial state of a new cluster that replaces the old one.  v is from a
+// backup, or from the one surviving node.  now is in nanoseconds since 1970.
 //
 // The old cluster may have run commands after v, and clients may have seen their revisions.  So the
-// revision rises by more than the number of commands that there can have been since the last one in
-// v.  The time of v may come from a wrong clock, so the revision also exceeds the number of commands
-// that there can have been since [Epoch].  No revision means two things then, and a fencing token of
-// the new cluster is higher than all those of the old one.
+// revision rises by more than the number of commands that can have run since the last one in v.
+// The time of v may come from a wrong clock, so the revision also exceeds the number of commands
+// that can have run since [Epoch].  No revision is then reused, and every fencing token of the new
+// cluster is higher than those of the old one.
 //
-// The sessions stay: a client that repeats a command whose result v has gets that result.
+// The sessions stay, so a client that retries a command whose result is in v gets that result.
 //
-// The leases and their locks stay, since the holders may still work.  But an owner may have taken or
-// released locks after v, and the only way to tell it is to report its lease as ended.  So the leases
-// are not [Lease.Renewable], and end after their TTL.  The exception is a lease with
+// The leases and their locks stay, since the holders may still be running.  But an owner may have
+// taken or released locks after v, and the only way to tell it is to report its lease as ended.  So
+// the leases are not [Lease.Renewable], and expire after their TTL.  The exception is a lease with
 // [OneLockPrefix] that holds its lock in v: what its owner believes is still true.
 //
-// The nodes and their incarnations are gone.  The history begins anew, since nobody can go on from
+// The nodes and their incarnations are dropped.  So is the history, since no client can resume from
 // a revision of the old cluster ([View.Since]).
 func (v *View) ForNewCluster(id string, now int64) *View {
 	next := *v
@@ -60,9 +60,9 @@ func (v *View) holdsItsOneLock(l *Lease) bool {
 // objectLog is events.ObjectLog, the Settings of the topics of a replicated Go object.
 const objectLog = "log of an object"
 
-// WithoutEvents returns the state with all topics empty, for a backup that has no files with their
-// events. The cursors stay, and numbers go on where they were.  The log of a replicated Go object
-// starts at 1 again: its replicas take a later start for lost calls, and refuse to run.
+// WithoutEvents returns the state with all topics empty, for a backup without their event files.
+// The cursors stay, and offsets continue where they were.  The log of a replicated Go object
+// restarts at 1, because its replicas would take a later start for lost calls, and refuse to run.
 func (v *View) WithoutEvents() *View {
 	next := *v
 	for _, topic := range v.topics.all() {

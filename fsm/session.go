@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// Bounds of what sessions keep.  They are part of the state machine: whoever changes one changes
-// what a log means.
+// Bounds of the sessions.  They are part of the state machine: changing one changes the meaning of
+// existing logs.
 const (
 	sessionIdle = int64(time.Hour)
-	// sessionRenew is how late the queue may learn that a session was used.  So most commands need
-	// not touch the queue.
+	// sessionRenew is the granularity of the LRU queue, so that most commands need not touch it.
 	sessionRenew      = int64(time.Minute)
 	maxSessions       = 100_000
 	maxSessionResults = 1024
 	maxResults        = 1 << 20 // of all sessions
-	// sweepPerCommand is how many idle sessions one command ends.  A command begins one session at
-	// most, so there are ever fewer idle ones, and no single command takes long.
+	// sweepPerCommand is how many idle sessions one command expires.  A command creates at most one
+	// session, so the idle ones dwindle, and no single command is slow.
 	sweepPerCommand = 4
 )
 
-// session remembers the results of one client's commands.  It is immutable.
+// session caches the results of one client's commands.  It is immutable.
 type session struct {
 	floor   uint64 // commands with lower numbers are forgotten
 	queued  uint64 // key in sessions.queue
@@ -28,8 +27,8 @@ type session struct {
 	results results
 }
 
-// results are those of a session, by sequence number.  Most clients have one command under way at a
-// time, so the result with the highest number is kept outside of the tree, which then stays empty.
+// results are the cached results of a session, by sequence number.  Most clients have one command
+// in flight at a time, so the latest result is kept outside of the tree, which then stays empty.
 type results struct {
 	earlier  tree[uint64, Result]
 	last     Result
@@ -117,8 +116,8 @@ func (s *sessions) lookup(id string) session {
 	return found
 }
 
-// put stores a session that was used at the time now.  If there are too many sessions or results
-// then, it ends the least recently used ones.
+// put stores a session that was used at the time now.  It evicts the least recently used sessions
+// if there are too many sessions or results.
 func (s *sessions) put(id string, p session, now int64) {
 	var old *session
 	if s.byID, old = s.byID.swap(id, &p); old != nil {
@@ -136,8 +135,7 @@ func (s *sessions) put(id string, p session, now int64) {
 	}
 }
 
-// sweep ends a few of the sessions that nobody has used for long.  It returns true if it has
-// seen that none is left.
+// sweep expires a few idle sessions.  It returns true if none is left.
 func (s *sessions) sweep(now int64) (done bool) {
 	for range sweepPerCommand {
 		if s.queue.len() == 0 {

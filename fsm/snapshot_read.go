@@ -144,12 +144,12 @@ func (sr *snapshotReader) incarnation() (string, uint64) {
 	return r.node, r.incarnation
 }
 
-// extras reads what only a state of format 1 has.
+// extras reads the records that were added in format 1.
 func (sr *snapshotReader) extras(v *View) {
 	var x extras
 	get(sr, codeExtras, &x)
 	if v.format = x.format; v.format > Format {
-		sr.corrupt("format %d, want at most %d", v.format, Format) // a newer one has another version
+		sr.corrupt("format %d, want at most %d", v.format, Format) // a newer format would have a newer snapshot version
 	}
 	v.leases = readTree(sr, x.leases, func() (string, *Lease) {
 		var l Lease
@@ -180,7 +180,7 @@ func (sr *snapshotReader) extras(v *View) {
 	}
 }
 
-// keep tells leases what they keep.
+// keep rebuilds the index of what is attached to each lease.
 func (sr *snapshotReader) keep(v *View) {
 	type keeper struct {
 		lease string
@@ -232,7 +232,7 @@ func (sr *snapshotReader) session() (string, *session) {
 	return s.id, &s.session
 }
 
-// index makes what sessions know beside their ids.
+// index rebuilds the sessions' queue and counts.
 func (sr *snapshotReader) index(s *sessions) {
 	var queue []pair[uint64, string]
 	for id, p := range s.byID.all() {
@@ -290,7 +290,7 @@ func get[T any](sr *snapshotReader, code func(coder, *T), record *T) {
 	}
 	code(sr.dec, record)
 	if sr.dec.finish(); sr.dec.err != nil {
-		// Before the checksum at the end is seen everything strange is taken for damage.
+		// Until the checksum at the end is verified, anything unexpected counts as corruption.
 		sr.corrupt("record of %d bytes: %v", len(sr.dec.data), sr.dec.err)
 	}
 }
@@ -324,7 +324,7 @@ func (sr *snapshotReader) read(n uint64) []byte {
 	return sr.record.Bytes()
 }
 
-// took goes on after b, which was peeked.
+// took consumes b, which was peeked.
 func (sr *snapshotReader) took(b []byte) {
 	sr.sum.Write(b)
 	sr.offset += int64(len(b))
@@ -353,7 +353,7 @@ func (sr *snapshotReader) length() uint64 {
 	return 0
 }
 
-// failRead tells a snapshot that ends too early from a reader that fails.
+// failRead distinguishes a truncated snapshot from an I/O error.
 func (sr *snapshotReader) failRead(err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		sr.corrupt("ends too early")
@@ -380,7 +380,7 @@ func (sr *snapshotReader) finish() {
 	}
 }
 
-// documents reads what only a state of format 3 has.
+// documents reads the records that were added in format 3.
 func (sr *snapshotReader) documents() tree[string, *Document] {
 	var count uint64
 	get(sr, codeCount, &count)
@@ -391,7 +391,7 @@ func (sr *snapshotReader) documents() tree[string, *Document] {
 	})
 }
 
-// topics reads what only a state of format 2 has.
+// topics reads the records that were added in format 2.
 func (sr *snapshotReader) topics(v *View) {
 	var h topicsHead
 	get(sr, codeTopicsHead, &h)

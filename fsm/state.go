@@ -12,31 +12,31 @@ import (
 
 // State is the state machine.  One goroutine calls Apply and Restore.  Any goroutine may call View.
 //
-// A view that a reader has is never changed, so an entry of the log copies the nodes of trees that
-// it changes.  Those copies and their garbage are a tenth of what a registration costs a cluster.
-// But many nodes have no reader for hundreds of entries in a row.  Then an entry changes the nodes
-// in place that the entries before it have made, see [State.begin].
+// A view that a reader has is never changed, so a log entry copies the tree nodes that it changes
+// (copy-on-write).  Those copies and their garbage are a tenth of what a registration costs a
+// cluster.  But often there is no reader for hundreds of entries in a row.  An entry then changes
+// in place the tree nodes that its predecessors made; see [State.begin].
 type State struct {
 	observer func(changes []Change) // nil if nobody observes
 	store    func(writes []Write)   // nil if nobody keeps events
-	edits    uint64                 // the mark of the latest log entry, see tree
-	unread   int                    // how many views in a row no reader has got
+	edits    uint64                 // the edit mark of the latest log entry, see tree
+	unread   int                    // number of consecutive views without a reader
 	tags     *tagCache
-	room     []Command // empty; for the commands of the next entry, which take much memory
+	room     []Command // empty; reused for the commands of each entry, which are large
 
 	mu     sync.Mutex           // held to set latest or lent, and while latest is changed in place
 	latest *View                // replaced as a whole, once per log entry
 	lent   atomic.Pointer[View] // latest if a reader has got it, else nil
 }
 
-// leastUnread is how many views in a row must have had no reader before an entry changes one in
-// place.  So readers that come often never wait.
+// leastUnread is how many consecutive views must have had no reader before an entry changes one in
+// place.  So frequent readers never wait.
 const leastUnread = 4
 
 // quickNames is how many names such an entry may register, which takes a few milliseconds.
 const quickNames = 1000
 
-// keepCommands is for how many commands a State keeps room at most.
+// keepCommands bounds the capacity of State.room.
 const keepCommands = 1024
 
 // New returns the empty state.
@@ -44,12 +44,11 @@ func New() *State {
 	return &State{edits: editBuild, tags: new(tagCache), latest: &View{}}
 }
 
-// Apply runs the commands of one log entry, and returns their results in the order of the commands.
-// An error means that this node cannot go on: [ErrCorrupt] or [ErrUnknownCommand].  The state is
-// unchanged then.
+// Apply runs the commands of one log entry, and returns their results in the same order.  An error
+// is fatal for this node: [ErrCorrupt] or [ErrUnknownCommand].  The state is then unchanged.
 //
-// The caller must pass each entry once and in order.  Apply keeps index but does not compare it,
-// since a cluster that is restored from a backup counts anew.
+// The caller must pass each entry once and in order.  Apply records index but does not check it,
+// since a cluster that is restored from a backup restarts its indexes.
 func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 	commands, err := decodeEntry(s.room, entry)
 	if err != nil {
@@ -111,9 +110,9 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 	return results, nil
 }
 
-// begin sets the mark for a log entry.  It returns true, with s.mu held, if the entry keeps the
-// mark of the one before: no reader has a node with that mark, and none gets one until the entry
-// ends.  So the entry has to be quick enough for readers to wait for.
+// begin sets the edit mark for a log entry.  It returns true, with s.mu held, if the entry reuses
+// the previous mark: no reader has a tree node with that mark, and none gets one until the entry
+// ends.  So the entry must be quick enough for readers to wait for.
 func (s *State) begin(isQuick bool) (inPlace bool) {
 	if isQuick && s.unread >= leastUnread {
 		if s.mu.Lock(); s.lent.Load() == nil {
@@ -132,8 +131,9 @@ func (s *State) publishLocked(v *View) {
 	s.latest = v
 }
 
-// View returns the state as of the last applied entry.  If nobody has asked during several entries,
-// it may wait for the one that is being applied, if that only registers up to 1,000 plain names.
+// View returns the state as of the last applied entry.  If there was no reader during several
+// entries, it may wait for the entry being applied, but only if that registers at most 1,000 plain
+// names.
 func (s *State) View() *View {
 	if v := s.lent.Load(); v != nil {
 		return v
@@ -148,10 +148,10 @@ func (s *State) View() *View {
 // only until the next Apply.
 func (s *State) Peek() *View { return s.latest }
 
-// Restore replaces the state by a snapshot that [View.Persist] wrote, after it has read and checked
+// Restore replaces the state with a snapshot that [View.Persist] wrote, after reading and verifying
 // all of it.  On error the state is unchanged.  The error wraps [ErrCorrupt], or
-// [ErrUnknownCommand] if the snapshot is of a newer version, or is that of the reader.  Restore
-// takes memory for the bytes that r gives, not for those that they claim.
+// [ErrUnknownCommand] if the snapshot is of a newer version, or is the reader's.  Restore allocates
+// by the bytes that it has read, not by the lengths that they declare.
 func (s *State) Restore(r io.Reader) error {
 	sr := &snapshotReader{r: bufio.NewReaderSize(r, 64<<10), sum: crc32.New(castagnoli), dec: newDecoder(nil), tags: s.tags}
 	v := sr.view()
@@ -176,7 +176,7 @@ func (s *State) Restore(r io.Reader) error {
 // must be quick.  It may keep the slice.  Without Observe no changes are collected.
 func (s *State) Observe(f func(changes []Change)) { s.observer = f }
 
-// Store has f called with what an entry of the log changes in the files of topics, before readers
-// can see the state.  After a snapshot was restored, compare the files with [Topic.Segments]
-// instead.  The rules of [State.Observe] hold.
+// Store has f called with each log entry's writes to the files of topics, before readers can see
+// the new state.  After a snapshot is restored, compare the files with [Topic.Segments] instead.
+// The rules of [State.Observe] apply.
 func (s *State) Store(f func(writes []Write)) { s.store = f }

@@ -1,7 +1,7 @@
 package fsm
 
-// Subscriber is a callback object that events are delivered to.  The state machine keeps it, and
-// which node delivers.  What its patterns, policy and serializer mean is the event server's affair.
+// Subscriber is a callback object that receives events.  The state machine stores it, and which
+// node delivers to it.  Only the event broker interprets its patterns, policy and serializer.
 type Subscriber struct {
 	URI        string // its identity
 	Serializer string
@@ -11,8 +11,8 @@ type Subscriber struct {
 	Owner      string // id of the node that delivers
 	Previous   string // the owner before, empty if there was none
 	Assigned   uint64 // revision of the command that made Owner the owner
-	// Modified is the revision of the last KindSubscribe.  It grows also if that changed nothing,
-	// since it is a sign of life.
+	// Modified is the revision of the last KindSubscribe.  It grows even if that changed nothing,
+	// since it shows that the subscriber is alive.
 	Modified uint64
 	// By lists the actors that subscribed, see [Command].Actor, the latest last and at most maxBy.
 	// It is empty if that was before format 3.

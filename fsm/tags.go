@@ -2,8 +2,8 @@ package fsm
 
 import "slices"
 
-// tagCache has entries with the same tags share them, since most entries have the tags of many
-// others.  It forgets what it needs the room for.
+// tagCache interns tag lists, since most entries have the same tags as many others.  It is
+// direct-mapped: a collision evicts the older list.
 type tagCache [256][]string
 
 // share returns tags, or equal ones that are in use already.

@@ -8,52 +8,52 @@ import (
 	"time"
 )
 
-// Topic is a durable topic: events in one order, which all nodes keep on disk.
+// Topic is a durable topic: an ordered log of events that all nodes store on disk.
 //
-// The state knows only what the topic's files look like.  It divides the events into segments, one
-// file for each, and [State.Store] hands on what belongs into them.  So the files of all nodes have
-// the same bytes, whose checksums are in the state.
+// The state holds only the metadata.  It divides the events into segments, one file each, and
+// [State.Store] delivers their content.  So the files of all nodes have the same bytes, whose
+// checksums are in the state.
 type Topic struct {
 	Name    string
-	Created uint64 // revision; it tells the topic from an earlier one of that name
+	Created uint64 // revision; distinguishes the topic from an earlier one of that name
 	Limits  Limits
-	// Settings are what the maker of the topic wants to find again.  The state does not read them.
+	// Settings are opaque data of the topic's creator.
 	Settings string
-	// First and Last are the numbers of the oldest event and of the newest.  Numbers begin with 1
-	// and have no gaps.  If there is no event, First is Last + 1.
+	// First and Last are the offsets of the oldest and the newest event.  Offsets start at 1 and
+	// have no gaps.  If the topic is empty, First is Last + 1.
 	First, Last uint64
-	Bytes       uint64 // of all segments
+	Bytes       uint64 // total size of the segments
 
 	segments tree[uint64, *Segment] // by their first events; the last one still grows
 	cursors  tree[string, *Cursor]
 }
 
-// Limits say which events of a topic are kept.  When one of them is exceeded, the oldest events go.
-// Zero is no limit.
+// Limits are the retention limits of a topic.  When one is exceeded, the oldest events are dropped.
+// Zero means no limit.
 type Limits struct {
-	// Age is how long an event is kept, by the time that leaders stamp.  It may stay for a
-	// sixteenth longer, and until the next command.
+	// Age is the retention time, by the timestamps of the leaders.  An event may stay a sixteenth
+	// longer, and until the next command.
 	Age time.Duration
-	// Bytes are those of the segments.  Up to a sixteenth less may be kept.
+	// Bytes limits the total size of the segments.  Up to a sixteenth less may be retained.
 	Bytes  uint64
 	Events uint64
 }
 
 // Segment is a file with events of a topic.
 type Segment struct {
-	First, Last  uint64 // numbers of its events
+	First, Last  uint64 // offsets of its events
 	Bytes        uint64
 	Sum          uint32 // CRC-32C of all its bytes
 	Begun, Ended int64  // times of its first event and of its last
 }
 
 const (
-	segmentBytes    = 8 << 20 // after which the next one begins
+	segmentBytes    = 8 << 20 // size after which a new segment begins
 	minSegmentBytes = 64 << 10
-	segmentShare    = 16 // a segment has at most this part of what a limit allows
+	segmentShare    = 16 // a segment holds at most this fraction of a retention limit
 )
 
-// Segments goes through the segments that have the event from, or later ones.
+// Segments yields the segments that have the event at offset from, or later ones.
 func (t *Topic) Segments(from uint64) iter.Seq[Segment] {
 	return func(yield func(Segment) bool) {
 		for _, s := range t.segments.all() {
@@ -67,15 +67,15 @@ func (t *Topic) Segments(from uint64) iter.Seq[Segment] {
 // Segment returns the segment that begins with that event.
 func (t *Topic) Segment(first uint64) (Segment, bool) { return value(t.segments.get(first)) }
 
-// Write is a change of the files that keep the events of topics.
+// Write is a change of the segment files of a topic.
 type Write struct {
 	Topic   uint64 // [Topic].Created
 	Segment uint64 // [Segment].First
-	// Offset is where Data belongs in the segment.  Nothing was there before, unless the entry is
-	// applied again after a restart: then it was the same.
+	// Offset is the position of Data in the segment's file.  It is the end of the file, unless the
+	// entry is replayed after a restart; then the file has the same bytes there already.
 	Offset uint64
 	Data   []byte
-	// Removed says that the segment is gone.  With Segment 0 the whole topic is.
+	// Removed reports that the segment was deleted, or the whole topic if Segment is 0.
 	Removed bool
 }
 
@@ -105,7 +105,7 @@ func (t *Topic) Expired(now int64) bool {
 	return now-s.Ended >= int64(t.Limits.Age)
 }
 
-// eventIDs remembers the ids that publishers gave their latest events, over all topics.
+// eventIDs holds the idempotency keys of the latest events, across all topics.
 type eventIDs struct {
 	byID  tree[string, uint64] // numbers, by idKey
 	queue tree[uint64, string]
@@ -128,42 +128,39 @@ func (x *eventIDs) add(key string, number uint64) {
 	}
 }
 
-// Cursor is a subscription with a name.  It remembers which events of its topic were acknowledged,
-// whoever subscribes.
+// Cursor is a durable subscription, which the members of a consumer group share.  It records which
+// events of its topic were acknowledged.
 type Cursor struct {
 	Name    string
 	Created uint64 // revision
-	// Next is the number of the oldest event that was not acknowledged.  It may be lower than the
-	// topic's First, since events go that are too old.
+	// Next is the offset of the oldest unacknowledged event.  It may be lower than the topic's
+	// First, since retention drops events regardless.
 	Next  uint64
-	Acked []Range // acknowledged events after Next, in their order and apart from each other
+	Acked []Range // acknowledged events after Next, as sorted, non-adjacent ranges
 	Delivery
 	// By is the actor that subscribed last, see [Command].Actor.  It is empty if that was before
 	// format 3.
 	By string
 }
 
-// Delivery is how the events of a cursor reach somebody.  The state only keeps it for the event
-// server.
+// Delivery holds the delivery settings of a cursor.  Only the event broker interprets them.
 type Delivery struct {
-	// Callback is the URI of an object that events are delivered to, or empty if subscribers ask
-	// for them.
+	// Callback is the URI of an object that events are pushed to, or empty if subscribers pull
+	// them.
 	Callback   string
 	Serializer string
-	Tries      int    // of an event, after which it goes to Dead
-	Dead       string // a topic; empty if there is none
+	Tries      int    // delivery attempts of an event, after which it goes to Dead
+	Dead       string // the dead-letter topic; empty if there is none
 }
 
-// Range is events with consecutive numbers.
+// Range is a run of events with consecutive offsets.
 type Range struct{ First, Last uint64 }
 
-// Cursor returns the cursor with that name.  Cursors goes through all of them, in the order of
-// their names.
+// Cursor returns the cursor with that name.  Cursors yields all of them, sorted by name.
 func (t *Topic) Cursor(name string) (Cursor, bool) { return value(t.cursors.get(name)) }
 func (t *Topic) Cursors() iter.Seq[Cursor]         { return withPrefix(t.cursors, "") }
 
-// Pending returns how many events the topic has that were not acknowledged, and the number of the
-// oldest of them.
+// Pending returns the number of unacknowledged events in the topic, and the offset of the oldest.
 func (t *Topic) Pending(c *Cursor) (n, oldest uint64) {
 	oldest = max(t.First, c.Next)
 	n = t.Last + 1 - min(oldest, t.Last+1)

@@ -6,18 +6,17 @@ import (
 	"slices"
 )
 
-// tree is an ordered map that keeps its old versions.  put and remove return a new tree, which
-// shares all but one path of nodes with the old one.  The old tree stays as it was.  The zero value
-// is empty.
+// tree is a persistent ordered map.  put and remove return a new tree, which shares all but one
+// path of nodes with the old one and leaves that unchanged.  The zero value is empty.
 //
-// While a log entry is applied, edit is set, and the nodes that have the same mark are changed in
-// place: the first command that comes to a node copies it, and the others find the copy.  So after
-// put or remove, use the new tree alone, and do not change a tree while you iterate over it.  Views
-// for readers have no mark, and once a reader has got one the next log entry has another mark, so
-// what a reader can see stays as it is.  (Clojure calls this a transient.)
+// While a log entry is applied, edit is set to a mark, and nodes with the same mark are changed in
+// place: the first command that reaches a node copies it, and the others find the copy.  So after
+// put or remove, use only the new tree, and do not change a tree while iterating over it.  Views
+// for readers have no mark, and once a reader has got one the next log entry uses a new mark, so
+// what a reader can see never changes. (Clojure calls this a transient.)
 //
-// It is a B+ tree: values are in the leaves.  Whatever the order of the keys, all leaves are
-// equally deep, so a client that chooses the names cannot make the tree slow.
+// It is a B+ tree: values are in the leaves, which all have the same depth whatever the order of
+// insertion.  So a client that chooses the names cannot make the tree slow.
 type tree[K cmp.Ordered, V any] struct {
 	root  *treeNode[K, V]
 	count int
@@ -131,8 +130,8 @@ func (n *treeNode[K, V]) editable(edit uint64) *treeNode[K, V] {
 		return n
 	}
 	if n.children != nil {
-		// Mostly only a child is replaced, so the keys are shared.  They have no room, which makes
-		// insert copy them, and dropChild always does.
+		// Usually only a child is replaced, so the keys are shared.  They have no spare capacity,
+		// which makes insert copy them, and dropChild always does.
 		return &treeNode[K, V]{edit: edit, keys: slices.Clip(n.keys), children: slices.Clone(n.children)}
 	}
 	return &treeNode[K, V]{edit: edit, keys: withRoom(n.keys), values: withRoom(n.values)}
@@ -176,8 +175,8 @@ func (n *treeNode[K, V]) put(edit uint64, key K, value V) (old V, added bool) {
 	return old, added
 }
 
-// split moves a part of child i to a new child after it.  If the key that was added is the child's
-// last one, others after it are likely to follow: then the child stays full.
+// split moves a part of child i to a new child after it.  If the added key is the child's last,
+// higher keys are likely to follow, and the child stays full.
 func (n *treeNode[K, V]) split(i int, added K) {
 	child := n.children[i]
 	at := len(child.keys) / 2

@@ -1,26 +1,26 @@
 package fsm
 
-// txn is the next view while it is being made.  Only Apply sees it.
+// txn is the next view while it is being built.  Only Apply sees it.
 type txn struct {
 	View
 	changes       *[]Change // nil if nobody observes
-	actor, reason string    // of the command that is under way
-	lease         string    // keeps what the command registers; empty if none does
+	actor, reason string    // of the current command
+	lease         string    // lease for what the command registers; empty if there is none
 	swept         int64     // a time at which no session was idle
 	tags          *tagCache
 	writes        []Write // of the files of topics
 	events        []byte  // the data of writes, one after the other
 }
 
-// edit lets the transaction change the nodes in place that have its mark, in the trees that
-// many commands of one log entry change.  Other trees are copied each time, which is right as well.
+// edit lets the transaction change nodes with its mark in place, in the trees that many commands of
+// one log entry change.  Other trees are always copied, which is equally correct.
 func (t *txn) edit(mark uint64) {
 	t.entries.edit, t.groups.edit = mark, mark
 	t.sessions.byID.edit, t.sessions.queue.edit = mark, mark
 	t.topics.edit, t.eventIDs.byID.edit, t.eventIDs.queue.edit = mark, mark, mark
 }
 
-// note adds a change of the command that is under way.
+// note records a change of the current command.
 func (t *txn) note(c Change) {
 	c.Revision, c.Time, c.Actor, c.Reason = t.revision, t.time, t.actor, t.reason
 	if c.Kind == ChangeTopic && t.changes != nil {
@@ -37,7 +37,7 @@ func (t *txn) note(c Change) {
 	}
 }
 
-// forget drops the changes that are too many or too old.  All changes of a revision go together.
+// forget compacts the history to its bounds.  The changes of one revision are dropped together.
 func (t *txn) forget() {
 	h := &t.history
 	if len(h.changes) == 0 || len(h.changes) <= historyLength && t.time-h.changes[0].Time < historyAge {
@@ -62,7 +62,7 @@ func (t *txn) setFormat(format uint8) {
 	t.format = max(t.format, format)
 }
 
-// keep has the lease named by to keep k, in place of the one named by from.  Either may be empty.
+// keep moves k from the lease from to the lease to.  Either may be empty.
 func (t *txn) keep(k kept, from, to string) {
 	if from == to {
 		return

@@ -8,7 +8,7 @@ import (
 // Node is a cluster node as clients and other nodes know it.
 type Node struct {
 	ID          string
-	Name        string // a name that people gave the node, or empty; no two nodes have the same
+	Name        string // unique name that the operator gave the node, or empty
 	PyroAddress string // host:port, advertised
 	RaftAddress string
 	HTTPAddress string // may be empty
@@ -16,8 +16,8 @@ type Node struct {
 	Removed     bool
 }
 
-// View is an immutable state.  The slices in what its methods return are shared: do not change
-// them.
+// View is an immutable state.  The slices that its methods return are shared, and must not be
+// modified.
 type View struct {
 	index     uint64
 	revision  uint64
@@ -32,7 +32,7 @@ type View struct {
 	subscribers        tree[string, *Subscriber]
 	subscribersVersion uint64
 
-	incarnations tree[string, uint64] // the latest start of each node that has told one
+	incarnations tree[string, uint64] // the latest incarnation of each node that has reported one
 
 	format  uint8
 	leases  tree[string, *Lease]
@@ -47,8 +47,8 @@ type View struct {
 }
 
 // Index returns the index of the last applied log entry.  Revision returns the number of commands
-// applied so far, where repetitions of a session's command do not count.  ClusterID returns the id
-// that the first command minted.  Time returns the time of the latest command.
+// applied so far, not counting duplicates.  ClusterID returns the id that the first command set.
+// Time returns the time of the latest command.
 func (v *View) Index() uint64     { return v.index }
 func (v *View) Revision() uint64  { return v.revision }
 func (v *View) ClusterID() string { return v.clusterID }
@@ -63,8 +63,7 @@ func (v *View) Entry(name string) (Entry, bool) { return value(v.entries.get(nam
 // Group returns the object group of that name.
 func (v *View) Group(name string) (Group, bool) { return value(v.groups.get(name)) }
 
-// Entries and Groups go through all whose name begins with prefix, byte by byte.  The order is that
-// of the names.
+// Entries and Groups yield those whose name begins with prefix, in bytewise order of their names.
 func (v *View) Entries(prefix string) iter.Seq[Entry] { return withPrefix(v.entries, prefix) }
 func (v *View) Groups(prefix string) iter.Seq[Group]  { return withPrefix(v.groups, prefix) }
 
@@ -84,7 +83,8 @@ func (v *View) Nodes() []Node {
 	return nodes
 }
 
-// Incarnation returns the latest start of a node (KindStartNode), or 0 if none was told.
+// Incarnation returns the latest incarnation of a node (KindStartNode), or 0 if it has reported
+// none.
 func (v *View) Incarnation(node string) uint64 {
 	i, _ := v.incarnations.get(node)
 	return i
@@ -108,13 +108,12 @@ func withPrefix[T any](t tree[string, *T], prefix string) iter.Seq[T] {
 	}
 }
 
-// Lease returns the lease with that id.  Leases goes through all of them, in the order of their
-// ids.
+// Lease returns the lease with that id.  Leases yields all of them, sorted by id.
 func (v *View) Lease(id string) (Lease, bool) { return value(v.leases.get(id)) }
 func (v *View) Leases() iter.Seq[Lease]       { return withPrefix(v.leases, "") }
 
-// Lock returns the lock of that name.  Locks goes through all whose name begins with prefix, in the
-// order of their names.
+// Lock returns the lock of that name.  Locks yields those whose name begins with prefix, sorted by
+// name.
 func (v *View) Lock(name string) (Lock, bool)      { return value(v.locks.get(name)) }
 func (v *View) Locks(prefix string) iter.Seq[Lock] { return withPrefix(v.locks, prefix) }
 
@@ -135,8 +134,8 @@ func (v *View) SubscribersVersion() uint64 { return v.subscribersVersion }
 // Do not change what it points to.
 func (v *View) Document(name string) (*Document, bool) { return v.documents.get(name) }
 
-// Topic returns the durable topic of that name.  Topics goes through all whose name begins with
-// prefix, in the order of their names.
+// Topic returns the durable topic of that name.  Topics yields those whose name begins with prefix,
+// sorted by name.
 func (v *View) Topic(name string) (Topic, bool)      { return value(v.topics.get(name)) }
 func (v *View) Topics(prefix string) iter.Seq[Topic] { return withPrefix(v.topics, prefix) }
 
