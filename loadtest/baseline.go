@@ -31,7 +31,7 @@ const (
 
 var baselineNames = []string{baselineRawTCP, baselinePyro5}
 
-// Baselines are the words that [Settings.Baseline] can have.
+// Baselines returns the valid values of [Settings.Baseline].
 func Baselines() []string { return baselineNames }
 
 // baselineTime is how long each is measured, if the run itself is not shorter.

@@ -12,12 +12,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
-// Config is a run that has been checked; [Settings.Config] makes one.
+// Config is a validated configuration of a run.  [Settings.Config] creates one.
 type Config struct {
 	Settings
-	// Program is the pyro-cluster that is started for nodes, object servers and baselines.
+	// Program is the pyro-cluster executable that runs nodes, object servers and baselines.
 	Program string
-	// Command is how this program was called, and Version what it is, for the report.
+	// Command and Version are this program's command line and version, for the report.
 	Command []string
 	Version string
 
@@ -44,7 +44,7 @@ func (c *Config) load() traffic.Load {
 	return traffic.Load{Callers: c.Callers, Steps: c.steps, For: c.Duration, Warmup: c.Warmup, Drain: c.Drain, Seed: c.Seed}
 }
 
-// Length is how long calls are recorded.
+// Length is the duration of the recorded load.
 func (c *Config) Length() time.Duration { return c.load().Duration() }
 
 // Bounds of the interval that is chosen when none was.

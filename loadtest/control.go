@@ -17,12 +17,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
-// ControlObject is the id of the object that a run with [Settings.Control] serves while it makes
-// its load:
+// ControlObject is the id of the object through which a run with [Settings.Control] is steered
+// while it generates load:
 //
-//	phase(name)  begins a phase, and returns what came of the one that ended: its fields in the report but for the histogram,
-//	             and failed, the sum of its errors; in the warm-up it waits for the end of that
-//	stop()       ends the load as if its time were over; calls under way are cut short, and not counted
+//	phase(name)  starts a phase, and returns the results of the previous one: its fields in the report except the histogram,
+//	             and failed, the sum of its errors; during the warm-up it waits for that to end
+//	stop()       ends the load as if its time were over; calls in flight are canceled, and not counted
 const ControlObject = "loadtest.control"
 
 const (

@@ -229,7 +229,7 @@ func (t *target) uri(id string) python.URI {
 	return t.seen[id]
 }
 
-// Step is something that a run would do to a target that runs elsewhere.
+// Step is an action that a run would take against an external target.
 type Step struct {
 	Fault   string `json:"fault"`
 	At      string `json:"at"` // since the start of recording
@@ -238,8 +238,8 @@ type Step struct {
 	Command string `json:"command"` // empty: connections of the generator are broken
 }
 
-// DryRun finds the targets of all faults, and returns what a run would do to them.  It makes no
-// load and breaks nothing.  The error joins what is wrong with each fault.
+// DryRun resolves the targets of all faults, and returns what a run would do to them.  It generates
+// no load and injects no fault.  The error joins the problems of all faults.
 func DryRun(ctx context.Context, cfg *Config) ([]Step, error) {
 	t, err := cfg.open(cfg.ref, cfg.NS)
 	if err != nil {

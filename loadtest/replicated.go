@@ -22,7 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
-// CounterOptions set up [ServeCounter].
+// CounterOptions configure [ServeCounter].
 type CounterOptions struct {
 	Nodes        []string // host:port of each
 	Port         int      // on 127.0.0.1
@@ -31,8 +31,8 @@ type CounterOptions struct {
 	PaddingBytes int      // added to the state
 }
 
-// ServeCounter serves a Go replica of the counter that "--spawn replicated=3" calls, until ctx ends.
-// ready gets the URI when calls can come.
+// ServeCounter serves a Go replica of the counter that "--spawn replicated=3" calls, until ctx
+// ends.  ready receives the URI once the replica accepts calls.
 func ServeCounter(ctx context.Context, opts CounterOptions, ready func(python.URI)) error {
 	c := &counter.Counter{Padding: strings.Repeat("x", max(opts.PaddingBytes, 0))}
 	return c.Serve(ctx, spawnedGroup, replica.Options{Primary: opts.Primary, ServeOptions: naming.ServeOptions{

@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Progress hears what a run is doing.  Its methods are called one at a time and must not block for
-// long.
+// Progress receives the progress of a run.  Its methods are called one at a time and must not block
+// for long.
 type Progress interface {
 	Stage(text string)                        // what is being done
 	Interval(i report.Interval, phase string) // an interval of the load is over
@@ -50,9 +50,9 @@ type run struct {
 	fatal    bool // a problem that fails the run whatever its SLO
 }
 
-// Run makes a run.  The report is nil if the run could not begin.  When ctx ends in its midst, or a
-// fault cannot be applied or undone, the report is that of a run cut short, and says why: such a
-// run proves nothing.
+// Run executes a load test.  The report is nil if the run could not start.  If ctx ends early, or a
+// fault cannot be injected or undone, the report says why the run was cut short: such a run proves
+// nothing.
 func Run(ctx context.Context, cfg *Config, progress Progress) (_ *report.Report, err error) {
 	r := &run{cfg: cfg, progress: progress, started: time.Now(), id: rand.Uint64(), failures: map[string]bool{}}
 	defer func() {

@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
 )
 
-// ReadScenario reads a scenario file over s: what the file does not say stays.  A key that does not
-// exist is an error.  Values are spelled as for the flags.
+// ReadScenario merges a scenario file into s: settings that the file omits keep their values.  An
+// unknown key is an error.  Values are spelled as for the flags.
 func (s *Settings) ReadScenario(path string) error {
 	root, err := yamlfile.Read(path)
 	if err != nil {

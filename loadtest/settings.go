@@ -19,8 +19,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
-// Settings are what a person says about a run: the flags of "loadtest run", and under the same
-// names the keys of a scenario file.
+// Settings are the user's input for a run: the flags of "loadtest run", and under the same names
+// the keys of a scenario file.
 type Settings struct {
 	Name         string        `yaml:"name"`
 	Target       string        `yaml:"target"`
@@ -54,13 +54,13 @@ type Settings struct {
 	Control      string        `yaml:"control"`
 	Logs         string        `yaml:"logs"`
 
-	// Nodes and Objects say how nodes and objects that run elsewhere are connected to: by TLS, with
-	// a handshake.
+	// Nodes and Objects are the connection options, such as TLS and the handshake, for external
+	// nodes and objects.
 	Nodes   core.ProxyOptions `yaml:"-"`
 	Objects core.ProxyOptions `yaml:"-"`
 }
 
-// Defaults are the settings of a run for which nothing was said.
+// Defaults returns the default settings.
 func Defaults() Settings {
 	return Settings{
 		NS:           []string{"localhost:9090"},
@@ -93,7 +93,7 @@ var contracts = map[string]expose.Contract{
 	contractPlain: expose.Plain, contractIdempotent: expose.Idempotent, contractReadOnly: expose.ReadOnly, contractOnce: expose.Once,
 }
 
-// Contracts are the words that [Settings.Contract] can be.
+// Contracts returns the valid values of [Settings.Contract].
 func Contracts() []string {
 	return []string{contractPlain, contractIdempotent, contractReadOnly, contractOnce}
 }
@@ -124,8 +124,8 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 	return steps, nil
 }
 
-// Config checks the settings and makes a configuration of them.  value turns an argument of Call
-// into what is sent.  The error joins ([errors.Join]) everything that is wrong, a line each.
+// Config validates the settings and returns their configuration.  value converts an argument of
+// Call into the value that is sent.  The error joins ([errors.Join]) all problems, one line each.
 func (s Settings) Config(value func(string) any) (*Config, error) {
 	c := &Config{Settings: s}
 	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSecurity(), c.parseLoad(), c.parseFaults(), c.parseJudgement(),

@@ -27,10 +27,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Work is one kind of call in a mix.
+// Work is one workload in a mix: a kind of call.
 type Work struct {
 	Kind   string // add, read, echo, oneway, lookup, register, call
-	Size   int    // of what is echoed, bytes
+	Size   int    // payload size for echo, in bytes
 	Weight int
 }
 

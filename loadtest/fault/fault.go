@@ -1,4 +1,5 @@
-// Package fault breaks things on a schedule.  It knows when and what; an [Injector] knows how.
+// Package fault injects faults on a schedule.  It decides when and which; an [Injector] carries
+// them out.
 package fault
 
 import (
@@ -23,7 +24,7 @@ const (
 	Slow      Kind = "slow"      // each message to and from the target waits, for Duration
 	HalfOpen  Kind = "half-open" // what is sent on the open connections of the target vanishes, for Duration
 	Reset     Kind = "reset"     // the open connections of the target are reset
-	Cut       Kind = "cut"       // a message to or from the target is cut off in its midst, and the connection reset
+	Cut       Kind = "cut"       // a message to or from the target is truncated, and the connection reset
 	Partition Kind = "partition" // nothing reaches or leaves the target, for Duration
 	Random    Kind = "random"    // Kill or Pause, for up to Duration, and one at a time; see [Run]
 )
@@ -66,8 +67,8 @@ func (k Kind) traits() (traits, bool) {
 	return kinds[i], true
 }
 
-// OnLink reports whether the fault is one of connections, which needs a proxy in front of the
-// target, rather than one of a process.
+// OnLink reports whether this is a network fault, which needs a proxy in front of the target,
+// rather than a process fault.
 func (k Kind) OnLink() bool {
 	t, _ := k.traits()
 	return t.onLink
@@ -82,9 +83,9 @@ var (
 // maxTargetDigits keeps the number in a name within every int.
 const maxTargetDigits = 9
 
-// IsWord reports whether target is one of the words for what faults are aimed at: replica, leader,
-// follower (one, any of them by chance), replicas, nodes, all (everything), or a numbered one:
-// replica2, python1, node3.  Any other target is a name that only the [Injector] knows.
+// IsWord reports whether target is one of the keywords for targets: replica, leader, follower (one,
+// chosen at random), replicas, nodes, all (everything), or a numbered one: replica2, python1,
+// node3.  Any other target is a name that only the [Injector] knows.
 func IsWord(target string) bool {
 	if slices.Contains(targetWords, target) {
 		return true
@@ -112,20 +113,22 @@ func isName(target string) bool {
 	})
 }
 
-// Injector applies faults.  Its methods, and the functions that Inject returns, are called
-// concurrently: faults overlap, and one of several targets is applied to all of them at once.
+// Injector injects faults.  Its methods, and the functions that Inject returns, are called
+// concurrently: faults overlap, and a fault with several targets is injected into all of them at
+// once.
 type Injector interface {
-	// Resolve returns the names of the targets that a word stands for now.  There is at least one,
-	// or an error says why not.  rng decides where one of several is meant; it is the call's own.
+	// Resolve returns the names of the current targets of a fault: at least one, or an error.  rng
+	// makes any random choice, and belongs to this call alone.
 	Resolve(ctx context.Context, s Spec, rng *rand.Rand) ([]string, error)
-	// Inject applies a fault to a target, by its name, and returns when it is in effect.  Undo, nil
-	// if there is nothing to undo, ends it and returns when it has ended: a process that is started
-	// again serves again.  Both return soon after their ctx has ended, or bound themselves
-	// otherwise: a command that restarts a process on another machine is better not broken off.
+	// Inject injects a fault into the named target, and returns when it is in effect.  undo, which
+	// is nil if there is nothing to undo, heals the fault and returns when the target has
+	// recovered: a restarted process serves again.  Both return soon after their ctx has ended, or
+	// have their own timeout: a command that restarts a process on another machine should not be
+	// interrupted.
 	Inject(ctx context.Context, s Spec, target string) (undo func(context.Context) error, err error)
 }
 
-// Event is something that the schedule did.
+// Event reports that a fault was injected or healed.
 type Event struct {
 	Spec    Spec
 	Round   int           // 1, 2, …: which repetition

@@ -10,9 +10,9 @@ import (
 // maxRounds bounds how often the faults of a run come, all together: more is a mistake in a unit.
 const maxRounds = 10_000
 
-// Plan returns the times at which faults will be applied in a run of that length, in order, and
-// what is wrong with the schedule for it: a fault that would come after the end, or could not be
-// undone before it.  Repetitions for which this would be so are left out.
+// Plan returns the times, in order, at which faults will be injected in a run of the given length.
+// It is an error if a fault would start after the end, or could not be healed before it.
+// Repetitions of which that is true are omitted.
 func Plan(specs []Spec, length time.Duration) ([]time.Duration, error) {
 	rounds, err := plan(specs, length)
 	if err != nil {

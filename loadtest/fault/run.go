@@ -17,23 +17,23 @@ const undoTimeout = 15 * time.Second
 
 var errUndoTimeout = fmt.Errorf("not done %v after the end of the run", undoTimeout)
 
-// Run applies the faults, the first instant being now, and returns when all of them have come and
-// have been undone, or ctx has ended, or a fault could not be applied or undone: a run with a fault
-// that did not happen proves nothing.  Before it returns, everything in effect that can be undone
-// is undone, within 15 s if ctx has ended (or in the time that the injector gives it).  A fault
-// without a duration that can be undone stays until then.
+// Run injects the faults, with time zero being now.  It returns when all have been injected and
+// healed, or ctx has ended, or a fault could not be injected or healed: a run whose fault did not
+// happen proves nothing.  Before it returns it heals every active fault that can be healed, within
+// 15 s if ctx has ended (or within the injector's own timeout).  A fault without a duration stays
+// active until then.
 //
-// The error is nil if everything that came could be done, even if ctx ended before the rest came;
-// otherwise it is about the first thing that could not, with the fault, the target and the reason.
-// That ctx ended before a fault was in effect is such a reason.
+// The error is nil if every fault that came due succeeded, even if ctx ended before the rest.
+// Otherwise it describes the first failure, with the fault, the target and the reason.  A fault
+// that ctx interrupts before it is in effect counts as a failure.
 //
-// Each fault lasts for its duration from when it is in effect on all its targets.  Faults of one
-// instant are applied one after the other, in the order of specs; otherwise none waits for
-// another.  on gets every event, one at a time: that a fault has been applied before that it has
-// been undone.  The same seed chooses the same targets, if there are the same to choose from.
+// Each fault lasts for its duration from when it is in effect on all its targets.  Faults of the
+// same instant are injected sequentially, in the order of specs; otherwise none waits for another.
+// on receives every event, one at a time, and a fault's injection before its healing.  The same
+// seed chooses the same targets from the same candidates.
 //
-// Each round of a [Random] fault becomes a fault that comes once, and the injector and the events
-// have that one.  A round is left out if the one before it has not been undone yet.
+// Each round of a [Random] fault becomes a one-time fault, which is what the injector and the
+// events see.  A round is skipped if the previous one has not been healed yet.
 func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, in Injector, on func(Event)) error {
 	rounds, err := plan(specs, length)
 	if err != nil {

@@ -27,9 +27,9 @@ const defaultDelay = 100 * time.Millisecond
 // form is what the text of a Spec looks like.
 const form = "kind:target@when[+duration][,every=interval][,delay=time]"
 
-// Parse parses the text of a Spec.  What cannot work is an error of one line: no target, a duration
-// where none is taken or none where one is needed, an Every that is not longer than Duration, kill
-// or stop again and again without starting again.
+// Parse parses the text of a Spec.  It returns a one-line error for a fault that cannot work: no
+// target, a missing or superfluous duration, an Every that is not longer than Duration, or a
+// repeated kill or stop without a restart.
 func Parse(s string) (Spec, error) {
 	spec, err := parseSpec(s)
 	if err == nil {

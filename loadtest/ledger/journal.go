@@ -5,22 +5,22 @@ import (
 	"math/bits"
 )
 
-// Fate is how a call ended, as its caller sees it.
+// Fate is the outcome of a call, as its caller sees it.
 type Fate uint8
 
 // The fates of a call.
 const (
 	Unsent      Fate = iota // the call was never begun
-	Acked                   // a reply came, be it an exception that the method raised
+	Acked                   // a reply arrived, possibly an exception that the method raised
 	Sent                    // oneway: it was written, and nobody will answer
 	NotExecuted             // it failed, and surely did not run
 	Unknown                 // it failed, and may have run
 	fates       = 5
 )
 
-// Journal notes the fate of each call of one run, in 4 bits of memory for each (up to 8 at times,
-// as memory grows by doubling). Different callers may note at the same time; the calls of one
-// caller are noted one after the other, in any order.
+// Journal records the fate of each call of one run, in 4 bits of memory each (at times up to 8, as
+// memory grows by doubling).  Different callers may record concurrently; the calls of one caller
+// are recorded sequentially, in any order.
 type Journal struct {
 	run     uint64
 	callers []calls

@@ -1,10 +1,10 @@
-// Package ledger finds out what became of calls: which ran twice, which were acknowledged and never
-// ran, which ran although they were reported as not executed.
+// Package ledger checks the execution semantics of calls: it finds those that ran twice, those that
+// were acknowledged and never ran, and those that ran although they were reported as not executed.
 //
-// Each call of a run has an [ID], which travels as its correlation id.  The servant writes it to a
-// file before it runs the call ([Writer]; a file is what survives kill -9 of its writer), the
-// caller notes how the call ended ([Journal]).  [Journal.Judge] compares the two.  It is the only
-// way to see a double execution: neither side alone can.
+// Each call of a run has an [ID], which is sent as its correlation id.  The servant writes it to a
+// file before it runs the call ([Writer]), since a file survives kill -9.  The caller records the
+// call's outcome ([Journal]).  [Journal.Judge] compares the two.  Neither side alone could detect a
+// double execution.
 package ledger
 
 import "encoding/binary"

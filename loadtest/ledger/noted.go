@@ -48,8 +48,8 @@ func appendNote(b []byte, text uint64, kind uint32) []byte {
 // ErrRefused says that a call was refused before it ran.
 var ErrRefused = errors.New("ledger: another servant has told the client that the call does not run")
 
-// AppendNoted adds a call that others may ask for by name, with its result. After an error it must
-// not have an effect, as with Append.
+// AppendNoted adds a call with its result, which other servants may look up by name.  After an
+// error the call must have no effect, as with Append.
 func (w *Writer) AppendNoted(id ID, call string, result []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -85,8 +85,8 @@ func (w *Writer) AppendNoted(id ID, call string, result []byte) error {
 	return nil
 }
 
-// Refuse finds out whether a call ran that the servant of the ledger at path may have had, and
-// makes sure that it does not run later.
+// Refuse reports whether the servant of the ledger at path has run a call, and makes sure that it
+// does not run it later.
 func Refuse(path, call string) (result []byte, ran bool, err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 
 const readBytes = 64 << 10
 
-// Read yields the ids in a ledger in their order, but for calls that were refused before they ran.
-// An error ends it: the header is not that of a ledger, the last record is cut short
-// (io.ErrUnexpectedEOF), or r failed.  It can be ranged over once.
+// Read yields the ids in a ledger in order, except for calls that were refused before they ran.  It
+// ends with an error if the header is wrong, the last record is truncated (io.ErrUnexpectedEOF), or
+// r fails.  It can be ranged over once.
 func Read(r io.Reader) iter.Seq2[ID, error] {
 	return func(yield func(ID, error) bool) {
 		in := bufio.NewReaderSize(r, readBytes)

@@ -6,7 +6,7 @@ import (
 	"iter"
 )
 
-// Verdict is the result of a comparison.  All are numbers of calls.
+// Verdict is the result of comparing a journal with the ledgers.  All fields count calls.
 type Verdict struct {
 	Calls   int64 `json:"calls"`   // begun by the callers
 	Ran     int64 `json:"ran"`     // of these, found in a ledger, at least once
@@ -25,9 +25,9 @@ type Verdict struct {
 
 const maxExamples = 3 // of a kind
 
-// Judge compares the journal with the ledgers of all servants; ids of other runs are passed over.
-// An error of a ledger is returned, with what was found so far: calls that only that ledger has
-// then count as lost.  All callers have ended.
+// Judge compares the journal with the ledgers of all servants, and ignores ids of other runs.  If a
+// ledger fails, it returns the error with the verdict so far, in which calls that only that ledger
+// has count as lost.  All callers must have ended.
 func (j *Journal) Judge(ledgers ...iter.Seq2[ID, error]) (Verdict, error) {
 	var v Verdict
 	j.each(func(_, _ uint32, s state) state { return newState(s.fate(), 0) }) // what an earlier Judge has seen

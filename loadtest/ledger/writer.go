@@ -34,9 +34,8 @@ type Writer struct {
 	refusals *refusals // nil before the first call with notes
 }
 
-// Create opens the ledger of that path for appending, and makes it if it does not exist.  A file
-// that is no ledger is an error, and is left as it is.  A record that was cut short (a full disk)
-// is cut off.
+// Create opens the ledger at path for appending, and creates it if necessary.  A file that is not a
+// ledger is an error, and is left unchanged.  A torn last record, as after a full disk, is removed.
 func Create(path string) (*Writer, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {

@@ -15,15 +15,14 @@ type cut struct {
 	withdrawn bool          // nobody waits for it any more; protected by p.mu
 }
 
-// Cut waits for the next message, in either direction, passes on the first half of it (for a
-// message with little in it that is a part of the header), and resets its connection on both sides;
-// the reset may overtake what a slow reader has not read.  The error is ctx's cause if none came,
-// and [net.ErrClosed] after Close.  It needs [Options.Frames].  Several at a time cut a message
-// each.
+// Cut waits for the next message, in either direction, forwards its first half (for a short message
+// that is a part of the header), and resets its connection on both sides.  The reset may overtake
+// data that a slow reader has not read.  The error is ctx's cause if no message came, and
+// [net.ErrClosed] after Close.  It needs [Options.Frames].  Concurrent calls cut one message each.
 //
-// On a connection with TLS it cuts the next record with data instead.  Nobody can read half a
-// record, so the receiver gets nothing of a message that fits into one, and of a longer message
-// what was in the records before.
+// On a TLS connection it cuts the next data record instead.  Half a record cannot be decrypted, so
+// the receiver gets nothing of a message that fits into one record, and only the earlier records of
+// a longer one.
 func (p *Proxy) Cut(ctx context.Context) error {
 	if !p.opts.Frames {
 		return errors.New("link: cut: messages are not known without Options.Frames")

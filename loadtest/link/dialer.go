@@ -8,8 +8,7 @@ import (
 )
 
 // Dialer returns a dial function (as core.ProxyOptions.Dial) that goes through proxies, one per
-// address, made by open when an address is dialled first.  Whoever gave open closes them.  Only TCP
-// can be dialled.
+// address, which open creates on first use.  The caller closes them.  Only TCP is supported.
 func Dialer(open func(address string) (*Proxy, error)) func(ctx context.Context, network, address string) (net.Conn, error) {
 	var mu sync.Mutex // protects proxies; held during open, so that an address gets one
 	proxies := map[string]*Proxy{}

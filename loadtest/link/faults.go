@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Slow makes every byte arrive d later, in both directions, without changing the order or how much
-// is under way (up to 8 MiB per direction of a connection; beyond it the sender is slowed): every
-// message is late by d, and no message waits for the delay of another.  The delays of several
-// faults add up.  After healing, what is under way still arrives at its time.
+// Slow adds a latency of d in both directions, without reordering bytes or limiting throughput (up
+// to 8 MiB in flight per direction of a connection; beyond that the sender is slowed).  Every
+// message is late by d, and none waits for the delay of another.  The delays of several faults add
+// up.  After healing, bytes in flight still arrive at their delayed time.
 func (p *Proxy) Slow(d time.Duration) (heal func()) {
 	d = max(d, 0)
 	p.delay.Add(int64(d))
 	return sync.OnceFunc(func() { p.delay.Add(-int64(d)) })
 }
 
-// HalfOpen makes everything vanish that is sent on the connections open now, in both directions,
-// while new connections work.  What is sent is read and dropped, so that senders notice nothing;
-// that a side closes its connection is not passed on either.  Healing resets those connections,
-// since bytes are missing in them.  Without a connection it is an error.
+// HalfOpen black-holes the connections that are open now, in both directions, while new connections
+// work.  Data is read and dropped, so that senders notice nothing, and a close is not forwarded
+// either.  Healing resets those connections, since they have lost bytes.  It is an error if there
+// is no connection.
 func (p *Proxy) HalfOpen() (heal func(), err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -34,10 +34,10 @@ func (p *Proxy) HalfOpen() (heal func(), err error) {
 	return sync.OnceFunc(s.heal), nil
 }
 
-// Partition makes everything vanish, as HalfOpen does, on open connections and on new ones: those
-// are accepted, as the kernel does that, but get no answer, and the backend does not hear of them.
-// With a name, only connections from there ([Options.From]); a new one counts from its first bytes
-// on.  Healing resets the connections that lost bytes, and those that were new.
+// Partition black-holes open connections, as HalfOpen does, and new ones too: those are accepted,
+// since the kernel does that, but get no answer and never reach the backend.  With a name, it
+// affects only connections from that peer ([Options.From]), and a new one from its first bytes on.
+// Healing resets the connections that lost bytes, and the new ones.
 func (p *Proxy) Partition(from string) (heal func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,13 +1,12 @@
-// Package link is a TCP proxy that breaks connections in the ways in which networks do: slow,
-// silent, reset, cut in the midst of a message, partitioned.  It knows the frames of the Pyro
-// protocol (40-byte header, see package core), so that it can cut a message in its midst rather
-// than between two of them.  Of a connection with TLS it knows the records, which it passes on
-// without reading them.
+// Package link is a TCP proxy that injects network faults: latency, black holes, resets, truncated
+// messages and partitions.  It knows the framing of the Pyro protocol (40-byte header, see package
+// core), so that it can cut within a message rather than between two.  On a TLS connection it knows
+// the records, which it forwards without decrypting them.
 //
-// Without a fault in effect bytes are passed on as they come, one direction of a connection by one
-// goroutine, which does not read on before what it read has been taken by the other side: a slow
-// reader slows its writer, as without the proxy.  The end of one direction (FIN) is passed on and
-// leaves the other open; a reset is passed on as a reset.
+// Without an active fault, one goroutine for each direction forwards bytes as they arrive.  It does
+// not read on until the other side has accepted them, so backpressure works as without the proxy.
+// A half-close (FIN) is forwarded and leaves the other direction open; a reset is forwarded as a
+// reset.
 package link
 
 import (
@@ -18,27 +17,27 @@ import (
 	"sync/atomic"
 )
 
-// Options set up a [Proxy].
+// Options configure a [Proxy].
 type Options struct {
 	// Listen is where to listen, host:port, such as "127.0.0.1:0".
 	Listen string
 	// Backend is where connections go, host:port; it may be empty until [Proxy.SetBackend].
 	Backend string
-	// Frames says that the connections carry the Pyro protocol, plain or by TLS, which [Proxy.Cut]
-	// needs.  A connection with anything else than messages of protocol 502 or TLS records is
-	// passed on as bytes.
+	// Frames declares that the connections carry the Pyro protocol, plain or over TLS, which
+	// [Proxy.Cut] needs.  A connection with anything other than messages of protocol 502 or TLS
+	// records is forwarded as plain bytes.
 	Frames bool
-	// From, if not nil, gets the first bytes that a dialling side sent and returns a name for it,
-	// for [Proxy.Partition] between two.  As long as it returns "" it is asked again when more has
-	// come, up to 1 KiB.  It is called by several goroutines at a time.
+	// From, if not nil, identifies the dialling peer by its first bytes, for a [Proxy.Partition]
+	// between two peers.  While it returns "" it is called again with more bytes, up to 1 KiB.  It
+	// is called concurrently.
 	From func(first []byte) string
 }
 
 // Proxy forwards connections to a backend.  Its methods are safe for concurrent use.
 //
-// Faults can be in effect together, also several of one kind; each lasts until it is healed itself.
-// Each method that begins one returns a function that ends it; calling that twice is the same as
-// once, and after Close it does nothing.
+// Several faults can be active at once, also of one kind, and each lasts until it is healed itself.
+// A method that injects one returns the function that heals it.  That function is idempotent, and
+// does nothing after Close.
 type Proxy struct {
 	opts   Options
 	ln     net.Listener
@@ -74,8 +73,8 @@ func (p *Proxy) Connections() int {
 	return len(p.conns)
 }
 
-// Close ends the proxy and its connections, and returns when all of it has ended.  Closing it twice
-// is the same as once.
+// Close stops the proxy and closes its connections, and returns when all have ended.  It is
+// idempotent.
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	first := !p.closed

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Verdict says how B's value stands to A's.
+// Verdict is the result of comparing B's value with A's.
 type Verdict string
 
 // The verdicts of a comparison.
@@ -302,7 +302,7 @@ func AnyWorse(d []Difference) bool {
 	return slices.ContainsFunc(d, func(d Difference) bool { return d.Verdict == Worse })
 }
 
-// WriteComparison writes what Compare found for people: a table, and what it comes to.
+// WriteComparison writes the result of Compare as a table with a conclusion.
 func WriteComparison(w io.Writer, a, b *Report, d []Difference) error {
 	if a == nil || b == nil {
 		return errors.New("report: write a comparison: a report is missing")

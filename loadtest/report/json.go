@@ -97,10 +97,10 @@ func completed[T any](s []T, complete func(*T)) []T {
 	return c
 }
 
-// Read reads the JSON of a report.  Another schema, more than 256 MiB, or what does not hang
-// together (an interval of a phase that there is none of, a span that ends before it begins, a
-// negative number) is an error of one line.  Fields it does not know are passed over.  Histograms
-// are looked at when they are needed, by [Latency.Decode].
+// Read parses the JSON of a report.  It returns a one-line error for another schema, more than 256
+// MiB, or inconsistent data (an interval of a missing phase, a span that ends before it begins, a
+// negative number).  Unknown fields are ignored.  Histograms are decoded lazily, by
+// [Latency.Decode].
 func Read(r io.Reader) (*Report, error) { return read(r, maxBytes) }
 
 func read(r io.Reader, limit int64) (*Report, error) {

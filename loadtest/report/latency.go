@@ -18,7 +18,7 @@ type Latency struct {
 	P9999 float64 `json:"p9999_us"`
 	Max   float64 `json:"max_us"`
 	// Histogram is an HdrHistogram of nanoseconds in its V2 compressed base64 form, from which any
-	// quantile can be had.
+	// quantile can be computed.
 	Histogram string `json:"histogram,omitempty"`
 }
 

@@ -1,9 +1,9 @@
-// Package report is what a load test leaves behind: a [Report], which is a JSON file with a
-// versioned schema, and what can be made of it: a table for people, CSV, a page of HTML that works
-// offline, a comparison of two, the sum of several generators.
+// Package report holds the result of a load test: a [Report], which is stored as JSON with a
+// versioned schema.  It renders a report as a text table, CSV or a self-contained HTML page,
+// compares two reports, and merges those of several generators.
 //
-// Times within a run are seconds since the start of recording, latencies are microseconds, rates
-// are per second.
+// Times within a run are seconds since the start of recording, latencies are microseconds, and
+// rates are per second.
 package report
 
 import (
@@ -15,7 +15,7 @@ import (
 // Schema is the version of the JSON.  Fields may be added without a change of it.
 const Schema = "pyro-cluster/loadtest/1"
 
-// Report is one run.
+// Report is the result of one run.
 type Report struct {
 	Schema      string      `json:"schema"`
 	Run         string      `json:"run"`            // its id, which is in the ids of its calls: 16 hexadecimal digits
@@ -33,14 +33,14 @@ type Report struct {
 	Ledger      *Ledger     `json:"ledger,omitempty"` // nil: the target has none
 	Baselines   []Baseline  `json:"baselines"`
 	SLO         []Check     `json:"slo"`
-	// Problems are reasons not to trust the run, or not all of it: the rate was not kept, a ledger
-	// could not be read, it was cut short.
+	// Problems are reasons to distrust all or part of the run: the generator missed its rate, a
+	// ledger could not be read, or the run was cut short.
 	Problems  []string   `json:"problems"`
 	OK        bool       `json:"ok"` // every Check holds, and there was no problem that the exit code has to tell
 	Intervals []Interval `json:"intervals"`
 }
 
-// Environment is where it ran.
+// Environment describes the machine of the run.
 type Environment struct {
 	OS      string `json:"os"`      // linux
 	Kernel  string `json:"kernel"`  // empty if not known
@@ -52,7 +52,7 @@ type Environment struct {
 	Python  string `json:"python,omitempty"`
 }
 
-// Target is what was called.
+// Target describes what was called.
 type Target struct {
 	Kind    string   `json:"kind"`    // "object", "group" or "spawned"
 	Name    string   `json:"name"`    // as it was given
@@ -60,7 +60,7 @@ type Target struct {
 	Proxied bool     `json:"proxied"` // calls went through the proxy that breaks links, which costs time
 }
 
-// Load is what was asked.
+// Load describes the requested load.
 type Load struct {
 	Mode        string   `json:"mode"` // "closed" or "open"
 	Callers     int      `json:"callers"`
@@ -77,13 +77,13 @@ type Load struct {
 	Clients []string `json:"clients,omitempty"`
 }
 
-// Step is a rate for a while.
+// Step is a constant rate for a duration.
 type Step struct {
 	Rate float64 `json:"rate"`
 	ForS float64 `json:"for_s"`
 }
 
-// Generator is how the generator did.
+// Generator reports how well the load generator kept up.
 type Generator struct {
 	Due    int64   `json:"due"`
 	Begun  int64   `json:"begun"`
@@ -96,7 +96,7 @@ type Generator struct {
 	CPUFrac float64 `json:"cpu_share"`
 }
 
-// Counts are calls and how long the good ones took.
+// Counts are numbers of calls, and the latency of the successful ones.
 type Counts struct {
 	Good    int64            `json:"good"`
 	Errors  map[string]int64 `json:"errors"` // failed calls by kind
@@ -128,7 +128,7 @@ type Phase struct {
 	FirstGoodMS float64 `json:"first_good_ms"`
 }
 
-// Work is one kind of call, over the whole run.
+// Work is the result of one workload, over the whole run.
 type Work struct {
 	Name string  `json:"name"`
 	Rate float64 `json:"rate"`
@@ -144,7 +144,7 @@ type Interval struct {
 	Counts
 }
 
-// Fault is one that was applied.
+// Fault is a fault that was injected.
 type Fault struct {
 	Spec     string   `json:"spec"`
 	Round    int      `json:"round"`
@@ -155,13 +155,13 @@ type Fault struct {
 	HealedMS float64  `json:"heal_took_ms"` // undoing it
 }
 
-// Ledger is the judgement of [ledger.Journal.Judge].
+// Ledger is the verdict of [ledger.Journal.Judge].
 type Ledger struct {
 	ledger.Verdict
 	Complete bool `json:"complete"` // every ledger could be read to its end; if not, Lost says too much and Twice too little
 }
 
-// Baseline is another way to do the same work, under the same load on the same machine.
+// Baseline is the result of a reference implementation, under the same load on the same machine.
 type Baseline struct {
 	Name string  `json:"name"`
 	Rate float64 `json:"rate"`

@@ -211,10 +211,10 @@ func (s SLO) NeedsLedger() (name string, needs bool) {
 	return "", false
 }
 
-// Judge checks a report.  A condition on something that is not known, such as the latency of a
-// phase without calls, does not hold; nor does one on a phase that there was none of, or on a
-// ledger that could not be read to its end.  Where several phases are meant, the value is that of
-// the worst one, which it names.
+// Judge checks a report against the SLO.  A condition fails if its value is unknown, as for the
+// latency of a phase without calls, a phase that does not exist, or a ledger that could not be read
+// to its end.  If a condition covers several phases, the result has the value and the name of the
+// worst.
 func (s SLO) Judge(r *Report) []Check {
 	checks := make([]Check, 0, len(s))
 	for _, c := range s {

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// WriteText writes what people read at the end of a run: what was asked, phases as a table, works,
-// faults, errors, ledger, baselines, SLO and problems; a part of which there is nothing to say is
-// left out.  Lines have 120 columns at most, but for words that are longer.
+// WriteText writes the summary for the end of a run: the requested load, a table of phases,
+// workloads, faults, errors, ledger, baselines, SLO and problems.  Empty sections are omitted.
+// Lines have at most 120 columns, unless a word is longer.
 func (r *Report) WriteText(w io.Writer) error {
 	var b strings.Builder
 	r.textHead(&b)

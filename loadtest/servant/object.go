@@ -28,8 +28,8 @@ const (
 	notRunPrefix string = "not run: "
 )
 
-// NotRun reports whether err says that a servant, in Go or Python, did not run a call because it
-// could not write it to its ledger, as when its disk is full.  To others such an answer looks like
+// NotRun reports whether err means that a servant, in Go or Python, did not run a call because it
+// could not write to its ledger, as when its disk is full.  To other code such a reply looks like
 // an exception that the method raised.
 func NotRun(err error) bool {
 	e, ok := errors.AsType[*python.Exception](err)

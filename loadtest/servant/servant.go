@@ -33,7 +33,7 @@ import (
 // Object is the id of the object on its daemon.
 const Object = "loadtest"
 
-// Options set up a servant.
+// Options configure a servant.
 type Options struct {
 	Nodes     []string // of the name server, host:port; with none the servant is not registered
 	Group     string   // to join; with none the servant is not registered
@@ -54,12 +54,12 @@ type Options struct {
 // goodbyeTimeout bounds leaving the group and finishing the calls under way.
 const goodbyeTimeout = 5 * time.Second
 
-// Serve serves until ctx ends, then leaves the group and drains, which takes 5 s at most.  ready,
-// if not nil, gets the URI when calls can come.
+// Serve serves until ctx ends, then leaves the group and drains, which takes at most 5 s.  ready,
+// if not nil, receives the URI once the servant accepts calls.
 //
-// It is an error if the ledger cannot be opened, the port is taken, no name server answers for 10
-// s, or the member could not leave in the end; not that ctx ended.  A servant that was killed joins
-// again under its Member with whatever address it has then.
+// It fails if the ledger cannot be opened, the port is taken, no name server answers for 10 s, or
+// the member cannot leave the group.  The end of ctx is not an error.  A servant that was killed
+// rejoins under its Member with its new address.
 func Serve(ctx context.Context, opts Options, ready func(python.URI)) (err error) {
 	opts.Member = cmp.Or(opts.Member, "loadtest-"+rand.Text()[:8])
 	o, err := newObject(opts.Member, opts.Ledger)

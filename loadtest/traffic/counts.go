@@ -28,19 +28,19 @@ func recordIn(h *hdrhistogram.Histogram, d time.Duration) {
 	h.RecordValue(int64(min(max(d, 0), maxLatency)))
 }
 
-// Counts are calls that ended in some span of time, and how long the good ones took.
+// Counts are the calls that ended in a span of time, and the latency of the successful ones.
 type Counts struct {
 	Good   int64
 	Errors map[string]int64 // failed calls by kind; nil if there were none; at most 33 kinds, the last of which is "other"
-	// Hist has the latency of good calls in nanoseconds, 10 minutes if it was more; never nil.  It
-	// takes memory for the values it has, a few kilobytes, which a [hdrhistogram.Histogram] of all
-	// that are possible would not; all have the same geometry.
+	// Hist is the latency of successful calls in nanoseconds, capped at 10 minutes.  It is never
+	// nil.  It is packed, so it takes only a few kilobytes, unlike a [hdrhistogram.Histogram].  All
+	// have the same geometry.
 	Hist *hdrhistogram.PackedHistogram
-	// Gap is the longest time without a good reply: from when the first call was due that did not
-	// get one at once, past failed calls if there were any, to the good reply, which came in this
-	// span.  In a closed loop it is the time that one caller waited.  The callers of an open loop
-	// share their calls, and count as one that waits whenever a call has failed.  A wait that never
-	// ended belongs to the last span.
+	// Gap is the longest outage that ended in this span: from when the first call was due that got
+	// no immediate successful reply, across any failed calls, to the next successful reply.  In a
+	// closed loop it is the wait of one caller.  The callers of an open loop share their calls, and
+	// count as one caller that waits whenever a call has failed.  An outage that never ended
+	// belongs to the last span.
 	Gap time.Duration
 }
 
@@ -63,7 +63,7 @@ type Phase struct {
 	FirstGood time.Duration
 }
 
-// Record is what a Recorder has at the end.
+// Record is the final result of a Recorder.
 type Record struct {
 	Phases    []Phase
 	Intervals []Interval

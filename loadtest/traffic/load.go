@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// Step is a rate, for a while.
+// Step is a constant rate for a duration.
 type Step struct {
 	Rate float64 // calls a second, above 0, at most 1e9
 	For  time.Duration
 }
 
-// Load says how many calls are made, and when.
+// Load describes how many calls are made, and when.
 type Load struct {
 	Callers int // how many calls can be under way at once; 1 to 100,000
 	// Steps make an open loop; none mean a closed one that lasts For.
 	Steps []Step
 	For   time.Duration // not looked at if there are Steps
-	// Warmup comes before, with the load of the first step; its calls are not recorded, but are in
-	// the journal.
+	// Warmup precedes the recording, at the load of the first step.  Its calls are only in the
+	// journal.
 	Warmup time.Duration
-	// Drain is how long an open loop goes on at its end with calls that were due and had to wait.
+	// Drain is how long an open loop keeps sending its backlog of overdue calls at the end.
 	Drain time.Duration
-	// Seed decides which work of several comes when: the same seed, the same order; in a closed
-	// loop for each caller, in an open one over all.
+	// Seed determines the order of the workloads in a mix: for each caller in a closed loop, and
+	// overall in an open one.
 	Seed uint64
 }
 

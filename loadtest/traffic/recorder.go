@@ -11,7 +11,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// RecorderOptions set up a Recorder.
+// RecorderOptions configure a Recorder.
 type RecorderOptions struct {
 	// Interval is at least 10 ms; less counts as 10 ms, and 0 is one second.  Each interval is
 	// kept, with a few kilobytes.

@@ -12,13 +12,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
-// Summary tells what the generator itself did in the recorded time.
+// Summary reports how well the generator kept up during the recording.
 type Summary struct {
 	Due    int64 // calls that were due (open loop), until ctx ended if it did; in a closed loop as many as were begun
 	Begun  int64 // of these, begun by the end of the load, Drain not included
 	Unsent int64 // of these, never begun, not even while draining
-	// Lag is how late calls began although a caller was free, in nanoseconds: the generator's own
-	// fault (a machine without time, a coarse timer).  Never nil; empty for a closed loop.
+	// Lag is how late calls began although a caller was free, in nanoseconds.  It measures the
+	// generator's own delay, as from an overloaded machine or a coarse timer.  It is never nil, and
+	// empty for a closed loop.
 	Lag *hdrhistogram.PackedHistogram
 }
 
@@ -26,13 +27,13 @@ type Summary struct {
 // had begun when the load ended.
 func (s Summary) Kept() bool { return float64(s.Begun) >= 0.99*float64(s.Due) }
 
-// Run makes the load and records it; rec and journal may be nil.  The names of all works are in the
-// options of rec.
+// Run generates the load and records it; rec and journal may be nil.  The options of rec must name
+// all works.
 //
-// Calls that were due in the warm-up are not recorded, even if they end later.  At the end of the
-// load no call is cut short: Run returns when every call has ended.  The end of ctx ends it early,
-// which is an error (its cause); what was recorded until then stays in rec, without the calls that
-// failed because of it.  A panic of a Work is not caught.
+// Calls that were due in the warm-up are not recorded, even if they end later.  The end of the load
+// cancels no call: Run returns when every call has ended.  If ctx ends first, Run returns its
+// cause, and rec keeps what was recorded, without the calls that the cancellation failed.  A panic
+// of a Work is not recovered.
 func Run(ctx context.Context, load Load, works []Work, rec *Recorder, journal *ledger.Journal) (Summary, error) {
 	if err := validate(load, works, rec); err != nil {
 		return Summary{Lag: newPacked()}, err

@@ -1,14 +1,14 @@
-// Package traffic makes calls at a given load and records how long they took.  It knows nothing of
+// Package traffic generates calls at a given load and records their latency.  It knows nothing of
 // what is called: a [Work] is a function.  All times come from the time package, so that a test can
 // run it in virtual time (testing/synctest).
 //
-// In a closed loop each caller makes its next call when the last one ended.  In an open loop calls
-// are due at fixed times, whatever became of those before; the latency of a call counts from the
-// time at which it was due, so that a stall of a second is seen by all calls that were due in that
-// second, not by one (Gil Tene's coordinated omission).
+// In a closed loop each caller makes its next call when the previous one has ended.  In an open
+// loop calls are due at fixed times, regardless of earlier ones, and latency counts from the due
+// time.  So a stall of a second shows in all calls that were due in that second, not in just one;
+// this avoids Gil Tene's coordinated omission.
 //
-// [Run] makes the load; a [Recorder] keeps what came of it: by interval, by phase, by work and in
-// total.
+// [Run] generates the load, and a [Recorder] aggregates the results by interval, by phase, by
+// workload and in total.
 package traffic
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
-// Result is how one call ended.
+// Result is the outcome of one call.
 type Result struct {
 	Fate  ledger.Fate
 	Error string // the kind of failure, one of a few words; empty if the call was good
@@ -37,13 +37,13 @@ func (r Result) failure() string {
 	return r.Error
 }
 
-// Work is one kind of call.
+// Work is one workload: a kind of call.
 type Work struct {
 	Name   string
 	Weight int // its share of the calls, relative to the others; 1 to 1,000,000
-	// Call makes one call.  It ends soon after ctx does, and is called by many callers at once.  It
-	// has to limit its time by itself: a call that never ends keeps its caller, and Run, for as
-	// long as ctx lasts.
+	// Call makes one call, and returns soon after ctx ends.  It is called concurrently.  It must
+	// enforce its own timeout: a call that never ends blocks its caller, and Run, for as long as
+	// ctx lasts.
 	Call func(ctx context.Context, id ledger.ID) Result
 }
 

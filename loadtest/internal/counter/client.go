@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
-// ErrStale is returned for a total that lacks a call which had been answered, or seen by another
-// read, before this call began.  A linearizable object never gives one.
+// ErrStale is the error for a stale read: a total that lacks a call which was acknowledged, or seen
+// by another read, before this call began.  A linearizable object never returns one.
 var ErrStale = errors.New("stale answer")
 
 // Caller calls the counter.

@@ -3,7 +3,8 @@
 //
 // The generator stays in Go, so that schedule, latencies and ledger are the same for all clients.
 // It writes each call to the standard input of the process as a line of JSON, and reads the result
-// from its standard output.  This package never retries: what a caller sees is pyro_cluster's doing.
+// from its standard output.  This package never retries, so all retries that a caller sees are
+// pyro_cluster's.
 package pyclient
 
 import (
@@ -35,18 +36,18 @@ const (
 	grace = 5 * time.Second
 )
 
-// Options set up a [Process].
+// Options configure a [Process].
 type Options struct {
 	Python    string   // the interpreter, which has pyro_cluster
 	Nodes     []string // host:port of each
 	Name      string   // of the object or group
 	Asyncio   bool     // calls are tasks of one event loop; otherwise threads share a proxy
-	Callers   int      // calls under way at most
+	Callers   int      // maximum number of calls in flight
 	Timeout   time.Duration
 	Contracts map[string]expose.Contract // by method; read-only and idempotent are passed on
 }
 
-// Error is a call without an answer from the object.
+// Error is the error of a call that got no reply from the object.
 type Error struct {
 	Client  string // the name of the process
 	Outcome core.CallOutcome
@@ -234,7 +235,7 @@ func (p *Process) Err() error {
 	}
 }
 
-// Close kills the process.  Calls under way fail.
+// Close kills the process.  Calls in flight fail.
 func (p *Process) Close() {
 	_ = p.cmd.Process.Kill() // it may have ended
 	<-p.ended
