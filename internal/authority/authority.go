@@ -1,6 +1,6 @@
-// Package authority makes the certificates of a cluster.  An [Authority] signs them in memory, and
-// a [Dir] keeps an authority and what it has signed in a directory: the command "pyro-cluster tls"
-// is a thin layer above that.  Tests make their certificates with it, too.
+// Package authority is the certificate authority (CA) of a cluster.  An [Authority] signs
+// certificates in memory, and a [Dir] stores a CA and its certificates in a directory.  The command
+// "pyro-cluster tls" is a thin layer above that, and tests use the package too.
 //
 // All keys are ECDSA keys on the curve P-256, which Go, OpenSSL and Python accept everywhere.
 package authority
@@ -21,18 +21,17 @@ import (
 	"time"
 )
 
-// slack is how long before it was made a certificate begins to be valid, for machines whose clock
-// is late.
+// slack is how far a certificate is backdated, to allow for clock skew.
 const slack = time.Hour
 
-// Authority signs certificates.
+// Authority is a CA with its private key.
 type Authority struct {
 	Certificate *x509.Certificate
 
 	key crypto.Signer
 }
 
-// New makes an authority with a new key.  Its certificate is valid until the given time.
+// New creates a CA with a new key.  Its certificate expires at the given time.
 func New(name string, until time.Time) (*Authority, error) {
 	key, err := newKey()
 	if err != nil {
@@ -47,19 +46,19 @@ func New(name string, until time.Time) (*Authority, error) {
 	return a, err
 }
 
-// Request says what a certificate is for.
+// Request describes a certificate to issue.
 type Request struct {
-	// Name is the common name: of a client, the name that rights are given to.
+	// Name is the common name.  For a client it is the name in the ACL.
 	Name string
 	// Hosts are the names and IP addresses under which a server is reached; a name may begin with
 	// "*.".
 	Hosts []string
-	// URIs are further alternative names.  Nodes know each other by one.
+	// URIs are further subject alternative names.  Nodes identify each other by one.
 	URIs []string
 	// ClientOnly makes a certificate that no server can use.
 	ClientOnly bool
-	// From and Until are the times between which the certificate is valid.  A zero From means now,
-	// with an hour for clocks that differ.  A later Until than the authority's own is cut to that.
+	// From and Until are the validity period.  A zero From means now, less an hour for clock skew.
+	// Until is capped at the CA's own expiry.
 	From, Until time.Time
 }
 
@@ -132,8 +131,7 @@ func (r Request) template() (*x509.Certificate, error) {
 	return c, nil
 }
 
-// sign signs a certificate.  The authority's own, which it signs itself, is the only one that may
-// end after it.
+// sign signs a certificate.  It must not outlive the CA, unless it is the CA's own.
 func (a *Authority) sign(template *x509.Certificate, public crypto.PublicKey) (*x509.Certificate, error) {
 	parent := a.Certificate
 	if template.IsCA {

@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
-// Name is what the files of the authority itself are called: ca.pem and ca.key.
+// Name is the base name of the CA's own files: ca.pem and ca.key.
 const Name = "ca"
 
 const (
@@ -25,20 +25,20 @@ const (
 	keySuffix  = ".key"
 )
 
-// ErrExists refuses to replace what is there already.
+// ErrExists is returned instead of overwriting a file.
 var ErrExists = errors.New("exists already")
 
 // ErrUnknown is returned for a name without a certificate.
 var ErrUnknown = errors.New("no such certificate")
 
-// Dir is a directory with an authority (ca.pem, ca.key) and the certificates that it has signed,
-// each with its key (NAME.pem, NAME.key).  The keys of issued certificates may be moved away: to
-// renew a certificate takes only the certificate itself.
+// Dir is a directory with a CA (ca.pem, ca.key) and the certificates that it has issued, each with
+// its key (NAME.pem, NAME.key).  The keys of issued certificates may be moved away, since renewal
+// needs only the certificate.
 //
-// No file is ever half-written, and none is replaced unless the caller says so.
+// Files are written atomically, and none is replaced unless the caller says so.
 type Dir struct {
 	path string
-	cert *x509.Certificate // of the authority
+	cert *x509.Certificate // the CA's certificate
 }
 
 // Entry is a certificate in a [Dir].
@@ -48,8 +48,8 @@ type Entry struct {
 	Certificate *x509.Certificate
 }
 
-// Create makes a directory with a new authority, which is valid until the given time.  If there is
-// an authority already, it returns [ErrExists].
+// Create creates a directory with a new CA, which expires at the given time.  It returns
+// [ErrExists] if the directory has a CA already.
 func Create(path, commonName string, until time.Time) (*Dir, error) {
 	d := &Dir{path: path}
 	if err := os.MkdirAll(path, 0o700); err != nil {
@@ -66,8 +66,7 @@ func Create(path, commonName string, until time.Time) (*Dir, error) {
 	return d, d.add(Name, a.Certificate, a.key, os.Link)
 }
 
-// Open reads the certificate of a directory's authority.  Its key is read when something is to be
-// signed.
+// Open reads the CA certificate of a directory.  The CA's key is read only for signing.
 func Open(path string) (*Dir, error) {
 	d := &Dir{path: path}
 	var err error
@@ -78,11 +77,12 @@ func Open(path string) (*Dir, error) {
 	return d, err
 }
 
-// Authority returns the certificate of the authority.
+// Authority returns the CA's certificate.
 func (d *Dir) Authority() Entry { return Entry{Name, d.file(Name, certSuffix), d.cert} }
 
-// Issue makes a certificate and a key for each request.  It makes none if one of the names is unfit
-// for a file, or taken: then the error is [ErrExists].  With replace, what is there is replaced.
+// Issue creates a certificate and a key for each request.  It creates none if a name is not a valid
+// file name, or is taken; in that case the error is [ErrExists].  With replace, it overwrites
+// existing files.
 func (d *Dir) Issue(replace bool, requests ...Request) ([]Entry, error) {
 	place := os.Link
 	if replace {
@@ -151,8 +151,7 @@ func (d *Dir) Renew(name string, lifetime time.Duration) (Entry, error) {
 	return Entry{name, file, c}, write(file, EncodeCertificate(c), 0o644, os.Rename)
 }
 
-// List returns the certificates that the authority has signed, in the order of names, and its own
-// before them.
+// List returns the CA's certificate, followed by the issued ones sorted by name.
 func (d *Dir) List() ([]Entry, error) {
 	files, err := os.ReadDir(d.path)
 	if err != nil {
@@ -176,7 +175,8 @@ func (d *Dir) List() ([]Entry, error) {
 	return all, nil
 }
 
-// EndsSoon reports whether a certificate has less than a third of its life left, or has ended.
+// EndsSoon reports whether a certificate has expired, or has less than a third of its lifetime
+// left.
 func (e Entry) EndsSoon(now time.Time) bool {
 	return e.Certificate.NotAfter.Sub(now) < e.Certificate.NotAfter.Sub(e.Certificate.NotBefore)/3
 }
@@ -186,7 +186,7 @@ func (e Entry) Key() string { return strings.TrimSuffix(e.File, certSuffix) + ke
 
 func (d *Dir) file(name, suffix string) string { return filepath.Join(d.path, name+suffix) }
 
-// signer reads the authority's key, which nobody but its owner may be able to read.
+// signer reads the CA's key, which must be readable only by its owner.
 func (d *Dir) signer() (*Authority, error) {
 	file := d.file(Name, keySuffix)
 	info, err := os.Stat(file)
@@ -219,7 +219,7 @@ func (d *Dir) signer() (*Authority, error) {
 // checkName refuses names that cannot be those of files, or are those of the authority.
 func checkName(name string) error {
 	switch {
-	case strings.EqualFold(name, Name): // some file systems see no difference
+	case strings.EqualFold(name, Name): // some file systems are case-insensitive
 		return fmt.Errorf("%q is the authority itself", name)
 	case name == "" || strings.HasPrefix(name, ".") || strings.HasPrefix(name, "-") || strings.TrimSpace(name) != name ||
 		strings.ContainsAny(name, `/\:*?"<>|`) || strings.ContainsFunc(name, unicode.IsControl):
@@ -257,8 +257,8 @@ func (d *Dir) add(name string, c *x509.Certificate, key crypto.Signer, place fun
 	return nil
 }
 
-// write makes a file that is complete whenever somebody sees it.  place gives it its name:
-// os.Rename replaces a file of that name, os.Link fails if there is one.
+// write creates a file atomically.  place gives it its name: os.Rename replaces an existing file,
+// and os.Link fails if there is one.
 func write(file string, text []byte, mode fs.FileMode, place func(from, to string) error) error {
 	f, err := os.CreateTemp(filepath.Dir(file), ".new-*") // nobody else can read it
 	if err != nil {

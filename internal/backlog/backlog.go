@@ -1,4 +1,4 @@
-// Package backlog says how far durable subscriptions are behind their topics.
+// Package backlog computes the consumer lag of durable subscriptions.
 package backlog
 
 import (
@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	lagTimeout = time.Second      // for reading events in one call of All
-	lagError   = 10 * time.Second // by which the age of an event may be too high
+	lagTimeout = time.Second      // time limit for reading events in one call of All
+	lagError   = 10 * time.Second // tolerated overestimate of an event's age
 )
 
 // Reader reads the events of durable topics; *cluster.Node is one.
@@ -24,25 +24,25 @@ type Reader interface {
 type Lag struct {
 	Topic, Subscription string
 	Created             uint64        // revision of the subscription
-	Pending             uint64        // events that were not acknowledged
-	Age                 time.Duration // of the oldest of them; 0 if there is none
+	Pending             uint64        // number of unacknowledged events
+	Age                 time.Duration // age of the oldest of them; 0 if there is none
 
 	topic  fsm.Topic
 	oldest uint64 // offset
 }
 
-// Ages finds out how old pending events are.  The state has the times of segments only, so some
-// events have to be read.  The zero value is ready for concurrent use.
+// Ages computes the age of pending events.  The state has timestamps only for segments, so some
+// events must be read.  The zero value is ready, and safe for concurrent use.
 type Ages struct {
-	// known are the times of the events that were the oldest ones at the last call.  For a
-	// subscription that is stuck it is the same event each time.
+	// known caches the times of the oldest pending events of the last call.  For a stuck
+	// subscription it is the same event each time.
 	known atomic.Pointer[map[eventPlace]int64]
 }
 
 type eventPlace struct{ topic, number uint64 } // topic is [fsm.Topic].Created
 
-// All returns how far all subscriptions are behind.  If there are too many events to read in a
-// second, the ages of the others are too low, by as much as their segment covers.
+// All returns the lag of all subscriptions.  If not all events can be read within a second, the
+// remaining ages are underestimated by up to the time span of their segment.
 func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) {
 	for t := range v.Topics("") {
 		for c := range t.Cursors() {

@@ -70,21 +70,21 @@ func rank(c naming.Condition) int {
 // Thresholds of [Vitals].  The alerts have the same.
 const (
 	writesWait  = 10 * time.Second
-	backupLate  = 1.1              // intervals
+	backupLate  = 1.1              // in backup intervals
 	backupFirst = 15 * time.Minute // after the start of the node
 )
 
 // Vitals are the figures that every release of a node reports to the web UI.
 type Vitals struct {
 	Started      time.Time
-	WritesWait   time.Duration // without a commit, at the leader
+	WritesWait   time.Duration // time without a commit, at the leader
 	LacksEvents  bool          // that no other node has
 	BackupEvery  time.Duration // 0 if the node saves no backups
 	BackupLatest time.Time
 	Expired      []string // flags that name expired certificates
 }
 
-// Conditions returns those that the figures show, for a node with that name.
+// Conditions returns the conditions that the figures imply for the named node.
 func (v Vitals) Conditions(node string) (all []naming.Condition) {
 	add := func(kind, what, do string) {
 		all = append(all, naming.Condition{Kind: kind, What: node + " " + what, Do: do})
@@ -106,7 +106,7 @@ func (v Vitals) Conditions(node string) (all []naming.Condition) {
 	return all
 }
 
-// addConditions adds what the nodes have found themselves.  Several may have found the same.
+// addConditions adds the conditions that the nodes have reported.  Several may report the same.
 func (s *Status) addConditions(rows []Node) {
 	var all []naming.Condition
 	for _, r := range rows {

@@ -1,4 +1,5 @@
-// Package diagnosis says how the nodes of a cluster are, from what each of them sees.
+// Package diagnosis derives the health of a cluster, with hints for the operator, from each node's
+// view of it.
 package diagnosis
 
 import (
@@ -11,16 +12,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Node is a node as all nodes together see it.
+// Node is the merged view of one node.
 type Node struct {
 	naming.NodeHealth
-	Lag uint64 `json:"lag"` // log entries behind the node that is furthest
+	Lag uint64 `json:"lag"` // log entries behind the most advanced node
 	// UnreachedBy are the ids of the nodes that answered and did not reach this one.
 	UnreachedBy []string `json:"unreached_by"`
-	// Knows are the ids of the cluster's nodes according to this one; empty if it was not asked
-	// itself.
+	// Knows are the ids of the cluster's nodes according to this one; empty if it was not queried.
 	Knows []string `json:"knows"`
-	// Conditions are what the node has found itself.  They are unknown unless Checked is set.
+	// Conditions are the problems that the node has reported.  They are unknown unless Checked is
+	// set.
 	Conditions []naming.Condition `json:"-"`
 	Checked    bool               `json:"-"`
 
@@ -30,8 +31,8 @@ type Node struct {
 func (r *Node) title() string { return cmp.Or(r.Name, r.ID) }
 func (r *Node) votes() bool   { return r.Role != "nonvoter" }
 
-// Merge makes one row for each node of what all nodes say of it.  What a node says of itself counts
-// most, then that of nodes which reach it.
+// Merge combines the views of all nodes into one row for each node.  A node's report about itself
+// takes precedence, followed by those of nodes that reach it.
 func Merge(views []naming.NodeView) []Node {
 	byID := map[string]*Node{}
 	furthest := uint64(0)
@@ -83,7 +84,7 @@ func Merge(views []naming.NodeView) []Node {
 	return rows
 }
 
-// Troubles says which nodes are not well, and in what the nodes differ.
+// Troubles lists the unhealthy nodes, and the points on which the nodes disagree.
 func Troubles(rows []Node) []string {
 	var all []string
 	leaders, members := map[string][]string{}, map[string][]string{}
@@ -118,23 +119,23 @@ func differing(what string, said map[string][]string) []string {
 	return lines
 }
 
-// lagTolerated is how many log entries a node may be behind before that is worth a word: followers
-// are always a little late.
+// lagTolerated is the lag, in log entries, above which a node is reported.  Followers always lag a
+// little.
 const lagTolerated = 1000
 
-// Status is how the cluster is, for a person.
+// Status is the health of a cluster, for an operator.
 type Status struct {
-	OK       bool      `json:"ok"`      // nothing needs a person
+	OK       bool      `json:"ok"`      // nothing needs an operator
 	Summary  string    `json:"summary"` // one sentence
 	Leader   string    `json:"leader"`  // id; empty if there is none
 	Voters   int       `json:"voters"`
-	Alive    int       `json:"alive"`    // of the voters
-	MayFail  int       `json:"may_fail"` // how many more voters may fail before writes stop; -1 without a majority
+	Alive    int       `json:"alive"`    // number of live voters
+	MayFail  int       `json:"may_fail"` // how many more voters may fail before writes stop; -1 without a quorum
 	Problems []Problem `json:"problems"` // the worst first
-	Notes    []string  `json:"notes"`    // what is good to know, and needs nobody
+	Notes    []string  `json:"notes"`    // information that needs no action
 }
 
-// Problem is something that needs a person.
+// Problem is something that needs an operator.
 type Problem struct {
 	What string `json:"what"`
 	Do   string `json:"do"`
@@ -145,7 +146,7 @@ type Problem struct {
 	Subscription string `json:"subscription,omitempty"`
 }
 
-// Judge says how the cluster is, from what the nodes say.
+// Judge derives the health of the cluster from the merged rows.
 func Judge(rows []Node) *Status {
 	s := &Status{Problems: []Problem{}, Notes: []string{}}
 	s.judgeQuorum(rows)
@@ -163,8 +164,8 @@ func Judge(rows []Node) *Status {
 	return s
 }
 
-// NoteUnchecked says if the leader has not reported its conditions.  That is no problem, or a script
-// that waits for a good status would stop a rolling upgrade for ever.
+// NoteUnchecked adds a note if the leader has not reported its conditions.  It is not a problem, or
+// a script that waits for a healthy status would stall a rolling upgrade.
 func (s *Status) NoteUnchecked(rows []Node) {
 	for _, r := range rows {
 		if r.ID == s.Leader && !r.Checked {
@@ -179,11 +180,10 @@ func (s *Status) note(format string, args ...any) {
 
 func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{What: what, Do: do}) }
 
-// Drained begins the reason of a node that is not ready because somebody has taken it out of the
-// load.
+// Drained is the prefix of the reason of a node that is not ready because it was drained.
 const Drained = "drained by "
 
-// addNode says what is wrong with a node.
+// addNode adds the problems of one node.
 func (s *Status) addNode(r *Node) {
 	name := r.title()
 	switch {
@@ -204,7 +204,7 @@ func (s *Status) addNode(r *Node) {
 	}
 }
 
-// AddGroups says which object groups nobody serves.
+// AddGroups adds a problem for the object groups that have no live member.
 func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	var dead []string
 	for name, g := range groups {
@@ -225,12 +225,12 @@ func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	})
 }
 
-// AddUnchecked says that something could not be checked, so that all may not be well.
+// AddUnchecked records that a check failed, so the status may be incomplete.
 func (s *Status) AddUnchecked(what string, err error) {
 	s.add(fmt.Sprintf("%s could not be checked: %v", what, err), "Ask again.  If that fails too, read the log of the node")
 }
 
-// Conclude says it all in a sentence.
+// Conclude writes the summary.
 func (s *Status) Conclude(rows []Node) {
 	if s.OK = len(s.Problems) == 0; !s.OK {
 		s.Summary = count(len(s.Problems), "thing") + " to do"

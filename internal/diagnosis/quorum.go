@@ -40,8 +40,8 @@ func (q quorum) mayFail() int {
 	return max(q.alive-q.needed(), -1)
 }
 
-// judgeQuorum says whether the nodes are one cluster that can commit.  Only one of its hints names
-// recover, which drops the changes that the surviving nodes lack.
+// judgeQuorum checks that the nodes form one cluster that can commit.  Only one of its hints
+// suggests recover, which drops the changes that the surviving nodes lack.
 func (s *Status) judgeQuorum(rows []Node) {
 	q := quorumOf(rows)
 	s.Leader, s.Voters, s.Alive, s.MayFail = q.leader, q.voters, q.alive, q.mayFail()
@@ -121,7 +121,7 @@ func clusters(rows []Node) (all [][]Node) {
 	return all
 }
 
-// addSplit is for nodes of several clusters.  As few nodes may fail as in the weakest of them.
+// addSplit handles nodes of several clusters.  MayFail is that of the weakest one.
 func (s *Status) addSplit(all [][]Node) {
 	var lists []string
 	s.MayFail = s.Voters

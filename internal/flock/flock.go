@@ -1,5 +1,5 @@
-// Package flock locks files, so that no two processes use them at the same time.  A lock ends with
-// the process that has it, however that ends.
+// Package flock provides exclusive file locks between processes.  A lock is released when its
+// process ends, however that happens.
 package flock
 
 import "errors"

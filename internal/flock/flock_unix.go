@@ -17,6 +17,6 @@ func Lock(f *os.File) error {
 	return err
 }
 
-// Unlock gives the lock back.  To close the file is not enough: a child that was forked a moment
-// ago, and has not run its program yet, still has the file open, and it would stay locked.
+// Unlock releases the lock.  Closing the file is not enough: a child that was just forked, and has
+// not called exec yet, still has the file open and would keep it locked.
 func Unlock(f *os.File) error { return syscall.Flock(int(f.Fd()), syscall.LOCK_UN) }

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// place is the byte that is locked.  Windows keeps others from reading and writing what is locked,
-// so it lies far behind the end of any file.
+// place is the byte that is locked.  Windows locks are mandatory, so it lies far beyond the end of
+// any file.
 func place() *windows.Overlapped { return &windows.Overlapped{OffsetHigh: 1 << 30} }
 
 func Lock(f *os.File) error {

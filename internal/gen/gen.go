@@ -22,9 +22,9 @@ import (
 	"strings"
 )
 
-// Options say what to generate.
+// Options configure the generator.
 type Options struct {
-	Dir  string // of the package; empty is the current directory
+	Dir  string // directory of the package; empty is the current directory
 	Type string // the interface
 	Out  string // the Go file, in Dir; empty is type_pyro.go there
 	Stub string // the Python file, name.pyi; empty: none

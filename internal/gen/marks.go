@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
-// marks are the directives above a method.
+// marks are the //pyro: directives above a method.
 type marks struct {
 	name     string // for callers; empty: made from the Go name
 	oneway   bool

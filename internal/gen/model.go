@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 )
 
-// service is an interface that is to be called from afar.
+// service is an interface that is called remotely.
 type service struct {
 	name    string
 	doc     string
@@ -42,7 +42,7 @@ type variable struct {
 	typ     types.Type
 }
 
-// newService looks an interface up and checks that all of it can be called from afar.
+// newService looks an interface up, and checks that all its methods can be called remotely.
 func newService(ctx context.Context, src *source, name string) (*service, error) {
 	iface, err := src.iface(name)
 	if err != nil {
@@ -305,8 +305,8 @@ func isStream(t types.Type) bool {
 	return isNamed(t, "iter", "Seq2") && types.Identical(types.Unalias(t).(*types.Named).TypeArgs().At(1), errorType)
 }
 
-// checkType says why values of a type cannot travel, or why the package own cannot name it.  What
-// only shows at run time, such as the fields of a struct, is left to the serializers.
+// checkType returns why values of a type cannot be serialized, or why the package own cannot name
+// it.  What shows only at run time, such as the fields of a struct, is left to the serializers.
 func checkType(own *types.Package, t types.Type) error {
 	if isNamed(t, "context", "Context") {
 		return fmt.Errorf("a context is the first parameter, or none")
@@ -340,8 +340,8 @@ func checkType(own *types.Package, t types.Type) error {
 	return nil
 }
 
-// checkNamed looks for names that other packages keep to themselves, which methods of embedded
-// interfaces may have.
+// checkNamed rejects unexported types of other packages, which methods of embedded interfaces may
+// use.
 func checkNamed(own *types.Package, t *types.Named) error {
 	obj := t.Obj()
 	if obj.Pkg() == nil || obj.Pkg() == own {

@@ -15,7 +15,8 @@ type file struct {
 	text []byte
 }
 
-// write writes all files or none: each is complete beside its place before the first one takes it.
+// write writes all files or none: it completes a temporary file for each before it renames the
+// first.
 func write(files []file) (err error) {
 	var temps []string
 	defer func() {

@@ -1,4 +1,4 @@
-// Package listener opens TCP ports where clients look for them.
+// Package listener listens on all the addresses at which clients may look for a host.
 package listener
 
 import (
@@ -43,7 +43,7 @@ func TCP(ctx context.Context, address string) (net.Listener, error) {
 	}
 }
 
-// Closing is a listener that can be closed more than once, and knows that it was.
+// Closing is a listener whose Close is idempotent, and that records it.
 type Closing struct {
 	net.Listener
 	closed atomic.Bool
@@ -117,7 +117,7 @@ func all(ctx context.Context, addresses []netip.Addr, port string) (net.Listener
 	return &joint{listeners: open, accepted: make(chan accepted), closed: make(chan struct{})}, nil
 }
 
-// joint is several listeners that are one.
+// joint combines several listeners into one.
 type joint struct {
 	listeners []net.Listener
 	accepted  chan accepted
@@ -180,9 +180,10 @@ func (j *joint) Close() error {
 // Addr implements net.Listener.
 func (j *joint) Addr() net.Addr { return j.listeners[0].Addr() }
 
-// OnlyHere reports whether a host name leads to loopback addresses alone, and to which one: nobody
-// else reaches a program that listens there.  Installers of Debian and Ubuntu give a machine's own
-// name the address 127.0.1.1.  It is false for a name that cannot be looked up, and for addresses.
+// OnlyHere reports whether a host name resolves only to loopback addresses, and returns one of
+// them.  Other machines cannot reach a program that listens there.  Installers of Debian and Ubuntu
+// give a machine's own name the address 127.0.1.1.  The result is false for a name that does not
+// resolve, and for an IP address.
 func OnlyHere(ctx context.Context, host string) (address string, here bool) {
 	if _, err := netip.ParseAddr(host); host == "" || err == nil {
 		return "", false

@@ -1,9 +1,9 @@
 // Package pyrodb reads the database of a stock name server: the SQLite file of "pyro5-ns -s
 // sql:FILE", or of Pyro4's.
 //
-// It reads the two tables that these have, and no SQL.  A library for SQLite would make the program
-// a fifth larger, for a file that is read once.  The format is that of
-// https://sqlite.org/fileformat2.html.
+// It parses the file format (https://sqlite.org/fileformat2.html) directly, and reads only the name
+// server's two tables.  A library for SQLite would make the program a fifth larger, for a file that
+// is read once.
 package pyrodb
 
 import (
@@ -24,7 +24,7 @@ type Name struct {
 	Tags      []string // sorted
 }
 
-// ErrFormat refuses a file that is no database of a name server, or is damaged.
+// ErrFormat is the error for a file that is not a name server's database, or is corrupt.
 var ErrFormat = errors.New("no sound database of a Pyro name server")
 
 // magic begins every SQLite file.
@@ -44,8 +44,8 @@ func Is(path string) bool {
 	return err == nil && string(b) == magic
 }
 
-// Read returns the names in a database, in their order.  The name server must have stopped in
-// order: what it did not finish is in a journal beside the file, which Read refuses.
+// Read returns the names in a database, sorted.  The name server must have shut down gracefully:
+// Read refuses a database that has a journal of unfinished writes.
 func Read(path string) ([]Name, error) {
 	for _, journal := range []string{path + "-journal", path + "-wal"} {
 		info, err := os.Stat(journal)
@@ -125,7 +125,7 @@ type database struct {
 	b        []byte
 	pageSize int
 	usable   int // bytes of a page that hold data
-	visited  int // pages; more than there are means that pages refer to each other in a circle
+	visited  int // pages read; more than the file has means a cycle
 }
 
 func open(b []byte) (*database, error) {

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	busyReads  = 16 // so many within busyWithin make a process busy
+	busyReads  = 16 // this many reads within busyWithin make a process busy
 	busyWithin = 2 * time.Millisecond
 	busyPeriod = 10 * time.Millisecond // the longest that the monitor of a busy process sleeps
 )
 
-// activity keeps a timer running while a process reads from its sockets all the time.  The timer
-// wakes the monitor, so the reads need not.
+// activity keeps a timer running while a process reads from its sockets continuously.  The timer
+// wakes sysmon, so the reads need not.
 type activity struct {
 	pledges atomic.Int32 // calls of [Timed] that have not ended
 	timed   atomic.Bool  // the timer runs
@@ -25,9 +25,10 @@ type activity struct {
 // process counts the reads of all sockets, since a process has one monitor.
 var process activity
 
-// Timed says that the process always has a timer that is due within a fraction of a second, until
-// end is called.  All reads of a [Reader] are unseen meanwhile, and a goroutine that a read starts
-// may keep its processor until that timer.  So Timed does nothing if there is only one processor.
+// Timed declares that, until end is called, the process always has a timer due within a fraction of
+// a second.  All reads of a [Reader] are then raw system calls, and a goroutine that a read starts
+// may keep its processor until that timer fires.  So Timed does nothing if there is only one
+// processor.
 func Timed() (end func()) {
 	if runtime.GOMAXPROCS(0) == 1 {
 		return func() {}
@@ -36,7 +37,7 @@ func Timed() (end func()) {
 	return func() { process.pledges.Add(-1) }
 }
 
-// read counts a read, and reports whether it may be unseen.
+// read counts a read, and reports whether it may be a raw system call.
 func (a *activity) read() bool {
 	if a.pledges.Load() > 0 {
 		return true

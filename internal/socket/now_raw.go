@@ -7,9 +7,9 @@ import (
 	"unsafe"
 )
 
-// ReadNow and WriteNow are unseen system calls on a socket.  When the runtime sees a goroutine in a
-// system call for 20 µs, which a write to a socket may well take, it also hands the processor to
-// another thread.
+// ReadNow and WriteNow are raw system calls on a socket.  That also keeps the runtime from handing
+// the processor to another thread, as it does after 20 µs in a system call, which a write to a
+// socket may well take.
 func ReadNow(fd uintptr, b []byte) (int, error)  { return transfer(syscall.SYS_READ, fd, b) }
 func WriteNow(fd uintptr, b []byte) (int, error) { return transfer(syscall.SYS_WRITE, fd, b) }
 

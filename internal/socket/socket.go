@@ -1,11 +1,11 @@
 // Package socket reads and writes small messages with fewer system calls than package net, and
 // without waking the monitor thread of the Go runtime (sysmon).
 //
-// The monitor sleeps while the program is idle, until the next timer is due.  An ordinary system
-// call wakes it, and it then looks at the program every 20 µs.  That costs about as much as a small
-// message.  A socket never blocks in a system call, so the runtime need not be told of those: they
-// can be unseen.  But no goroutine is preempted while the monitor sleeps.  So a read that ends an
-// idle time may be unseen only if a timer is sure to be due soon.
+// While the program is idle, sysmon sleeps until the next timer is due.  An ordinary system call
+// wakes it, and it then polls every 20 µs.  That costs about as much as a small message.  A system
+// call on a non-blocking socket never blocks, so it can be a raw one, which the runtime does not
+// see.  But no goroutine is preempted while sysmon sleeps.  So a read that ends an idle period may
+// be raw only if a timer is sure to be due soon.
 package socket
 
 import (
@@ -13,8 +13,7 @@ import (
 	"syscall"
 )
 
-// maxUnseen is how many bytes an unseen system call copies at most, so that it takes no more than a
-// moment.
+// maxUnseen bounds the bytes that one raw system call copies, so that it is brief.
 const maxUnseen = 128 << 10
 
 // Raw returns nil for connections without a file descriptor, and for those with TLS.

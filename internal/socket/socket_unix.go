@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// Writer writes to a connection, unseen.  One goroutine at a time may use it.
+// Writer writes to a connection with raw system calls.  One goroutine at a time may use it.
 type Writer struct {
 	raw  syscall.RawConn
 	step func(fd uintptr) bool // kept, so that it is not allocated anew
@@ -26,9 +26,9 @@ func NewWriter(nc net.Conn) *Writer {
 	return w
 }
 
-// Push writes as much of b as the socket takes at once, and never waits for the peer.  It returns
-// how many bytes that were: none if the connection has TLS or no file descriptor.  The rest is for
-// the connection's Write, which also finds out about errors.
+// Push writes as much of b as the socket accepts without blocking, and returns the number of bytes:
+// none if the connection has TLS or no file descriptor.  The caller passes the rest to the
+// connection's Write, which also reports errors.
 func (w *Writer) Push(b []byte) int {
 	if w.raw == nil {
 		return 0
@@ -51,8 +51,8 @@ type Reader struct {
 	err  error
 }
 
-// NewReader takes any connection.  Its reads are unseen while the process is busy with sockets, or
-// [Timed].
+// NewReader accepts any connection.  Its reads are raw system calls while the process is busy with
+// sockets, or [Timed].
 func NewReader(nc net.Conn) *Reader {
 	r := &Reader{conn: nc, raw: Raw(nc)}
 	r.step = r.next
@@ -62,17 +62,17 @@ func NewReader(nc net.Conn) *Reader {
 // Read does what the connection's Read does.
 func (r *Reader) Read(b []byte) (int, error) { return r.ReadAfter(nil, b) }
 
-// ReadAfter calls send, which writes a request, waits until something comes, and reads it into b.
-// Unlike Read, it does not try to read before it waits.  So bytes that came earlier, and even the
-// end of the connection, may go unnoticed until more comes.
+// ReadAfter calls send, which writes a request, waits until the socket becomes readable, and reads
+// into b.  Unlike Read, it does not try to read before it waits.  So bytes that arrived earlier,
+// and even EOF, may go unnoticed until more arrives.
 //
-// send is called in any case, unless it is nil.  It must neither wait for the peer nor close the
+// send is always called, unless it is nil.  It must neither wait for the peer nor close the
 // connection, since Close waits for reads.
 func (r *Reader) ReadAfter(send func(), b []byte) (int, error) {
 	r.send, r.got, r.err = send, 0, nil
 	if r.raw != nil && len(b) > 0 && len(b) <= maxUnseen {
-		// A raw Read begins by forgetting whether the socket was readable.  So send has to run
-		// inside of it, or else a fast answer could be forgotten.
+		// A RawConn.Read begins by clearing the socket's readiness.  So send must run inside of it,
+		// or a fast reply could be missed.
 		r.in = b
 		r.raw.Read(r.step)
 		r.in = nil

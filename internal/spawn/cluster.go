@@ -21,12 +21,12 @@ import (
 type Cluster struct {
 	Program string // pyro-cluster
 	Dir     string // for the nodes' data directories
-	Profile string // of time-outs; empty means lan
+	Profile string // timeout profile; empty means lan
 	Logs    string // a directory for files with all that the nodes print; empty means none
 	// Flags are more flags for the nodes that are launched from now on.
 	Flags []string
-	// Front, if not nil, is told the addresses of node i for clients and for other nodes, and
-	// returns those that it advertises instead.
+	// Front, if not nil, gets node i's addresses for clients and for other nodes, and returns the
+	// addresses that it should advertise instead.
 	Front func(i int, clients, nodes string) (frontClients, frontNodes string, err error)
 	// Machines are addresses of machines, see package machines: one for each node, and one more for
 	// LaunchCopy.  Without them all nodes run on loopback addresses of this machine.
@@ -90,8 +90,7 @@ func (c *Cluster) Launch(i int) error {
 // DataDir returns the data directory of node i.
 func (c *Cluster) DataDir(i int) string { return filepath.Join(c.Dir, fmt.Sprintf("node%d", i+1)) }
 
-// CopyData copies the data directory of node i, which must be stopped by one signal or another, to
-// dir.
+// CopyData copies the data directory of node i, which must be down or paused, to dir.
 func (c *Cluster) CopyData(i int, dir string) error {
 	return os.CopyFS(dir, os.DirFS(c.DataDir(i)))
 }
@@ -218,8 +217,8 @@ const (
 	portBlocks = 1400
 )
 
-// ClaimPort returns a port of 127.0.0.1 for a server that has to have the same one after a restart.
-// Until claim is closed no cluster takes it, and the kernel does not give it to clients.
+// ClaimPort returns a port of 127.0.0.1 for a server that needs the same one after a restart.
+// Until claim is closed no cluster takes it, and it lies outside of the ephemeral range.
 func ClaimPort() (port int, claim io.Closer, err error) {
 	return claimPorts([]string{"127.0.0.1"}, anyBlock)
 }

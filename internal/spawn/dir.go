@@ -7,8 +7,8 @@ import (
 	"os/exec"
 )
 
-// Dir is a temporary directory that goes away with this program, however it ends: a small process
-// waits for that end, which it sees on a pipe, and removes the directory then.
+// Dir is a temporary directory that is removed when this program ends, however it does: a small
+// process waits for EOF on a pipe, and then removes it.
 type Dir struct {
 	Path  string
 	guard *exec.Cmd

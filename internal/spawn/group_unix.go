@@ -4,7 +4,7 @@ package spawn
 
 import "syscall"
 
-// Signals that stop a process and let it go on.
+// The signals that pause and resume a process.
 const (
 	Pause  = syscall.SIGSTOP
 	Resume = syscall.SIGCONT

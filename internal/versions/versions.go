@@ -8,8 +8,8 @@ import (
 	"fmt"
 )
 
-// ErrNewer refuses data in a format that this program does not know yet.  The data is not damaged:
-// leave it as it is, and never advise to delete it.
+// ErrNewer is the error for data in a format that this program does not know yet.  The data is not
+// corrupt: leave it as it is, and never advise deleting it.
 var ErrNewer = errors.New("written by a newer version of pyro-cluster")
 
 // Check returns an error that wraps [ErrNewer] if a format version is above the newest known one.
@@ -35,8 +35,8 @@ func CheckJSON(text []byte, known uint64) error {
 	return Check(found, known)
 }
 
-// These texts are why a peer cannot be reached.  They travel in the health of a node, where the
-// status of the cluster recognizes them.
+// Reasons why a peer is unreachable.  They are sent in a node's health report, where the cluster's
+// status recognizes them.
 const (
 	OlderProtocol = "this peer runs an older protocol: stop all nodes, then start the new version"
 	NewerProtocol = "this peer runs a newer protocol: stop all nodes, then start the new version"
