@@ -17,7 +17,7 @@ type conn interface {
 	offers() *members
 
 	// release gives the connection back after err. It reports whether to try again with another
-	// connection: this one had ended before, and nothing was sent on it.
+	// connection: this one had ended before or is full, and nothing was sent on it.
 	release(ctx context.Context, err error) (again bool)
 
 	// successor returns the connection that a stream goes on with, mostly this one.
@@ -36,20 +36,19 @@ func (p *Proxy) with(ctx context.Context, alone bool, f func(c conn) error) erro
 		if err != nil {
 			return err
 		}
-		err = f(c)
-		again := c.release(ctx, err)
-		switch {
-		case err == errFull:
-			alone = true
-		case !again:
+		if err = f(c); !c.release(ctx, err) {
 			return err
 		}
+		alone = alone || err == errFull
 	}
 }
 
 // conn returns a connection until its release.
 func (p *Proxy) conn(ctx context.Context, alone bool) (conn, error) {
 	if !alone {
+		if m := p.mux.Load(); m != nil {
+			return m, nil
+		}
 		if m, err := p.muxed(ctx); m != nil || err != nil {
 			return m, err
 		}

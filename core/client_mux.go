@@ -225,7 +225,7 @@ func (m *muxConn) stillOpen() error {
 func (m *muxConn) offers() *members { return m.c.members }
 
 func (m *muxConn) release(ctx context.Context, err error) (again bool) {
-	return err == errRetired || err != nil && isUnwritten(err) && ctx.Err() == nil && !errors.Is(err, ErrClosed)
+	return err != nil && (err == errRetired || err == errFull || isUnwritten(err) && ctx.Err() == nil && !errors.Is(err, ErrClosed))
 }
 
 func (m *muxConn) breaks(err error) bool {

@@ -15,11 +15,14 @@ import (
 
 // await waits for the reply of s, and reads it if nobody else reads.
 func (m *muxConn) await(ctx context.Context, s *slot) error {
-	if !m.leading.Load() && m.leading.CompareAndSwap(false, true) {
+	if m.tryLead() {
 		m.in.leadUntil(ctx, s, nil)
 	}
 	return s.follow(ctx, m)
 }
+
+// tryLead takes the right to read, if it is free.
+func (m *muxConn) tryLead() bool { return !m.leading.Load() && m.leading.CompareAndSwap(false, true) }
 
 // follow waits until a leader has read the reply of s.
 func (s *slot) follow(ctx context.Context, m *muxConn) error {
@@ -141,11 +144,10 @@ func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, error) {
 	}
 	if leads {
 		m.in.leadUntil(ctx, s, m.in.send)
-		err = s.follow(ctx, m)
-	} else {
-		err = m.await(ctx, s)
+	} else if m.tryLead() {
+		m.in.leadUntil(ctx, s, nil)
 	}
-	if err != nil {
+	if err := s.follow(ctx, m); err != nil {
 		return nil, m.brokenBy(ctx, s, err)
 	}
 	if r.repeatable {

@@ -63,10 +63,10 @@ func (r *replyReader) dropStream(s *slot) {
 	}
 }
 
-// tryLeadLocked gives a lone caller both halves of the connection, if they are free.  That caller
+// tryLeadAndWriteLocked gives a lone caller both halves of the connection, if they are free.  That caller
 // writes its request from inside its read, which saves the system call with which a read would find
 // no reply yet.
-func (r *replyReader) tryLeadLocked() bool {
+func (r *replyReader) tryLeadAndWriteLocked() bool {
 	m := r.m
 	if r.send == nil || len(m.out) > maxInlineWrite || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
 		return false

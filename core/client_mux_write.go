@@ -11,7 +11,7 @@ import (
 )
 
 // send puts a request into the buffer and has it written.  The slot is nil for a oneway call.
-// If leads is true, nothing is written yet: see [replyReader.tryLeadLocked].
+// If leads is true, nothing is written yet: see [replyReader.tryLeadAndWriteLocked].
 func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, err error) {
 	large := r.large()
 	m.mu.Lock()
@@ -59,7 +59,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	case s == nil:
 		m.keepalive.sentOneway = true
 		return nil, false, m.flushOnewayLocked()
-	case !others && m.in.tryLeadLocked():
+	case !others && m.in.tryLeadAndWriteLocked():
 		return s, true, nil
 	default:
 		m.flushLocked(ctx, others)

@@ -188,13 +188,16 @@ var _ Invoker = (*Proxy)(nil)
 
 // Invoke implements [Invoker].
 func (p *Proxy) Invoke(ctx context.Context, v *Invocation) error {
-	if p.opts.Intercept != nil {
+	switch {
+	case p.opts.Intercept != nil:
 		return p.opts.Intercept(ctx, p.URI(), v.method, func(ctx context.Context) error { return p.observed(ctx, v) })
+	case p.opts.Observer != nil:
+		return p.observed(ctx, v)
 	}
-	return p.observed(ctx, v)
+	return p.send(ctx, v)
 }
 
-// observed makes a call and tells the observer, if there is one.
+// observed is send that reports the call to the observer, if there is one.
 func (p *Proxy) observed(ctx context.Context, v *Invocation) error {
 	if p.opts.Observer == nil {
 		return p.send(ctx, v)
@@ -206,24 +209,35 @@ func (p *Proxy) observed(ctx context.Context, v *Invocation) error {
 	return err
 }
 
-// send makes a call and stores the result of one by name.
+// send makes a call, and stores the result if it is a call by name.  It spells out the loop of
+// [Proxy.with], because every frame above a parked caller costs time when it wakes.
 func (p *Proxy) send(ctx context.Context, v *Invocation) error {
 	blob, err := v.blob()
 	if err != nil {
 		return err
 	}
-	err = p.with(ctx, blob != nil, func(c conn) error {
-		if limit := c.offers().timeout(ctx, v.method); limit > 0 {
-			ctx, cancel := context.WithTimeout(ctx, limit)
-			defer cancel()
-			return c.roundTrip(ctx, v)
+	for again, alone := true, blob != nil; again; {
+		var c conn
+		if c, err = p.conn(ctx, alone); err != nil {
+			return err
 		}
-		return c.roundTrip(ctx, v)
-	})
+		if limit := c.offers().timeout(ctx, v.method); limit > 0 {
+			err = roundTripWithin(ctx, limit, c, v)
+		} else {
+			err = c.roundTrip(ctx, v)
+		}
+		again, alone = c.release(ctx, err), alone || err == errFull
+	}
 	if err != nil || !v.named {
 		return err
 	}
 	return v.store(ctx)
+}
+
+func roundTripWithin(ctx context.Context, limit time.Duration, c conn, v *Invocation) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return c.roundTrip(ctx, v)
 }
 
 // daemon returns the one whose objects become proxies in calls with ctx.

@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
@@ -175,6 +176,26 @@ func TestMuxContextEnds(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A lazy deadline ends a call that waits while another goroutine reads, and the timer of its slot
+// does not end a later call.
+func TestMuxLazyDeadline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m, s := &muxConn{c: new(clientConn)}, &slot{done: make(chan struct{}, 1)}
+		for _, answered := range []bool{true, true, false} {
+			ctx, cancel := deadline.After(t.Context(), time.Second)
+			s.state.Store(slotWaiting)
+			if answered {
+				time.AfterFunc(time.Second-1, func() { s.done <- struct{}{} })
+			}
+			if err := s.follow(ctx, m); answered && err != nil || !answered && !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("answered in time: %t, got %v", answered, err)
+			}
+			cancel()
+		}
+	})
 }
 
 // welcomeMux is welcome by a server that takes many calls at once.
