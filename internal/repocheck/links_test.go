@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -18,7 +19,7 @@ const root = "../.."
 // that an #anchor names.
 func TestLinks(t *testing.T) {
 	t.Parallel()
-	pages := markdownFiles(t)
+	pages := filesEndingIn(t, ".md")
 	if len(pages) < 10 {
 		t.Fatalf("found %d Markdown files, want all of the repository", len(pages))
 	}
@@ -28,6 +29,24 @@ func TestLinks(t *testing.T) {
 				t.Errorf("%s links to %s: %v", path, link, err)
 			}
 		}
+	}
+}
+
+// TestCitations checks the pages that help texts, errors, comments and manifests refer their readers to.
+func TestCitations(t *testing.T) {
+	t.Parallel()
+	citation := regexp.MustCompile(`docs/[a-z0-9-]+\.md(#[a-z0-9-]+)?`)
+	found := 0
+	for _, path := range filesEndingIn(t, ".go", ".py", ".h", ".yaml", "Makefile") {
+		for _, cited := range citation.FindAllString(readPage(t, path), -1) {
+			found++
+			if err := follow(t, "README.md", cited); err != nil {
+				t.Errorf("%s cites %s: %v", path, cited, err)
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("no file cites the manual")
 	}
 }
 
@@ -70,9 +89,9 @@ func TestAnchors(t *testing.T) {
 	}
 }
 
-// markdownFiles returns the paths of all Markdown files, relative to the root of the repository.
+// filesEndingIn returns the paths with one of the suffixes, relative to the root of the repository.
 // Hidden directories and bin hold nothing of the repository's own.
-func markdownFiles(t *testing.T) (paths []string) {
+func filesEndingIn(t *testing.T, suffixes ...string) (paths []string) {
 	t.Helper()
 	err := fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -81,7 +100,7 @@ func markdownFiles(t *testing.T) (paths []string) {
 		if entry.IsDir() && path != "." && (strings.HasPrefix(entry.Name(), ".") || path == "bin") {
 			return fs.SkipDir
 		}
-		if !entry.IsDir() && strings.HasSuffix(path, ".md") {
+		if !entry.IsDir() && slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(path, s) }) {
 			paths = append(paths, path)
 		}
 		return nil
