@@ -145,8 +145,6 @@ func passed(s python.Serializer, v any) (any, error) {
 }
 
 // TestValuesTable holds the table of docs/values.md against what the serializers do.
-//
-// spec: Z8
 func TestValuesTable(t *testing.T) {
 	t.Parallel()
 	columns, rows := docTable(t, "| Python | Go, read |")
