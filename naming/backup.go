@@ -8,10 +8,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
-// Backup writes a backup of the cluster's state to w, as it comes from a node, with the events of
-// durable topics if events is set.  Each part may take as long as one operation of the client.  An
-// error may leave a part of the backup in w: begin anew, and another node may answer.  The
-// serializer json cannot carry a backup.
+// Backup streams a backup of the cluster's state to w.  If events is set, it includes the events of
+// durable topics.  The client's timeout applies to each chunk.  After an error w may hold a partial
+// backup: discard it and call again.  The serializer json cannot carry a backup.
 func (c *Client) Backup(ctx context.Context, w io.Writer, events bool) error {
 	var stream *core.Stream
 	err := within(ctx, c.opts.Timeout, func(ctx context.Context) error { return c.call(ctx, c.admin, "backup", &stream, events) })

@@ -11,19 +11,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Bounds of one message of [Client.RegisterAll].  The server makes one change of it, which is
-// written to the disks of a majority once.
+// Limits of one request of [Client.RegisterAll].  The server commits each request as one log entry.
 const (
 	bulkNames = 1000
 	bulkBytes = protocol.MaxCommandBytes / 2
 )
 
-// RegisterAll registers many names, many times faster than one call of Register for each.  With
-// safe an existing name is an error ([ErrAlreadyRegistered]), else it is overwritten.
+// RegisterAll registers many names, much faster than a call of Register for each.  If safe is set,
+// an existing name is refused with [ErrAlreadyRegistered]; otherwise it is overwritten.
 //
-// The names are registered in their order, in steps of up to 1,000 names that are written together.
-// After an error those before the refused one are registered, and those after it are not.  To load
-// faster still, call RegisterAll for several parts at once.
+// The names are registered in order, in batches of up to 1,000.  If a name is refused, those before
+// it are registered and those after it are not.  For more throughput, call RegisterAll
+// concurrently.
 func (c *Client) RegisterAll(ctx context.Context, entries []Entry, safe bool) error {
 	for len(entries) > 0 {
 		n, bytes := 0, 0
@@ -31,7 +30,7 @@ func (c *Client) RegisterAll(ctx context.Context, entries []Entry, safe bool) er
 			bytes += protocol.EntrySize(entries[n].Name, entries[n].URI.Object, entries[n].Tags)
 			n++
 		}
-		err := c.registerAll(ctx, c.names, entries[:n], safe) // not only the leader: reading the names is work
+		err := c.registerAll(ctx, c.names, entries[:n], safe) // any node, to spread the cost of decoding
 		if errors.Is(err, python.AttributeError) {
 			c.legacy.Store(true)
 			err = c.registerEach(ctx, entries[:n], safe)

@@ -20,20 +20,20 @@ import (
 
 const (
 	defaultTimeout = 10 * time.Second
-	// leaderTimeout is how long a change waits for the leader before another node gets it, too.
-	// When the leader hangs, the others have replaced it after about that time.
+	// leaderTimeout is how long a write waits for the leader before it is also sent to another
+	// node.  A leader that hangs is replaced after about this time.
 	leaderTimeout = 300 * time.Millisecond
 )
 
-// ClientOptions set up a [Client]; the zero value is useful.
+// ClientOptions configure a [Client].  The zero value is useful.
 type ClientOptions struct {
-	Timeout time.Duration // of one operation whose context has no deadline, retries included; zero means 10 s
-	// LookupDelay is how long Lookup, Group and Resolve wait for a name that is not registered yet,
-	// each with retries every fifth of it or 200 ms; zero means not at all (Pyro5's
-	// NS_LOOKUP_DELAY).
+	Timeout time.Duration // bounds an operation and its retries if its context has no deadline; zero means 10 s
+	// LookupDelay is how long Lookup, Group and Resolve wait for a name that is not registered yet
+	// (Pyro5's NS_LOOKUP_DELAY).  They poll five times in that period, at least 200 ms apart.  Zero
+	// means that they do not wait.
 	LookupDelay time.Duration
-	// Proxy are the options for the connections to the nodes.  Serializer "marshal", which cannot
-	// carry the answer to a lookup with tags, is taken for the default.
+	// Proxy configures the connections to the nodes.  The serializer "marshal" is replaced by the
+	// default, because it cannot carry the reply to a lookup with tags.
 	Proxy  core.ProxyOptions
 	Logger *slog.Logger // nil discards
 }
@@ -53,31 +53,31 @@ func (o ClientOptions) withDefaults() ClientOptions {
 
 // Client is a client of the name server.  It is safe for concurrent use.
 //
-// It goes to another node when one fails or cannot answer, until the operation's time is over.  Any
-// node takes changes, but the client sends them to the leader if that is among its nodes: the
-// others would have to send them on.  Writes are numbered, so one that is sent again because its
-// answer was lost happens once, and Register with Safe that wins says so.  (Only with this
-// project's name server; with stock Pyro5's a repeated write may find its own traces, or undo what
-// somebody else wrote meanwhile.)
+// When a node fails or cannot answer, the client retries at another one until the operation times
+// out.  Any node accepts writes, but the client prefers the leader, which saves a hop.
 //
-// An error that is a python.NamingError is the name server's answer; see [ErrUnknownName] and
-// [ErrAlreadyRegistered].  When no node answered it is a *failover.CallError.
+// Each write carries an idempotency key.  A write that is retried after a lost reply is applied
+// once, so a successful Register with Safe reports success.  A stock Pyro5 name server does not
+// deduplicate: there a retry may collide with its own first attempt, or overwrite a later write.
+//
+// A python.NamingError is the name server's answer; see [ErrUnknownName] and
+// [ErrAlreadyRegistered].  If no node answered, the error is a *failover.CallError.
 type Client struct {
 	Coordinator
 	Operator
 
 	opts          ClientOptions
-	addresses     map[string]bool    // of the nodes, as location has them
+	addresses     map[string]bool    // the nodes, in the form of protocol.Location
 	names         *failover.Proxy    // Pyro.NameServer
 	admin         *failover.Proxy    // Pyro.Cluster
-	retriedAdmin  *failover.Proxy    // the same, for what may be repeated though its method in general may not
-	watches       *failover.Proxy    // Pyro.NameServer, for calls that wait there
-	leaderWatches *failover.Proxy    // the same at the leader, see [WatchOptions].FromLeader
-	writes        *failover.Proxy    // Pyro.NameServer, for changes, which go to the leader
-	session       leaderwrite.Client // numbers changes, and knows the leader
-	legacy        atomic.Bool        // a node is a stock one, or of an earlier version, and lacks the methods that are faster
+	retriedAdmin  *failover.Proxy    // Pyro.Cluster, for calls whose arguments make them idempotent
+	watches       *failover.Proxy    // Pyro.NameServer, for long polls
+	leaderWatches *failover.Proxy    // long polls at the leader, see [WatchOptions].FromLeader
+	writes        *failover.Proxy    // Pyro.NameServer, for writes, which go to the leader
+	session       leaderwrite.Client // assigns idempotency keys and tracks the leader
+	legacy        atomic.Bool        // a stock or older node lacks the methods entry and register_all
 
-	memberships memberships // that are made again when they vanish
+	memberships memberships // the memberships to restore if they vanish
 }
 
 var (
@@ -85,7 +85,7 @@ var (
 	_ Registry      = (*Client)(nil)
 )
 
-// nameContracts: every write can be sent again, because it carries a number.
+// nameContracts declares every write idempotent, because it carries an idempotency key.
 var nameContracts = map[string]expose.Contract{
 	"ping": expose.ReadOnly, "entry": expose.ReadOnly, "count": expose.ReadOnly, "lookup": expose.ReadOnly, "list": expose.ReadOnly,
 	"yplookup": expose.ReadOnly, "members": expose.ReadOnly, "revision": expose.ReadOnly, "list_at": expose.ReadOnly,
@@ -96,18 +96,17 @@ var nameContracts = map[string]expose.Contract{
 	"unlock": expose.Idempotent, "locks": expose.ReadOnly, "holder": expose.ReadOnly, "transact": expose.Idempotent,
 }
 
-// adminContracts: a transfer to whichever node is best could move leadership twice when it is
-// repeated, one to a certain node does not.  A node that was removed may be removed again: the
-// first node that is asked may be the one that hangs, and is to go for that.
+// adminContracts leaves out transfer: without a target, a retry could move the leadership twice.
+// It includes remove, because the first node that is asked may be the very one that hangs and is to
+// be removed.
 var adminContracts = map[string]expose.Contract{
 	"nodes": expose.ReadOnly, "leader": expose.ReadOnly, "backup": expose.ReadOnly, "remove": expose.Idempotent,
 }
 
 var retriedAdminContracts = map[string]expose.Contract{"transfer": expose.Idempotent}
 
-// NewClient returns a client that asks the nodes at these addresses: host, host:port, [ipv6]:port
-// or ./u:path; a missing port is
-// 9090.  It does no I/O.
+// NewClient returns a client of the nodes at these addresses: host, host:port, [ipv6]:port or
+// ./u:path.  The default port is 9090.  It does no I/O.
 func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	uris, err := nodeURIs(nodes)
 	if err != nil {
@@ -141,9 +140,9 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-// renewals returns the function that renews leases.  It keeps to one node, so that a client that
-// does nothing else needs no connection to each.  But calls by key are slow to leave a node that
-// hangs, too slow for a short lease.  So for a minute after an error each call picks its node.
+// renewals returns the function that renews leases.  It sticks to one node, so that an otherwise
+// idle client needs one connection.  But calls by key leave a hanging node too slowly for a short
+// lease, so for a minute after an error each call picks its node anew.
 func (c *Client) renewals() func(ctx context.Context, ids []string) (gone []string, err error) {
 	one, failed := c.names.ByKey(rand.Text()), time.Time{}
 	return func(ctx context.Context, ids []string) (gone []string, err error) {
@@ -175,9 +174,8 @@ func (o *ClientOptions) proxyOptions(contracts map[string]expose.Contract) failo
 	}
 }
 
-// Close drops all connections.  Calls under way fail; later ones return core.ErrClosed.  Leases are
-// lost, and the name server ends them when their time is over: to end them at once, revoke them
-// before.
+// Close closes all connections.  Calls in flight fail, and later ones return core.ErrClosed.  The
+// client's leases are lost, and expire after their TTL.  To end them at once, revoke them first.
 func (c *Client) Close() error {
 	c.leases.close()
 	return errors.Join(c.names.Close(), c.admin.Close(), c.retriedAdmin.Close(), c.watches.Close(), c.leaderWatches.Close(), c.writes.Close())
@@ -191,14 +189,14 @@ func (o *ClientOptions) bounded(ctx context.Context) (context.Context, context.C
 	return context.WithTimeout(ctx, o.Timeout)
 }
 
-// call makes a call within the client's timeout.
+// call calls a method within the client's timeout.
 func (c *Client) call(ctx context.Context, p core.Caller, method string, out any, args ...any) error {
 	ctx, cancel := c.opts.bounded(ctx)
 	defer cancel()
 	return withSentinel(p.Call(ctx, method, out, args...))
 }
 
-// invoke makes a call of the name server whose result is read without boxing.
+// invoke is call for a method whose result the caller decodes directly, without boxing.
 func (c *Client) invoke(ctx context.Context, p *failover.Proxy, call *core.Invocation) error {
 	ctx, cancel := c.opts.bounded(ctx)
 	defer cancel()
@@ -209,7 +207,7 @@ func (c *Client) read(ctx context.Context, method string, out any, args ...any) 
 	return c.call(ctx, c.names, method, out, args...)
 }
 
-// write makes a call with a number, so that it happens once however often it is sent.
+// write calls a method with an idempotency key, so that retries apply it once.
 func (c *Client) write(ctx context.Context, method string, out any, args ...any) error {
 	return c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, c.writes, method, out, args...) })
 }

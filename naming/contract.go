@@ -9,18 +9,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// The members of a group have to agree on what their methods promise: a call whose outcome is
-// unknown at one of them is repeated at another.  So a server can say what it promises when it
-// joins, and is refused if the group promises something else.
+// The members of a group must agree on the contracts of their methods, because a call whose outcome
+// is unknown at one member is retried at another.  A server states its contracts when it joins, and
+// is refused if they differ from the group's.
 //
-// The group's contract is a tag of the group.  So nodes need no new format for it, backups and
-// exports carry it, everybody can read it, and it ends with the group.
+// The group's contract is stored as one of its tags.  That needs no new log format, is included in
+// backups and exports, and ends with the group.
 
 // IsContractTag reports whether a tag holds the contract of a group.
 func IsContractTag(tag string) bool { return protocol.IsContractTag(tag) }
 
-// ContractOf returns what each method of an object promises, for [JoinOptions].Contract; nil if its
-// server does not tell, as those in Python without annotation PCCT.
+// ContractOf returns the contract of each method of an object, for [JoinOptions].Contract.  It
+// returns nil if the server does not declare them (annotation PCCT), as stock Python servers do
+// not.
 func ContractOf(m core.Metadata) map[string]expose.Contract {
 	if m.Contracts == nil {
 		return nil
@@ -45,7 +46,7 @@ func contractOfObject(obj any, opts expose.Options) (map[string]expose.Contract,
 	return contract, nil
 }
 
-// joinWithContract is Join with a contract.  It tries again when others have joined at the same time.
+// joinWithContract is Join with a contract.  It retries if a concurrent join has changed the group.
 func (c *Client) joinWithContract(ctx context.Context, opts JoinOptions, args []any) (member string, err error) {
 	contract := make(map[string]string, len(opts.Contract))
 	for name, promise := range opts.Contract {

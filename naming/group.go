@@ -11,27 +11,27 @@ import (
 
 // JoinOptions describe a new member of a group.
 type JoinOptions struct {
-	Member string // its id; empty means the URI
+	Member string // id of the member; empty means the URI
 	Zone   string
-	Weight int // of the calls it gets, relative to the others; 0 means 1
-	// Primary makes the group one in which a single member works and the others stand by: the one
-	// that has been alive for longest.  When it dies or leaves, the next one gets the calls.  It is
-	// for servers that have state; one member that asks for it is enough.
+	Weight int // share of the calls, relative to the other members; 0 means 1
+	// Primary makes the group active/standby, for servers with state.  The member that has been
+	// alive longest gets all calls, and the next takes over when it dies or leaves.  It is enough
+	// that one member sets it.
 	Primary bool
-	// Contract is what each method promises ([ContractOf]).  The error is [ErrDisagreement] if the
-	// group has one of the methods with another promise.  Nil compares nothing.
+	// Contract declares the retry semantics of each method, see [ContractOf].  Join returns
+	// [ErrDisagreement] if the group declares one of them differently.  Nil skips the check.
 	Contract map[string]expose.Contract
-	// NewContract makes Contract that of the group, whatever the group promised before.  It is for
-	// the servers of a new version, while they replace the old ones.
+	// NewContract replaces the group's contract with Contract.  It is for a rolling upgrade of the
+	// members.
 	NewContract bool
-	// Lease keeps the member, which leaves when the lease ends.  With nil it stays until it leaves,
-	// or until the name server has found it dead for long.
+	// Lease, if not nil, removes the member when it ends.  Otherwise the member stays until it
+	// leaves, or has been dead long enough for the name server to remove it.
 	Lease *Lease
 }
 
-// Join makes an object a member of a group, which begins to exist with its first member.  Joining
-// again with the same id replaces what was said of the member, and clears a verdict of the prober.
-// If a single object has that name, the name becomes a group with that object as a member.
+// Join adds an object to a group and returns the member's id.  The first member creates the group.
+// Joining again with the same id replaces the member's details and marks it alive.  If a single
+// object is registered under the name, it becomes the group's first member.
 func (c *Client) Join(ctx context.Context, group string, uri python.URI, opts JoinOptions) (member string, err error) {
 	if member, err = c.join(ctx, group, uri, opts); err == nil {
 		c.memberships.add(memberKey{group, member}, membership{opts.Lease, uri.String(), func(ctx context.Context) error {
@@ -53,13 +53,13 @@ func (c *Client) join(ctx context.Context, group string, uri python.URI, opts Jo
 		if !errors.Is(err, python.TypeError) && !errors.Is(err, ErrOldNodes) {
 			return member, err
 		}
-		// A node of an earlier version does not know contracts.
+		// An older node does not know contracts.
 	}
 	err = c.write(ctx, "join", &member, append(args, leaseArgs(opts.Lease)...)...)
 	return member, err
 }
 
-// Leave takes a member, called by its id or URI, out of a group and reports whether it was one.
+// Leave removes a member, given by id or URI, from a group and reports whether it was a member.
 func (c *Client) Leave(ctx context.Context, group, member string) (bool, error) {
 	c.memberships.forget(func(key memberKey, m membership) bool {
 		return key.group == group && (key.id == member || m.uri == member)
@@ -69,13 +69,13 @@ func (c *Client) Leave(ctx context.Context, group, member string) (bool, error) 
 	return left, err
 }
 
-// LeaveDead takes all members out of a group that do not answer the name server's probes, and
-// returns how many.  The group ends if none is left.  The error is [ErrUnknownName] if there is no
-// such group.
+// LeaveDead removes the members of a group that fail the name server's health checks, and returns
+// their number.  A group without members ceases to exist.  The error is [ErrUnknownName] if there
+// is no such group.
 func (c *Client) LeaveDead(ctx context.Context, group string) (int, error) {
 	for total := 0; ; {
 		var n int
-		// A name server may take longer for this than changes wait for the leader (leaderTimeout).
+		// Not c.writes: this call may take longer than leaderTimeout.
 		err := c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, c.names, "leave_dead", &n, group) })
 		if total > 0 && errors.Is(err, ErrUnknownName) {
 			return total, nil // the last one has left
@@ -86,11 +86,11 @@ func (c *Client) LeaveDead(ctx context.Context, group string) (int, error) {
 	}
 }
 
-// GroupHealth tells how many members of a group answer the name server's probes.
+// GroupHealth counts the members of a group that pass the name server's health checks.
 type GroupHealth struct {
 	Members int  `json:"members" pyro:"members"`
 	Alive   int  `json:"alive" pyro:"alive"`
-	Primary bool `json:"primary" pyro:"primary"` // one member works, the others stand by
+	Primary bool `json:"primary" pyro:"primary"` // the group is active/standby
 }
 
 // MemberHealth is a member of a group as the name server knows it.
@@ -100,12 +100,12 @@ type MemberHealth struct {
 	Zone    string `pyro:"zone"`
 	Weight  int    `pyro:"weight"`
 	Alive   bool   `pyro:"alive"`
-	Reason  string `pyro:"reason"`  // why it is taken for dead
-	Standby bool   `pyro:"standby"` // another member works
+	Reason  string `pyro:"reason"`  // why it is considered dead
+	Standby bool   `pyro:"standby"` // another member is the active one
 }
 
-// Members returns all members of a group, those as well that nobody can call.  [Client.Group] is
-// for callers.
+// Members returns all members of a group with their health, including those that cannot be called.
+// To call a group, use [Client.Group].
 func (c *Client) Members(ctx context.Context, group string) ([]MemberHealth, error) {
 	var answer groupReply
 	err := c.read(ctx, "members", &answer, group)

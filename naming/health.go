@@ -10,19 +10,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// NodeView is how one node sees the cluster.
+// NodeView is one node's view of the cluster.
 type NodeView struct {
-	ID    string       `pyro:"id"` // of the node that was asked
+	ID    string       `pyro:"id"` // id of the node that reports
 	Nodes []NodeHealth `pyro:"nodes"`
-	// Conditions are those of the nodes whose ids are in Checked.  That lacks the nodes that did not
-	// answer, and those of releases that check nothing.
+	// Conditions come from the nodes listed in Checked.  Nodes that did not answer, or whose
+	// release has no such checks, are not listed.
 	Conditions []Condition `pyro:"conditions"`
 	Checked    []string    `pyro:"checked"`
 }
 
-// Views asks the nodes one by one how they see the cluster, those as well that the answers name.
-// It needs no majority, and each node is asked once.  It returns the views of the nodes that
-// answered before ctx ended, in the order of their ids; the error is that of a node if none did.
+// Views asks every node for its view of the cluster, including nodes that it learns of from the
+// replies.  It needs no quorum.  It returns the views that arrived before ctx ended, sorted by id.
+// If none did, it returns the error of one node.
 func (o *Operator) Views(ctx context.Context) ([]NodeView, error) {
 	c := o.client
 	a := viewCollector{client: c, asked: map[string]bool{}, views: map[string]NodeView{}}
@@ -41,7 +41,7 @@ func (o *Operator) Views(ctx context.Context) ([]NodeView, error) {
 	return views, nil
 }
 
-// viewCollector is one run of [Client.Views].
+// viewCollector is the state of one call of [Operator.Views].
 type viewCollector struct {
 	client *Client
 	wg     sync.WaitGroup
@@ -49,10 +49,10 @@ type viewCollector struct {
 	mu    sync.Mutex // guards what follows
 	asked map[string]bool
 	views map[string]NodeView // by the id of the node
-	err   error               // of the first node that did not answer
+	err   error               // the first failure
 }
 
-// ask asks the node at an address, unless it was asked before, and then those that it knows.
+// ask asks the node at an address, unless it was asked before, and then the nodes that it lists.
 func (a *viewCollector) ask(ctx context.Context, address string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -64,7 +64,7 @@ func (a *viewCollector) ask(ctx context.Context, address string) {
 	uri.Object = AdminID
 	a.wg.Go(func() {
 		p := core.NewProxy(uri, a.client.opts.Proxy)
-		defer func() { _ = p.Close() }() // it was for one question
+		defer func() { _ = p.Close() }() // the call's result is all that matters
 		var view NodeView
 		err := p.Call(ctx, "health", &view)
 		a.mu.Lock()

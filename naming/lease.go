@@ -17,45 +17,44 @@ import (
 )
 
 const (
-	// DefaultTTL is how long a lease lasts without a renewal if nothing else is said.
+	// DefaultTTL is how long a lease lasts without a renewal, by default.
 	DefaultTTL = 15 * time.Second
-	// MinTTL is the least that a lease can have.  It must outlive an election, in which nobody can
-	// renew it.
+	// MinTTL, one second, is the shortest TTL.  A lease must outlast an election, during which it
+	// cannot be renewed.
 	MinTTL = protocol.MinTTL
 )
 
-// Coordinator is the part of a [Client] for programs that must not get in each other's way: leases,
-// locks and transactions.
+// Coordinator is the part of a [Client] that coordinates programs: leases, locks and transactions.
 type Coordinator struct {
 	client *Client
 	leases *renewer
 }
 
-// Lease keeps names, members of groups and locks for as long as this program lives.  When nobody
-// renews a lease for its TTL, the name server ends it, and removes all that it kept.
+// Lease ties names, group members and locks to the life of this program.  If a lease is not renewed
+// within its TTL, it expires, and the name server removes everything attached to it.
 //
-// The [Client] renews its leases in the background, all with one message every third of the
-// shortest TTL.  If it cannot, because the program stood still or reaches no node, the lease is
-// lost: Lost and Context tell, a tenth of the TTL before the name server can give what the lease
-// kept to others.
+// The [Client] renews all its leases in the background with one request, every third of the
+// shortest TTL.  If renewal fails for too long, because the program was paused or reaches no node,
+// the lease is lost.  Lost and Context signal that a tenth of the TTL before the name server can
+// expire it.
 //
 // A Lease is safe for concurrent use.
 type Lease struct {
 	id     string
 	ttl    time.Duration
 	client *Client
-	life   context.Context // ends when the lease is lost, with the cause; no call runs in it
+	life   context.Context // canceled when the lease is lost; not used for calls
 	end    context.CancelCauseFunc
 
-	rejoins bool // it is one of [Coordinator.Keep]
+	rejoins bool // it was granted by [Coordinator.Keep]
 
 	// Guarded by renewer.mu.
 	until  time.Time   // when the lease counts as lost
-	expiry *time.Timer // fires then
+	expiry *time.Timer // fires at until
 }
 
-// Grant returns a lease that lasts for ttl without a renewal: at least [MinTTL], zero means
-// [DefaultTTL].  The error is [ErrOldNodes] if a node of the cluster does not know leases yet.
+// Grant returns a lease that lasts for ttl without a renewal.  ttl must be at least [MinTTL]; zero
+// means [DefaultTTL].  The error is [ErrOldNodes] if a node does not support leases.
 func (c *Coordinator) Grant(ctx context.Context, ttl time.Duration) (*Lease, error) {
 	return c.grant(ctx, ttl, rand.Text())
 }
@@ -67,7 +66,7 @@ func (c *Coordinator) grant(ctx context.Context, ttl time.Duration, id string) (
 	}
 	l := &Lease{id: id, ttl: ttl, client: c.client}
 	l.life, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
-	sent := time.Now() // the name server begins to count later
+	sent := time.Now() // the server's TTL starts later, so this errs on the safe side
 	err := oldNodesIfNoMethod(c.client.write(ctx, "grant", nil, ttl.Seconds(), l.id))
 	if err == nil {
 		err = c.leases.add(l, sent)
@@ -78,12 +77,11 @@ func (c *Coordinator) grant(ctx context.Context, ttl time.Duration, id string) (
 	return l, nil
 }
 
-// TimeLeft asks the cluster how long the lease with that id lasts if nobody renews it.  The lease
-// may be another program's, if the caller has the rights to revoke it.  A change of the leader can
-// make the lease last longer.
+// TimeLeft asks the cluster for the remaining TTL of a lease.  The lease may be another program's
+// if the caller has permission to revoke it.  A change of leader can extend it.
 //
-// The error is [ErrLeaseEnded] if the lease has ended or never was, and [ErrOldNodes] if the name
-// server does not know the question.
+// The error is [ErrLeaseEnded] if the lease has ended or never existed, and [ErrOldNodes] if the
+// name server lacks the method.
 func (c *Coordinator) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 	var seconds *float64
 	switch err := c.client.read(ctx, "time_left", &seconds, id); {
@@ -95,12 +93,11 @@ func (c *Coordinator) TimeLeft(ctx context.Context, id string) (time.Duration, e
 	return time.Duration(*seconds * float64(time.Second)), nil
 }
 
-// ID returns the name by which the name server knows the lease.  Programs in other languages can
-// use it.
+// ID returns the id of the lease, which programs in other languages can use too.
 func (l *Lease) ID() string { return l.id }
 
-// Left returns how long the lease surely lasts if it is not renewed.  That is the owner's own
-// estimate; [Coordinator.TimeLeft] asks the cluster.
+// Left returns a lower bound of the remaining TTL, as the client computes it.
+// [Coordinator.TimeLeft] asks the cluster.
 func (l *Lease) Left() time.Duration {
 	l.client.leases.mu.Lock()
 	defer l.client.leases.mu.Unlock()
@@ -113,15 +110,15 @@ func (l *Lease) Left() time.Duration {
 // Lost returns a channel that is closed when the lease is lost or was revoked.
 func (l *Lease) Lost() <-chan struct{} { return l.life.Done() }
 
-// Context returns a context that ends with parent, and when the lease is lost.  The cause is then
-// [ErrLeaseEnded].  Call cancel when you need the context no more.
+// Context returns a context that is canceled with parent or when the lease is lost, in which case
+// the cause is [ErrLeaseEnded].  Call cancel to release it.
 func (l *Lease) Context(parent context.Context) (ctx context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancelCause(parent)
 	stop := context.AfterFunc(l.life, func() { end(context.Cause(l.life)) })
 	return ctx, func() { stop(); end(nil) }
 }
 
-// Revoke ends the lease, and removes what it kept.
+// Revoke ends the lease and removes everything attached to it.
 func (l *Lease) Revoke(ctx context.Context) error {
 	l.client.leases.remove(l)
 	if l.rejoins {
@@ -130,8 +127,8 @@ func (l *Lease) Revoke(ctx context.Context) error {
 	return l.client.write(ctx, "revoke", nil, l.id)
 }
 
-// leaseArgs returns the last argument of calls that have a lease keep something.  Without a lease
-// there is none, so that other versions of the name server understand the call.
+// leaseArgs returns the optional last argument that attaches a lease to a call.  Without a lease it
+// is left out, so that stock and older name servers accept the call.
 func leaseArgs(l *Lease) []any {
 	if l == nil {
 		return nil
@@ -149,10 +146,10 @@ type renewer struct {
 
 	mu     sync.Mutex // guards what follows, and the fields of leases that say so
 	leases map[string]*Lease
-	next   time.Time     // of the next renewal
+	next   time.Time     // when to renew next
 	sooner chan struct{} // size 1; tells run that next is earlier than it was
 	stop   context.CancelFunc
-	done   chan struct{} // closed when run has ended; nil before it began
+	done   chan struct{} // closed when run returns; nil before it starts
 	closed bool
 }
 
@@ -160,7 +157,7 @@ func newRenewer(send func(context.Context, []string) ([]string, error)) *renewer
 	return &renewer{send: send, leases: map[string]*Lease{}, sooner: make(chan struct{}, 1)}
 }
 
-// add begins to renew a lease, for whose grant the client asked at the time sent.
+// add starts to renew a lease whose grant was requested at the time sent.
 func (r *renewer) add(l *Lease, sent time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -186,7 +183,7 @@ func (r *renewer) add(l *Lease, sent time.Time) error {
 	return nil
 }
 
-// remove renews a lease no more.
+// remove stops renewing a lease, and marks it lost.
 func (r *renewer) remove(l *Lease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -199,7 +196,7 @@ func (r *renewer) endLocked(l *Lease) {
 	delete(r.leases, l.id)
 }
 
-// expire ends a lease, unless it was renewed while the alarm went off.
+// expire marks a lease lost, unless it was renewed while its timer fired.
 func (r *renewer) expire(l *Lease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -208,7 +205,7 @@ func (r *renewer) expire(l *Lease) {
 	}
 }
 
-// run renews all leases from time to time, until ctx ends.
+// run renews all leases periodically, until ctx ends.
 func (r *renewer) run(ctx context.Context) {
 	defer close(r.done)
 	timer := time.NewTimer(0)
@@ -263,7 +260,7 @@ func (r *renewer) renew(ctx context.Context) {
 	}
 }
 
-// close ends all leases here.  The name server ends them when their time is over.
+// close marks all leases lost.  They expire at the name server after their TTL.
 func (r *renewer) close() {
 	r.mu.Lock()
 	r.closed = true
@@ -278,17 +275,16 @@ func (r *renewer) close() {
 	}
 }
 
-// keepRetryDelay is between two attempts of [Coordinator.Keep] to register anew.
+// keepRetryDelay is the delay between attempts of [Coordinator.Keep] to register again.
 const keepRetryDelay = 500 * time.Millisecond
 
-// Keep calls register with a lease, and calls it again with a new one whenever the lease was
-// lost.  So what register registers stays for as long as this program lives, also after a time in
-// which it could reach no node.  A member of a group that vanishes while the lease lasts, because
-// somebody else removed it, joins again within a third of the TTL.  end stops all that, and removes
-// what the lease keeps; call it before [Client.Close].
+// Keep calls register with a lease, and again with a new one whenever the lease is lost.  So the
+// registrations last as long as this program, even across an outage.  A group member that somebody
+// else removes joins again within a third of the TTL.  end stops this and revokes the lease; call
+// it before [Client.Close].
 //
-// Keep returns when register has returned for the first time, with its error.  Later errors are
-// logged, and register is called again.
+// Keep returns after the first call of register, with its error.  Later errors are logged and
+// retried.
 func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func(context.Context, *Lease) error) (end func(context.Context) error, err error) {
 	lease, err := c.grantFor(ctx, ttl, register)
 	if err != nil {
@@ -311,7 +307,7 @@ func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func
 				continue
 			case <-lease.Lost():
 			}
-			err := lease.Revoke(life) // the name server may still have it, with the names that it keeps
+			err := lease.Revoke(life) // the name server may still have it, and its names
 			if err == nil {
 				var next *Lease
 				if next, err = c.grantFor(life, ttl, register); err == nil {
@@ -343,8 +339,7 @@ func (c *Coordinator) grantFor(ctx context.Context, ttl time.Duration, register 
 	}
 	lease.rejoins = true
 	if err := register(ctx, lease); err != nil {
-		// This removes what was registered before the error.  If it fails, too, the name server
-		// does so when the time of the lease is over.
+		// Remove what was registered before the error.  If that fails too, the lease expires.
 		_ = lease.Revoke(context.WithoutCancel(ctx))
 		return nil, err
 	}

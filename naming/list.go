@@ -13,30 +13,31 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// listAttempts is how often a client begins a list that breaks off before its caller has a part.
+// listAttempts is how often a client starts a list that is interrupted before its caller has seen
+// an entry.
 const listAttempts = 3
 
-// List returns the names that q selects at one revision, in the order of the names.  An entry whose
-// URI cannot be read is left out and logged.
+// List returns the names that q selects, sorted, as of one revision.  An entry with a malformed URI
+// is skipped and logged.
 //
-// The whole list is in memory when List returns, so the iterator cannot fail and may be used again.
-// For lists of any length there is [Client.Entries].
+// The whole list is in memory when List returns, so the iterator cannot fail and can be reused.
+// For very long lists use [Client.Entries].
 func (c *Client) List(ctx context.Context, q Query) (iter.Seq2[string, Entry], error) {
 	return lister{c, currentQuery(q).invoke}.whole(ctx)
 }
 
-// ListAt is List for the names that began with prefix at a revision.  The error is [ErrForgotten]
-// if the name server does not remember it.
+// ListAt is List as of a past revision, for the names that begin with prefix.  The error is
+// [ErrForgotten] if the history no longer has that revision.
 func (c *Client) ListAt(ctx context.Context, revision uint64, prefix string) (iter.Seq2[string, Entry], error) {
 	return lister{c, pastQuery{revision, prefix}.invoke}.whole(ctx)
 }
 
-// Entries is List in bounded memory: a long list comes in pages while the loop runs, all from one
-// node and of one revision.  (A stock name server sends all at once.)  Each use of the iterator
-// asks anew.  If ctx has no deadline, each page may take as long as one operation of the client.
+// Entries is List in bounded memory.  It fetches a long list page by page while the loop runs, from
+// one node and as of one revision.  (A stock name server sends all at once.) Each use of the
+// iterator sends a new request.  If ctx has no deadline, the client's timeout applies to each page.
 //
-// An error is the last thing that the iterator yields.  It may follow entries, for instance when
-// the node fails: the list is not complete then.
+// An error ends the iteration.  It may follow entries, for instance if the node fails, and the list
+// is then incomplete.
 func (c *Client) Entries(ctx context.Context, q Query) iter.Seq2[Entry, error] {
 	return lister{c, currentQuery(q).invoke}.entries(ctx)
 }
@@ -73,7 +74,7 @@ func (q pastQuery) invoke(ctx context.Context, c *Client, read func(*core.Invoca
 	return err
 }
 
-// invokeList makes a call that lists names, and has read take its result.
+// invokeList calls a method that lists names, and passes the result to read.
 func invokeList(ctx context.Context, c *Client, read func(*core.Invocation) error, method string, args ...any) error {
 	call := core.NewInvocation(method)
 	defer call.Free()
@@ -90,8 +91,9 @@ func invokeList(ctx context.Context, c *Client, read func(*core.Invocation) erro
 	return read(call)
 }
 
-// invokeBySerpent makes a call whose result the name server cannot send in msgpack: a stock one has
-// a frozenset for names without tags, which only serpent takes.
+// invokeBySerpent repeats a list call whose result the name server could not serialize.  Pyro5's
+// name server (5.17) stores a frozenset for a name registered without tags, which msgpack and json
+// refuse.  So one such name makes list with return_metadata fail, unless the client uses serpent.
 func invokeBySerpent(ctx context.Context, c *Client, call *core.Invocation) error {
 	uris, err := nodeURIs(c.Addresses())
 	if err != nil {
@@ -104,7 +106,7 @@ func invokeBySerpent(ctx context.Context, c *Client, call *core.Invocation) erro
 	return c.invoke(ctx, names, call)
 }
 
-// errInterrupted marks the errors of a list that the node has begun to send.
+// errInterrupted marks a failure after the node has begun to stream a list.
 var errInterrupted = errors.New("naming: the list broke off")
 
 // lister reads the answers to one query.
@@ -113,7 +115,7 @@ type lister struct {
 	invoke func(ctx context.Context, c *Client, read func(*core.Invocation) error) error
 }
 
-// whole gets all pages, within the time of one operation.
+// whole fetches all pages within one client timeout.
 func (l lister) whole(ctx context.Context) (iter.Seq2[string, Entry], error) {
 	ctx, cancel := l.c.opts.bounded(ctx)
 	defer cancel()
@@ -133,7 +135,7 @@ func mayRestart(ctx context.Context, err error, attempt int) bool {
 	return errors.Is(err, errInterrupted) && attempt < listAttempts && ctx.Err() == nil
 }
 
-// entries gets each page when the loop has come to it.
+// entries fetches each page when the loop reaches it.
 func (l lister) entries(ctx context.Context) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		begun := false
@@ -155,7 +157,7 @@ func (l lister) logSkipped(name string, err error) {
 	l.c.opts.Logger.Warn("entry left out", "name", name, "error", err)
 }
 
-// pages asks for the list, and passes its pages to yield.  It returns nil when all have come, or
+// pages requests the list and passes its pages to yield.  It returns nil after the last page, or
 // when yield returns false.
 func (l lister) pages(ctx context.Context, yield func(page []string) bool) error {
 	return l.invoke(ctx, l.c, func(call *core.Invocation) error {

@@ -21,21 +21,21 @@ const (
 	broadcastTries   = 3
 	broadcastTimeout = 700 * time.Millisecond
 	answerTimeout    = 500 * time.Millisecond
-	// peersTimeout is longer: a client that does not hear of the other nodes is lost without this
-	// one.
+	// peersTimeout is longer, because a client that does not learn of the other nodes cannot fail
+	// over.
 	peersTimeout = 3 * time.Second
 )
 
 // Locate finds a name server as Pyro5's locate_ns does (Pyro5 docs, "Name Server"), and returns a
-// client of it that got an answer.
+// client that has reached it.
 //
-// With nodes given, these are asked and nothing else.  Without, the variables that Pyro5 reads
-// decide: PYRO_NS_HOST (localhost) and PYRO_NS_PORT (9090) if the host is this one, then a datagram
-// to each of PYRO_BROADCAST_ADDRS (<broadcast>,0.0.0.0) at PYRO_NS_BCPORT (9091), three times with
-// 700 ms to answer, then PYRO_NS_HOST wherever it is.  A node that was found so is asked for the
-// others, so that the client can go on without it.
+// If nodes are given, only they are tried.  Otherwise Pyro5's environment variables decide.  Locate
+// first tries PYRO_NS_HOST (localhost) at PYRO_NS_PORT (9090) if that is this machine.  Then it
+// broadcasts to PYRO_BROADCAST_ADDRS (<broadcast>,0.0.0.0) at PYRO_NS_BCPORT (9091), three times
+// with a timeout of 700 ms.  Last it tries PYRO_NS_HOST wherever that is.  It asks the node that it
+// finds for the other nodes, so that the client can fail over.
 //
-// The error is [ErrNoNameServer], with the last node's error.
+// The error is [ErrNoNameServer], joined with the last node's error.
 func Locate(ctx context.Context, nodes []string, opts ClientOptions) (*Client, error) {
 	if len(nodes) > 0 {
 		return connect(ctx, nodes, opts)
@@ -59,7 +59,7 @@ func connect(ctx context.Context, nodes []string, opts ClientOptions) (*Client, 
 	return c, nil
 }
 
-// environment is what Pyro5's configuration says of where name servers are.
+// environment is the part of Pyro5's configuration that locates name servers.
 type environment struct {
 	host          string
 	port          int
@@ -113,8 +113,8 @@ func hostPort(host string, port int) string {
 	return net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(port))
 }
 
-// localHosts returns the hosts to try before asking around: some systems have 127.0.1.1 for their
-// own name.
+// localHosts returns the hosts to try before broadcasting.  Debian and its relatives resolve their
+// own host name to 127.0.1.1.
 func (e environment) localHosts() []string {
 	switch {
 	case e.host == "localhost", strings.HasPrefix(e.host, "127.") && e.host != debianHostAddress:
@@ -127,7 +127,7 @@ func (e environment) localHosts() []string {
 
 const debianHostAddress = "127.0.1.1"
 
-// isNameServer tries once whether a name server is there.
+// isNameServer pings the name server at an address once.
 func isNameServer(ctx context.Context, node string, opts ClientOptions) bool {
 	uri, err := nodeURI(node)
 	if err != nil {
@@ -144,7 +144,7 @@ func (e environment) isLocal() bool {
 	return e.host == "localhost" || e.host == "::1" || strings.HasPrefix(e.host, "127.")
 }
 
-// discover sends out Pyro's question and returns the address in the first good answer.
+// discover broadcasts Pyro's request and returns the address in the first valid reply.
 func (e environment) discover(ctx context.Context) (node string, ok bool) {
 	var dialer net.ListenConfig
 	conn, err := dialer.ListenPacket(ctx, "udp", ":0")
@@ -168,8 +168,7 @@ func (e environment) discover(ctx context.Context) (node string, ok bool) {
 	return "", false
 }
 
-// send asks every address, and reports whether there is hope for an answer; who cannot be reached
-// does not answer.
+// send sends the request to every broadcast address, and reports whether any send succeeded.
 func (e environment) send(ctx context.Context, conn net.PacketConn) (sent bool) {
 	for _, host := range e.broadcast {
 		ips, err := net.DefaultResolver.LookupIPAddr(ctx, strings.Trim(host, "[]"))
@@ -206,8 +205,7 @@ func connectAll(ctx context.Context, node string, opts ClientOptions) (*Client, 
 	return connect(ctx, append([]string{node}, peers(ctx, node, opts)...), opts)
 }
 
-// peers asks a node for the addresses of all.  A stock name server does not know, which is no
-// error.
+// peers asks a node for the addresses of all nodes.  It returns none for a stock name server.
 func peers(ctx context.Context, node string, opts ClientOptions) []string {
 	uri, err := nodeURI(node)
 	if err != nil {

@@ -11,38 +11,37 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// LockOptions say how to get a lock; the zero value waits for it.
+// LockOptions configure [Coordinator.Lock].  The zero value waits until the lock is free.
 type LockOptions struct {
-	// Value is what others are told of the holder ([Coordinator.Holder]), such as its
-	// address.  This makes a lock an election: whoever holds it is elected.
+	// Value describes the holder to others, see [Coordinator.Holder].  With the holder's address as
+	// the value, a lock is a leader election.
 	Value string
-	// TTL is how long the lock stays with this program after its death; zero means [DefaultTTL].
+	// TTL is how long the lock stays held after this program dies.  Zero means [DefaultTTL].
 	TTL time.Duration
-	// Lease keeps the lock.  With nil the lock has a lease of its own, with TTL.
+	// Lease is the lease to attach the lock to.  If nil, the lock gets its own, with TTL.
 	Lease *Lease
-	// Wait is how long to wait while somebody else has the lock; the error is then
-	// [ErrLocked].  Zero means without end, negative not at all.
+	// Wait is how long to wait for a held lock before returning [ErrLocked].  Zero means forever,
+	// negative not at all.
 	Wait time.Duration
 }
 
-// Lock is a lock that this program holds.
+// Lock is a distributed lock that this program holds.
 //
-// A program that stood still may lose the lock without knowing it.  So give Fence to what the lock
-// protects, and have that refuse a lower one than the highest that it has seen.
+// A paused program may lose the lock without noticing.  So pass Fence, the fencing token, to the
+// resource that the lock protects, and have it reject tokens below the highest that it has seen.
 type Lock struct {
-	Fence uint64 // grows with each holder
+	Fence uint64 // fencing token; increases with each holder
 
 	name  string
 	lease *Lease
 	owned bool // the lease is for this lock alone
 }
 
-// unlockTimeout bounds the withdrawal of a claim whose caller waits no more.
+// unlockTimeout bounds the withdrawal of a claim after its caller has given up.
 const unlockTimeout = time.Second
 
-// Lock returns when this program holds the lock of that name, or with ctx's cause when ctx
-// ends.  Those who wait get the lock in the order in which they have asked.  The names of locks are
-// apart from all others.
+// Lock acquires the lock of that name, or returns ctx's cause when ctx ends.  Waiters get the lock
+// in the order of their requests.  Locks have a namespace of their own.
 func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
 	for {
 		l := &Lock{name: name, lease: opts.Lease, owned: opts.Lease == nil}
@@ -56,8 +55,8 @@ func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (
 		if err == nil {
 			return l, nil
 		}
-		// The claim must not become the lock later.  If this fails, the end of the lease ends the
-		// claim.
+		// Withdraw the claim, or it might get the lock later.  If that fails, it ends with its
+		// lease.
 		giving, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
 		_ = l.Unlock(giving)
 		cancel()
@@ -77,7 +76,7 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions) erro
 		if opts.Wait != 0 {
 			poll = max(min(poll, time.Until(deadline)), 0)
 		}
-		// The number keeps a call that a node reads late from claiming the lock after Unlock.
+		// The idempotency key keeps a delayed request from claiming the lock after Unlock.
 		calling, end := c.client.session.Number(ctx)
 		var fence *uint64
 		err := withSentinel(c.client.watches.Call(calling, "lock", &fence, l.name, l.lease.id, opts.Value, poll.Seconds(), true))
@@ -96,20 +95,19 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions) erro
 	}
 }
 
-// Lost returns a channel that is closed when the lock is lost, as [Lease.Lost] tells.
+// Lost returns a channel that is closed when the lock is lost; see [Lease.Lost].
 func (l *Lock) Lost() <-chan struct{} { return l.lease.Lost() }
 
-// Left returns how long the lock surely stays held if its lease is not renewed, as [Lease.Left]
-// does.
+// Left returns a lower bound of how long the lock stays held without a renewal; see [Lease.Left].
 func (l *Lock) Left() time.Duration { return l.lease.Left() }
 
-// Context returns a context that ends with parent, and when the lock is lost.  The cause is then
-// [ErrLeaseEnded].  Call cancel when you need the context no more.
+// Context returns a context that is canceled with parent or when the lock is lost, in which case
+// the cause is [ErrLeaseEnded].  Call cancel to release it.
 func (l *Lock) Context(parent context.Context) (ctx context.Context, cancel context.CancelFunc) {
 	return l.lease.Context(parent)
 }
 
-// Unlock gives the lock back.
+// Unlock releases the lock.
 func (l *Lock) Unlock(ctx context.Context) error {
 	if l.owned {
 		return l.lease.Revoke(ctx)
@@ -117,13 +115,13 @@ func (l *Lock) Unlock(ctx context.Context) error {
 	return l.lease.client.write(ctx, "unlock", nil, l.name, l.lease.id)
 }
 
-// LockInfo tells who holds a lock.
+// LockInfo describes the holder of a lock.
 type LockInfo struct {
 	Name    string
 	Value   string // [LockOptions].Value of the holder
 	Fence   uint64
 	Since   time.Time
-	Lease   string // id; revoking it takes the lock away
+	Lease   string // id of the holder's lease; revoking it releases the lock
 	Client  string // address from which the holder asked
 	Waiting int    // how many others wait for the lock
 }
@@ -144,7 +142,8 @@ func (f *lockFields) info() LockInfo {
 	return LockInfo{f.Name, f.Value, f.Fence, time.Unix(int64(seconds), int64(part*1e9)), f.Lease, f.Client, f.Waiting}
 }
 
-// Holder tells who holds a lock, and so who is elected.  held is false if nobody does.
+// Holder returns the holder of a lock, which in an election is the winner.  held is false if the
+// lock is free.
 func (c *Coordinator) Holder(ctx context.Context, lock string) (holder LockInfo, held bool, err error) {
 	var f *lockFields
 	if err := c.client.read(ctx, "holder", &f, lock); err != nil || f == nil {
@@ -153,7 +152,7 @@ func (c *Coordinator) Holder(ctx context.Context, lock string) (holder LockInfo,
 	return f.info(), true, nil
 }
 
-// Locks tells who holds the locks whose names begin with prefix, in the order of the names.
+// Locks returns the holders of the locks whose names begin with prefix, sorted by name.
 func (c *Coordinator) Locks(ctx context.Context, prefix string) ([]LockInfo, error) {
 	var list []lockFields
 	err := c.client.read(ctx, "locks", &list, prefix)

@@ -10,12 +10,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// RegisterOptions say how to register a name.
+// RegisterOptions configure [Client.Register].
 type RegisterOptions struct {
-	Safe bool     // an existing name is an error, else it is overwritten with its tags
+	Safe bool     // refuse an existing name; otherwise it is overwritten, tags included
 	Tags []string // "group:NAME" makes the entry a member of that group, "group:NAME:primary" as with [JoinOptions].Primary
-	// Lease keeps the name: it is removed when the lease ends.  With nil it stays until it is
-	// removed.
+	// Lease, if not nil, removes the name when it ends.
 	Lease *Lease
 }
 
@@ -47,8 +46,8 @@ func (c *Client) Register(ctx context.Context, name string, uri python.URI, opts
 	return err
 }
 
-// Lookup returns the entry of that name, or of a group one member that is alive.  The error is
-// [ErrUnknownName] if there is none.
+// Lookup returns the entry of a name.  For a group, the URI is that of one live member.  The error
+// is [ErrUnknownName] if the name is not registered.
 func (c *Client) Lookup(ctx context.Context, name string) (e Entry, err error) {
 	err = c.withLookupDelay(ctx, func() (err error) { e, err = lookupOnce(ctx, c, name); return err })
 	return e, err
@@ -69,7 +68,7 @@ func lookupOnce(ctx context.Context, c *Client, name string) (Entry, error) {
 	return entryOf(name, answer)
 }
 
-// findEntry is lookup by a method that stock name servers lack, and with which nothing is boxed.
+// findEntry looks a name up by the method entry, which avoids boxing.  Stock name servers lack it.
 func findEntry(ctx context.Context, c *Client, name string) (Entry, error) {
 	call := core.NewInvocation("entry")
 	defer call.Free()
@@ -92,8 +91,8 @@ func findEntry(ctx context.Context, c *Client, name string) (Entry, error) {
 	return e, err
 }
 
-// entryOf reads what the name server says of a name: a URI, tags, and the revision, which a stock
-// one does not have.
+// entryOf parses the reply to lookup: a URI, tags and, except from a stock name server, the
+// revision.
 func entryOf(name string, answer any) (Entry, error) {
 	var pair []any
 	if err := python.Convert(&pair, answer); err != nil || len(pair) < 2 {
@@ -136,9 +135,9 @@ func newEntry(name, uri string, tags []string) (e Entry, err error) {
 	return e, nil
 }
 
-// Remove removes a name, or a group with all its members, and reports whether it was there.
+// Remove removes a name, or a group with all its members, and reports whether it existed.
 func (c *Client) Remove(ctx context.Context, name string) (bool, error) {
-	if name == "" { // to Pyro that means no name
+	if name == "" { // Pyro treats "" as no argument
 		return false, nil
 	}
 	c.memberships.forget(func(key memberKey, _ membership) bool { return key.group == name || key.id == name })
@@ -147,8 +146,8 @@ func (c *Client) Remove(ctx context.Context, name string) (bool, error) {
 	return n > 0, err
 }
 
-// RemoveAll removes the names with q's prefix, or that match its regular expression, and returns
-// how many.  One of the two must be set; tags are not possible here.
+// RemoveAll removes the names that have q's prefix or match its regular expression, and returns
+// their number.  Exactly one of the two must be set; removal by tags is not supported.
 func (c *Client) RemoveAll(ctx context.Context, q Query) (int, error) {
 	if protocol.CountFilters(q) != 1 || q.Prefix == "" && q.Regex == "" {
 		return 0, python.ValueError.New("remove needs either a prefix or a regular expression")

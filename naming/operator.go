@@ -6,7 +6,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
-// Operator is the part of a [Client] for those who run the cluster.
+// Operator is the part of a [Client] that administers the cluster.
 type Operator struct{ client *Client }
 
 // Nodes returns the nodes of the cluster.
@@ -16,7 +16,7 @@ func (o *Operator) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	return nodes, err
 }
 
-// Clients returns the clients of the node at an address, host:port, in no order.
+// Clients returns the clients of the node at an address (host:port), in no particular order.
 func (o *Operator) Clients(ctx context.Context, address string) ([]ClientInfo, error) {
 	uri, err := nodeURI(address)
 	if err != nil {
@@ -24,15 +24,15 @@ func (o *Operator) Clients(ctx context.Context, address string) ([]ClientInfo, e
 	}
 	uri.Object = AdminID
 	p := core.NewProxy(uri, o.client.opts.Proxy)
-	defer func() { _ = p.Close() }() // it was for one question
+	defer func() { _ = p.Close() }() // the call's result is all that matters
 	var clients []ClientInfo
 	err = withSentinel(p.Call(ctx, "clients", &clients))
 	return clients, err
 }
 
-// TransferLeadership makes the node of that id or name the leader, or the one that is most up to
-// date if to is empty.  The error is [ErrUnknownNode] if there is none.  Without an id the call is
-// not repeated when its outcome is unknown.
+// TransferLeadership makes the node with that id or name the leader.  The error is [ErrUnknownNode]
+// if there is none.  If to is empty, the most up-to-date node is chosen, and the call is not
+// retried when its outcome is unknown.
 func (o *Operator) TransferLeadership(ctx context.Context, to string) error {
 	if to == "" {
 		return o.client.call(ctx, o.client.admin, "transfer", nil, to)
@@ -40,22 +40,22 @@ func (o *Operator) TransferLeadership(ctx context.Context, to string) error {
 	return o.client.call(ctx, o.client.retriedAdmin, "transfer", nil, o.nodeID(ctx, to))
 }
 
-// RemoveNode takes a node, called by its id or name, out of the cluster for good.  The error is
+// RemoveNode permanently removes the node with that id or name from the cluster.  The error is
 // [ErrUnknownNode] if there is none.
 func (o *Operator) RemoveNode(ctx context.Context, node string) error {
 	return o.client.call(ctx, o.client.admin, "remove", nil, o.nodeID(ctx, node))
 }
 
-// SignIn returns a link to the web page of the node that answers.  A browser that opens it within
-// two minutes may do there what this program may do.
+// SignIn returns a single-use link to the web UI of the node that answers.  A browser that opens it
+// within two minutes gets this client's permissions.
 func (o *Operator) SignIn(ctx context.Context) (url string, err error) {
 	err = o.client.call(ctx, o.client.admin, "sign_in", &url)
 	return url, err
 }
 
-// nodeID returns the id of a node that may be called by its name: a name could mean no node any
-// more, or another one, when the call that it is for is repeated.  If the nodes cannot be had, the
-// call will find out why.
+// nodeID resolves the name of a node to its id, so that a retry cannot affect another node that has
+// taken the name.  If the nodes cannot be listed it returns its argument, and the call that follows
+// reports the cause.
 func (o *Operator) nodeID(ctx context.Context, node string) string {
 	nodes, _ := o.Nodes(ctx)
 	for _, n := range nodes {

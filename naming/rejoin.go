@@ -12,19 +12,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// A member can vanish while its lease lasts: somebody removes or replaces the group.  So the client
-// remembers the memberships of the leases of [Coordinator.Keep], asks from time to time whether
-// they still exist, and repeats the calls that made those that do not.  A member that another
-// server has taken over under the same id is not missing.
+// A member can vanish while its lease lasts, when somebody removes or replaces the group.  So the
+// client remembers the memberships attached to the leases of [Coordinator.Keep], checks them
+// periodically, and joins again where one is missing.  A member whose id another server has taken
+// over does not count as missing.
 
 // memberKey names a member of a group.
 type memberKey struct{ group, id string }
 
-// membership is one that a lease of [Coordinator.Keep] keeps.
+// membership is a membership attached to a lease of [Coordinator.Keep].
 type membership struct {
 	lease *Lease
 	uri   string
-	join  func(context.Context) error // makes it again
+	join  func(context.Context) error // restores the membership
 }
 
 // memberships are those of one client.  The zero value is ready.
@@ -74,7 +74,7 @@ func (m *memberships) addRegistered(c *Client, name string, uri python.URI, opts
 	}
 }
 
-// rejoin makes the memberships of a lease again that have vanished.
+// rejoin restores the vanished memberships of a lease.
 func (c *Client) rejoin(ctx context.Context, l *Lease) {
 	kept := c.memberships.of(l)
 	if len(kept) == 0 {
@@ -86,7 +86,8 @@ func (c *Client) rejoin(ctx context.Context, l *Lease) {
 	}
 	var missing [][2]string
 	if err := c.read(ctx, "missing_members", &missing, asked); err != nil {
-		// A node of an earlier version lacks the method.  Other errors show in the lease.
+		// An older node lacks the method.  Other failures also affect the lease, which reports
+		// them.
 		c.opts.Logger.Debug("memberships were not checked", slog.Any("error", err))
 		return
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// withLookupDelay repeats f while the name it asks for is unknown, for as long as LookupDelay says
-// (Pyro5: nameserver.lookup).
+// withLookupDelay retries f while the name is unknown, for up to LookupDelay (Pyro5:
+// nameserver.lookup).
 func (c *Client) withLookupDelay(ctx context.Context, f func() error) error {
 	err := f()
 	if err == nil {
@@ -33,11 +33,11 @@ func (c *Client) withLookupDelay(ctx context.Context, f func() error) error {
 	return err
 }
 
-// Group returns the members of a group; a plain name is a group of one, and [EventsID] that of all
-// nodes.  Members whose address nobody can call directly, because it is no PYRO URI, are left out
+// Group returns the members of a group.  A plain name is a group of one, and [EventsID] is the
+// group of all nodes.  Members whose address is not a PYRO URI cannot be called, and are skipped
 // and logged.  The error is [ErrUnknownName] if there is no such name.
 //
-// A stock name server knows no groups: there every name is a group of one.
+// A stock name server has no groups: there every name is a group of one.
 func (c *Client) Group(ctx context.Context, name string) (failover.Group, error) {
 	var answer groupReply
 	err := c.withLookupDelay(ctx, func() error { return c.read(ctx, "members", &answer, name) })
@@ -50,8 +50,8 @@ func (c *Client) Group(ctx context.Context, name string) (failover.Group, error)
 	return callable(ctx, c.opts.Logger, name, &answer), nil
 }
 
-// GroupAfter implements failover.Follower.  It returns the members when they have a later version
-// than the given one, or after two seconds.
+// GroupAfter implements failover.Follower.  It is a long poll: it returns the members once the
+// group's version exceeds the given one, or after two seconds.
 func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
 	var answer groupReply
 	err := withSentinel(c.watches.Call(ctx, "members_after", &answer, name, version, protocol.WatchWait.Seconds()))
@@ -95,12 +95,12 @@ func (c *Client) single(ctx context.Context, name string) (failover.Group, error
 	return failover.Group{Name: name, Members: []failover.Member{{ID: e.URI.String(), URI: e.URI, Alive: true}}}, nil
 }
 
-// Resolve implements core.Resolver: a PYRONAME is looked up, of a PYROMETA one of the objects with
-// all of its tags is drawn, a PYRO URI is returned as it is.  For a group's name the answer is one
-// member that is alive.
+// Resolve implements core.Resolver.  It looks up a PYRONAME, picks a random object that has all the
+// tags of a PYROMETA, and returns a PYRO URI unchanged.  A group's name resolves to one live
+// member.
 //
-// A URI that names the place of a name server is resolved there, unless that is one of this
-// client's nodes: then, as without a place, all of them are asked in turn.
+// A URI with the address of a name server is resolved there.  If that is one of this client's
+// nodes, any of them may answer.
 func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error) {
 	if uri.Protocol == "PYRO" {
 		return uri, nil
@@ -118,7 +118,7 @@ func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error
 	return python.URI{}, python.PyroError.New("invalid uri protocol")
 }
 
-// resolveAt asks the name server that uri names, with a client for this one question.
+// resolveAt asks the name server in uri, through a temporary client.
 func (c *Client) resolveAt(ctx context.Context, uri python.URI) (python.URI, error) {
 	node := protocol.Location(uri)
 	other, err := NewClient([]string{node}, c.opts)
@@ -149,6 +149,6 @@ func (c *Client) resolveTags(ctx context.Context, tags []string) (python.URI, er
 	for name := range uris {
 		names = append(names, name)
 	}
-	slices.Sort(names) // chance alone decides, not the order of a map
+	slices.Sort(names) // independent of the map's order
 	return python.ParseURI(uris[names[rand.IntN(len(names))]])
 }

@@ -7,15 +7,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Rules are those of the cluster, which say who may do what (package acl).
+// Rules are the cluster's ACL; see package acl.
 type Rules struct {
-	Text     string    // empty if nobody has set any, and the default holds
-	Revision uint64    // of the last change, 0 without a text
-	Changed  time.Time // by the clock of the leader
+	Text     string    // empty if none was set, so that the default applies
+	Revision uint64    // revision of the last change; 0 if Text is empty
+	Changed  time.Time // by the leader's clock
 	Actor    string    // who made the last change
 }
 
-// Rules returns the rules of the cluster.  Everybody may read them.
+// Rules returns the cluster's ACL.  Every client may read it.
 func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 	var parts []any
 	if err := o.client.read(ctx, "rules", &parts); err != nil {
@@ -37,19 +37,18 @@ func (o *Operator) Rules(ctx context.Context) (Rules, error) {
 	return r, nil
 }
 
-// SetRules replaces the rules of the cluster.  An empty text brings back the default.  If revision
-// is not 0, and not that of the present rules, the error is [ErrConflict].  Rules that would take
-// the right to change them from the caller are refused.  The error is [ErrOldNodes] if a node of
-// the cluster does not know rules yet.
+// SetRules replaces the cluster's ACL.  An empty text restores the default.  If revision is neither
+// 0 nor that of the current ACL, the error is [ErrConflict].  An ACL that would deny the caller
+// further changes is refused.  The error is [ErrOldNodes] if a node does not support ACLs.
 func (o *Operator) SetRules(ctx context.Context, text string, revision uint64) error {
 	return oldNodesIfNoMethod(o.client.session.Change(ctx, func(ctx context.Context) error {
 		return o.client.read(ctx, "set_rules", nil, text, revision)
 	}))
 }
 
-// Explain returns what the rules say about an action of this program, and who the cluster takes it
-// for. name is that of a name, topic or lock, NAME.METHOD for the action "call", and empty for
-// "admin".
+// Explain reports whether the ACL allows this client an action.  The reason also says as whom the
+// client is authenticated.  name is a name, topic or lock; NAME.METHOD for the action "call"; and
+// empty for "admin".
 func (o *Operator) Explain(ctx context.Context, action, name string) (allowed bool, reason string, err error) {
 	var parts []any
 	if err := o.client.read(ctx, "explain", &parts, action, name); err != nil {

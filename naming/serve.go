@@ -16,38 +16,35 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// ServeOptions set up [Serve]; the zero value is useful.
+// ServeOptions configure [Serve].  The zero value is useful.
 type ServeOptions struct {
-	Address string // to listen on; empty means localhost:0
+	Address string // address to listen on; empty means localhost:0
 	Daemon  core.DaemonOptions
-	Object  expose.Options // of each object
-	// Group makes each object a member of the object group that has its name, beside those that
-	// other programs serve, until Serve returns.  Nil registers each object as the only one of its
-	// name.  The methods have to promise what they promise at the other members
-	// ([ErrDisagreement]).
+	Object  expose.Options // options for each object
+	// Group, if not nil, makes each object a member of the group with its name until Serve returns.
+	// Its contract must match the group's ([ErrDisagreement]).  Nil registers each object under its
+	// name.
 	Group *JoinOptions
-	// TTL is that of the lease which keeps the members, see [Coordinator.Keep]: how long after the
-	// death of this program they leave.  Zero means [DefaultTTL].  Negative means no lease; the
-	// members stay then until the name server has found them dead for long.  It is not used if
-	// Group has a lease.
+	// TTL is that of the members' lease, see [Coordinator.Keep]: they leave this long after the
+	// program dies.  Zero means [DefaultTTL].  Negative means no lease, so that they stay until the
+	// name server removes them as dead.  It is ignored if Group has a lease.
 	TTL time.Duration
-	// Nodes are those of the name server; none means what [Locate] finds.
+	// Nodes are the addresses of the name server.  If empty, [Locate] finds it.
 	Nodes  []string
 	Client ClientOptions
-	// Ready is called with the addresses of the objects, by name, when they can be called.
+	// Ready is called with the URIs of the objects, by name, once they are registered.
 	Ready func(uris map[string]python.URI)
-	// ShutdownTimeout is how long leaving the groups and the calls under way may take when ctx has
-	// ended; zero means 10 s.
+	// ShutdownTimeout bounds the graceful shutdown after ctx has ended.  Zero means 10 s.
 	ShutdownTimeout time.Duration
 }
 
-// Serve serves objects under their names at the name server until ctx ends (Pyro5 docs, "serve").
-// Then it leaves their groups, so that no new calls come, and lets the calls under way finish.
+// Serve registers objects under their names and serves them until ctx ends (Pyro5 docs, "serve").
+// Then it shuts down gracefully: it leaves the groups, so that no new calls arrive, and waits for
+// the calls in flight.
 //
-// Each object has its name for id, so that its address is the same after a restart if Address has a
-// port.  Names that are registered without Group stay registered.  The error is that of listening,
-// of an object, of the name server, or of the daemon; nil after ctx has ended and all has stopped
-// in order.
+// An object's id is its name, so its URI survives a restart if Address has a fixed port.  Names
+// registered without Group stay registered.  Serve returns nil after a graceful shutdown, and
+// otherwise the error of the listener, an object, the name server or the daemon.
 func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err error) {
 	d, err := core.Listen(cmp.Or(opts.Address, "localhost:0"), opts.Daemon)
 	if err != nil {
@@ -60,7 +57,7 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 		}
 	}
 	served := make(chan error, 1)
-	go func() { served <- d.Serve(context.WithoutCancel(ctx)) }() // before others hear of it
+	go func() { served <- d.Serve(context.WithoutCancel(ctx)) }() // serve before the names are visible
 	withdraw, err := publish(ctx, objects, uris, opts)
 	if err == nil {
 		if opts.Ready != nil {
@@ -81,8 +78,8 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	return errors.Join(err, withdraw(late), d.Shutdown(late), <-served)
 }
 
-// publish tells the name server of the objects.  The function that it returns takes those that
-// joined a group out again; it is to be called also after an error.
+// publish registers the objects.  withdraw removes those that joined a group, and must be called
+// even after an error.
 func publish(ctx context.Context, objects map[string]any, uris map[string]python.URI, opts ServeOptions) (withdraw func(context.Context) error, err error) {
 	ns, err := Locate(ctx, opts.Nodes, opts.Client)
 	if err != nil {
@@ -122,11 +119,11 @@ type newMember struct {
 	JoinOptions
 }
 
-// joinWithLease makes the objects members that a lease keeps, until the function that it returns is
-// called.  That is to be called also after an error.
+// joinWithLease joins the groups under a lease.  The returned function leaves them, and must be
+// called even after an error.
 //
-// While the cluster has nodes of a version that knows no leases, the objects are members without
-// one. Every pause it looks whether those nodes were upgraded.
+// While older nodes keep the cluster from granting leases, the objects join without one, and
+// joinWithLease tries again after each pause.
 func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember, ttl, pause time.Duration) (func(context.Context) error, error) {
 	keep := func(ctx context.Context) (end func(context.Context) error, err error) {
 		return ns.Keep(ctx, ttl, func(ctx context.Context, l *Lease) error {
@@ -153,8 +150,8 @@ func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember
 				leave = end
 				return
 			case !errors.Is(err, ErrOldNodes):
-				// The lease that failed may have taken members with it.  If this fails, too, the
-				// next round makes up for it.
+				// Revoking the failed lease may have removed members.  If this fails too, the next
+				// attempt restores them.
 				_ = joinAll(waiting, ns, members, nil)
 			}
 		}
@@ -166,8 +163,7 @@ func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember
 	}, nil
 }
 
-// joinAll makes each object a member of the group that has its name, for as long as the lease lasts
-// unless that is nil.
+// joinAll adds each object to the group with its name.  l may be nil.
 func joinAll(ctx context.Context, ns *Client, members map[string]newMember, l *Lease) error {
 	for name, m := range members {
 		m.Lease = l
@@ -182,7 +178,7 @@ func joinAll(ctx context.Context, ns *Client, members map[string]newMember, l *L
 func leaveAll(ctx context.Context, ns *Client, members map[string]newMember) error {
 	var errs []error
 	for group, m := range members {
-		// By its URI and not by its id: a successor that has the same id may have replaced it.
+		// Leave by URI, because a successor with the same id may have replaced the member.
 		if _, err := ns.Leave(ctx, group, m.uri.String()); err != nil {
 			errs = append(errs, fmt.Errorf("naming: leave group %q: %w", group, err))
 		}

@@ -7,31 +7,31 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Transaction changes several names at once, or none of them if a condition does not hold.  With a
+// Transaction changes several names atomically, and only if all its conditions hold.  With a
 // condition on a revision it is a compare-and-set.
 //
-// The zero value is empty.  Conditions are checked together, before the first change.
+// The zero value is empty.  All conditions are checked before the first change.
 type Transaction struct {
-	// Lease keeps the names that the transaction registers.  With nil they stay.
+	// Lease, if not nil, is attached to the names that the transaction registers.
 	Lease *Lease
 
 	conditions []any
 	steps      []any
 }
 
-// If asks that nobody has changed a name since its [Entry].Revision or [failover.Group].Version.  0
-// means that there is no such name.
+// If requires that a name is still at its [Entry].Revision or [failover.Group].Version.  Revision 0
+// requires that the name does not exist.
 func (t *Transaction) If(name string, revision uint64) {
 	t.conditions = append(t.conditions, []any{protocol.ConditionName, name, revision})
 }
 
-// IfHeld asks that the lock is still held, by this very holder.  So one that has lost the lock, and
-// does not know yet, changes nothing.
+// IfHeld requires that l is still held.  It fences off a holder that has lost the lock without
+// noticing.
 func (t *Transaction) IfHeld(l *Lock) {
 	t.conditions = append(t.conditions, []any{protocol.ConditionLock, l.name, l.Fence})
 }
 
-// Register registers a name, and overwrites what has it.
+// Register registers a name, and overwrites an existing one.
 func (t *Transaction) Register(name string, uri python.URI, tags ...string) {
 	t.steps = append(t.steps, []any{"register", name, uri.String(), protocol.Texts(tags)})
 }
@@ -44,9 +44,9 @@ func (t *Transaction) SetTags(name string, tags ...string) {
 	t.steps = append(t.steps, []any{"set_metadata", name, protocol.Texts(tags)})
 }
 
-// Transact runs a transaction and returns its revision, which all names that it has set have
-// then.  The error is [ErrConflict] if a condition does not hold.  After an error that is a
-// python.NamingError nothing has changed.
+// Transact commits a transaction and returns its revision, which is then that of every name it has
+// set.  The error is [ErrConflict] if a condition does not hold.  After a python.NamingError
+// nothing has changed.
 func (c *Coordinator) Transact(ctx context.Context, t *Transaction) (revision uint64, err error) {
 	args := []any{append([]any{}, t.conditions...), append([]any{}, t.steps...)}
 	err = c.client.write(ctx, "transact", &revision, append(args, leaseArgs(t.Lease)...)...)

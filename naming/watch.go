@@ -14,27 +14,27 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// A watch has no state at the server.  The client asks for the changes after a revision, and the
-// server answers when there are any.  So a client that loses its node goes on at another one, and
-// no watcher can make a node keep anything for it.
+// A watch is a long poll, with no state at the server.  The client asks for the changes after a
+// revision, and the server replies when there are any.  So a watch can resume at any node, and a
+// slow watcher costs the nodes no memory.
 const (
-	// watchRetryDelay is between two questions of a watcher while no node answers.
+	// watchRetryDelay is the delay between attempts while no node answers.
 	watchRetryDelay = 200 * time.Millisecond
 )
 
 // Change is a change of a name or an object group.
 type Change struct {
-	Revision uint64    // of the command that made it; one command can make several changes
-	Time     time.Time // by the clock of the leader
+	Revision uint64    // revision of its command; one command can make several changes
+	Time     time.Time // by the leader's clock
 	// Action is registered, tagged or removed for a name, and joined, left, suspected or alive for
 	// a member of a group.
 	Action string
-	Name   string   // of the entry or the group
-	URI    string   // of the entry or the member; empty if it was removed
-	Tags   []string // of the entry; of the group when it was tagged
+	Name   string   // name of the entry or group
+	URI    string   // URI of the entry or member; empty if it was removed
+	Tags   []string // tags of the entry, or of the group if Action is tagged
 	Member string   // id of the member
-	Reason string   // why the member is suspected, or the one that was given for the change
-	Actor  string   // who made the change: an address, or a part of the cluster
+	Reason string   // why the member is suspected, or the text of [WithReason]
+	Actor  string   // who made the change: a client, or a component of the cluster
 }
 
 // WatchOptions select changes.  At most one of Name, Prefix and Tag may be set; without any of them
@@ -45,12 +45,12 @@ type WatchOptions struct {
 	// Tag selects entries and groups that have the tag, or had it before the change.  A change of a
 	// member is selected if its group had the tag at that time.
 	Tag string
-	// After is a revision.  The watch begins with the first change after it; zero means with what
-	// changes from now on.  [Client.Revision] returns the present one.
+	// After is the revision after which the watch starts.  Zero means the current one, see
+	// [Client.Revision].
 	After uint64
-	// FromLeader asks the node that leads, once the client has learnt by a change of its own which
-	// one that is.  It has changes first: another node hears of one some 2 ms later if no other
-	// follows.  But all such watches ask the same node.
+	// FromLeader polls the leader, once a write of this client has revealed which node that is.
+	// The leader has changes first: a follower may learn of one about 2 ms later.  The price is
+	// that all such watches load one node.
 	FromLeader bool
 }
 
@@ -61,14 +61,12 @@ func (o *WatchOptions) check() error {
 	return nil
 }
 
-// Watch returns the changes that opts selects as they come, in the order in which they were made.
-// None is left out and none comes twice, also when nodes fail: the watch goes on at another one.
-// When no node answers any more, it waits until one does, and logs that.  It ends when ctx ends, or
-// with an error.  The error is [ErrForgotten] if changes are missing, and a *failover.CallError if
-// no node answered from the beginning.
+// Watch yields the changes that opts selects as they happen, in order and exactly once.  When a
+// node fails, the watch resumes at another.  If all nodes stop answering, it logs that and waits.
+// It ends with ctx or with an error: [ErrForgotten] if the history no longer has the changes, or a
+// *failover.CallError if no node ever answered.
 //
-// To follow a set of names, call [Client.Revision] first, read the names, and watch from that
-// revision on.
+// To follow a set of names, call [Client.Revision], read the names, and watch from that revision.
 func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		if err := opts.check(); err != nil {
@@ -111,8 +109,8 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 	}
 }
 
-// History returns the changes that opts selects, from the earliest that the name server remembers
-// until now: the latest 50,000 changes of all names, for 30 days at most.
+// History returns the past changes that opts selects, oldest first.  The name server retains the
+// latest 50,000 changes of all names, for at most 30 days.
 func (c *Client) History(ctx context.Context, opts WatchOptions) ([]Change, error) {
 	if err := opts.check(); err != nil {
 		return nil, err
@@ -131,13 +129,14 @@ func (c *Client) History(ctx context.Context, opts WatchOptions) ([]Change, erro
 	return changes, err
 }
 
-// WithReason returns a context whose changes have a reason, of at most 1,024 bytes, for [Change].
+// WithReason returns a context whose writes record a reason, of at most 1,024 bytes, in
+// [Change].Reason.
 func WithReason(ctx context.Context, reason string) context.Context {
 	return core.WithAnnotations(ctx, core.Annotations{protocol.ReasonAnnotation: []byte(reason)})
 }
 
-// Revision returns the number of commands that have changed the registry so far.  Every change that
-// was acknowledged before the call is at or below it.
+// Revision returns the current revision: the number of commands that have changed the registry.  It
+// covers every write acknowledged before the call.
 func (c *Client) Revision(ctx context.Context) (uint64, error) {
 	var revision uint64
 	err := c.read(ctx, "revision", &revision)
@@ -173,8 +172,8 @@ func newChange(r *protocol.ChangeRecord) Change {
 	return Change{r.Revision, time.UnixMicro(int64(r.Time * 1e6)), r.Action, r.Name, r.URI, r.Tags, r.Member, r.Reason, r.Actor}
 }
 
-// ChangeOf returns a change of the registry as callers of [Client.History] see it.  It returns
-// false for changes that are not about a name.
+// ChangeOf converts a change of the state machine to what [Client.History] returns.  It returns
+// false if the change is not about a name.
 func ChangeOf(c *fsm.Change) (Change, bool) {
 	r := protocol.RecordOf(c)
 	return newChange(&r), r.Action != ""

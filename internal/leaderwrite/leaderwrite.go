@@ -1,6 +1,6 @@
-// Package leaderwrite sends the writes of a client.  Each call has an idempotency key, so that the
-// change happens once, however often the call is sent, and to whichever nodes.  Calls go to the
-// leader if it is known, which saves the way from another node to it.
+// Package leaderwrite sends the writes of a client.  Each write has an idempotency key, so it is
+// applied once however often, and to whichever nodes, it is sent.  Writes go to the leader if that
+// is known, which saves a hop.
 package leaderwrite
 
 import (
@@ -17,13 +17,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// leaderAnnotation tells a client that has sent a change to another node than the leader where the
-// leader is.
+// leaderAnnotation carries the leader's address in a follower's reply to a write.
 const leaderAnnotation = "PCLD"
 
-// Client makes the changes of one client.  The zero value is ready.  It is safe for concurrent use.
+// Client tracks the idempotency keys of one client, and the leader.  The zero value is ready.  It
+// is safe for concurrent use.
 type Client struct {
-	leader  atomic.Pointer[address] // as another node said; nil if unknown
+	leader  atomic.Pointer[address] // from the last hint; nil if unknown
 	numbers failover.Numbers
 }
 
@@ -32,26 +32,28 @@ type address struct {
 	port int
 }
 
-// Change gives the call that f makes a number, and learns from its reply which node leads.
+// Change runs f, which makes one call, with an idempotency key, and learns the leader from the
+// reply.
 func (c *Client) Change(ctx context.Context, f func(context.Context) error) error {
 	ctx, end := c.Number(ctx)
 	defer end()
 	return c.Follow(ctx, f)
 }
 
-// Follow learns from the reply to the call that f makes which node leads.
+// Follow runs f, which makes one call, and learns the leader from the reply.
 func (c *Client) Follow(ctx context.Context, f func(context.Context) error) error {
 	var reply core.Annotations
 	err := f(core.WithReplyAnnotations(ctx, &reply))
 	if text, ok := reply[leaderAnnotation]; ok {
-		host, digits, _ := net.SplitHostPort(string(text)) // what is no address matches no member
+		host, digits, _ := net.SplitHostPort(string(text)) // a malformed address matches no member
 		port, _ := strconv.Atoi(digits)
 		c.leader.Store(&address{host, port})
 	}
 	return err
 }
 
-// Pick is a [failover.Picker] that takes the leader if it is among the members, and else any.
+// Pick is a [failover.Picker] that picks the leader if it is among the members, and else a random
+// one.
 func (c *Client) Pick(members []failover.Member) int {
 	if i := c.leaderAmong(members); i >= 0 {
 		return i
@@ -59,8 +61,7 @@ func (c *Client) Pick(members []failover.Member) int {
 	return rand.IntN(len(members))
 }
 
-// PickOr returns a policy that takes the leader if it is among the members, and else does what
-// other says.
+// PickOr is Pick with other as the fallback.
 func (c *Client) PickOr(other failover.Picker) failover.Picker {
 	return func(members []failover.Member) int {
 		if i := c.leaderAmong(members); i >= 0 {
@@ -78,21 +79,20 @@ func (c *Client) leaderAmong(members []failover.Member) int {
 	})
 }
 
-// Number returns a context whose call has a number.  end must follow when nobody will repeat the
-// call.
+// Number returns a context whose call has an idempotency key.  Call end after the last retry.
 func (c *Client) Number(ctx context.Context) (numbered context.Context, end func()) {
 	number, end := c.numbers.Next()
 	return number.Context(ctx), end
 }
 
-// Number is the number of a call as the replicated state has it.  The zero value is that of a
-// client that numbers nothing.
+// Number is an idempotency key, as the replicated state stores it.  The zero value means none.
 type Number struct {
 	Session         string
 	Sequence, Floor uint64
 }
 
-// Of returns the number of the call that ctx belongs to.  The error is an exception for its caller.
+// Of returns the idempotency key of the call that ctx belongs to.  Its error is a Pyro exception,
+// ready to return to the client.
 func Of(ctx context.Context) (Number, error) {
 	data, ok := core.RequestAnnotation(ctx, once.Annotation)
 	if !ok {
@@ -105,7 +105,7 @@ func Of(ctx context.Context) (Number, error) {
 	return Number{data[:len(n.Session)], n.Sequence, n.Floor}, nil
 }
 
-// TellLeader lets the reply of a call say where the leader is, unless address is empty.
+// TellLeader adds the leader's address to the reply of a call, unless address is empty.
 func TellLeader(ctx context.Context, address string) {
 	if address != "" {
 		core.AnnotateReply(ctx, leaderAnnotation, []byte(address))

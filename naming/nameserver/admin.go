@@ -11,27 +11,28 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Admin is what the node's cluster can do for an operator.
+// Admin is what the admin object needs from the node's cluster.
 type Admin interface {
 	Nodes(ctx context.Context) ([]NodeInfo, error)
-	// Health tells what the node self sees of the others and of itself; it needs no majority.
+	// Health returns this node's id and its view of all nodes.  It needs no quorum.
 	Health(ctx context.Context) (self string, nodes []NodeHealth, err error)
-	TransferLeadership(ctx context.Context, to string) error // to: a node's id or name, or empty for the best choice
-	RemoveNode(ctx context.Context, id string) error         // or name; of a node that was removed before: nil
-	// Clients returns the clients of this node, in no order.
+	TransferLeadership(ctx context.Context, to string) error // to is an id or name; empty picks the best node
+	RemoveNode(ctx context.Context, id string) error         // id or name; removing a node twice is no error
+	// Clients returns the clients of this node, in no particular order.
 	Clients(ctx context.Context) ([]ClientInfo, error)
-	// Backup returns the state with every change acknowledged before the call, which then writes
-	// itself, with the events of durable topics or without.
+	// Backup returns a linearizable snapshot that can write itself, with or without the events of
+	// durable topics.
 	Backup(ctx context.Context, events bool) (io.WriterTo, error)
-	// SignIn returns a link to the node's web page, which signs in a browser as the caller, once.
+	// SignIn returns a single-use link that signs a browser in to the web UI as the caller.
 	SignIn(ctx context.Context) (url string, err error)
 }
 
-// AdminServant returns the object to register under [AdminID]: nodes() is a list of dicts, leader()
-// one of them or None; health() is what this node alone sees, a dict of its id and such a list;
-// clients() is a list of dicts of the node's clients; backup(events=False) is a generator of the
-// bytes of a backup; sign_in() is a link; transfer(to=None) and remove(id) return None.  An unknown
-// node is a NamingError.
+// AdminServant returns the object to register under the id naming.AdminID.  Wrap a in
+// [Server.Guarded] to enforce the ACL.
+//
+// Of its methods, nodes() and clients() return lists of dicts, and leader() one dict or None.
+// health() returns this node's view, backup(events=False) a generator of bytes, and sign_in() a
+// link.  transfer(to=None) and remove(id) return None, and raise a NamingError for an unknown node.
 func AdminServant(a Admin) *expose.Servant {
 	s := adminServant{a}
 	return &expose.Servant{Class: "Cluster", Methods: []expose.Method{
@@ -109,8 +110,8 @@ func (s adminServant) remove(ctx context.Context, args []any) (any, error) {
 	return nil, adminError(s.admin.RemoveNode(ctx, id), id)
 }
 
-// adminError is an error of an operation that may have begun, so the caller is not sent to another
-// node.
+// adminError converts the error of an operation that may have started.  So it is never one that
+// makes the client retry at another node.
 func adminError(err error, node string) error {
 	switch {
 	case err == nil:
@@ -123,8 +124,8 @@ func adminError(err error, node string) error {
 	return python.PyroError.New("%v", err)
 }
 
-// IdentifyMethod returns the method identify(secret, audience) of the object [AdminID], which
-// answers [Operator.Identify] by calling identify.
+// IdentifyMethod returns the method identify(secret, audience) for the admin object.  It answers
+// naming.Operator.Identify by calling identify.
 func IdentifyMethod(identify func(ctx context.Context, secret, audience string) (name string, err error)) expose.Method {
 	return expose.Method{
 		Name: "identify", Params: []expose.Param{{Name: "secret"}, {Name: "audience"}}, Contract: expose.Idempotent,
@@ -151,11 +152,11 @@ func healthDict(h NodeHealth) map[string]any {
 	return d
 }
 
-// health answers without a majority: it tells what this node sees, right or wrong.
+// health returns this node's view, which may be stale.  It needs no quorum.
 func (s adminServant) health(ctx context.Context, _ []any) (any, error) {
 	var conditions []Condition
 	var checked []string
-	var asking sync.WaitGroup // both wait for a node that is down, so they do it together
+	var asking sync.WaitGroup // concurrently, because both wait for nodes that are down
 	asking.Go(func() { conditions, checked = conditionsOf(ctx, s.admin) })
 	self, nodes, err := s.admin.Health(ctx)
 	asking.Wait()
@@ -181,10 +182,10 @@ func (s adminServant) health(ctx context.Context, _ []any) (any, error) {
 }
 
 // Diagnoser is implemented by an [Admin] that knows the conditions of the nodes.  The method
-// health() of [AdminServant] then reports them, see [NodeView].
+// health() of [AdminServant] then reports them, see naming.NodeView.
 type Diagnoser interface {
-	// Conditions returns those of all nodes that answer, and the ids of these nodes.  It needs no
-	// quorum.
+	// Conditions returns the conditions of all nodes that answer, and the ids of these nodes.  It
+	// needs no quorum.
 	Conditions(ctx context.Context) (conditions []Condition, checked []string)
 }
 

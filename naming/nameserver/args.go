@@ -7,12 +7,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Arguments come from programs of another language, so they are judged as Python would: by truth
-// value where Pyro's name server writes "if x", and with the exceptions that Python raises there.
+// Arguments are checked as Pyro's name server checks them: by truth value where it writes "if x",
+// and with the exceptions that Python raises.
 
 func typeError(format string, args ...any) error { return python.TypeError.New(format, args...) }
 
-// nameArg is a parameter that must be a str.
+// nameArg parses an argument that must be a str.
 func nameArg(what string, v any) (string, error) {
 	s, ok := v.(string)
 	if !ok {
@@ -21,7 +21,7 @@ func nameArg(what string, v any) (string, error) {
 	return s, nil
 }
 
-// uriArg is a URI, as text or as the class; the text is kept as it came, as Pyro does.
+// uriArg parses a URI, given as text or as an object.  Text is stored verbatim, as in Pyro.
 func uriArg(v any) (string, error) {
 	switch v := v.(type) {
 	case python.URI:
@@ -35,7 +35,7 @@ func uriArg(v any) (string, error) {
 	return "", typeError("only URIs or strings can be registered")
 }
 
-// asPyroError gives errors of parsing the class that Pyro's have.
+// asPyroError gives a parse error the class that Pyro raises.
 func asPyroError(err error) error {
 	if isRemote(err) {
 		return err
@@ -43,8 +43,8 @@ func asPyroError(err error) error {
 	return python.PyroError.New("%v", err)
 }
 
-// searchArg is what yplookup is asked to find: the tags, and how many members are no str and so are
-// found nowhere.
+// searchArg parses the tags that yplookup searches for.  others counts the items that are not str,
+// and so match nothing.
 func searchArg(what string, v any) (tags []string, others int, err error) {
 	if _, ok := v.(string); ok {
 		return nil, 0, typeError("%s should not be a str, but another iterable (set, list, etc)", what)
@@ -72,7 +72,7 @@ func optionalText(what string, v any) (string, error) {
 	return nameArg(what, v)
 }
 
-// maxWeight is far beyond any use and far from overflow in sums.
+// maxWeight is large enough for any use, and small enough that sums cannot overflow.
 const maxWeight = 1_000_000
 
 func weightArg(v any) (int, error) {

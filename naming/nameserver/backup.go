@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	// backupChunk is how many bytes of a backup are sent at once.
+	// backupChunk is the size of the parts in which a backup is streamed.
 	backupChunk = 256 << 10
-	// backupFlushInterval is the time after which a shorter part is sent, before the client times out.
+	// backupFlushInterval is how long a partial chunk may wait, so that the client does not time
+	// out.
 	backupFlushInterval = time.Second
 )
 
@@ -35,14 +36,14 @@ func (s adminServant) backup(ctx context.Context, args []any) (any, error) {
 	}), nil
 }
 
-// chunkWriter is a writer that yields what is written to it in larger parts.
+// chunkWriter buffers writes and yields them as chunks.
 type chunkWriter struct {
 	yield func(any, error) bool
 	part  []byte
 	sent  time.Time
 }
 
-// errClientGone ends the writing for a client that takes no more.
+// errClientGone stops the backup when the client has closed the stream.
 var errClientGone = io.ErrClosedPipe
 
 // Write implements io.Writer.
@@ -55,7 +56,7 @@ func (c *chunkWriter) Write(b []byte) (int, error) {
 
 func (c *chunkWriter) flush() error {
 	part := c.part
-	c.part = make([]byte, 0, cap(part)) // the other one is still to be sent
+	c.part = make([]byte, 0, cap(part)) // the yielded chunk is still in use
 	if len(part) > 0 && !c.yield(part, nil) {
 		return errClientGone
 	}

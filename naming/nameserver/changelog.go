@@ -18,13 +18,12 @@ import (
 
 const (
 	changeLogWindow  = time.Second
-	changeLogLines   = 10  // of one client in that time, each about one change; the other changes share a line
-	changeLogClients = 100 // that are counted apart; all others share lines
+	changeLogLines   = 10  // lines per client and window; further changes share a summary line
+	changeLogClients = 100 // clients with a limit of their own; all others share one
 )
 
-// changeLogger logs who changed what, at level info.  A client that changes much at once, in a batch or
-// a loop, gets a line with the number of its changes for each changeLogWindow, so that it cannot
-// flood the log.
+// changeLogger logs who changed what, at level info.  It is rate-limited per client, so that a
+// batch or loop cannot flood the log: further changes get one summary line per changeLogWindow.
 type changeLogger struct {
 	log *slog.Logger
 
@@ -32,11 +31,11 @@ type changeLogger struct {
 	bursts map[string]*burst
 }
 
-// burst is what a client has changed within a changeLogWindow.
+// burst counts the changes of one client within a changeLogWindow.
 type burst struct {
 	lines   int
-	counted map[string]int // changes without a line of their own, by what was done
-	last    []slog.Attr    // of the last of them: what and who
+	counted map[string]int // suppressed changes, by action
+	last    []slog.Attr    // attributes of the last suppressed change
 	timer   *time.Timer
 }
 
@@ -82,8 +81,8 @@ func (l *changeLogger) count(ctx context.Context, client, action string, attrs [
 	return false
 }
 
-// end closes the window of a client.  While the client goes on like that, its next changes are only
-// counted.
+// end closes a client's window.  While the client keeps exceeding the limit, it gets only
+// summaries.
 func (l *changeLogger) end(client string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -100,7 +99,7 @@ func (l *changeLogger) end(client string) {
 	b.timer.Reset(changeLogWindow)
 }
 
-// sum writes the line for the changes that got none of their own.
+// sum logs the summary of the suppressed changes.
 func (l *changeLogger) sum(b *burst) {
 	total := 0
 	counts := make([]any, 0, len(b.counted))
@@ -112,7 +111,7 @@ func (l *changeLogger) sum(b *burst) {
 	l.log.LogAttrs(context.Background(), slog.LevelInfo, "more changes", attrs...)
 }
 
-// flush writes what is still to be written.
+// flush logs all pending summaries.
 func (l *changeLogger) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -125,9 +124,8 @@ func (l *changeLogger) flush() {
 	}
 }
 
-// caller says who calls: its address, and its name if the connection has one.  The host alone tells
-// clients apart, since each connection has a port of its own.  The call's id is added by
-// [core.NewLogHandler].
+// caller returns log attributes that identify the caller, and its host.  The rate limit is per
+// host, because each connection has its own port.  [core.NewLogHandler] adds the call's id.
 func caller(ctx context.Context) (attrs []slog.Attr, host string) {
 	info := core.CallInfoFrom(ctx)
 	if info == nil {
@@ -148,10 +146,10 @@ func caller(ctx context.Context) (attrs []slog.Attr, host string) {
 	return attrs, host
 }
 
-// Flush logs changes that were only counted so far.  It is for a server that ends.
+// Flush logs the pending summaries of rate-limited changes.  Call it at shutdown.
 func (s *Server) Flush() { s.changeLog.flush() }
 
-// changed logs what a command did; one that changed nothing is for level debug.
+// changed logs the effect of a command.  One without effect is logged at level debug.
 func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 	if !s.log.Enabled(ctx, slog.LevelInfo) {
 		return

@@ -16,22 +16,22 @@ import (
 )
 
 const (
-	// MinAutoclean is the least for [Cleaner].Every, as in Pyro5.
+	// MinAutoclean is the minimum of [Cleaner].Every, as in Pyro5.
 	MinAutoclean = 3 * time.Second
-	// cleanAfter is for how long a server must be out of reach, as in Pyro5.
+	// cleanAfter is how long a server must be unreachable, as in Pyro5.
 	cleanAfter = 20 * time.Second
 )
 
-// Cleaner removes names whose server has been out of reach for 20 s (Pyro5's NS_AUTOCLEAN).  A
-// member that such a name has made by a tag leaves its group with it.  [Prober] and [Reaper] look
-// after all other members.
+// Cleaner removes names whose server has been unreachable for 20 s (Pyro5's NS_AUTOCLEAN).  A
+// member that joined by a tag of such a name leaves its group with it.  [Prober] and [Reaper]
+// handle all other members.
 //
-// As in Pyro5 it takes a name for alive if any Pyro server answers at its address.  Names without
-// an address stay, and so do names that are registered anew meanwhile.
+// As in Pyro5, a name counts as alive if any Pyro server answers at its address.  Names without an
+// address stay, and so do names that are registered again in the meantime.
 type Cleaner struct {
 	Store  Store
 	Leader Leadership        // only the leader cleans
-	Every  time.Duration     // between two looks at all servers; zero or less means never
+	Every  time.Duration     // time between two checks of all servers; zero or less disables it
 	Proxy  core.ProxyOptions // as [Prober].Proxy
 	Logger *slog.Logger      // gets each name that was removed; nil discards
 
@@ -48,7 +48,7 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	if run.Every <= 0 {
 		<-ctx.Done()
 	}
-	since := map[string]time.Time{} // since when servers are out of reach, by location
+	since := map[string]time.Time{} // since when each server has been unreachable, by address
 	interval := max(run.Every, MinAutoclean)
 	deadline.Sleep(ctx, interval) // servers may be starting together with this node
 	runOnLeader(ctx, run.Leader, interval, func(ctx context.Context) {
@@ -59,7 +59,8 @@ func (c *Cleaner) Run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// round looks at all servers once, and removes the names of those that are gone.
+// round checks all servers once, and removes the names of those that have been unreachable for
+// cleanAfter.
 func (c *Cleaner) round(ctx context.Context, since map[string]time.Time) error {
 	v, err := viewStore(ctx, c.Store)
 	if err != nil {
@@ -84,7 +85,7 @@ func addressed(e *fsm.Entry) (python.URI, bool) {
 	return uri, err == nil && uri.Protocol == "PYRO" && uri.Host != ""
 }
 
-// probeAll asks the servers of all names whether they live, and notes since when they do not.
+// probeAll probes the servers of all names, and records in since when each became unreachable.
 func (c *Cleaner) probeAll(ctx context.Context, v *fsm.View, since map[string]time.Time) {
 	servers := map[string]python.URI{}
 	for e := range v.Entries("") {

@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// differences returns a line for each method that both have and that promises something else in one
-// of them, in the order of names.
+// differences returns a line for each method whose contract differs between a and b, sorted by
+// name.
 func differences(a, b map[string]string) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(a)) {
 		if other, ok := b[name]; ok && other != a[name] {
@@ -46,10 +46,9 @@ func withContract(tags []string, contract map[string]string) []string {
 	return append(tags, protocol.ContractTag+strings.Join(methods, ";"))
 }
 
-// joinWithContract returns the command that joins a group and makes contract a part of the group's.  If that
-// changes the group's, the command has the condition that the group is still as v has it.  Methods
-// that the group did not have are added; others have to promise the same, unless renew says that
-// the group is to change, or no other member is alive.
+// joinWithContract returns the command that joins a group and merges contract into the group's.
+// Methods that the group has already must match, unless renew is set or no other member is alive.
+// If the group's contract changes, the command is conditional on the group being as in v.
 func joinWithContract(v *fsm.View, join fsm.Command, contract map[string]string, renew bool) (fsm.Command, error) {
 	g, _ := v.Group(join.Name)
 	known, all := groupContract(g.Tags), make(map[string]string)
@@ -60,7 +59,7 @@ func joinWithContract(v *fsm.View, join fsm.Command, contract map[string]string,
 		return join, python.NamingError.New("%s%s (the new member's, and the group's): %s", protocol.TextDisagreement, join.Name, strings.Join(lines, "; "))
 	}
 	if maps.Copy(all, contract); maps.Equal(all, known) {
-		return join, nil // mostly: many members may join at once
+		return join, nil // the usual case; unconditional, so concurrent joins do not conflict
 	}
 	return fsm.Command{
 		Kind:       fsm.KindTransact,

@@ -8,9 +8,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// convertToGroups prepares the admitted command c, which joins groups.  Where the name of such a
-// group is a single object's, it becomes a group with that object as its first member, with the
-// same tags and lease.  Lookups find the name at all times.
+// convertToGroups prepares for the admitted command c, which joins groups.  If such a name belongs
+// to a single object, it becomes a group with that object as its first member, and keeps its tags
+// and lease.  Lookups find the name throughout.
 func (s *Server) convertToGroups(ctx context.Context, c *fsm.Command, groups []string) error {
 	for len(groups) > 0 {
 		v, err := s.view(ctx)
@@ -23,7 +23,7 @@ func (s *Server) convertToGroups(ctx context.Context, c *fsm.Command, groups []s
 		}
 		groups = groups[first:]
 		e, _ := v.Entry(groups[0])
-		// The conversion has no number, which belongs to c.  Its condition makes it happen once.
+		// The idempotency key belongs to c.  The condition alone makes the conversion happen once.
 		done, err := s.commitIf(ctx, v, withOrigin(c, fsm.Command{
 			Kind: fsm.KindTransact, Lease: fsm.Lease{ID: e.Lease},
 			Conditions: []fsm.Condition{unchanged(v, e.Name)},

@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
+// directMethods returns the methods for our own clients that decode their arguments without boxing.
 func (s *Server) directMethods() []expose.Method {
 	return []expose.Method{
 		{Name: "entry", Params: []expose.Param{{Name: "name"}}, Contract: expose.ReadOnly, Direct: s.entry},
@@ -17,8 +18,8 @@ func (s *Server) directMethods() []expose.Method {
 	}
 }
 
-// entry is the method entry: lookup for clients of this project, without boxing.  The result is a
-// tuple of the URI as text, the revision, and the tags.
+// entry is lookup without boxing.  The result is a tuple of the URI as text, the revision, and the
+// tags.
 func (s *Server) entry(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	name := args.String()
 	if args.Err() != nil {
@@ -44,8 +45,8 @@ func (s *Server) entry(ctx context.Context, args *expose.Decoder, result *expose
 	return nil
 }
 
-// registerAll is the method register_all: a list of names, each with its URI as text and a list of
-// tags, and whether existing names are refused.  They are one change.
+// registerAll is the method register_all.  It takes a list of (name, URI, tags) and the flag safe,
+// and commits them as one command.
 func (s *Server) registerAll(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	var names []fsm.Registration
 	for range args.List() {

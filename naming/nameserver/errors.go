@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// unavailable is the answer of a node that has none.  An exception that was chosen by the store
-// itself stays as it is.
+// unavailable returns the exception for a node that cannot answer, which makes clients try another.
+// An exception from the store passes through unchanged.
 func unavailable(err error) *python.Exception {
 	if e, ok := errors.AsType[*python.Exception](err); ok {
 		return e

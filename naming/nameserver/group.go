@@ -35,7 +35,7 @@ func (s *Server) join(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	c := fsm.Command{Kind: kind, Name: group, Member: m}
-	if err := s.admit(ctx, &c); err != nil { // before the caller is told of the group's contract
+	if err := s.admit(ctx, &c); err != nil { // before an error can reveal the group's contract
 		return nil, err
 	}
 	s.warnOfLocalAddress(ctx, group, m.URI)
@@ -83,8 +83,8 @@ func memberArgs(args []any) (fsm.Member, error) {
 	return m, err
 }
 
-// styleArg returns the command that joins a group in which all members serve ("" or "all"), or one
-// of them while the others stand by ("primary").
+// styleArg returns the kind of command that joins a load-balanced group ("" or "all") or an
+// active/standby one ("primary").
 func styleArg(v any) (fsm.Kind, error) {
 	switch style, err := optionalText("style", v); {
 	case err != nil:
@@ -123,8 +123,8 @@ func (s *Server) leave(ctx context.Context, args []any) (any, error) {
 	return r.Count > 0, nil
 }
 
-// memberID returns the id of the member that is called by its id or its URI.  What is neither is
-// taken for an id.
+// memberID returns the id of the member with that id or URI.  If there is none, it returns its
+// argument.
 func memberID(g fsm.Group, idOrURI string) string {
 	id := idOrURI
 	for _, m := range g.Members {
@@ -157,7 +157,7 @@ func (s *Server) members(ctx context.Context, args []any) (any, error) {
 	return groupDict(&g), nil
 }
 
-// group returns what name stands for as a group, that of a single object too.
+// group returns a name as a group.  A single object is a group of one.
 func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
 	if isReplicated(v, name) {
 		return s.nodeGroup(v, name), nil
@@ -188,8 +188,8 @@ func groupDict(g *fsm.Group) map[string]any {
 	return map[string]any{"name": g.Name, "version": g.Version, "members": list}
 }
 
-// pick chooses the member that works if the others stand by.  Else it chooses one at random, in
-// proportion to the weights: of those alive, or of all when none is.
+// pick chooses the member that a lookup returns.  In an active/standby group that is the primary.
+// Otherwise it is a weighted random choice among the live members, or among all if none is alive.
 func pick(g *fsm.Group) fsm.Member {
 	if m, ok := g.Primary(); ok {
 		return m
@@ -259,8 +259,8 @@ func (s *Server) groups(ctx context.Context, args []any) (any, error) {
 	return groups, nil
 }
 
-// leaveDead takes all members out of a group that are dead now, with and without an id of their
-// own.  It returns how many left; there may be more after maxReaped.
+// leaveDead removes the dead members of a group, with or without an id of their own, and returns
+// their number.  One call removes at most maxReaped.
 func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("group", args[0])
 	if err != nil {
@@ -293,8 +293,8 @@ func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
 	return r.Count, nil
 }
 
-// missingMembers takes pairs of a group and a member's id, and returns those that are no members.
-// It is for whoever may join these groups.
+// missingMembers takes pairs of a group and a member's id, and returns those that do not exist.  It
+// requires permission to join these groups.
 func (s *Server) missingMembers(ctx context.Context, args []any) (any, error) {
 	var pairs [][2]string
 	if err := python.Convert(&pairs, args[0]); err != nil {

@@ -8,17 +8,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Guard says who may do what.  Package acl has one, and explains the actions.
+// Guard enforces the ACL.  Package acl implements it, and documents the actions.
 type Guard interface {
-	// Check returns nil if the caller of ctx may do something to a name.  A star in the name stands
-	// for any text.
+	// Check returns nil if the caller of ctx may perform an action on a name.  A star in the name
+	// stands for any text.
 	Check(ctx context.Context, action, name string) error
-	// Allowed returns to which names the caller of ctx may do something, for lists that leave out
-	// the others. The error is for the caller: it is not known yet who may do what.
+	// Allowed returns a filter of the names on which the caller may perform an action, for lists.
+	// It fails, with an exception for the client, if the node does not know the ACL yet.
 	Allowed(ctx context.Context, action string) (func(name string) bool, error)
-	// Explain says whether the caller may do something, and why.
+	// Explain reports whether the caller may perform an action, and why.
 	Explain(ctx context.Context, action, name string) (allowed bool, reason string)
-	// CheckRules returns nil if the caller may make the text the rules of the cluster.
+	// CheckRules returns nil if the caller may install text as the cluster's ACL.
 	CheckRules(ctx context.Context, text string) error
 }
 
@@ -46,11 +46,11 @@ func (openGuard) CheckRules(context.Context, string) error {
 	return errors.New("this node has no rules")
 }
 
-// authorizer asks a guard about what callers want from the name server.
+// authorizer maps the name server's operations to the checks of a Guard.
 type authorizer struct{ Guard }
 
-// checkLookup returns nil if the caller may know about a name.  Everybody may know about the
-// services of the nodes.
+// checkLookup returns nil if the caller may look up a name.  The nodes' own services are visible to
+// all.
 func (r authorizer) checkLookup(ctx context.Context, name string) error {
 	if name == protocol.ObjectID || serviceTags[name] != "" {
 		return nil
@@ -58,7 +58,7 @@ func (r authorizer) checkLookup(ctx context.Context, name string) error {
 	return r.Check(ctx, lookupAction, name)
 }
 
-// visibleNames returns which names the caller may know about; nil means all.
+// visibleNames returns a filter of the names that the caller may look up, or nil if it may see all.
 func (r authorizer) visibleNames(ctx context.Context) (func(name string) bool, error) {
 	allowed, err := r.Allowed(ctx, lookupAction)
 	if err != nil || allowed("*") {
@@ -105,7 +105,7 @@ func (r authorizer) permit(ctx context.Context, c *fsm.Command) error {
 		}
 	case fsm.KindRemovePrefix:
 		return r.Check(ctx, removeAction, c.Name+"*")
-	case fsm.KindRemoveMatching: // nobody knows the names before the leader has found them
+	case fsm.KindRemoveMatching: // the names are unknown until the leader has matched them
 		return r.Check(ctx, removeAction, "*")
 	case fsm.KindLock, fsm.KindUnlock:
 		return r.Check(ctx, lockAction, c.Name)
@@ -116,10 +116,10 @@ func (r authorizer) permit(ctx context.Context, c *fsm.Command) error {
 	case fsm.KindPutDocument:
 		return r.Check(ctx, adminAction, "")
 	}
-	return nil // the right to end a lease was checked before
+	return nil // permitChange has checked the commands that end leases
 }
 
-// permitRegister is for a name, and for the groups that its tags make it a member of.
+// permitRegister checks a name, and the groups that its tags join.
 func (r authorizer) permitRegister(ctx context.Context, name string, tags []string) error {
 	if err := r.Check(ctx, registerAction, name); err != nil {
 		return err
@@ -144,7 +144,7 @@ func (r authorizer) permitTransaction(ctx context.Context, c *fsm.Command) error
 		switch {
 		case condition.Lock:
 			action = lockAction
-		case mayRegister(condition.Name): // and so find out whether it is there
+		case mayRegister(condition.Name): // registering would reveal as much
 			continue
 		}
 		if err := r.Check(ctx, action, condition.Name); err != nil {

@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// Guarded returns an Admin that does what a does for those who may administer the cluster, and logs
-// changes as those of names are logged.
+// Guarded wraps a so that it enforces the ACL and logs changes, as the name server does for names.
 func (s *Server) Guarded(a Admin) Admin { return guardedAdmin{a, s.guard, s.changeLog} }
 
 type guardedAdmin struct {
@@ -19,8 +18,8 @@ type guardedAdmin struct {
 	changeLog *changeLogger
 }
 
-// Backup is for those who may know all that is in a backup: the names, the leases that keep locks,
-// and the events.
+// Backup requires permission for everything in a backup: all names, all locks (it reveals their
+// leases) and, with events, all topics.
 func (a guardedAdmin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
 	actions := []string{lookupAction, lockAction}
 	if events {
@@ -34,7 +33,8 @@ func (a guardedAdmin) Backup(ctx context.Context, events bool) (io.WriterTo, err
 	return a.Admin.Backup(ctx, events)
 }
 
-// Clients is for those who may look up all names: a client's name and address are no less private.
+// Clients requires permission to look up all names, because the names and addresses of clients are
+// as private.
 func (a guardedAdmin) Clients(ctx context.Context) ([]ClientInfo, error) {
 	if err := a.guard.Check(ctx, lookupAction, "*"); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (a guardedAdmin) RemoveNode(ctx context.Context, id string) error {
 	return err
 }
 
-// record logs failures, too: what failed may have been done all the same.
+// record logs failures too, because a failed operation may still have taken effect.
 func (a guardedAdmin) record(ctx context.Context, action, node string, err error) {
 	attrs := []slog.Attr{slog.String("peer", node)}
 	if err != nil {

@@ -39,7 +39,7 @@ func (s *Server) grant(ctx context.Context, args []any) (any, error) {
 		if id, err = leaseArg(args[1]); err != nil {
 			return nil, err
 		}
-		if err := s.permitChange(ctx, id); err != nil { // a shorter time would end one that is there
+		if err := s.permitChange(ctx, id); err != nil { // a shorter TTL could expire an existing lease
 			return nil, err
 		}
 	}
@@ -47,7 +47,7 @@ func (s *Server) grant(ctx context.Context, args []any) (any, error) {
 	return id, err
 }
 
-// renew begins the time of leases anew, and returns those that have ended.
+// renew restarts the TTL of leases, and returns those that have ended.
 func (s *Server) renew(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	ids, err := leasesArg(args)
 	if err != nil {
@@ -95,7 +95,7 @@ func leasesArg(args *expose.Decoder) (ids []string, err error) {
 	return ids, cmp.Or(args.Err(), err)
 }
 
-// revoke ends a lease and all that it keeps.  It returns whether there was such a lease.
+// revoke ends a lease and removes everything attached to it.  It returns whether the lease existed.
 func (s *Server) revoke(ctx context.Context, args []any) (any, error) {
 	id, err := leaseArg(args[0])
 	if err != nil {
@@ -108,8 +108,8 @@ func (s *Server) revoke(ctx context.Context, args []any) (any, error) {
 	return r.Count > 0, err
 }
 
-// timeLeft returns for how many seconds a lease lasts if nobody renews it, or None if it has ended.
-// It takes the same rights as revoke.
+// timeLeft returns the remaining TTL of a lease in seconds, or None if it has ended.  It requires
+// the same permissions as revoke.
 func (s *Server) timeLeft(ctx context.Context, args []any) (any, error) {
 	id, err := leaseArg(args[0])
 	if err != nil {
@@ -132,8 +132,9 @@ func (s *Server) timeLeft(ctx context.Context, args []any) (any, error) {
 	}
 }
 
-// permitChange returns nil if the caller may change all that a lease keeps.  Whoever may have a
-// lock sees the id of its holder's lease, which may keep other things as well.
+// permitChange returns nil if the caller may change everything attached to a lease.  Knowing the id
+// is not enough: whoever may take a lock sees its holder's lease, which may have other things
+// attached.
 func (s *Server) permitChange(ctx context.Context, id string) error {
 	if err := s.guard.checkLeases(ctx); err != nil {
 		return err

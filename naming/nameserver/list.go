@@ -100,9 +100,9 @@ func (s *Server) listed(ctx context.Context, withTags any, sel filter) (any, err
 	return sel.answer(ctx, s.all(v, sel.prefix), withTags, &s.pager)
 }
 
-// all goes through every name that begins with prefix, in the order of the names.
+// all yields every name that begins with prefix, sorted.
 func (s *Server) all(v *fsm.View, prefix string) iter.Seq[found] {
-	var others []found // what is no entry
+	var others []found // groups and synthesized names
 	for g := range v.Groups(prefix) {
 		others = append(others, found{g.Name, pick(&g).URI, g.Tags})
 	}
@@ -136,7 +136,7 @@ func (s *Server) all(v *fsm.View, prefix string) iter.Seq[found] {
 
 // listing is the dict that list and yplookup return, in the order of the names.
 type listing struct {
-	names    iter.Seq[found] // always the same names
+	names    iter.Seq[found] // yields the same names each time
 	withTags bool
 	blocks   []string // the same names, for a caller that has asked for [protocol.InBlocks]
 	pyro4    bool     // the caller is a program of Pyro4

@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// lockPollDelay is the least time between two looks at a lock.  Each change of any name wakes all who
-// wait, and there may be thousands of them.
+// lockPollDelay is the minimum time between two checks of a lock by one waiter.  Every change of
+// the registry wakes all waiters, and there may be thousands.
 const lockPollDelay = 5 * time.Millisecond
 
 func (s *Server) lockMethods() []expose.Method {
@@ -27,11 +27,11 @@ func (s *Server) lockMethods() []expose.Method {
 	}
 }
 
-// lock has a lease claim a lock, and returns the fence once the lease holds it.  It returns None if
-// another lease has held it for wait seconds.  The claim ends then, unless stay is true: a lease
-// that stays keeps its place among those that wait, and calls again.
+// lock claims a lock for a lease, and returns the fencing token once the lease holds it.  After
+// wait seconds it returns None and withdraws the claim.  With stay, the claim keeps its place in
+// the queue for the next call.
 //
-// Calling again when an answer was lost does no harm.
+// A retry after a lost reply is harmless.
 func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	c := fsm.Command{Kind: fsm.KindLock}
 	var err error
@@ -103,12 +103,12 @@ func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wai
 	}
 }
 
-// withdraw ends a claim that waits.  It returns false, and does nothing, if the lock has another
-// holder now than in v: that may be the claim itself, and a caller that has repeated its call may
-// have been told so.
+// withdraw removes a waiting claim.  It does nothing and returns false if the holder has changed
+// since v.  The new holder may be this very claim, and a retry of the call may already have told
+// the client so.
 func (s *Server) withdraw(ctx context.Context, v *fsm.View, c *fsm.Command) (bool, error) {
 	l, _ := v.Lock(c.Name)
-	r, err := applyToStore(ctx, s.store, fsm.Command{ // without the number that the caller may have given to its claim
+	r, err := applyToStore(ctx, s.store, fsm.Command{ // without the claim's idempotency key
 		Kind:       fsm.KindTransact,
 		Conditions: []fsm.Condition{{Name: c.Name, Lock: true, Revision: l.Holder().Fence}},
 		Steps:      []fsm.Command{{Kind: fsm.KindUnlock, Name: c.Name, Lease: c.Lease}},
@@ -119,7 +119,7 @@ func (s *Server) withdraw(ctx context.Context, v *fsm.View, c *fsm.Command) (boo
 	return r.Code == fsm.OK, nil
 }
 
-// at returns the state of this node as soon as it has a revision.
+// at waits until this node has applied a revision, and returns its state.
 func (s *Server) at(ctx context.Context, revision uint64) (*fsm.View, error) {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -149,7 +149,7 @@ func lockArg(v any) (string, error) {
 	return name, err
 }
 
-// unlock gives a lock back, or ends the claim that waits for it.  It returns whether there was one.
+// unlock releases a lock or withdraws a waiting claim.  It returns whether there was either.
 func (s *Server) unlock(ctx context.Context, args []any) (any, error) {
 	name, err := lockArg(args[0])
 	if err != nil {
@@ -179,7 +179,7 @@ func (s *Server) locks(ctx context.Context, args []any) (any, error) {
 	}
 	list := []any{}
 	for l := range v.Locks(prefix) {
-		if allowed(l.Name) { // whoever knows the lease can end it
+		if allowed(l.Name) { // the reply reveals the lease, and so how to revoke it
 			list = append(list, lockDict(&l))
 		}
 	}

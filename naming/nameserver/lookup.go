@@ -62,7 +62,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 	return uri, nil
 }
 
-// found is a name as callers see it: an entry, a group, or what the node makes up.
+// found is a name as clients see it: an entry, a group, or one that the node synthesizes.
 type found struct {
 	name string
 	uri  string
@@ -98,11 +98,11 @@ const (
 	eventsTag = "class:pyro_cluster.EventService"
 )
 
-// serviceTags are the metadata of what every node has.
+// serviceTags has the tag of each service that all nodes offer.
 var serviceTags = map[string]string{protocol.EventsID: eventsTag, protocol.BusID: "class:pyro_cluster.MessageBus"}
 
-// isEvents reports whether name, if it is not registered, is that of the nodes' event servers, or
-// of their message bus.
+// isEvents reports whether name, unless it is registered, means the nodes' event brokers or message
+// buses.
 func (s *Server) isEvents(name string) bool {
 	return serviceTags[name] != "" && s.events != python.URI{}
 }
@@ -114,7 +114,7 @@ func (s *Server) eventsURI(name string) string {
 	return uri.String()
 }
 
-// eventServers returns those of all nodes, or their message buses, this node's first.
+// eventServers returns the event brokers or message buses of all nodes, this node's first.
 func (s *Server) eventServers(v *fsm.View, name string) []fsm.Member {
 	own := s.eventsURI(name)
 	members := []fsm.Member{{ID: own, URI: own}}

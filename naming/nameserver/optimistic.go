@@ -6,16 +6,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// What some calls do depends on what the name is.  The node plans them on a view, and commits the
-// plan as a transaction whose conditions say that the names are still as in that view (optimistic
-// concurrency control).  So the state machine needs no rules of its own for them, and nodes of
-// different versions apply the log alike.
+// The effect of some calls depends on the current state of the name.  The node plans them on a
+// view, and commits the plan as a transaction that requires the names to be unchanged (optimistic
+// concurrency control).  So the state machine needs no new rules, and nodes of different versions
+// apply the log identically.
 
-// isStock reports whether an admitted command comes from a stock Pyro program.  The clients of this
-// project number their changes.
+// isStock reports whether an admitted command comes from a stock Pyro program, which sends no
+// idempotency key.
 func isStock(c *fsm.Command) bool { return c.Session == "" }
 
-// withOrigin returns c with the actor and the reason of an admitted command.
+// withOrigin returns c with the actor and reason of an admitted command.
 func withOrigin(admitted *fsm.Command, c fsm.Command) fsm.Command {
 	c.Actor, c.Reason = admitted.Actor, admitted.Reason
 	return c

@@ -11,23 +11,23 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// pageBytes is about how many bytes of blocks one reply has at most.  A longer list is an item
-// stream of pages, each a list of blocks.  The stream holds one view of the registry, which never
-// changes, and makes a page only when the client asks for it.
+// pageBytes is the approximate limit of the blocks in one reply.  A longer list is an item stream
+// of pages, each a list of blocks.  The stream holds one immutable view of the registry, and builds
+// each page on demand.
 const pageBytes = 2 << 20
 
-// maxPagedLists is how many lists a server sends in pages at a time.  Each of them holds a page and
-// a view for as long as its client takes.
+// maxPagedLists bounds the paged lists in progress.  Each pins a page and a view for as long as its
+// client takes.
 const maxPagedLists = 64
 
 // pager is what the lists of a server share.
 type pager struct {
-	pageBytes int          // [pageBytes], but in tests
+	pageBytes int          // [pageBytes], except in tests
 	open      atomic.Int32 // lists that are being sent in pages
 }
 
-// paged marks a method that may answer with pages.  They are made after the method has returned,
-// and the guard needs its context for them.
+// paged marks a method that may return pages.  They are built after the method has returned, and
+// the guard still needs the call's context then.
 func paged(m expose.Method) expose.Method {
 	m.Streams = true
 	return m
@@ -38,7 +38,7 @@ type filter struct {
 	prefix  string
 	pattern *pattern
 	accept  func(found) bool
-	visible func(name string) bool // the caller's rights
+	visible func(name string) bool // the caller's permissions
 }
 
 // answer returns the result of a method that lists.  All of names must have the prefix.
@@ -69,8 +69,8 @@ func (s filter) answer(ctx context.Context, names iter.Seq[found], withTags any,
 	return l, nil
 }
 
-// matcher returns a function that reports whether a name is selected.  The time that the pattern
-// may take runs from now.
+// matcher returns a function that reports whether a name is selected.  The pattern's time limit
+// starts now.
 func (s filter) matcher() func(found) (bool, error) {
 	matches := func(string) (bool, error) { return true, nil }
 	if s.pattern != nil {
@@ -99,7 +99,7 @@ func (s filter) paginate(names iter.Seq[found], pageBytes int, yield func(page [
 			if !yield(w.End()) {
 				return nil, nil
 			}
-			w, takes = protocol.BlockWriter{}, s.matcher() // the client's time is not the pattern's
+			w, takes = protocol.BlockWriter{}, s.matcher() // restart the pattern's time limit, which must not count the client's time
 		}
 	}
 	return w.End(), nil

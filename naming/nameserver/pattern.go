@@ -9,10 +9,10 @@ import (
 
 const maxMatchTime = 5 * time.Second
 
-// pattern is a regular expression of Python that names are filtered by.
+// pattern is a Python regular expression that filters names.
 type pattern struct{ *re.Pattern }
 
-// compile returns the NamingError that Pyro's name server raises for a bad expression.
+// compile compiles a pattern.  Its error is the NamingError that Pyro's name server raises.
 func compile(expr string) (pattern, error) {
 	p, err := re.Compile(expr)
 	if err != nil {
@@ -37,7 +37,7 @@ func (p pattern) filter(names []string) ([]string, error) {
 	return found, nil
 }
 
-// timed returns a matcher that gives up when its calls take too long in sum.
+// timed returns a matcher that fails once maxMatchTime has passed.
 func (p pattern) timed() func(name string) (bool, error) {
 	deadline, calls := time.Now().Add(maxMatchTime), 0
 	return func(name string) (bool, error) {

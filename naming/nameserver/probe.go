@@ -11,16 +11,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// maxFlipped bounds for how many servers a probeClient remembers how they answer.
+// maxFlipped bounds the servers for which a probeClient remembers the TLS mode.
 const maxFlipped = 10_000
 
-// probeClient makes the connections of probes.  A server lives whether it answers with TLS or
-// without, so that a group can change over one member at a time.
+// probeClient connects to servers for health checks.  A server counts as alive whether or not it
+// uses TLS, so that a group can migrate one member at a time.
 type probeClient struct {
 	opts core.ProxyOptions
 
 	mu      sync.Mutex      // guards flipTLS
-	flipTLS map[string]bool // by host:port: the server last answered in the way that opts do not ask for
+	flipTLS map[string]bool // by host:port: the server last answered in the opposite TLS mode to opts
 }
 
 func newProbeClient(opts core.ProxyOptions) *probeClient {
@@ -29,8 +29,8 @@ func newProbeClient(opts core.ProxyOptions) *probeClient {
 	return &probeClient{opts: opts, flipTLS: map[string]bool{}}
 }
 
-// connect is a probe: it connects, asks for the object and pings.  If neither way works, the error
-// is that of the configured one.
+// connect is one probe: it connects to the object and pings it, in both TLS modes if necessary.  If
+// both fail, the error is that of the configured mode.
 func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
 	other := c.isFlipped(uri)
 	err := c.ping(ctx, uri, other)
@@ -46,15 +46,15 @@ func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
 	return err
 }
 
-// mayBeTLSMismatch reports whether a probe ended as it does when only one side speaks TLS.  Python
-// hangs up then, and a server in Go says why.
+// mayBeTLSMismatch reports whether a probe failed as it does when only one side uses TLS.  A Python
+// server then hangs up, and a Go server gives the reason.
 func mayBeTLSMismatch(err error) bool {
 	return classifyProbe(err) == probeNoAnswer || err != nil && strings.Contains(err.Error(), "requires TLS")
 }
 
 func (c *probeClient) ping(ctx context.Context, uri python.URI, flipTLS bool) error {
 	proxy := c.proxy(uri, flipTLS)
-	// Nothing of a connection that was only for this matters.
+	// The result of the ping is all that matters.
 	defer func() { _ = proxy.Close() }()
 	return proxy.Ping(ctx)
 }
@@ -67,14 +67,15 @@ func (c *probeClient) registered(ctx context.Context, daemon python.URI) (ids []
 	return ids, err
 }
 
-// proxy returns a proxy for one probe.  The other way verifies nobody, so it sends no credentials.
+// proxy returns a proxy for one probe.  With flipTLS the server is not verified, so it gets no
+// credentials.
 func (c *probeClient) proxy(uri python.URI, flipTLS bool) *core.Proxy {
 	opts := c.opts
 	if flipTLS {
 		plain := opts.TLS == nil && opts.TLSSource == nil
 		opts.TLS, opts.TLSSource, opts.Handshake, opts.Credentials = nil, nil, nil, nil
 		if plain {
-			opts.TLS = &tls.Config{InsecureSkipVerify: true} // the node knows no authority, and only wants a sign of life
+			opts.TLS = &tls.Config{InsecureSkipVerify: true} // the node has no CA, and only checks liveness
 		}
 	}
 	return core.NewProxy(uri, opts)

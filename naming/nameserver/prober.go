@@ -22,57 +22,53 @@ import (
 const (
 	probeInterval  = 500 * time.Millisecond
 	probeTimeout   = time.Second
-	listInterval   = 5 * time.Second  // between two questions to a server which of its objects it still has
-	listRetry      = time.Minute      // the same, of a server that does not tell
-	probeSpacing   = time.Millisecond // between two probes: of more than 500 servers each has its turn less often
-	maxProbeDelay  = 30 * time.Second // between two probes of a server that has been down for long
-	maxProbes      = 256              // of servers that were alive, at once
-	maxDownProbes  = 64               // of servers that were down, at once
-	maxVerdicts    = 256              // of one command
-	maxReason      = 200              // characters of a verdict's reason, of which the member wrote a part
-	probesToDown   = 2                // probes in a row without an answer until a server is taken for down
-	probesInOutage = 5                // the same while most servers do not answer, which may be this node's own trouble
+	listInterval   = 5 * time.Second  // between requests for a server's list of objects
+	listRetry      = time.Minute      // the same, for a server that lacks the method
+	probeSpacing   = time.Millisecond // between any two probes; beyond 500 servers, rounds get longer
+	maxProbeDelay  = 30 * time.Second // between probes of a server that has long been down
+	maxProbes      = 256              // concurrent probes of live servers
+	maxDownProbes  = 64               // concurrent probes of servers that are down
+	maxVerdicts    = 256              // verdicts per command
+	maxReason      = 200              // characters of a verdict's reason, which quotes the member
+	probesToDown   = 2                // consecutive unanswered probes until a server is suspected
+	probesInOutage = 5                // the same while most servers do not answer, which may be this node's fault
 )
 
 // daemonID is the object that every Pyro daemon has.
 const daemonID = "Pyro.Daemon"
 
-// Prober watches the servers of group members and writes verdicts about the members into the log
-// (FT-CORBA's fault detector).
+// Prober health-checks the servers of group members, and commits its verdicts on the members to the
+// log.  It is FT-CORBA's fault detector.
 //
-// It sends one probe to each server (host and port) in each interval, however many members the
-// server has.  A probe is what any client would do first, so it works with every Pyro server:
-// connect, CONNECT for the object id of one member, PING, disconnect.  The members take turns.  The
-// prober does not keep the connection: Python's servers have a limited number of workers and each
-// connection holds one.  It asks a server with several members every 5 s for the list of its
-// objects (registered() of "Pyro.Daemon"), and at once when a probe found that an object is missing
-// or that the server is back.
+// It sends one probe per interval to each server (host and port), however many members that has.  A
+// probe does what any client does first, so it works with every Pyro server: connect, CONNECT with
+// the object id of one member, PING, disconnect.  The members take turns.  The connection is not
+// kept, because each one occupies a worker of a Python server.  A server with several members is
+// also asked for its list of objects (registered() of "Pyro.Daemon"): every 5 s, and at once when
+// an object is missing or the server is back.
 //
-// All members of a server are suspected as soon as its machine refuses the connection, and one
-// member as soon as its daemon does not know the object: both answers are certain.  Silence and
-// whatever else may be chance must come twice in a row.  A daemon that is too busy for another
-// client ("no free workers") or that turns this one away lives.  So does one that answers with TLS
-// where Proxy has none, or the other way round.  One success ends the suspicion.
+// A refused connection makes all members of the server suspect at once, and an unknown object that
+// one member, because both answers are definite.  A timeout or other transient failure must occur
+// twice in a row.  A daemon counts as alive if it is too busy ("no free workers"), rejects the
+// handshake, or disagrees with Proxy about TLS.  One success clears the suspicion.
 //
-// A server whose members are all suspected is probed ever more rarely: its next probe comes after
-// about a quarter of the time that it has been down, at most 30 s.  These probes have slots of
-// their own and never delay the others.  A member that joins or registers again is taken for alive,
-// so that its server is probed in the next interval.
+// Probes of a server whose members are all suspect back off, to about a quarter of its downtime and
+// at most 30 s.  They have their own concurrency limit, and never delay other probes.  A member
+// that joins or registers again counts as alive, so its server is probed in the next interval.
 //
-// A node that has troubles of its own writes no verdicts (compare Lifeguard, arXiv:1707.00788).
-// The prober forgets all silences when the node loses its leadership or cannot read the registry,
-// which takes a majority; it does not count a probe that ended much later than its time-out,
-// because the process was suspended or starved; and while most servers, of several hosts, are
-// silent, it takes five probes instead of two.
+// A node that may itself be at fault withholds its verdicts (compare Lifeguard, arXiv:1707.00788).
+// The prober resets its failure counts when the node loses the leadership or its quorum.  It
+// ignores a probe that ended well after its timeout, because the process was paused or starved.
+// And while most servers, on several hosts, do not answer, it requires five failures instead of
+// two.
 //
-// Entries without a group are not probed, nor are members whose URI is not of the form
-// PYRO:object@host:port.
+// It does not probe entries outside groups, or members whose URI is not PYRO:object@host:port.
 type Prober struct {
 	Store    Store
 	Leader   Leadership
-	Interval time.Duration     // between two probes of a server; zero means 500 ms
-	Timeout  time.Duration     // of a probe; zero means 1 s
-	Proxy    core.ProxyOptions // of the connections, for TLS; Serializer and MaxMessageBytes are not used
+	Interval time.Duration     // time between two probes of a server; zero means 500 ms
+	Timeout  time.Duration     // timeout of a probe; zero means 1 s
+	Proxy    core.ProxyOptions // options of the connections, such as TLS; Serializer and MaxMessageBytes are ignored
 	Logger   *slog.Logger      // gets each verdict, and failures to read or write the store; nil discards them
 
 	probe func(ctx context.Context, uri python.URI) error                // for tests
@@ -94,33 +90,33 @@ func (p *Prober) Run(ctx context.Context) error {
 // proberRun is the state of one Run.
 type proberRun struct {
 	Prober
-	verdicts  chan fsm.Verdict // to write
-	slots     chan struct{}    // one for each probe under way of a server that was alive
-	downSlots chan struct{}    // and of one that was down
+	verdicts  chan fsm.Verdict // queue of the writer
+	slots     chan struct{}    // semaphore for probes of live servers
+	downSlots chan struct{}    // semaphore for probes of servers that are down
 	probes    sync.WaitGroup
-	revision  uint64 // of the registry that servers was made from
-	outage    bool   // most servers are silent
+	revision  uint64 // revision from which servers was built
+	outage    bool   // most servers do not answer
 
 	mu      sync.Mutex         // guards what follows, and the servers
 	servers map[string]*target // by host:port; nil when not leading
 }
 
-// target is a daemon that has members of groups.
+// target is a server that hosts members of groups.
 type target struct {
-	uri     python.URI     // of its daemon
-	members []targetMember // replaced as a whole, never changed
-	down    bool           // the registry has no member that is alive
+	uri     python.URI     // URI of its Pyro.Daemon
+	members []targetMember // copy-on-write
+	down    bool           // all its members are suspect
 	since   time.Time      // when the last of them was suspected
-	joined  uint64         // when the last of them joined, as a revision
+	joined  uint64         // revision at which the last of them joined
 	busy    bool           // a probe is under way
-	turn    int            // whose object the next probe asks for
+	turn    int            // selects the member for the next probe
 	silent  int            // probes in a row without an answer
-	reason  string         // of the last of them
+	reason  string         // error of the last such probe
 	listing time.Time      // when to ask for the list of objects
 	due     time.Time      // when to probe, if it is down
 }
 
-// targetMember is one life of a member, as the registry has it.
+// targetMember is one incarnation of a member, as the registry has it.
 type targetMember struct {
 	group, id string
 	joined    uint64
@@ -147,17 +143,15 @@ func (r *proberRun) setDefaults() {
 	r.slots, r.downSlots = make(chan struct{}, maxProbes), make(chan struct{}, maxDownProbes)
 }
 
-// forget drops what is known: a node that leads again, or is in touch with the others again, begins
-// anew.
+// forget drops all observations.  A node that regains the leadership or its quorum starts afresh.
 func (r *proberRun) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.servers, r.revision, r.outage = nil, 0, false
 }
 
-// round probes every server once that is due.  The probes begin evenly spread over the interval and
-// in a new order each time, so that neither this node nor a machine with many servers gets them all
-// at once.
+// round probes each server that is due.  The probes are spread evenly over the interval, in random
+// order, so that neither this node nor a machine with many servers sees a burst.
 func (r *proberRun) round(ctx context.Context) {
 	start := time.Now()
 	if err := r.refresh(ctx); err != nil {
@@ -182,7 +176,8 @@ func (r *proberRun) round(ctx context.Context) {
 	}
 }
 
-// refresh reads the registry.  What is known of a server is kept as long as it has a member.
+// refresh rebuilds the targets from the registry.  A server keeps its state as long as it has a
+// member.
 func (r *proberRun) refresh(ctx context.Context) error {
 	v, err := viewStore(ctx, r.Store)
 	if err != nil {
@@ -229,9 +224,9 @@ func (s *target) add(group string, m *fsm.Member, uri python.URI) {
 	}
 }
 
-// suspectUnresponsive suspects the members of servers that were silent for long enough.  It does so at the
-// beginning of a round, when every other server has been probed since the first of these silences:
-// only that tells a server's trouble from this node's own.
+// suspectUnresponsive suspects the members of servers that have missed enough probes.  It runs at
+// the start of a round, when every other server has been probed since the first miss.  Only then
+// can a server's fault be told from this node's own.
 func (r *proberRun) suspectUnresponsive(ctx context.Context) {
 	var down []*target
 	r.mu.Lock()
@@ -266,8 +261,8 @@ func (r *proberRun) suspectUnresponsive(ctx context.Context) {
 	r.send(ctx, verdicts)
 }
 
-// dueServers returns the servers to probe: all that are alive, and of the others those whose time
-// has come, as far as there are slots.
+// dueServers returns the servers to probe: all live ones, and those that are down and due, as far
+// as slots are free.
 func (r *proberRun) dueServers(now time.Time) []*target {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -295,7 +290,7 @@ func (r *proberRun) pause(down time.Duration) time.Duration {
 	return longest - rand.N(longest/4+1)
 }
 
-// start begins a probe when a slot is free; false if ctx ended before.
+// start starts a probe once a slot is free.  It returns false if ctx ends first.
 func (r *proberRun) start(ctx context.Context, s *target) bool {
 	r.mu.Lock()
 	slots := r.slots
@@ -319,8 +314,8 @@ func (r *proberRun) start(ctx context.Context, s *target) bool {
 	return true
 }
 
-// examine probes a server and returns the verdicts that follow from its answer.  Those that follow
-// from silence are suspectUnresponsive's.
+// examine probes a server and returns the verdicts that follow from its answer.
+// suspectUnresponsive handles the lack of one.
 func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	r.mu.Lock()
 	members, wasDown := s.members, s.down
@@ -338,7 +333,7 @@ func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	}
 	result := classifyProbe(err)
 	if result == probeNoAnswer && time.Since(began) > r.Timeout+r.Timeout/10 {
-		result = probeInconclusive // this process did not run when the answer may have come
+		result = probeInconclusive // this process was paused, and may have missed the answer
 	}
 	r.recordResult(s, result, err)
 
@@ -357,13 +352,13 @@ func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	switch {
 	case result == probeMissing:
 		return verdictsOn([]targetMember{asked}, fsm.Suspect, err.Error())
-	case wasDown: // the other objects are taken for there until their turn comes
+	case wasDown: // assume that the other objects exist, until their turn
 		return verdictsOn(members, fsm.Alive, "")
 	}
 	return verdictsOn([]targetMember{asked}, fsm.Alive, "")
 }
 
-// recordResult keeps what the next probes of a server depend on.
+// recordResult updates a server's failure count and backoff.
 func (r *proberRun) recordResult(s *target, result probeResult, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -381,7 +376,7 @@ func (r *proberRun) recordResult(s *target, result probeResult, err error) {
 	}
 }
 
-// examineAll asks a server which objects it has; false if it does not tell.
+// examineAll asks a server for its list of objects.  ok is false if that fails.
 func (r *proberRun) examineAll(ctx context.Context, s *target, members []targetMember) (verdicts []fsm.Verdict, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
@@ -410,7 +405,7 @@ func (r *proberRun) examineAll(ctx context.Context, s *target, members []targetM
 	return verdicts, true
 }
 
-// verdictsOn returns the verdicts on those members whose health the registry has otherwise.
+// verdictsOn returns verdicts for the members whose recorded health differs from health.
 func verdictsOn(members []targetMember, health fsm.Health, reason string) []fsm.Verdict {
 	var verdicts []fsm.Verdict
 	for _, m := range members {
@@ -434,7 +429,7 @@ func (r *proberRun) send(ctx context.Context, verdicts []fsm.Verdict) {
 	}
 }
 
-// write writes verdicts until ctx ends: those that wait go into one command.
+// write commits verdicts until ctx ends, batching those that are queued.
 func (r *proberRun) write(ctx context.Context) {
 	for {
 		var verdicts []fsm.Verdict
@@ -451,7 +446,7 @@ func (r *proberRun) write(ctx context.Context) {
 	}
 }
 
-// apply writes one command.  When it fails nothing is lost: the next round comes to the same
+// apply commits one batch.  A failure loses nothing, because the next round reaches the same
 // verdicts.
 func (r *proberRun) apply(ctx context.Context, verdicts []fsm.Verdict) {
 	if !r.Leader.IsLeader() {
@@ -468,18 +463,18 @@ func (r *proberRun) apply(ctx context.Context, verdicts []fsm.Verdict) {
 	}
 }
 
-// probeResult is what a probe says of a server.
+// probeResult classifies the outcome of a probe.
 type probeResult int
 
 const (
 	probeAlive        probeResult = iota
-	probeNoAnswer                 // or something that may be chance
-	probeRefused                  // nobody listens there, for certain
-	probeMissing                  // it lives and does not have the object, for certain
-	probeInconclusive             // this node was not able to probe
+	probeNoAnswer                 // a timeout, or another failure that may be transient
+	probeRefused                  // nothing listens on the port
+	probeMissing                  // the server is alive, but lacks the object
+	probeInconclusive             // this node could not probe
 )
 
-// classifyProbe reads the outcome of a probe.
+// classifyProbe classifies the error of a probe.
 func classifyProbe(err error) probeResult {
 	switch {
 	case err == nil:
@@ -490,7 +485,7 @@ func classifyProbe(err error) probeResult {
 		return probeInconclusive
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
-		return probeAlive // it does not take this node's certificate
+		return probeAlive // it rejects this node's certificate
 	}
 	reason, ok := refusal(err)
 	switch {
@@ -502,8 +497,8 @@ func classifyProbe(err error) probeResult {
 	return probeAlive // "no free workers", or a daemon that wants another handshake
 }
 
-// isLocalError reports whether an error says something of this node alone: it has no file
-// descriptors or no memory left, cannot resolve any name, or has no usable certificate or secret.
+// isLocalError reports whether an error is this node's fault: it is out of file descriptors or
+// memory, its DNS is down, or it has no usable certificate or secret.
 func isLocalError(err error) bool {
 	for _, code := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM} {
 		if errors.Is(err, code) {

@@ -11,12 +11,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// storeTimeout bounds the wait for the store, so that a caller without a deadline of its own learns
-// that this node cannot answer and asks another.  It is longer than an election takes.
+// storeTimeout bounds the wait for the store, so that a client without a deadline gets an error and
+// tries another node.  It is longer than an election.
 const storeTimeout = 5 * time.Second
 
-// withStoreTimeout returns a context that ends after storeTimeout at the latest.  Most callers of this
-// project wait for less, and then it is ctx itself.
+// withStoreTimeout returns a context that ends within storeTimeout.  Most of our clients send a
+// shorter deadline, and then it is ctx itself.
 func withStoreTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if d, ok := ctx.Deadline(); ok && time.Until(d) <= storeTimeout {
 		return ctx, func() {}
@@ -24,12 +24,12 @@ func withStoreTimeout(ctx context.Context) (context.Context, context.CancelFunc)
 	return deadline.After(ctx, storeTimeout)
 }
 
-// view reads the store with all that was acknowledged before; its error is for the caller.
+// view does a linearizable read.  Its error is a Pyro exception, ready to return to the client.
 func (s *Server) view(ctx context.Context) (*fsm.View, error) {
 	return s.viewBy(ctx, s.store.View)
 }
 
-// read reads the store with the consistency that the caller wants.
+// read is view at the consistency level that the client has chosen.
 func (s *Server) read(ctx context.Context) (*fsm.View, error) { return s.viewBy(ctx, s.readStore) }
 
 func (s *Server) viewBy(ctx context.Context, read func(context.Context) (*fsm.View, error)) (*fsm.View, error) {
@@ -44,7 +44,8 @@ func (s *Server) viewBy(ctx context.Context, read func(context.Context) (*fsm.Vi
 	return v, nil
 }
 
-// readStore reads the store as the caller wants it, or else as this node is set up.
+// readStore reads the store at the level in the request's annotation, or else at the node's
+// default.
 func (s *Server) readStore(ctx context.Context) (*fsm.View, error) {
 	c := s.consistency
 	if text, ok := core.RequestAnnotation(ctx, protocol.ConsistencyAnnotation); ok {

@@ -15,25 +15,22 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// maxReaped bounds how many members leave by one command.
+// maxReaped bounds the members that one command removes.
 const maxReaped = 256
 
-// Reaper takes dead members out of their groups when they cannot come back: those without an id of
-// their own.  Their id is their address, and a server that starts again has another one, so that it
-// joins as one more member.
+// Reaper removes dead members that cannot come back: those whose id is their URI.  A restarted
+// server usually has another port, and so joins as a new member.
 //
-// Before a member leaves, the reaper looks at its server once more.  If the machine refuses the
-// connection, or the daemon does not know the object, the member leaves.  If there is no answer at
-// all, the network may be to blame, or this node: then it leaves only while another member of the
-// group is alive.  The last member of a group stays, so that callers learn that nobody answers, and
-// not that there is no such name.
+// It probes a member once more before it removes it.  If the connection is refused or the object is
+// unknown, the member is removed.  If there is no answer, the network or this node may be at fault,
+// so it is removed only if another member of the group is alive.  The last member of a group always
+// stays, so that callers see an unreachable group and not an unknown name.
 //
-// The state machine has the last word: it keeps a member that came back meanwhile
-// ([fsm.KindLeaveDead]).
+// The state machine keeps a member that has recovered in the meantime ([fsm.KindLeaveDead]).
 type Reaper struct {
 	Store  Store
 	Leader Leadership        // only the leader proposes
-	After  time.Duration     // since when a member must have been dead; zero or less keeps all
+	After  time.Duration     // how long a member must have been dead; zero or less keeps all
 	Proxy  core.ProxyOptions // as [Prober].Proxy
 	Logger *slog.Logger      // gets each member that left; nil discards
 
@@ -60,7 +57,7 @@ func (r *Reaper) Run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// round looks at all groups once.
+// round checks all groups once.
 func (r *Reaper) round(ctx context.Context) error {
 	v, err := viewStore(ctx, r.Store)
 	if err != nil {
@@ -94,14 +91,14 @@ func (r *Reaper) round(ctx context.Context) error {
 	return nil
 }
 
-// expiredMember is a member that has been dead for long enough.
+// expiredMember is a member that has been dead for longer than After.
 type expiredMember struct {
 	fsm.Verdict
 	uri    python.URI
 	others bool // another member of the group is alive
 }
 
-// overdue returns the members of a group that may leave, those that died first at the beginning.
+// overdue returns the expired members of a group, longest dead first.
 func (r *Reaper) overdue(g *fsm.Group, now time.Time) []expiredMember {
 	if len(g.Members) < 2 {
 		return nil
@@ -120,8 +117,8 @@ func (r *Reaper) overdue(g *fsm.Group, now time.Time) []expiredMember {
 	return expired
 }
 
-// confirm looks at the servers of dead members and returns those that are to leave, in the same
-// order, as far as one command can name them.
+// confirm probes expired members, and returns those to remove, in order, as many as fit in one
+// command.
 func (r *Reaper) confirm(ctx context.Context, dead []expiredMember) []fsm.Verdict {
 	leave := make([]bool, len(dead))
 	inParallel(dead, func(i int, c expiredMember) {
@@ -157,7 +154,7 @@ func inParallel[T any](items []T, f func(i int, item T)) {
 	calls.Wait()
 }
 
-// fitInCommand returns as many of the verdicts as one command can hold, the first ones.
+// fitInCommand returns the longest prefix of verdicts that fits in one command.
 func fitInCommand(verdicts []fsm.Verdict) []fsm.Verdict {
 	n, bytes := 0, 0
 	for ; n < min(len(verdicts), maxReaped); n++ {

@@ -12,7 +12,7 @@ import (
 
 func (s *Server) register(ctx context.Context, args []any) (any, error) {
 	r, err := registration(args)
-	if err != nil || r.Name == protocol.ObjectID { // that entry stays what it is; Pyro's lets anybody overwrite it
+	if err != nil || r.Name == protocol.ObjectID { // that entry is immutable, unlike in Pyro
 		return nil, err
 	}
 	lease, err := optionalLease(args[4])
@@ -41,8 +41,8 @@ func registration(args []any) (r fsm.Registration, err error) {
 	return r, nil
 }
 
-// registerTogether registers the names of a batch with as few commands as possible: each takes as
-// long as a write to the disks of a majority.
+// registerTogether registers the names of a batched call with as few commands as possible, because
+// each costs a disk write on a quorum.
 func (s *Server) registerTogether(ctx context.Context, calls [][]any) (results []any, err error) {
 	var pending []fsm.Registration
 	bytes := 0
@@ -55,7 +55,7 @@ func (s *Server) registerTogether(ctx context.Context, calls [][]any) (results [
 	for _, args := range calls {
 		r, err := registration(args)
 		n := protocol.EntrySize(r.Name, r.URI, r.Tags)
-		alone := err == nil && args[4] != nil // a lease keeps it
+		alone := err == nil && args[4] != nil // it has a lease, which needs its own command
 		if err != nil || r.Name == protocol.ObjectID || alone || bytes+n > protocol.MaxCommandBytes {
 			if refused := flush(); refused != nil {
 				return results, refused
@@ -148,7 +148,7 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 			return result, err
 		case result.Code == fsm.ConditionFailed:
 			continue
-		case result.Code != fsm.OK && v.Format() > 0: // nothing has run, and the names before the refused one have to
+		case result.Code != fsm.OK && v.Format() > 0: // the transaction did nothing: retry with the names before the refused one
 			refusal, names = &result, names[:result.Count]
 			continue
 		case result.Code != fsm.OK:
@@ -183,8 +183,8 @@ func joinInsteadOfReplace(v *fsm.View, names []fsm.Registration) (planned []fsm.
 	return planned, joining
 }
 
-// refused says why the store did not register name: the name is taken, or one of the groups in its
-// tags is no group.
+// refused returns the reason why the store refused a registration: the name exists, or one of its
+// group tags names a single object.
 func (s *Server) refused(ctx context.Context, r fsm.Registration) error {
 	v, err := s.view(ctx)
 	if err != nil {
@@ -199,7 +199,7 @@ func (s *Server) refused(ctx context.Context, r fsm.Registration) error {
 	return python.NamingError.New("cannot join group: a name in the tags %q is registered as a single object", r.Tags)
 }
 
-// entryAmong returns the first name that a tag wants as a group but that is an entry.
+// entryAmong returns the first group in tags whose name belongs to a single object.
 func entryAmong(v *fsm.View, tags []string) string {
 	for _, group := range protocol.GroupsOf(tags) {
 		if _, isEntry := v.Entry(group); isEntry || group == protocol.ObjectID {

@@ -47,10 +47,10 @@ func (s *Server) remove(ctx context.Context, args []any) (any, error) {
 	return r.Count, nil
 }
 
-// removeStock does the admitted removal c for a stock Pyro program, and returns how many names are
-// gone.  Such a program removes its name when it stops, and does not know that other servers share
-// the name.  So a group loses only its dead members, and a prefix or pattern spares the names by
-// which live members have joined.  Such a name itself can be removed: that is how its server leaves.
+// removeStock performs the admitted removal c for a stock Pyro program, and returns the number of
+// names removed.  Such a program removes its name when it stops, unaware that other servers share
+// it.  So a group loses only its dead members, and a prefix or pattern spares the names under which
+// live members have joined.  Removing such a name explicitly works: that is how its server leaves.
 func (s *Server) removeStock(ctx context.Context, c *fsm.Command) (count int, err error) {
 	v, err := s.view(ctx)
 	if err != nil {
@@ -79,7 +79,7 @@ func (s *Server) removeStock(ctx context.Context, c *fsm.Command) (count int, er
 	return count, nil
 }
 
-// selected returns the names in v that the removal c is about.
+// selected returns the names in v that the removal c matches.
 func selected(v *fsm.View, c *fsm.Command) ([]string, error) {
 	if c.Kind == fsm.KindRemovePrefix {
 		return namesWithPrefix(v, c.Name), nil
@@ -91,7 +91,7 @@ func selected(v *fsm.View, c *fsm.Command) ([]string, error) {
 // removal is one transaction of removeStock.
 type removal struct {
 	command fsm.Command
-	covered int      // how many of the names it is about, from the first on
+	covered int      // how many of the names it covers, from the first
 	removed int      // how many of those it removes
 	spared  []string // those that stay for their live members
 }
@@ -139,16 +139,17 @@ func isLiveMember(v *fsm.View, e *fsm.Entry) bool {
 	})
 }
 
-// removableMembers returns the dead members that a group can lose.  One that asks for a primary stays
-// unless a live one asks too, or else all standbys would begin to work at once.
+// removableMembers returns the dead members that a group can lose.  A member that made the group
+// active/standby stays unless a live one does so too.  Otherwise all standbys would become active
+// at once.
 func removableMembers(g *fsm.Group) []fsm.Member {
 	asked := slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Primary && isAlive(m) })
 	return slices.DeleteFunc(slices.Clone(g.Members), func(m fsm.Member) bool { return isAlive(m) || m.Primary && !asked })
 }
 
-// Prepare is what the leader does to a command before it enters the log: names that a regular
-// expression matches are looked up in v, which must be the state that the command will be applied
-// to.
+// Prepare makes a command deterministic.  The leader calls it before the command enters the log.
+// It replaces a removal by regular expression with one of the matching names in v, which must be
+// the state that the command will be applied to.
 func Prepare(v *fsm.View, c fsm.Command) (fsm.Command, error) {
 	if c.Kind != fsm.KindRemoveMatching {
 		return c, nil
@@ -165,6 +166,11 @@ func Prepare(v *fsm.View, c fsm.Command) (fsm.Command, error) {
 	return c, nil
 }
 
+// namesWithPrefix returns the entries and groups whose names begin with prefix.
+//
+// The comparison is literal and case-sensitive, as in Pyro5's in-memory store.  Its sqlite store
+// (5.17) uses LIKE instead, so that the prefix "test_" also selects, and removes, "testbench" and
+// "Test-rack".  We do not copy that.
 func namesWithPrefix(v *fsm.View, prefix string) (names []string) {
 	for e := range v.Entries(prefix) {
 		names = append(names, e.Name)

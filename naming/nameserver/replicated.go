@@ -7,7 +7,7 @@ import (
 )
 
 func isReplicated(v *fsm.View, name string) bool {
-	if !v.HasTopics() { // mostly, and each lookup asks
+	if !v.HasTopics() { // the usual case, and on the path of every lookup
 		return false
 	}
 	_, ok := v.Topic(protocol.ReplicatedPrefix + name)
@@ -21,7 +21,8 @@ func (s *Server) replicatedHere(name string) python.URI {
 	return uri
 }
 
-// nodeGroup returns the nodes as a group that takes the calls of a replicated object, this one first.
+// nodeGroup returns the nodes, this one first, as the group that accepts the calls of a replicated
+// object.
 func (s *Server) nodeGroup(v *fsm.View, name string) fsm.Group {
 	own := s.replicatedHere(name).String()
 	g := fsm.Group{Name: name, Version: v.Revision(), Members: []fsm.Member{{ID: own, URI: own}}}

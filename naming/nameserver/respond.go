@@ -13,11 +13,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Respond answers Pyro's broadcast lookups ("GET_NSURI" in a datagram) on conn with uri until ctx
-// ends, and returns ctx's cause.  It keeps silent while ready returns false, and replaces nothing
-// in uri but an unspecified host: with the local address that faces the asker.  It is an error if
-// uri is longer than the 100 bytes that Pyro's clients read.  The caller closes conn; it must not
-// be used otherwise meanwhile.
+// Respond answers Pyro's broadcast lookups (a datagram "GET_NSURI") on conn with uri until ctx
+// ends, and returns ctx's cause.  It does not answer while ready returns false.  An unspecified
+// host in uri is replaced by the local address that faces the client.  A uri longer than the 100
+// bytes that Pyro's clients read is an error.  The caller closes conn, and must not use it in the
+// meantime.
 func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready func() bool) error {
 	if n := len(uri.String()); n > protocol.MaxBroadcastReply {
 		return fmt.Errorf("naming: respond: %v has %d bytes, Pyro's clients read %d: advertise a shorter host", uri, n, protocol.MaxBroadcastReply)
@@ -37,14 +37,14 @@ func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready fun
 			return fmt.Errorf("naming: respond: %w", err)
 		}
 		if err != nil {
-			deadline.Sleep(ctx, readRetryDelay) // a socket that keeps failing must not take a processor
+			deadline.Sleep(ctx, readRetryDelay) // do not spin on a socket that keeps failing
 			continue
 		}
 		if string(buf[:n]) != protocol.BroadcastRequest || !ready() {
 			continue
 		}
 		if reply := replyTo(from, uri); len(reply) <= protocol.MaxBroadcastReply {
-			// A reply that cannot be sent is a reply that is lost; the asker asks again.
+			// The client retries if the reply is lost.
 			_, _ = conn.WriteTo([]byte(reply), from)
 		}
 	}
@@ -53,7 +53,7 @@ func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready fun
 // readRetryDelay is the time between two attempts to read from a socket that fails.
 const readRetryDelay = 50 * time.Millisecond
 
-// replyTo is uri as the asker can use it.
+// replyTo returns uri with a host that the client can reach.
 func replyTo(client net.Addr, uri python.URI) string {
 	if host, err := netip.ParseAddr(uri.Host); uri.Host != "" && (err != nil || !host.IsUnspecified()) {
 		return uri.String()
@@ -64,7 +64,7 @@ func replyTo(client net.Addr, uri python.URI) string {
 	return uri.String()
 }
 
-// localAddressFor returns the address of this machine that packets to the asker come from.  Nothing is sent.
+// localAddressFor returns the source address of packets to the client.  It sends nothing.
 func localAddressFor(client net.Addr) (string, bool) {
 	c, err := net.Dial("udp", client.String())
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Groups returns the groups of the name server for programs of the same process, such as the
-// [failover.Router] of a node.  A name is a group of one.
+// Groups returns the registry for use in the same process, such as by the node's [failover.Router].
+// A plain name is a group of one.
 func (s *Server) Groups() Registry { return localRegistry{s} }
 
 type localRegistry struct{ server *Server }
@@ -34,7 +34,7 @@ func (o localRegistry) GroupAfter(ctx context.Context, name string, version uint
 	return callableGroup(&g), err
 }
 
-// List does what [Client.List] does.
+// List does what naming.Client.List does.
 func (o localRegistry) List(ctx context.Context, q protocol.Query) (iter.Seq2[string, protocol.Entry], error) {
 	if protocol.CountFilters(q) > 1 {
 		return nil, protocol.TooManyFilters()
@@ -59,8 +59,7 @@ func (o localRegistry) List(ctx context.Context, q protocol.Query) (iter.Seq2[st
 	}, nil
 }
 
-// callableGroup returns a group without the members that nobody can call, because their address is
-// no PYRO URI.
+// callableGroup converts a group, leaving out members whose address is not a PYRO URI.
 func callableGroup(g *fsm.Group) failover.Group {
 	primary, one := g.Primary()
 	callable := failover.Group{Name: g.Name, Version: g.Version}
@@ -79,8 +78,8 @@ func callableGroup(g *fsm.Group) failover.Group {
 // routes are prefixes of names, see [ServerOptions].Route.
 type routes []string
 
-// takes reports whether the answer to a lookup of name is this node, which passes the calls on.
-// Programs of this project find the members by themselves, and call them directly.
+// takes reports whether a lookup of name should return this node, which then proxies the calls.
+// Our own clients are exempt, because they call the members directly.
 func (r routes) takes(ctx context.Context, name string) bool {
 	info := core.CallInfoFrom(ctx)
 	return info != nil && !info.Native && !strings.ContainsFunc(name, notInURI) &&

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// RulesDocument is the name of the [fsm.Document] with the rules of who may do what.
+// RulesDocument is the name of the [fsm.Document] that holds the ACL.
 const RulesDocument = "acl"
 
 func (s *Server) rulesMethods() []expose.Method {
@@ -20,8 +20,7 @@ func (s *Server) rulesMethods() []expose.Method {
 	}
 }
 
-// rules returns the text, the revision, the time in seconds since 1970 and who made the last
-// change.
+// rules returns the ACL's text and revision, and the Unix time and author of its last change.
 func (s *Server) rules(ctx context.Context, _ []any) (any, error) {
 	v, err := s.read(ctx)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 )
 
-// Servant returns the object to register under [ObjectID].
+// Servant returns the object to register with a daemon under the id naming.ObjectID.
 func (s *Server) Servant() *expose.Servant {
 	none := func(name string) expose.Param { return expose.Param{Name: name, Optional: true} }
 	optional := func(name string, value any) expose.Param {
@@ -20,8 +20,8 @@ func (s *Server) Servant() *expose.Servant {
 	write := func(name string, f methodFunc, params ...expose.Param) expose.Method {
 		return expose.Method{Name: name, Params: params, Func: f}
 	}
-	// Writes are plain to callers who do not number them: a repetition might undo a later write.
-	// [Client] numbers its own, and declares them itself.
+	// Writes are not declared idempotent, because a retry without an idempotency key might undo a
+	// later write.  naming.Client sends keys, and declares them idempotent for itself.
 	register := write("register", s.register, must("name"), must("uri"), optional("safe", false), none("metadata"), none("lease"))
 	register.Together = s.registerTogether
 	return &expose.Servant{Class: "NameServer", Methods: slices.Concat([]expose.Method{

@@ -14,10 +14,10 @@ func (s *Server) transactMethods() []expose.Method {
 	return []expose.Method{{Name: "transact", Params: params, Func: s.transact}}
 }
 
-// transact does all steps if all conditions hold, and returns the revision.  Conditions are
-// triples: "name", a name and its revision, or "lock", a lock and its fence; 0 means that there is
-// none.  Steps are the name of a method with its arguments: register(name, uri, metadata),
-// remove(name) or set_metadata(name, metadata).
+// transact applies all steps if all conditions hold, and returns the revision.  A condition is
+// ("name", name, revision) or ("lock", name, fencing token), where 0 means that it does not exist.
+// A step is the name of a method and its arguments: register(name, uri, metadata), remove(name) or
+// set_metadata(name, metadata).
 func (s *Server) transact(ctx context.Context, args []any) (any, error) {
 	c := fsm.Command{Kind: fsm.KindTransact}
 	conditions, err := listArg("conditions", args[0])

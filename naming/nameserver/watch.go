@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// maxChanges is how many changes one answer has, but for those of the last revision.
+// maxChanges bounds the changes in one reply.  A reply exceeds it rather than split a revision.
 const maxChanges = 1000
 
 func (s *Server) historyMethods() []expose.Method {
@@ -38,8 +38,8 @@ func (s *Server) revision(ctx context.Context, _ []any) (any, error) {
 	return v.Revision(), nil
 }
 
-// changes returns what has changed after a revision, and the revision up to which it looked.  If
-// there is nothing it waits for as many seconds as the caller says.
+// changes is the long poll of a watch.  It returns the changes after a revision, and the revision
+// up to which they are complete.  If there are none, it waits for up to wait seconds.
 func (s *Server) changes(ctx context.Context, args []any) (any, error) {
 	var after uint64
 	var sel selection
@@ -59,7 +59,7 @@ func (s *Server) changes(ctx context.Context, args []any) (any, error) {
 		v, err := s.store.Next(waiting, after)
 		quiet := err != nil
 		if quiet {
-			// A node that is cut off hears of no changes either, so a majority has to confirm it.
+			// A partitioned node sees no changes either, so confirm with a linearizable read.
 			if v, err = s.view(ctx); err != nil {
 				return nil, err
 			}
@@ -75,8 +75,8 @@ func (s *Server) changes(ctx context.Context, args []any) (any, error) {
 	}
 }
 
-// membersAfter returns the members of a group like the method members, but waits until its version
-// is later than the given one, for as many seconds as the caller says.
+// membersAfter is members as a long poll: it waits for up to wait seconds until the group's version
+// exceeds the given one.
 func (s *Server) membersAfter(ctx context.Context, args []any) (any, error) {
 	name, err := nameArg("group", args[0])
 	if err != nil {
@@ -121,8 +121,8 @@ func (s *Server) groupAfter(ctx context.Context, name string, version uint64, wa
 	return fsm.Group{}, err
 }
 
-// listAt returns names as they were at a revision, in the form of the method list: a dict,
-// or with the form [protocol.InBlocks] what list returns for that.
+// listAt is list as of a past revision.  The result is a dict, or blocks if form is
+// [protocol.InBlocks].
 func (s *Server) listAt(ctx context.Context, args []any) (any, error) {
 	var revision uint64
 	var prefix string
@@ -155,7 +155,7 @@ func (s *Server) listAt(ctx context.Context, args []any) (any, error) {
 // selection says which changes a watcher wants.
 type selection struct {
 	name, prefix, tag string
-	visible           func(name string) bool // says which names the watcher may know about; nil means all
+	visible           func(name string) bool // the names that the watcher may see; nil means all
 }
 
 // since returns the selected changes after a revision, and the revision up to which they are

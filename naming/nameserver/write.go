@@ -13,7 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// apply runs a command on behalf of the caller; its error is for the caller.
+// apply admits and commits a client's command.  Its error is a Pyro exception, ready to return to
+// the client.
 func (s *Server) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err := s.admit(ctx, &c); err != nil {
 		return fsm.Result{}, err
@@ -21,7 +22,7 @@ func (s *Server) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	return s.commit(ctx, c)
 }
 
-// admit checks that the caller may run a command, and notes in it who the caller is.
+// admit checks the size of a command and the caller's permissions, and records the caller in it.
 func (s *Server) admit(ctx context.Context, c *fsm.Command) error {
 	if n := size(c); n > protocol.MaxCommandBytes {
 		return python.ValueError.New("%d bytes of names and tags: want at most %d", n, protocol.MaxCommandBytes)
@@ -32,13 +33,13 @@ func (s *Server) admit(ctx context.Context, c *fsm.Command) error {
 	return identify(ctx, c)
 }
 
-// commit runs a command that was admitted, or that stands for one.
+// commit commits an admitted command, or one derived from it, and logs the change.
 func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	ctx, cancel := withStoreTimeout(ctx)
 	defer cancel()
 	r, err := s.store.Apply(ctx, c)
 	if err != nil && strings.Contains(err.Error(), fsm.ErrUnknownCommand.Error()) {
-		// A leader of an earlier version cannot decode c.  Errors come from there as texts.
+		// An older leader cannot decode c.  Forwarded errors arrive as text.
 		r, err = fsm.Result{Code: fsm.FormatNeeded}, nil
 	} else if err == nil && r.Code == fsm.FormatNeeded && s.awaitFormat(ctx, c.Kind.Format()) {
 		r, err = s.store.Apply(ctx, c)
@@ -54,14 +55,14 @@ func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	case fsm.LeaseEnded:
 		return r, python.NamingError.New("%s%s", protocol.TextLeaseEnded, c.Lease.ID)
 	}
-	if s.leader != nil && c.Session != "" { // the client numbers its changes, so it is one of this project
+	if s.leader != nil && c.Session != "" { // only our clients send idempotency keys, and they follow the hint
 		leaderwrite.TellLeader(ctx, s.leader())
 	}
 	s.changed(ctx, &c, &r)
 	return r, nil
 }
 
-// size is about what c takes in the log.
+// size estimates the bytes that c takes in the log.
 func size(c *fsm.Command) int {
 	n := protocol.EntrySize(c.Name, c.URI, c.Tags) + len(c.Settings) + len(c.Member.ID) + len(c.Member.URI) + len(c.Member.Zone)
 	for _, r := range c.Registrations {
@@ -78,7 +79,7 @@ func size(c *fsm.Command) int {
 
 const maxReasonBytes = 1024
 
-// identify notes who sent the command and why, and the number that its client gave it.
+// identify copies the caller's name, reason and idempotency key from the request into c.
 func identify(ctx context.Context, c *fsm.Command) error {
 	if !core.IsServed(ctx) {
 		return nil
@@ -96,8 +97,8 @@ func identify(ctx context.Context, c *fsm.Command) error {
 	return nil
 }
 
-// withLease returns a command that does what c does, and has the lease keep it.  Without a lease it is
-// c.
+// withLease returns c with a lease attached, wrapped in a transaction if necessary.  An empty lease
+// leaves c as it is.
 func withLease(lease string, c fsm.Command) fsm.Command {
 	switch {
 	case lease == "":
@@ -109,11 +110,11 @@ func withLease(lease string, c fsm.Command) fsm.Command {
 	return fsm.Command{Kind: fsm.KindTransact, Lease: fsm.Lease{ID: lease}, Steps: []fsm.Command{c}}
 }
 
-// formatWindow is for how long awaitFormat waits.
+// formatWindow bounds awaitFormat.
 const formatWindow = 500 * time.Millisecond
 
-// awaitFormat waits until the cluster takes commands of a format, which it does as soon as all
-// nodes can read them.  That may be a moment after a new cluster has begun to serve.
+// awaitFormat waits until the cluster has a log format.  The leader raises the format once all
+// nodes support it, which in a new cluster may be just after it starts serving.
 func (s *Server) awaitFormat(ctx context.Context, format uint8) bool {
 	ctx, cancel := context.WithTimeout(ctx, formatWindow)
 	defer cancel()

@@ -9,13 +9,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
+// Admin is a fake nameserver.Admin that returns its fields, and records the changes in Calls.
 type Admin struct {
 	ClientList []protocol.ClientInfo
 	NodeList   []protocol.NodeInfo
 	Self       string
 	HealthList []protocol.NodeHealth
 	BackupData io.WriterTo
-	Err        error // of everything
+	Err        error // the error of every method
 
 	mu    sync.Mutex
 	Calls []string

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
+// Listen returns a daemon on a free loopback port.
 func Listen(t *testing.T, opts core.DaemonOptions) *core.Daemon {
 	t.Helper()
 	d, err := core.Listen("127.0.0.1:0", opts)
@@ -22,6 +23,7 @@ func Listen(t *testing.T, opts core.DaemonOptions) *core.Daemon {
 	return d
 }
 
+// Serve runs d until the test ends, and closes stopped when it has stopped.
 func Serve(t *testing.T, d *core.Daemon, stopped chan struct{}) {
 	t.Helper()
 	go func() {
@@ -36,8 +38,8 @@ func Serve(t *testing.T, d *core.Daemon, stopped chan struct{}) {
 	})
 }
 
-// FreeAddress is one where nobody listens: the port is taken, so that no other test gets it, but
-// not listened on.
+// FreeAddress returns an address that refuses connections.  The port is bound, so that no other
+// test gets it, but nothing listens on it.
 func FreeAddress(t *testing.T) string {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
@@ -65,6 +67,8 @@ func URI(s string) python.URI {
 	return u
 }
 
+// CheckException checks the class and text of an exception.  A star at the end of text matches any
+// rest.
 func CheckException(t *testing.T, err error, class python.ExceptionClass, text string) {
 	t.Helper()
 	e, ok := errors.AsType[*python.Exception](err)

@@ -25,7 +25,7 @@ func (g *Guard) Explain(context.Context, string, string) (bool, string) { return
 
 func (g *Guard) CheckRules(context.Context, string) error { return nil }
 
-// GuardWithoutRules does not know the rules yet, as a node that has just joined.
+// GuardWithoutRules does not know the ACL yet, like a node that has just joined.
 type GuardWithoutRules struct{ Guard }
 
 func (*GuardWithoutRules) Allowed(context.Context, string) (func(name string) bool, error) {

@@ -28,7 +28,7 @@ type Store struct {
 	changed  notify.Broadcast
 }
 
-// Latest gives the state the latest format, as clusters have it from the beginning.
+// Latest raises the state to the latest format, which new clusters have from the start.
 func (s *Store) Latest(t *testing.T) *Store {
 	s.Do(t, fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format})
 	return s
@@ -115,6 +115,7 @@ func (s *Store) TimeLeft(ctx context.Context, id string) (time.Duration, error) 
 	return l.TTL / 2, nil
 }
 
+// Fail makes reads and writes fail with err, until it is called with nil.
 func (s *Store) Fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,6 +134,7 @@ func (s *Store) Last(t *testing.T) fsm.Command {
 	return s.commands[len(s.commands)-1]
 }
 
+// Do applies a command, which must not fail.
 func (s *Store) Do(t *testing.T, c fsm.Command) fsm.Result {
 	t.Helper()
 	r, err := s.Apply(t.Context(), c)
@@ -142,7 +144,7 @@ func (s *Store) Do(t *testing.T, c fsm.Command) fsm.Result {
 	return r
 }
 
-// Suspect takes a member for dead.
+// Suspect marks a member dead.
 func (s *Store) Suspect(t *testing.T, group, member string) {
 	t.Helper()
 	g, _ := s.State.View().Group(group)
@@ -161,8 +163,10 @@ func NewStore(prepare func(*fsm.View, fsm.Command) (fsm.Command, error)) *Store 
 	return &Store{State: fsm.New(), prepare: prepare}
 }
 
+// ErrDown is the error of a store without a leader.
 var ErrDown = errors.New("no leader")
 
+// MembersOf returns the ids of a group's members.
 func MembersOf(s *Store, group string) []string {
 	g, _ := s.State.View().Group(group)
 	var ids []string
@@ -172,6 +176,7 @@ func MembersOf(s *Store, group string) []string {
 	return ids
 }
 
+// WantMembers checks the ids of a group's members.
 func WantMembers(t *testing.T, s *Store, group string, want ...string) {
 	t.Helper()
 	g, _ := s.State.View().Group(group)

@@ -10,22 +10,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// A list of names is a dict with five values for each name, and to write, check and read those is
-// most of what it costs.  So clients of this project ask for blocks: a list of texts, each with
-// dozens of entries.  They ask by giving InBlocks for the parameter return_metadata.  Other name
-// servers take that for true and send the dict, as does this one in other formats than msgpack.
-// A list of more than one page is an item stream in every format, see [pageBytes].
+// InBlocks is the value of the parameter return_metadata that asks for a list as blocks.
 //
-//	entry = text text ( number ":" text... | "=" )    name, URI, and so many tags
-//	text  = number ":" bytes                          so many bytes
+// The usual result is a dict with five values per name, and encoding and decoding those dominates
+// its cost.  A block is one string that holds dozens of entries.  Stock name servers treat the value
+// as True and send the dict, and so does ours with other serializers than msgpack.  A list of more
+// than one page is an item stream of lists of blocks, with every serializer.
 //
-// Numbers are decimal.  "=" stands for the tags of the entry before, in the same block.
+//	entry = text text ( number ":" text... | "=" )    name, URI, and that many tags
+//	text  = number ":" bytes                          that many bytes
+//
+// Numbers are decimal.  "=" repeats the tags of the previous entry of the same block.
 const InBlocks = "blocks"
 
-// BlockBytes is about the size of a block.  A program that keeps an entry keeps its whole block.
+// BlockBytes is the approximate size of a block.  An entry's strings point into its block, and keep
+// all of it alive.
 const BlockBytes = 3 << 10
 
-// BlockWriter makes blocks.  The zero value is ready.
+// BlockWriter encodes entries as blocks.  The zero value is ready.
 type BlockWriter struct {
 	blocks []string
 	bytes  int // in blocks
@@ -108,7 +110,7 @@ func (r *blockReader) text() (s string) {
 	return s
 }
 
-// ReadBlocks reads the answer to a list, in either form.
+// ReadBlocks decodes the result of a list call, whether blocks or a dict.
 func ReadBlocks(d *expose.Decoder) ([]string, error) {
 	if !d.IsList() {
 		return readDict(d)
@@ -143,8 +145,8 @@ type record struct {
 	tags      []string
 }
 
-// readDict makes blocks of a dict of names, each with a tuple of its URI and its tags.  It sorts
-// the names, since a stock name server has an order of its own.
+// readDict converts a dict of names, each with a tuple of URI and tags, to blocks.  It sorts the
+// names, because a stock name server does not.
 func readDict(d *expose.Decoder) ([]string, error) {
 	d.ShareTexts()
 	var names []record
@@ -166,12 +168,12 @@ func readDict(d *expose.Decoder) ([]string, error) {
 	return w.End(), d.Err()
 }
 
-// EachEntry calls yield for the entries in blocks until it returns false.  It calls bad for those
-// whose URIs cannot be read.  An [Entry] takes much more memory than its part of a block, so each
-// is made when its turn has come.  The result is false if yield has returned false.
+// EachEntry calls yield for the entries in blocks, and bad for those with a malformed URI.  It
+// stops and returns false when yield does.  It builds each [Entry] on demand, because one takes
+// much more memory than its encoding.
 func EachEntry(blocks []string, yield func(string, Entry) bool, bad func(name string, err error)) bool {
 	var r blockReader
-	var room []string // for the tags of several entries
+	var room []string // one allocation for the tags of several entries
 	for _, block := range blocks {
 		for r.rest = block; r.rest != ""; {
 			name, text := r.next()

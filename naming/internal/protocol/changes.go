@@ -6,12 +6,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// ChangesReply is what the method changes returns: a dict, as are the changes in it.
+// ChangesReply is the result of the method changes: a dict with a list of dicts.
 type ChangesReply struct {
 	Revision uint64
 	Changes  []ChangeRecord
 }
 
+// ChangeRecord is a naming.Change on the wire.
 type ChangeRecord struct {
 	Revision uint64
 	Time     float64 // seconds since 1970
@@ -24,7 +25,7 @@ type ChangeRecord struct {
 	Actor    string
 }
 
-// Read reads an answer.  Keys that a later version may add are skipped.
+// Read decodes a reply.  It skips unknown keys, which later versions may add.
 func (a *ChangesReply) Read(d *expose.Decoder) {
 	d.ShareTexts()
 	for range d.Dict() {
@@ -113,7 +114,8 @@ func (a *ChangesReply) WriteMsgpack(w *python.MsgpackWriter) {
 	}
 }
 
-// RecordOf returns a change as callers see it, without an action if it is not about a name.
+// RecordOf converts a change of the state machine.  The action is empty if the change is not about
+// a name.
 func RecordOf(c *fsm.Change) ChangeRecord {
 	d := ChangeRecord{Revision: c.Revision, Time: float64(c.Time/1000) / 1e6, Name: c.Name, Reason: c.Reason, Actor: c.Actor}
 	if c.Entry != nil {

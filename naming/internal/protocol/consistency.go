@@ -9,7 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
-// Consistency says how new what is read must be.  The zero value is [Linearizable].
+// Consistency is the consistency level of a read.  The zero value is [Linearizable].  Package
+// naming documents the levels.
 type Consistency struct {
 	kind     ReadKind
 	age      time.Duration
@@ -28,21 +29,16 @@ const (
 )
 
 var (
-	// Linearizable reads have every change that was acknowledged before the call.  Each costs a
-	// round of messages between the nodes, which all reads that wait at the time share.
+	// Linearizable reads use a read index.
 	Linearizable = Consistency{}
-	// LeaderLease reads promise the same as long as the clocks of the nodes run at about the same
-	// speed.  They cost no message at the leader, and one question at other nodes.
+	// LeaderLease reads rely on the leader's lease.
 	LeaderLease = Consistency{kind: ReadLease}
 )
 
-// MaxAge reads have every change that was acknowledged until d before the call.  A node answers
-// from its own copy while that is new enough, also without a leader.
+// MaxAge returns the level of reads that may be stale by up to d.
 func MaxAge(d time.Duration) Consistency { return Consistency{kind: ReadAge, age: d} }
 
-// AtLeast reads have every change up to a revision.  With the revision of your last write, or the
-// highest that you have seen, you never go back in time, whichever node answers.  See
-// [Client.Revision].  A revision that nobody has written is a python.NamingError.
+// AtLeast returns the level of reads that see every write up to a revision.
 func AtLeast(revision uint64) Consistency { return Consistency{kind: ReadRevision, revision: revision} }
 
 // ParseConsistency reads what String returns: linearizable, lease, age=500ms, revision=42.
@@ -69,6 +65,7 @@ func ParseConsistency(s string) (Consistency, error) {
 	return Consistency{}, fmt.Errorf("naming: consistency %q: want linearizable, lease, age=DURATION or revision=NUMBER", s)
 }
 
+// String returns the level in the form that ParseConsistency reads.
 func (c Consistency) String() string {
 	switch c.kind {
 	case ReadLease:
@@ -81,8 +78,8 @@ func (c Consistency) String() string {
 	return "linearizable"
 }
 
-// ConsistencyAnnotation has the String of the consistency that a client wants.  Without it the node
-// decides, see [ServerOptions].
+// ConsistencyAnnotation carries the level that a client wants, as text.  Without it, the node's
+// default applies.
 const ConsistencyAnnotation = "PCRC"
 
 // ReadOf returns the parts of c.  It is not a method, because the methods of Consistency are public.

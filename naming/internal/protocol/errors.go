@@ -6,11 +6,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
+// TooManyFilters returns Pyro's exception for a query with more than one filter.
 func TooManyFilters() error {
 	return python.ValueError.New("you can only filter on one thing at a time")
 }
 
-// The texts by which a client tells naming errors apart; Pyro's own.
+// The prefixes by which a client tells NamingErrors apart.  The first two are Pyro's own.
 const (
 	TextUnknownName       = "unknown name: "
 	TextAlreadyRegistered = "name already registered: "
@@ -18,7 +19,7 @@ const (
 	TextForgotten         = "the history does not go back that far: "
 )
 
-// The texts about leases and transactions.
+// The prefixes of errors about leases, transactions, contracts and versions.
 const (
 	TextLeaseEnded   = "the lease has ended: "
 	TextConflict     = "a condition does not hold: "

@@ -2,10 +2,11 @@ package protocol
 
 import "cmp"
 
-// NodeInfo is what Admin tells of a node.
+// NodeInfo describes a node of the cluster.  The types in this file are documented in package
+// naming too, with their fields.
 type NodeInfo struct {
 	ID          string `json:"id" pyro:"id"`
-	Name        string `json:"name" pyro:"name"` // that people gave it; may be empty
+	Name        string `json:"name" pyro:"name"` // chosen by the operator; may be empty
 	PyroAddress string `json:"pyro" pyro:"pyro"`
 	RaftAddress string `json:"raft" pyro:"raft"`
 	HTTPAddress string `json:"http" pyro:"http"`
@@ -13,32 +14,32 @@ type NodeInfo struct {
 	Version     string `json:"version" pyro:"version"`
 }
 
-// RoleLeader is the [NodeInfo].Role of the node that leads.
+// RoleLeader is the [NodeInfo].Role of the leader.
 const RoleLeader = "leader"
 
-// ClientInfo is a client that a node has.
+// ClientInfo describes a client that is connected to a node.
 type ClientInfo struct {
-	Name        string `json:"name" pyro:"name"` // that its handshake or certificate told; empty if none did
-	Host        string `json:"host" pyro:"host"` // of a client without a name; empty for programs that come by a Unix socket
+	Name        string `json:"name" pyro:"name"` // from its handshake or certificate; may be empty
+	Host        string `json:"host" pyro:"host"` // set if Name is empty, except on a Unix socket
 	Connections int    `json:"connections" pyro:"connections"`
-	Calls       uint64 `json:"calls" pyro:"calls"` // while it had connections without a pause
+	Calls       uint64 `json:"calls" pyro:"calls"` // since it last had no connection
 }
 
-// String returns what the client is called.
+// String returns the client's name, or else its host.
 func (c ClientInfo) String() string { return cmp.Or(c.Name, c.Host, "this machine") }
 
-// NodeHealth is what one node found out about another, or about itself.
+// NodeHealth is the result of one node's health check of another node, or of itself.
 type NodeHealth struct {
 	NodeInfo
-	Alive    bool   `json:"alive" pyro:"alive"`     // it answered
+	Alive    bool   `json:"alive" pyro:"alive"`     // the node answered
 	Ready    bool   `json:"ready" pyro:"ready"`     // as its /readyz says
 	Reason   string `json:"reason" pyro:"reason"`   // why it is not alive, or not ready
-	Leader   string `json:"leader" pyro:"leader"`   // id of the node that it takes for the leader; empty if it knows none
+	Leader   string `json:"leader" pyro:"leader"`   // id of the node that it considers the leader; empty if none
 	Applied  uint64 `json:"applied" pyro:"applied"` // index of the last log entry in its state
 	LogStore string `json:"log_store,omitempty" pyro:"log_store"`
 }
 
-// Condition is a fault that keeps calls, events or saved state stuck, as a node has found it.
+// Condition is a fault, detected by a node, that blocks calls, events or the saving of state.
 type Condition struct {
 	// Kind is the label "condition" of the metric pyro_problems; docs/status.md lists the values.
 	Kind string `json:"kind" pyro:"kind"`
@@ -55,7 +56,7 @@ type Condition struct {
 	Do   string `json:"do" pyro:"do"`     // the remedy, likewise
 }
 
-// Redacted returns the condition without names, for a caller whom the ACL keeps from them.  To leave
+// Redacted returns the condition without names, for a caller from whom the ACL hides them.  Leaving
 // it out would tell that caller that all is well.
 func (c Condition) Redacted() Condition {
 	return Condition{

@@ -9,9 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// ObjectID is the id and the name of the name server, AdminID the id of the object that tells about
-// the cluster's nodes, EventsID and BusID the ids and the names of the event server and the message
-// bus that each node has.
+// The ids of the objects that every node serves.
 const (
 	ObjectID = "Pyro.NameServer"
 	AdminID  = "Pyro.Cluster"
@@ -19,11 +17,11 @@ const (
 	BusID    = "Pyro.MessageBus"
 )
 
-// MaxCommandBytes bounds what one change brings into the log, well below the bound of the store: a
-// change that no store takes would look like a node that cannot answer, and its caller would try
-// the others.
+// MaxCommandBytes bounds the size of one command.  It is well below the store's limit, because a
+// refusal by the store looks like an unavailable node, and the client would retry at the others.
 const MaxCommandBytes = 256 << 10
 
+// EntrySize estimates the bytes that a registration takes in the log.
 func EntrySize(name, uri string, tags []string) int {
 	n := len(name) + 4 + len(uri)
 	for _, tag := range tags {
@@ -32,30 +30,30 @@ func EntrySize(name, uri string, tags []string) int {
 	return n
 }
 
+// StylePrimary is the argument style of join that makes a group active/standby.
 const StylePrimary = "primary"
 
-// ReasonAnnotation has the reason for a change, as UTF-8 text.  The history keeps it.
+// ReasonAnnotation carries the reason for a write, as UTF-8 text.  The history records it.
 const ReasonAnnotation = "PCRS"
 
-// WithRevision is the value of lookup's parameter return_metadata that asks for the revision,
-// too.  To a stock name server it is as good as True.
+// WithRevision is the value of lookup's parameter return_metadata that also asks for the revision.
+// A stock name server treats it as True.
 const WithRevision = "revision"
 
-// The kinds of conditions: on the revision of a name or group, and on the fence of a lock.
+// The kinds of a transaction's conditions: on the revision of a name, and on the fencing token of a
+// lock.
 const (
 	ConditionName = "name"
 	ConditionLock = "lock"
 )
 
-// ReplicatedPrefix begins the name of the durable topic of a replicated object.  The rest is the
-// object's name.  A lookup of that name leads to a node, which takes the calls, also when a member
-// has registered itself under the name.
+// ReplicatedPrefix begins the name of a replicated object's durable topic.
 const ReplicatedPrefix = "$replicated."
 
-// ReplicatedTag marks a replicated Python object in a list of names, unless a server has registered
-// itself under the object's name.
+// ReplicatedTag marks a replicated object in a list of names.
 const ReplicatedTag = "pyro-cluster:replicated"
 
+// The datagram by which Pyro's clients find a name server, and the limit of the reply.
 const (
 	BroadcastRequest  = "GET_NSURI"
 	MaxBroadcastReply = 100 // what Pyro's clients read
@@ -67,7 +65,7 @@ const (
 	MaxTTL = 30 * 24 * time.Hour
 )
 
-// Location is where a URI points to, comparable.
+// Location returns the address in a URI in a canonical form, for use as a key.
 func Location(uri python.URI) string {
 	if uri.Socket != "" {
 		return "./u:" + uri.Socket
@@ -75,7 +73,8 @@ func Location(uri python.URI) string {
 	return net.JoinHostPort(strings.ToLower(uri.Host), strconv.Itoa(uri.Port))
 }
 
-// Texts makes sure of a list: None would not do everywhere.
+// Texts returns s as a list argument.  A nil slice becomes an empty list, because some methods
+// refuse None.
 func Texts(s []string) []any {
 	list := make([]any, len(s))
 	for i := range s {
@@ -84,5 +83,5 @@ func Texts(s []string) []any {
 	return list
 }
 
-// WatchWait is how long a node waits for a change before it answers that there is none.
+// WatchWait is how long a long poll waits for a change.
 const WatchWait = 2 * time.Second

@@ -8,22 +8,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// Entry is a name as clients see it.
+// Entry is a registered name.  It is documented as naming.Entry.
 type Entry struct {
 	Name string
-	URI  python.URI // of a group: one member that is alive
+	URI  python.URI // for a group, one live member
 	Tags []string   // sorted
-	// Revision is that of the last change, for [Transaction.If].  [Client.Lookup] tells it, lists
-	// do not.
+	// Revision is that of the last change.  Lookups set it, lists do not.
 	Revision uint64
 }
 
-// Query selects names; the zero value selects all.  At most one field may be set, as in Pyro.
+// Query selects names.  The zero value selects all.  At most one field may be set, as in Pyro.
 type Query struct {
 	Prefix string
 	Regex  string   // anchored at the start only, as Python's match
-	All    []string // tags that all must be there
-	Any    []string // tags of which one must be there
+	All    []string // the name has all of these tags
+	Any    []string // the name has at least one of these tags
 }
 
 // CountFilters returns how many fields of q are set.
@@ -37,8 +36,7 @@ func CountFilters(q Query) int {
 	return n
 }
 
-// Registry finds the servers of names, and lists the names.  A [Client] is one, and so is what
-// [Server.Groups] returns.
+// Registry resolves and lists names.  It is documented as naming.Registry.
 type Registry interface {
 	failover.Follower
 	List(ctx context.Context, q Query) (iter.Seq2[string, Entry], error)

@@ -8,7 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// ContractTag begins that tag.  The rest has "method=contract" for each method, between semicolons.
+// ContractTag begins the tag that holds a group's contract.  The rest is "method=contract" for each
+// method, separated by semicolons.
 const ContractTag = "contract:"
 
 // IsContractTag reports whether a tag is the contract of a group.
@@ -24,8 +25,8 @@ func GroupsOf(tags []string) (groups []string) {
 	return groups
 }
 
-// ParseTags is a collection of str, or None.  Pyro stores any collection; other members than str
-// could not be kept.
+// ParseTags returns a collection of str, or None, as sorted tags without duplicates.  Pyro accepts
+// members of any type, but the registry stores only text.
 func ParseTags(v any) ([]string, error) {
 	if v == nil {
 		return nil, nil
