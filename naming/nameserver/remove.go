@@ -148,8 +148,8 @@ func removableMembers(g *fsm.Group) []fsm.Member {
 }
 
 // Prepare makes a command deterministic.  The leader calls it before the command enters the log.
-// It replaces a removal by regular expression with one of the matching names in v, which must be
-// the state that the command will be applied to.
+// It turns a removal by regular expression into a removal of the names that match in v, which must
+// be the state that the command will be applied to.
 func Prepare(v *fsm.View, c fsm.Command) (fsm.Command, error) {
 	if c.Kind != fsm.KindRemoveMatching {
 		return c, nil
