@@ -5,7 +5,6 @@ package api
 import (
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,48 +15,39 @@ import (
 // TestLibrary allows no incompatible change of an importable package.
 func TestLibrary(t *testing.T) {
 	needHistory(t)
-	apidiff := strings.TrimSpace(run(t, "testdata/apidiff", "go", "tool", "-n", "apidiff"))
-	export := func(t *testing.T, dir string) string {
-		file := filepath.Join(t.TempDir(), "api")
-		run(t, dir, apidiff, "-m", "-w", file, module)
-		return file
-	}
-	today, except := export(t, e2e.Path(".")), lines(read(t, "testdata/except.txt"))
+	apidiff := filepath.Join(t.TempDir(), "apidiff.exe")
+	run(t, "testdata/apidiff", "go", "build", "-o", apidiff)
+	except := lines(read(t, "testdata/except.txt"))
 	for _, commit := range releases {
 		t.Run(commit, func(t *testing.T) {
-			dir := checkOut(t, commit)
-			programs := lines(run(t, dir, "go", "list", "-f", `{{if eq .Name "main"}}{{.ImportPath}}{{end}}`, "./..."))
-			for _, change := range lines(run(t, dir, apidiff, "-m", "-incompatible", export(t, dir), today)) {
-				change = strings.ReplaceAll(strings.TrimPrefix(change, "- "), module+"/", "")
-				inProgram := slices.ContainsFunc(programs, func(path string) bool {
-					path = strings.TrimPrefix(path, module+"/")
-					return strings.HasPrefix(change, "./"+path+".") || strings.HasPrefix(change, "package "+path+":")
-				})
-				if !inProgram && !slices.Contains(except, commit+" "+change) && !(commit == firstRelease && isAlias(change)) {
-					t.Errorf("%s %s", commit, change)
+			for _, change := range lines(run(t, ".", apidiff, checkOut(t, commit), e2e.Path("."))) {
+				if change = commit + " " + strings.ReplaceAll(change, module+"/", ""); !slices.Contains(except, change) {
+					t.Error(change)
 				}
 			}
 		})
 	}
-}
-
-var (
-	typeChange = regexp.MustCompile(`: changed from (.*) to (.*)$`)
-	// aliased spells the types that the first release had in one package, and that are aliases there
-	// now, the same way in both versions.
-	aliased = strings.NewReplacer(
-		"core.ObjectOptions", "Options", "ObjectOptions", "Options", "core/expose.", "",
-		"core/python.ProxyState", "python.ProxyState", "core/python.ExceptionClass", "ExceptionClass", "core/python.Exception", "RemoteError", "core/python.", "",
-		"core.CallOutcome", "Outcome", "core/internal/trace.Context", "TraceContext", "events/topic.", "",
-		"core/certs.Files", "TLSFiles", "core/certs.Options", "TLSFileOptions", "core.", "",
-	)
-)
-
-// isAlias reports whether apidiff complains only because it does not follow an alias into another
-// package.
-func isAlias(change string) bool {
-	m := typeChange.FindStringSubmatch(change)
-	return m != nil && aliased.Replace(m[1]) == aliased.Replace(m[2])
+	// A check that follows aliases must still see what is wrong behind them.
+	t.Run("moved types", func(t *testing.T) {
+		makeModule := func(files map[string]string) string {
+			dir := t.TempDir()
+			write(t, filepath.Join(dir, "go.mod"), "module m\ngo 1.26\n")
+			for name, text := range files {
+				write(t, filepath.Join(dir, name, "x.go"), "package "+name+"\n"+text)
+			}
+			return dir
+		}
+		before := makeModule(map[string]string{"a": "type T struct{ Kept, Lost int }\nfunc (*T) Gone() {}\nfunc New(...T) *T { return nil }\nfunc Get() T { return T{} }"})
+		after := makeModule(map[string]string{
+			"a": "import \"m/b\"\ntype T = b.U\nfunc New(...b.U) *T { return nil }\nfunc Get() b.V { return b.V{} }",
+			"b": "type U struct{ Kept int }\ntype V struct{}",
+		})
+		got := lines(run(t, ".", apidiff, before, after))
+		want := []string{"./a.(*T).Gone: removed", "./a.Get: changed from func() T to func() m/b.V", "./a.T.Lost: removed"}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	})
 }
 
 // TestExamples compiles the examples of each release, unchanged, against today's library.
