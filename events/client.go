@@ -22,17 +22,17 @@ import (
 )
 
 const (
-	nodePause  = 20 * time.Millisecond // between two rounds over nodes that do not answer; grows to maxPause
-	maxPause   = time.Second
-	openLimit  = 10 * time.Second // for a subscription to be made
-	closeLimit = time.Second      // for a node to be told that a subscription ended
+	minBackoff   = 20 * time.Millisecond // between two rounds over nodes that do not answer; grows to maxBackoff
+	maxBackoff   = time.Second
+	openTimeout  = 10 * time.Second // for a subscription to be made
+	closeTimeout = time.Second      // for a node to be told that a subscription ended
 
-	// silenceTimeout is how long a node may answer not even PING. It may well take longer for a
+	// defaultSilenceTimeout is how long a node may answer not even PING. It may well take longer for a
 	// call: publishers wait for subscribers.
-	silenceTimeout = 2 * time.Second
+	defaultSilenceTimeout = 2 * time.Second
 
-	// writePatience is how long a change waits for the leader until another node gets it, too.
-	writePatience = time.Second
+	// writeAttemptTimeout is how long a change waits for the leader until another node gets it, too.
+	writeAttemptTimeout = time.Second
 )
 
 // ClientOptions set up a [Client]; the zero value is useful.
@@ -87,12 +87,12 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	}
 	opts.Proxy.Serializer, opts.Proxy.Resolver, opts.Proxy.MaxConns = protocol.DefaultSerializer, nil, 1
 	if opts.SilenceTimeout <= 0 {
-		opts.SilenceTimeout = silenceTimeout
+		opts.SilenceTimeout = defaultSilenceTimeout
 	}
 	opts.Proxy.Plain, opts.Proxy.SilenceTimeout = false, opts.SilenceTimeout
 	c := &Client{opts: opts}
 	c.shared.opts = opts.Proxy
-	c.shared.opts.SilenceTimeout = leaderSilence
+	c.shared.opts.SilenceTimeout = leaderKeepaliveTimeout
 	for _, node := range nodes {
 		uri, err := python.ParseURI("PYRONAME:" + ObjectID + "@" + node) // the form with a default port
 		if err != nil {
@@ -102,12 +102,12 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 		c.nodes = append(c.nodes, uri)
 	}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.writers = c.group(c.session.Pick, min(writePatience, opts.SilenceTimeout), -1)
+	c.writers = c.group(c.session.Pick, min(writeAttemptTimeout, opts.SilenceTimeout), -1)
 	from := failover.PickFirst()
 	if opts.FromLeader {
 		from = c.session.Pick
 	}
-	c.readers = c.group(from, askLimit, -1)
+	c.readers = c.group(from, attemptTimeout, -1)
 	c.publisher.init()
 	rand.Read(c.publisher.id[:])
 	return c, nil
@@ -124,8 +124,8 @@ func (c *Client) start(f func()) bool {
 	return !closed
 }
 
-// until returns a context that ends with ctx, with the client, or after limit if that is not zero.
-func (c *Client) until(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+// withLifetime returns a context that ends with ctx, with the client, or after limit if that is not zero.
+func (c *Client) withLifetime(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	if c.ctx.Err() != nil {
 		giveUp(core.ErrClosed) // at once, which AfterFunc does not
@@ -141,9 +141,9 @@ func (c *Client) until(ctx context.Context, limit time.Duration) (context.Contex
 // Topics lists what is subscribed to and published, as far as the node that is asked knows: the
 // first one that answers.
 func (c *Client) Topics(ctx context.Context) (list []TopicInfo, err error) {
-	ctx, cancel := c.until(ctx, askLimit)
+	ctx, cancel := c.withLifetime(ctx, attemptTimeout)
 	defer cancel()
-	nodes := c.group(nil, askLimit/4, askLimit)
+	nodes := c.group(nil, attemptTimeout/4, attemptTimeout)
 	defer nodes.Close()
 	err = nodes.Call(ctx, "topics", &list)
 	return list, err
@@ -172,7 +172,7 @@ func notExecutedIfClosing(err error) error {
 }
 
 // newBackoff returns the delays between attempts while no node answers.
-func newBackoff() backoff.Backoff { return backoff.New(nodePause, maxPause) }
+func newBackoff() backoff.Backoff { return backoff.New(minBackoff, maxBackoff) }
 
 // pause sleeps for the next delay, with jitter so that clients do not retry in lockstep. It returns
 // false if ctx has ended.

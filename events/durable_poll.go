@@ -42,16 +42,16 @@ func (p *prefetch) want(elapsed time.Duration) {
 	}
 }
 
-// poll is a subscriber's request for events. One goroutine polls, and it asks for events only when
+// pollRequest is a subscriber's request for events. One goroutine polls, and it asks for events only when
 // the buffer is empty. So no later event overtakes those that the subscriber gives back.
-type poll struct {
+type pollRequest struct {
 	most     int
 	buffered []fsm.Range
 	received []uint64
 }
 
-// batchOfEvents is the answer to a poll.
-type batchOfEvents struct {
+// pollReply is the answer to a poll.
+type pollReply struct {
 	events    []Event
 	notes     map[uint64]protocol.Note
 	contended bool
@@ -59,13 +59,13 @@ type batchOfEvents struct {
 
 // follow gets events from a node until that does not lead any more. The error ends the
 // subscription.
-func (s *DurableSubscription) follow(conn *subscribed, wait *backoff.Backoff) error {
+func (s *DurableSubscription) follow(conn *leaderConn, wait *backoff.Backoff) error {
 	for {
 		p := s.nextPoll(conn)
 		if s.ctx.Err() != nil {
 			return core.ErrClosed
 		}
-		answer, err := s.ask(conn, p)
+		answer, err := s.poll(conn, p)
 		if isFinal(err, true) {
 			return err
 		}
@@ -81,14 +81,14 @@ func (s *DurableSubscription) follow(conn *subscribed, wait *backoff.Backoff) er
 }
 
 // nextPoll waits until the program wants events, or the node has to hear of those that it has.
-func (s *DurableSubscription) nextPoll(conn *subscribed) poll {
+func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 	var report <-chan time.Time
 	for due := false; ; {
 		s.mu.Lock()
 		now := time.Now()
 		maps.DeleteFunc(s.held, func(_ uint64, until time.Time) bool { return !until.IsZero() && now.After(until) })
-		due = s.giveBackLocked(conn, now) || due
-		var p poll
+		due = s.releaseBufferLocked(conn, now) || due
+		var p pollRequest
 		if s.prefetch.wanted && len(s.buffer) == 0 {
 			p.most = min(max(s.prefetch.window, s.waiting, 1), s.opts.Pending-len(s.held))
 		}
@@ -102,22 +102,22 @@ func (s *DurableSubscription) nextPoll(conn *subscribed) poll {
 			return p
 		}
 		if report == nil && len(s.held)+len(s.received) > 0 {
-			report = time.After(min(reportPeriod, s.touch()))
+			report = time.After(min(reportPeriod, s.extendPeriod()))
 		}
 		s.mu.Unlock()
 		select {
-		case <-s.roomy:
+		case <-s.progress:
 		case <-report:
 			due = true
 		case <-s.ctx.Done():
-			return poll{}
+			return pollRequest{}
 		}
 	}
 }
 
-// giveBackLocked empties a buffer that the program is too slow for, and reports whether it did. A
+// releaseBufferLocked empties a buffer that the program is too slow for, and reports whether it did. A
 // node without receipts counts that as an attempt, so there it takes a program that hangs.
-func (s *DurableSubscription) giveBackLocked(conn *subscribed, now time.Time) bool {
+func (s *DurableSubscription) releaseBufferLocked(conn *leaderConn, now time.Time) bool {
 	slow := s.prefetch.contended && now.Sub(s.arrived) >= prefetchAge
 	if !conn.receipts {
 		slow = now.Sub(s.active) > s.opts.AckWait
@@ -133,16 +133,16 @@ func (s *DurableSubscription) giveBackLocked(conn *subscribed, now time.Time) bo
 	return true
 }
 
-// patience is how long a node may keep the next question.
-func (s *DurableSubscription) patience() time.Duration {
+// pollWait is how long a node may keep the next question.
+func (s *DurableSubscription) pollWait() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return min(max(time.Since(s.arrived), minAskWait), s.touch())
+	return min(max(time.Since(s.arrived), minPollWait), s.extendPeriod())
 }
 
-// ask sends a poll. The answer is nil if the node does not lead.
-func (s *DurableSubscription) ask(conn *subscribed, p poll) (*batchOfEvents, error) {
-	wait := s.patience()
+// poll sends a poll. The answer is nil if the node does not lead.
+func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply, error) {
+	wait := s.pollWait()
 	ctx, cancel := context.WithTimeout(s.ctx, wait+readTimeout)
 	defer cancel()
 	call := core.NewInvocation("next_events")
@@ -155,13 +155,13 @@ func (s *DurableSubscription) ask(conn *subscribed, p poll) (*batchOfEvents, err
 		call.Args.Bytes(protocol.AppendRanges(nil, protocol.RangesOf(p.received)))
 	}
 	if err := conn.proxy.Invoke(ctx, call); err != nil {
-		return nil, meaningOf(s.topic, err)
+		return nil, clientError(s.topic, err)
 	}
 	r := varint.NewReader(call.Result.Bytes(), protocol.ErrMalformed)
 	if err := call.Result.Err(); err != nil || !r.More() || protocol.NextStatus(r.Byte()) != protocol.NextOpen {
 		return nil, err
 	}
-	var answer batchOfEvents
+	var answer pollReply
 	if conn.receipts {
 		answer.contended, answer.notes = protocol.ParseNotes(r)
 	}
@@ -174,7 +174,7 @@ func (s *DurableSubscription) ask(conn *subscribed, p poll) (*batchOfEvents, err
 }
 
 // add gives events to Next, but for those that were acknowledged while they were on their way.
-func (s *DurableSubscription) add(p poll, answer *batchOfEvents) {
+func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.received, s.prefetch.contended = s.received[len(p.received):], answer.contended
@@ -196,7 +196,7 @@ func (s *DurableSubscription) add(p poll, answer *batchOfEvents) {
 
 // sendReceipts reports events that the program has received, between two polls. A failure costs
 // the events one more attempt at most.
-func (c *subscribed) sendReceipts(ctx context.Context, received []fsm.Range) {
+func (c *leaderConn) sendReceipts(ctx context.Context, received []fsm.Range) {
 	if c.receipts && len(received) > 0 {
 		_ = c.proxy.Call(ctx, "confirm_receipt", nil, c.key, protocol.AppendRanges(nil, received))
 	}

@@ -22,12 +22,12 @@ import (
 const (
 	defaultPending = 1000
 	defaultAckWait = 30 * time.Second
-	// A node may keep a question for events for minAskWait, and the longer the quieter the topic
+	// A node may keep a question for events for minPollWait, and the longer the quieter the topic
 	// is. It learns that a subscriber has died when it answers.
-	minAskWait    = time.Second
-	maxAskWait    = 10 * time.Second
-	ackLimit      = 30 * time.Second
-	leaderSilence = time.Second // after which another node leads by now
+	minPollWait            = time.Second
+	maxPollWait            = 10 * time.Second
+	ackTimeout             = 30 * time.Second
+	leaderKeepaliveTimeout = time.Second // after which another node leads by now
 )
 
 // DurableOptions say how to subscribe to a durable topic. The zero value is useful.
@@ -60,10 +60,10 @@ type DurableSubscription struct {
 	ctx         context.Context // ends with the subscription
 	cancel      context.CancelCauseFunc
 	running     sync.WaitGroup
-	roomy       chan struct{} // has a token when the program took or acknowledged events
+	progress    chan struct{} // has a token when the program took or acknowledged events
 
 	mu       sync.Mutex // guards what follows
-	conn     *subscribed
+	conn     *leaderConn
 	buffer   []Event              // for Next
 	held     map[uint64]time.Time // deadlines of unacknowledged events; zero for those in buffer
 	received []uint64             // events from Next for which the node has no receipt yet
@@ -100,12 +100,12 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	if o.Pending = cmp.Or(o.Pending, defaultPending); o.Pending < 0 || o.Pending > defaultPending || o.Tries < 0 {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
-	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, roomy: make(chan struct{}, 1), acks: make(chan struct{}, 1),
+	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, progress: make(chan struct{}, 1), acks: make(chan struct{}, 1),
 		held: map[uint64]time.Time{}, confirm: map[uint64]bool{}, active: time.Now(), arrived: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
-	ctx, cancel := c.until(ctx, openLimit)
+	ctx, cancel := c.withLifetime(ctx, openTimeout)
 	defer cancel()
-	var conn *subscribed
+	var conn *leaderConn
 	err := c.checkOffset(ctx, topic, o.From, name)
 	if err == nil {
 		conn, err = s.open(ctx, python.URI{}, "")
@@ -122,8 +122,8 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	return s, nil
 }
 
-// subscribed is a subscriber as a node knows it.
-type subscribed struct {
+// leaderConn is a subscriber as a node knows it.
+type leaderConn struct {
 	proxy    *sharedProxy
 	key      string
 	receipts bool // the node takes receipts; those of earlier releases do not
@@ -131,20 +131,20 @@ type subscribed struct {
 
 // Unsubscribe removes a durable subscription, and reports whether there was one.
 func (c *Client) Unsubscribe(ctx context.Context, topic, name string) (removed bool, err error) {
-	err = c.change(ctx, topic, "remove_subscription", &removed, name)
+	err = c.write(ctx, topic, "remove_subscription", &removed, name)
 	return removed, err
 }
 
-// touch is how often a node hears that events still wait in the buffer. Their time begins when Next
+// extendPeriod is how often a node hears that events still wait in the buffer. Their time begins when Next
 // returns them, unless the program does not call Next for so long that others should have them.
-func (s *DurableSubscription) touch() time.Duration { return min(s.opts.AckWait/3, maxAskWait) }
+func (s *DurableSubscription) extendPeriod() time.Duration { return min(s.opts.AckWait/3, maxPollWait) }
 
 // open subscribes at the node that leads. It looks for that until ctx ends. Left is the node that
 // did not answer, if there was one: another one is asked first. Key is what the subscriber had
 // there.
-func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*subscribed, error) {
+func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*leaderConn, error) {
 	again := key != ""
-	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.touch()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
+	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
 	var leader python.URI
 	for wait := newBackoff(); ; {
 		node := leader
@@ -178,10 +178,10 @@ func isFinal(err error, again bool) bool {
 }
 
 // openAt subscribes at a node, or returns the one that leads if it knows that.
-func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, options map[string]any) (conn *subscribed, leader python.URI, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, options map[string]any) (conn *leaderConn, leader python.URI, err error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	conn = &subscribed{proxy: s.c.shared.take(node)}
+	conn = &leaderConn{proxy: s.c.shared.take(node)}
 	var answer struct {
 		Leader, Key string
 		Held        []byte
@@ -190,16 +190,16 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	held := s.numbers()
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
 	if err == nil && answer.Key != "" {
-		kept, err := protocol.ParseRanges(answer.Held)
+		retained, err := protocol.ParseRanges(answer.Held)
 		conn.key, conn.receipts = answer.Key, answer.Receipts
-		s.keep(conn, kept)
+		s.resume(conn, retained)
 		return conn, leader, err
 	}
 	s.c.shared.release(conn.proxy)
 	if err == nil && answer.Leader != "" {
 		leader, err = python.ParseURI("PYRO:" + ObjectID + "@" + answer.Leader)
 	}
-	return nil, leader, meaningOf(s.topic, err)
+	return nil, leader, clientError(s.topic, err)
 }
 
 // numbers returns the events that are not acknowledged.
@@ -209,8 +209,8 @@ func (s *DurableSubscription) numbers() []uint64 {
 	return slices.Collect(maps.Keys(s.held))
 }
 
-// keep goes on at a node. It drops what another subscriber has by now, or has acknowledged.
-func (s *DurableSubscription) keep(conn *subscribed, ranges []fsm.Range) {
+// resume goes on at a node. It drops what another subscriber has by now, or has acknowledged.
+func (s *DurableSubscription) resume(conn *leaderConn, ranges []fsm.Range) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	gone := func(n uint64) bool { return !protocol.InRanges(ranges, n) }
@@ -225,12 +225,12 @@ func (s *DurableSubscription) keep(conn *subscribed, ranges []fsm.Range) {
 }
 
 // read asks for events until the subscription ends, at whichever node leads.
-func (s *DurableSubscription) read(conn *subscribed) {
+func (s *DurableSubscription) read(conn *leaderConn) {
 	for wait := newBackoff(); ; {
 		err := s.follow(conn, &wait)
 		if err != nil || s.ctx.Err() != nil {
 			// Whoever subscribes next is to get first what was left here.
-			ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
+			ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 			s.mu.Lock()
 			received := protocol.RangesOf(s.received)
 			s.mu.Unlock()
@@ -288,7 +288,7 @@ func (s *DurableSubscription) Next(ctx context.Context) (Event, error) {
 // pop takes an event from the buffer. If there is none it counts the caller as waiting, and returns
 // what to wait for.
 func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
-	defer s.signalRoom()
+	defer s.signalProgress()
 	s.mu.Lock()
 	s.active, err = time.Now(), s.terminal
 	if s.ctx.Err() != nil {
@@ -311,7 +311,7 @@ func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
 	delete(s.confirm, e.Number)
 	s.mu.Unlock()
 	if confirm {
-		ctx, cancel := context.WithTimeout(s.ctx, leaderSilence)
+		ctx, cancel := context.WithTimeout(s.ctx, leaderKeepaliveTimeout)
 		defer cancel()
 		conn.sendReceipts(ctx, []fsm.Range{{First: e.Number, Last: e.Number}})
 	}
@@ -334,9 +334,9 @@ func (s *DurableSubscription) All(ctx context.Context) iter.Seq2[Event, error] {
 	}
 }
 
-func (s *DurableSubscription) signalRoom() {
+func (s *DurableSubscription) signalProgress() {
 	select {
-	case s.roomy <- struct{}{}:
+	case s.progress <- struct{}{}:
 	default:
 	}
 }
@@ -388,8 +388,8 @@ func (s *DurableSubscription) acknowledge() {
 		if b == nil {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(s.ctx, ackLimit)
-		b.err = s.c.ask(ctx, s.c.writers, s.topic, "ack_events", nil, s.name, protocol.AppendRanges(nil, protocol.RangesOf(b.numbers)))
+		ctx, cancel := context.WithTimeout(s.ctx, ackTimeout)
+		b.err = s.c.call(ctx, s.c.writers, s.topic, "ack_events", nil, s.name, protocol.AppendRanges(nil, protocol.RangesOf(b.numbers)))
 		cancel()
 		if b.err == nil {
 			s.forget(b.numbers)
@@ -410,7 +410,7 @@ func (s *DurableSubscription) forget(numbers []uint64) {
 		delete(s.held, n)
 	}
 	s.buffer = slices.DeleteFunc(s.buffer, func(e Event) bool { return s.acked[e.Number] })
-	s.signalRoom()
+	s.signalProgress()
 }
 
 // Close ends the subscriber. The subscription stays, and what was not acknowledged goes to others.

@@ -37,7 +37,7 @@ func TestPublishAtNodeThatHangs(t *testing.T) {
 						frozen.Store(true)
 						<-t.Context().Done()
 					} else {
-						deadline.Sleep(ctx, silenceTimeout+time.Second) // as with a slow subscriber of the policy block
+						deadline.Sleep(ctx, defaultSilenceTimeout+time.Second) // as with a slow subscriber of the policy block
 					}
 					return nil
 				}})
@@ -95,8 +95,8 @@ func TestPublishOnForgottenConnection(t *testing.T) {
 		if err := c.Publish(t.Context(), "t", 3); err != nil {
 			t.Errorf("the next event: %v", err)
 		}
-		if took := time.Since(began); took > silenceTimeout+time.Second {
-			t.Errorf("it took %v until events were published again, want about %v", took, silenceTimeout)
+		if took := time.Since(began); took > defaultSilenceTimeout+time.Second {
+			t.Errorf("it took %v until events were published again, want about %v", took, defaultSilenceTimeout)
 		}
 	})
 }

@@ -29,5 +29,5 @@ func (c *Client) checkOffset(ctx context.Context, topic string, offset uint64, s
 	case slices.ContainsFunc(status.Subscriptions, func(s SubscriptionStatus) bool { return s.Name == subscription }):
 		return nil
 	}
-	return meaningOf(topic, protocol.CheckOffset(status.Topic, offset, status.Last))
+	return clientError(topic, protocol.CheckOffset(status.Topic, offset, status.Last))
 }

@@ -48,7 +48,7 @@ var ProblemKinds = protocol.ProblemKinds
 // Problems returns those of the durable subscriptions whose topics the caller may subscribe to. A
 // node of a release that does not check subscriptions reports none.
 func (c *Client) Problems(ctx context.Context) (list []Problem, err error) {
-	ctx, cancel := c.until(ctx, 0)
+	ctx, cancel := c.withLifetime(ctx, 0)
 	defer cancel()
 	if err = c.readers.Call(ctx, "subscription_problems", &list); errors.Is(err, python.AttributeError) {
 		return nil, nil

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	maxWaitingBatches = 4                             // that may wait before publishers have to
-	publishTimeout    = BlockTimeout + 10*time.Second // for the answer to one batch
-	publishPatience   = 30 * time.Second              // of trying, while nodes surely do not get a batch
-	confirmPatience   = 5 * time.Second               // of asking, when a node may have got it
+	maxWaitingBatches   = 4                             // that may wait before publishers have to
+	publishTimeout      = BlockTimeout + 10*time.Second // for the answer to one batch
+	publishRetryTimeout = 30 * time.Second              // of trying, while nodes surely do not get a batch
+	confirmTimeout      = 5 * time.Second               // of asking, when a node may have got it
 )
 
 // publisher gathers events while a call is under way, and sends them with the next: one call at a
@@ -51,34 +51,34 @@ type outgoingBatch struct {
 	refused error         // why the last node that was asked does not have it
 	done    chan struct{} // closed when it was answered, or failed
 	// Once done is closed:
-	err  error            // of the events whose topics are not in kept
-	kept map[string]error // by durable topic, and by topic that the program may not publish to
+	err     error            // of the events whose topics are not in kept
+	results map[string]error // by durable topic, and by topic that the program may not publish to
 }
 
 // outcome returns what became of an event for a topic.
 func (b *outgoingBatch) outcome(topic string) error {
-	if err, ok := b.kept[foldTopic(topic)]; ok {
+	if err, ok := b.results[foldTopic(topic)]; ok {
 		return err
 	}
 	return b.err
 }
 
-// note takes what a node says about single topics.
-func (b *outgoingBatch) note(results []protocol.AppendResult) {
+// record takes what a node says about single topics.
+func (b *outgoingBatch) record(results []protocol.AppendResult) {
 	for _, k := range results {
-		if b.kept == nil {
-			b.kept = map[string]error{}
+		if b.results == nil {
+			b.results = map[string]error{}
 		}
-		if b.kept[k.Topic] = meaningOf(k.Topic, k.Err()); k.Unsure {
-			b.kept[k.Topic] = errUnsure
+		if b.results[k.Topic] = clientError(k.Topic, k.Err()); k.Unsure {
+			b.results[k.Topic] = errNoQuorum
 		}
 	}
 }
 
-var errUnsure = errors.New("events: no majority of the nodes answers: the event may have been published")
+var errNoQuorum = errors.New("events: no majority of the nodes answers: the event may have been published")
 
-// batchMemory is memory for the events of batches.
-var batchMemory = sync.Pool{New: func() any { return new([]byte) }}
+// batchBuffers is memory for the events of batches.
+var batchBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // span is where an event is in the events of a batch.
 type span struct{ from, to int }
@@ -181,7 +181,7 @@ func (c *Client) tryAdd(topic string, message any) (batch *outgoingBatch, event 
 func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error) {
 	b := p.filling
 	if b == nil {
-		b = &outgoingBatch{events: *batchMemory.Get().(*[]byte), done: make(chan struct{})}
+		b = &outgoingBatch{events: *batchBuffers.Get().(*[]byte), done: make(chan struct{})}
 	}
 	encoded, err := protocol.AppendSubmission(b.events, topic, p.encoder, message)
 	if err != nil {
@@ -244,7 +244,7 @@ func (b *outgoingBatch) remaining() []byte {
 // send publishes batches until the client is closed.
 func (c *Client) send() {
 	p := &c.publisher
-	nodes := c.group(c.session.PickOr(failover.PickFirst()), askLimit, publishPatience)
+	nodes := c.group(c.session.PickOr(failover.PickFirst()), attemptTimeout, publishRetryTimeout)
 	defer nodes.Close()
 	defer p.end()
 	for c.ctx.Err() == nil {
@@ -281,13 +281,13 @@ func (p *publisher) finish(b *outgoingBatch, err error) {
 	p.finishLocked(b, err)
 	if cap(b.events) <= 2*protocol.BatchBytes {
 		memory := b.events[:0]
-		batchMemory.Put(&memory)
+		batchBuffers.Put(&memory)
 	}
 	b.events = nil // Flush holds the last batch
 }
 
 func (p *publisher) finishLocked(b *outgoingBatch, err error) {
-	for _, refused := range b.kept {
+	for _, refused := range b.results {
 		p.failure = cmp.Or(p.failure, refused)
 	}
 	p.failure = cmp.Or(p.failure, err)
@@ -349,7 +349,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 		}
 		return err
 	})
-	b.note(results)
+	b.record(results)
 	unsure := slices.ContainsFunc(results, func(k protocol.AppendResult) bool { return k.Unsure })
 	if unsure || core.OutcomeOf(err) == core.CallUnknown {
 		return c.confirm(nodes, b, first, events, err)
@@ -360,7 +360,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 // confirm finds out what became of a batch that a node may have, as far as that can be known: the
 // durable topics take each event once, however often it is sent.
 func (c *Client) confirm(nodes *failover.Proxy, b *outgoingBatch, first uint64, events []byte, cause error) error {
-	ctx, cancel := context.WithTimeout(c.ctx, confirmPatience)
+	ctx, cancel := context.WithTimeout(c.ctx, confirmTimeout)
 	defer cancel()
 	var results []protocol.AppendResult
 	err := nodes.Do(ctx, "confirm_events", expose.Idempotent, func(ctx context.Context, _ python.URI, node failover.Conn) error {
@@ -369,7 +369,7 @@ func (c *Client) confirm(nodes *failover.Proxy, b *outgoingBatch, first uint64, 
 	if err != nil {
 		return cause
 	}
-	b.note(results)
+	b.record(results)
 	count := 0
 	for _, k := range results {
 		count += k.Count

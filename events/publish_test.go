@@ -322,8 +322,8 @@ func TestPublishWithoutNodes(t *testing.T) {
 		c := f.client("a", "b")
 		start := time.Now()
 		err := c.Publish(t.Context(), "t", "x")
-		if took := time.Since(start); core.OutcomeOf(err) != core.CallNotExecuted || took < publishPatience || took > publishPatience+2*maxPause {
-			t.Errorf("got %v (%v) after %v, want an error after %v", err, core.OutcomeOf(err), took, publishPatience)
+		if took := time.Since(start); core.OutcomeOf(err) != core.CallNotExecuted || took < publishRetryTimeout || took > publishRetryTimeout+2*maxBackoff {
+			t.Errorf("got %v (%v) after %v, want an error after %v", err, core.OutcomeOf(err), took, publishRetryTimeout)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()

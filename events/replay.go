@@ -18,7 +18,7 @@ func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq
 	return func(yield func(Event, error) bool) {
 		status, err := c.TopicStatus(ctx, topic)
 		if err == nil {
-			err = meaningOf(topic, protocol.CheckOffset(status.Topic, from, status.Last))
+			err = clientError(topic, protocol.CheckOffset(status.Topic, from, status.Last))
 		}
 		for err == nil && from <= status.Last {
 			var events []Event
@@ -59,6 +59,6 @@ func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
 // by the clock of the leader. If there is none, it returns the number that the next event will
 // have.
 func (c *Client) NumberAt(ctx context.Context, topic string, at time.Time) (number uint64, err error) {
-	err = c.ask(ctx, c.readers, topic, "event_at", &number, at.UnixNano())
+	err = c.call(ctx, c.readers, topic, "event_at", &number, at.UnixNano())
 	return number, err
 }

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	readWait    = time.Second // that a node may keep a question for events
-	readTimeout = time.Second // beyond that, until the node is given up
-	askLimit    = readWait + readTimeout
+	readWait       = time.Second // that a node may keep a question for events
+	readTimeout    = time.Second // beyond that, until the node is given up
+	attemptTimeout = readWait + readTimeout
 )
 
 // SubscribeOptions say what to subscribe to.
@@ -65,17 +65,17 @@ type Subscription struct {
 	cancel  context.CancelCauseFunc
 	closed  atomic.Bool   // by Close of the subscription itself
 	done    chan struct{} // closed when the reader has ended
-	handed  chan handed
+	results chan readResult
 
 	// Of the goroutine that calls Next.
-	current  handed
+	current  readResult
 	head     Event // what the events of the current run have in common
-	newest   protocol.PublisherSet
+	seen     protocol.PublisherSet
 	terminal error
 }
 
-// handed is what the reader gives to Next: a batch, or why there is a gap, or the end.
-type handed struct {
+// readResult is what the reader gives to Next: a batch, or why there is a gap, or the end.
+type readResult struct {
 	batch protocol.Batch
 	lost  *LostError
 	end   error
@@ -89,9 +89,9 @@ func (c *Client) Subscribe(ctx context.Context, opts SubscribeOptions) (*Subscri
 	if err != nil {
 		return nil, &core.LocalError{Err: err}
 	}
-	s := &Subscription{c: c, options: options, done: make(chan struct{}), handed: make(chan handed)}
+	s := &Subscription{c: c, options: options, done: make(chan struct{}), results: make(chan readResult)}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
-	ctx, cancel := c.until(ctx, openLimit)
+	ctx, cancel := c.withLifetime(ctx, openTimeout)
 	defer cancel()
 	conn, err := s.open(ctx, python.URI{}, true)
 	if err == nil && !c.start(func() { s.read(conn) }) {
@@ -117,7 +117,7 @@ type streamConn struct {
 // A new subscription ends when no node lets the client in. One that was heard already outlives a
 // mistake with certificates or secrets.
 func (s *Subscription) open(ctx context.Context, left python.URI, anew bool) (conn *streamConn, err error) {
-	nodes := s.c.group(awayFrom(left), askLimit, -1) // ctx bounds it
+	nodes := s.c.group(awayFrom(left), attemptTimeout, -1) // ctx bounds it
 	defer nodes.Close()
 	// A stream that was opened without our knowing ends by itself, so that opening may be repeated.
 	attempt := func(ctx context.Context, node python.URI, _ failover.Conn) error {
@@ -157,11 +157,11 @@ func (s *Subscription) read(conn *streamConn) {
 		reason, end := s.follow(conn)
 		if end != nil || s.ctx.Err() != nil {
 			s.leave(conn)
-			s.hand(handed{end: end})
+			s.deliver(readResult{end: end})
 			return
 		}
 		from := conn.node
-		s.leaveBehind(conn)
+		s.leaveAsync(conn)
 		if conn.answered {
 			wait.Reset()
 		} else if !pause(s.ctx, &wait) {
@@ -169,13 +169,13 @@ func (s *Subscription) read(conn *streamConn) {
 		}
 		next, err := s.open(s.ctx, from, false)
 		if err != nil {
-			s.hand(handed{end: &EndedError{err.Error(), err}})
+			s.deliver(readResult{end: &EndedError{err.Error(), err}})
 			return
 		}
 		conn = next
 		to := conn.node
 		s.c.opts.Logger.Info("events: moved", "from", from.String(), "to", to.String(), "reason", reason)
-		s.hand(handed{lost: &LostError{Reason: fmt.Sprintf("node %s: %v; now at %s", address(from), reason, address(to))}})
+		s.deliver(readResult{lost: &LostError{Reason: fmt.Sprintf("node %s: %v; now at %s", address(from), reason, address(to))}})
 	}
 }
 
@@ -189,7 +189,7 @@ func address(uri python.URI) string {
 // end.
 func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 	for {
-		b, err := s.ask(conn)
+		b, err := s.readBatch(conn)
 		if errors.Is(err, python.PermissionError) {
 			conn.id = "" // the node has ended it
 			return nil, &EndedError{err.Error(), err}
@@ -201,7 +201,7 @@ func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 			conn.answered = true
 		}
 		if !b.IsEmpty() || b.Lost > 0 || b.Reason != "" && b.Status == protocol.StreamOpen {
-			if !s.hand(handed{batch: b}) {
+			if !s.deliver(readResult{batch: b}) {
 				return nil, nil
 			}
 		}
@@ -215,9 +215,9 @@ func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 	}
 }
 
-// ask reads a batch. The error does not name the node.
-func (s *Subscription) ask(conn *streamConn) (protocol.Batch, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, askLimit)
+// readBatch reads a batch. The error does not name the node.
+func (s *Subscription) readBatch(conn *streamConn) (protocol.Batch, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, attemptTimeout)
 	defer cancel()
 	call := core.NewInvocation("read_stream")
 	defer call.Free()
@@ -225,7 +225,7 @@ func (s *Subscription) ask(conn *streamConn) (protocol.Batch, error) {
 	call.Args.Float64(readWait.Seconds())
 	err := conn.proxy.Invoke(ctx, call)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return protocol.Batch{}, fmt.Errorf("no answer in %v", askLimit)
+		return protocol.Batch{}, fmt.Errorf("no answer in %v", attemptTimeout)
 	}
 	if e, ok := errors.AsType[*core.TransportError](err); ok {
 		return protocol.Batch{}, e.Err
@@ -240,10 +240,10 @@ func (s *Subscription) ask(conn *streamConn) (protocol.Batch, error) {
 	return protocol.ParseBatch(raw)
 }
 
-// hand waits until Next takes something; false if the subscription has ended.
-func (s *Subscription) hand(h handed) bool {
+// deliver waits until Next takes something; false if the subscription has ended.
+func (s *Subscription) deliver(h readResult) bool {
 	select {
-	case s.handed <- h:
+	case s.results <- h:
 		return true
 	case <-s.ctx.Done():
 		return false
@@ -256,14 +256,14 @@ func (s *Subscription) leave(conn *streamConn) {
 	if conn.id == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), closeLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	conn.proxy.Call(ctx, "close_stream", nil, conn.id) // or it ends by itself
 }
 
-// leaveBehind is leave without the wait for a node that did not answer as it should. If it is there
+// leaveAsync is leave without the wait for a node that did not answer as it should. If it is there
 // nevertheless, publishers would wait for the stream if that has the policy Block.
-func (s *Subscription) leaveBehind(conn *streamConn) {
+func (s *Subscription) leaveAsync(conn *streamConn) {
 	if !s.c.start(func() { s.leave(conn) }) {
 		conn.proxy.Close()
 	}
@@ -297,7 +297,7 @@ func (s *Subscription) await(ctx context.Context) (Event, error) {
 			return Event{}, s.terminal
 		}
 		select {
-		case h := <-s.handed:
+		case h := <-s.results:
 			h.batch.Head.Topic = s.current.batch.Head.Topic // the next run mostly has the same
 			s.current, s.terminal = h, h.end
 		case <-s.ctx.Done():
@@ -345,7 +345,7 @@ func (s *Subscription) nextRun() error {
 		return err
 	}
 	s.head = Event{Topic: b.Head.Topic, Time: b.Head.Time, serializer: b.Head.Serializer}
-	late, _ := s.newest.Advance(b.Head.Publisher, b.Head.Sequence, int(b.Left), "")
+	late, _ := s.seen.Advance(b.Head.Publisher, b.Head.Sequence, int(b.Left), "")
 	for range late {
 		if _, err := b.Next(); err != nil {
 			return err

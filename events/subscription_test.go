@@ -178,7 +178,7 @@ func TestSubscriptionBacksOff(t *testing.T) {
 		answers  int // of a stream, before it is gone
 		min, max time.Duration
 	}{
-		{"no answers", 0, 20 * maxPause, 60 * maxPause},
+		{"no answers", 0, 20 * maxBackoff, 60 * maxBackoff},
 		{"answers", 1, 0, 0},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -227,7 +227,7 @@ func TestSubscriptionWaits(t *testing.T) {
 		}
 		f.serve("b:9090", scripted(numbered(protocol.StreamOpen, 0, "", 2)))
 		start := time.Now()
-		if got := messages(t, s, "2"); len(got) != 2 || !strings.HasSuffix(got[0], "; now at b:9090") || time.Since(start) > 2*maxPause {
+		if got := messages(t, s, "2"); len(got) != 2 || !strings.HasSuffix(got[0], "; now at b:9090") || time.Since(start) > 2*maxBackoff {
 			t.Errorf("got %q after %v, want the gap and the event soon", got, time.Since(start))
 		}
 	})
@@ -328,11 +328,11 @@ func TestSubscribe(t *testing.T) {
 		limit time.Duration
 		want  error
 	}{
-		{"a node that stops", closing, true, nodePause, nil},
-		{"a node that hangs", hanging, true, askLimit + nodePause, nil},
+		{"a node that stops", closing, true, minBackoff, nil},
+		{"a node that hangs", hanging, true, attemptTimeout + minBackoff, nil},
 		{"a node that refuses", refusing, false, 0, python.ValueError},
-		{"nodes that stop", closing, false, openLimit, python.ConnectionClosedError},
-		{"nodes that hang", hanging, false, openLimit, context.DeadlineExceeded},
+		{"nodes that stop", closing, false, openTimeout, python.ConnectionClosedError},
+		{"nodes that hang", hanging, false, openTimeout, context.DeadlineExceeded},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
@@ -373,8 +373,8 @@ func TestTopics(t *testing.T) {
 			}})
 			start := time.Now()
 			got, err := f.client("a", "b", "c", "nobody").Topics(t.Context())
-			if took := time.Since(start); took > askLimit {
-				t.Errorf("it took %v, want at most %v", took, askLimit)
+			if took := time.Since(start); took > attemptTimeout {
+				t.Errorf("it took %v, want at most %v", took, attemptTimeout)
 			}
 			if want := []TopicInfo{{Pattern: "news", Kind: "topic", Streams: 1, Published: 3}}; err != nil || !reflect.DeepEqual(got, want) {
 				t.Errorf("got %+v, %v, want %+v", got, err, want)

@@ -100,13 +100,13 @@ type NewEvent struct {
 // acknowledged when a majority of the nodes has them on disk. It changes the options of a topic
 // that is durable already.
 func (c *Client) CreateTopic(ctx context.Context, topic string, o TopicOptions) error {
-	return c.change(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings)
+	return c.write(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings)
 }
 
 // RemoveTopic removes a durable topic with its events and subscriptions, and reports whether there
 // was one. What is published to it from then on reaches those who subscribe at that time.
 func (c *Client) RemoveTopic(ctx context.Context, topic string) (removed bool, err error) {
-	err = c.change(ctx, topic, "remove_topic", &removed)
+	err = c.write(ctx, topic, "remove_topic", &removed)
 	return removed, err
 }
 
@@ -116,7 +116,7 @@ func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged
 	if err := c.checkOffset(ctx, topic, before, ""); err != nil {
 		return 0, err
 	}
-	err = c.change(ctx, topic, "purge_topic", &purged, before)
+	err = c.write(ctx, topic, "purge_topic", &purged, before)
 	return purged, err
 }
 
@@ -138,7 +138,7 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 	if err != nil {
 		return 0, &core.LocalError{Err: fmt.Errorf("events: topic %s: %w", quoted(topic), err)}
 	}
-	err = c.change(ctx, topic, "append_events", &last, next, encoded)
+	err = c.write(ctx, topic, "append_events", &last, next, encoded)
 	return last, err
 }
 
@@ -153,7 +153,7 @@ func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, er
 		Subscriptions       []SubscriptionStatus
 		Cluster             string
 	}
-	err := c.ask(ctx, c.readers, topic, "topic_status", &s)
+	err := c.call(ctx, c.readers, topic, "topic_status", &s)
 	if err == nil && c.opts.SameCluster && s.Cluster != "" {
 		c.cluster.CompareAndSwap(nil, &s.Cluster)
 		if *c.cluster.Load() != s.Cluster {
@@ -203,29 +203,29 @@ func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxByt
 		cluster = *known
 	}
 	var encoded []byte
-	if err := c.ask(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes); err != nil {
+	if err := c.call(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes); err != nil {
 		return nil, err
 	}
 	return parseEvents(topic, encoded)
 }
 
-// change makes a call that changes a topic. It happens once, however often it is sent.
-func (c *Client) change(ctx context.Context, topic, method string, out any, args ...any) error {
-	return c.session.Change(ctx, func(ctx context.Context) error { return c.ask(ctx, c.writers, topic, method, out, args...) })
+// write makes a call that changes a topic. It happens once, however often it is sent.
+func (c *Client) write(ctx context.Context, topic, method string, out any, args ...any) error {
+	return c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, c.writers, topic, method, out, args...) })
 }
 
-// ask calls a method that is about a topic until a node answers, or ctx ends.
-func (c *Client) ask(ctx context.Context, nodes *failover.Proxy, topic, method string, out any, args ...any) error {
+// call calls a method that is about a topic until a node answers, or ctx ends.
+func (c *Client) call(ctx context.Context, nodes *failover.Proxy, topic, method string, out any, args ...any) error {
 	if err := CheckTopic(topic); err != nil {
 		return &core.LocalError{Err: fmt.Errorf("events: %w", err)}
 	}
-	ctx, cancel := c.until(ctx, 0)
+	ctx, cancel := c.withLifetime(ctx, 0)
 	defer cancel()
-	return meaningOf(topic, nodes.Call(ctx, method, out, append([]any{topic}, args...)...))
+	return clientError(topic, nodes.Call(ctx, method, out, append([]any{topic}, args...)...))
 }
 
-// meaningOf returns the error of a call about a topic as users know it.
-func meaningOf(topic string, err error) error {
+// clientError returns the error of a call about a topic as users know it.
+func clientError(topic string, err error) error {
 	e, ok := errors.AsType[*python.Exception](err)
 	if !ok {
 		return err
@@ -291,13 +291,13 @@ func parseEvents(topic string, b []byte) (events []Event, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("events: topic %s: %w", quoted(topic), err)
 		}
-		events = append(events, keptEvent(topic, &e))
+		events = append(events, storedEvent(topic, &e))
 		b = b[n:]
 	}
 	return events, nil
 }
 
-// keptEvent returns an event of the log, which has a message.
-func keptEvent(topic string, e *fsm.Event) Event {
+// storedEvent returns an event of the log, which has a message.
+func storedEvent(topic string, e *fsm.Event) Event {
 	return Event{Topic: topic, Time: time.Unix(0, e.Time), Number: e.Number, ID: e.ID, Key: e.Key, serializer: e.Data[0], payload: e.Data[1:]}
 }

@@ -50,8 +50,8 @@ func (a *arrivals) next(topic string) <-chan struct{} {
 	return a.topics[topic].more.Channel()
 }
 
-// note takes what an entry of the log changed; view returns the state with it.
-func (a *arrivals) note(changes []fsm.Change, view func() *fsm.View) {
+// observe takes what an entry of the log changed; view returns the state with it.
+func (a *arrivals) observe(changes []fsm.Change, view func() *fsm.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.topics) == 0 {

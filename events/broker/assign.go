@@ -19,7 +19,7 @@ const (
 
 // reassign gives the callbacks of nodes that do not answer to others, while this node leads.
 func (c *callbacks) reassign() {
-	for deadline.WaitTick(c.ctx, c.peers.pace(reassignPeriod)) {
+	for deadline.WaitTick(c.ctx, c.peers.pollPeriod(reassignPeriod)) {
 		if c.cluster.IsLeader() {
 			c.assign(c.ctx, c.orphans(time.Now()), "its node does not answer")
 		}
@@ -75,7 +75,7 @@ func (c *callbacks) load() map[string]int {
 	if !c.draining.Load() {
 		load[c.self] = 0
 	}
-	for _, node := range c.peers.answering() {
+	for _, node := range c.peers.reachable() {
 		load[node] = 0
 	}
 	for _, sub := range c.subscribers() {

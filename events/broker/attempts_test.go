@@ -209,7 +209,7 @@ func TestScatteredFailures(t *testing.T) {
 			}
 		}
 		sub.Close()
-		net.broker.Resign()
+		net.broker.StepDown()
 		sub = mustSubscribeDurable(t, c, "x", events.DurableOptions{})
 		defer sub.Close()
 		if got, _ := take(t, sub, 700); got[0] != 1 || got[699] != 1399 {

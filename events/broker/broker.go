@@ -46,7 +46,7 @@ func New(opts Options) *Broker {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
-	h := &host{log: opts.Logger, rights: newRights(opts.Guard), started: make(chan struct{})}
+	h := &host{log: opts.Logger, auth: newAuthorizer(opts.Guard), started: make(chan struct{})}
 	rand.Read(h.id[:])
 	r := newRouter(h)
 	p := newPeers(r)
@@ -84,18 +84,18 @@ func (b *Broker) Changes(changes []fsm.Change) {
 		default:
 		}
 	}
-	b.rights.note(changes)
+	b.auth.observe(changes)
 	b.changes.add(changes)
 	b.feed.add(changes)
-	b.durable.arrivals.note(changes, func() *fsm.View { return b.cluster.LocalView() })
+	b.durable.arrivals.observe(changes, func() *fsm.View { return b.cluster.LocalView() })
 }
 
 // Message handles what the broker of another node sends, and returns the answer to it.
 func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte, error) {
-	if len(body) == 1 && body[0] == catchUpVersion {
+	if len(body) == 1 && body[0] == catchUpRequest {
 		return nil, b.durable.catchUp(ctx)
 	}
-	if len(body) == 1 && body[0] == problemsVersion {
+	if len(body) == 1 && body[0] == problemsRequest {
 		return b.cursors.answerProblems()
 	}
 	return b.peers.receive(from, body)

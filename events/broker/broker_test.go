@@ -277,7 +277,7 @@ func TestRestartLearnsInterest(t *testing.T) {
 			b.Broker.peers.mu.Lock()
 			defer b.Broker.peers.mu.Unlock()
 			p := b.Broker.peers.nodes["a"]
-			return p != nil && p.holds > 0
+			return p != nil && p.interestVersion > 0
 		})
 		b.MustCall("publish", "t", int64(1))
 		got := c.Node("a").read(stream, 1)
@@ -305,7 +305,7 @@ func TestCutLink(t *testing.T) {
 		c.Await("interest", func() bool {
 			a.Broker.peers.mu.Lock()
 			defer a.Broker.peers.mu.Unlock()
-			return a.Broker.peers.nodes["b"].holds > 0
+			return a.Broker.peers.nodes["b"].interestVersion > 0
 		})
 		a.MustCall("publish", "t", int64(4))
 		got := b.read(stream, 1)
@@ -560,14 +560,14 @@ func TestBadCalls(t *testing.T) {
 // FuzzPeerBatch takes apart what another node might send.
 func FuzzPeerBatch(f *testing.F) {
 	b := New(Options{})
-	p := b.peers.of("other")
+	p := b.peers.get("other")
 	p.open = true
 	p.send(testEvent(1), "PYRO:x@h:1", false)
 	pattern, err := topic.Parse("a.*")
 	if err != nil {
 		f.Fatal(err)
 	}
-	b.peers.want([]topic.Pattern{pattern}, true, 1)
+	b.peers.changeInterest([]topic.Pattern{pattern}, true, 1)
 	f.Add((&link{peer: p}).pack().body)
 	f.Fuzz(func(t *testing.T, body []byte) {
 		in, err := parsePeerBatch(body)

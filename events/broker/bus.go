@@ -49,7 +49,7 @@ func (b *Broker) Bus() *expose.Servant {
 // topic returns a topic of the bus as the cluster has it, if the caller may do that to it. Other
 // durable topics are not on the bus: their subscribers expect something else.
 func (b bus) topic(ctx context.Context, action string, arg any) (name string, t fsm.Topic, err error) {
-	if name, err = b.rights.topicFor(ctx, action, arg); err != nil {
+	if name, err = b.auth.topicFor(ctx, action, arg); err != nil {
 		return "", t, err
 	}
 	if !b.isRunning() {
@@ -72,7 +72,7 @@ func (b bus) add(ctx context.Context, action string, arg any) (string, error) {
 	if err != nil || t.Name != "" {
 		return name, err
 	}
-	if err := b.rights.Check(ctx, registerAction, name); err != nil {
+	if err := b.auth.Check(ctx, registerAction, name); err != nil {
 		return name, err
 	}
 	return name, b.create(ctx, name, fsm.Limits{Age: busKeep}, BusID)
@@ -103,7 +103,7 @@ func (b bus) callTopics(ctx context.Context, _ []any) (any, error) {
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	seen, err := b.rights.seen(ctx)
+	seen, err := b.auth.visible(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (b bus) callTopics(ctx context.Context, _ []any) (any, error) {
 }
 
 func (b bus) callSend(ctx context.Context, args []any) (any, error) {
-	name, err := b.rights.topicFor(ctx, publishAction, args[0])
+	name, err := b.auth.topicFor(ctx, publishAction, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (b bus) callSubscribe(ctx context.Context, args []any) (any, error) {
 }
 
 func (b bus) callUnsubscribe(ctx context.Context, args []any) (any, error) {
-	name, err := b.rights.topicFor(ctx, subscribeAction, args[0])
+	name, err := b.auth.topicFor(ctx, subscribeAction, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -167,8 +167,8 @@ func (id cursorID) isOfBus() bool { return strings.HasPrefix(id.name, busPrefix)
 // busMessage returns an event as subscribers of the bus get it, which Python programs read as a
 // Message.
 func busMessage(topic uint64, e *fsm.Event) (any, error) {
-	kept := keptEvent("", e)
-	data, err := kept.Message()
+	stored := storedEvent("", e)
+	data, err := stored.Message()
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func busMessage(topic uint64, e *fsm.Event) (any, error) {
 	return map[string]any{
 		"__class__": "Pyro5.utils.messagebus.message",
 		"msgid":     fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:]),
-		"created":   kept.Time.Format(busCreated),
+		"created":   stored.Time.Format(busCreated),
 		"data":      data,
 	}, nil
 }

@@ -121,7 +121,7 @@ func (c *callbacks) refresh(first bool) {
 	version := view.SubscribersVersion()
 	c.peers.mu.Lock()
 	defer c.peers.mu.Unlock()
-	if version == c.peers.refreshed {
+	if version == c.peers.subscribersVersion {
 		return
 	}
 	c.router.mu.Lock()
@@ -139,11 +139,11 @@ func (c *callbacks) refresh(first bool) {
 		}
 	}
 	c.router.mu.Unlock()
-	c.peers.refreshed, c.peers.callbacks = version, len(seen) > 0
+	c.peers.subscribersVersion, c.peers.callbacks = version, len(seen) > 0
 	for _, p := range c.peers.nodes {
 		p.signal() // its link may have been idle
 	}
-	c.peers.moved.Wake()
+	c.peers.progress.Wake()
 }
 
 // update takes over one subscriber. The locks of the peers and the router are held.
@@ -175,7 +175,7 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	cb.owner = nil
 	switch {
 	case sub.Owner != c.self:
-		cb.owner = c.peers.of(sub.Owner)
+		cb.owner = c.peers.get(sub.Owner)
 	case cb.worker == nil:
 		c.takeOver(cb, moved, first)
 	default:
@@ -202,7 +202,7 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 		return
 	}
 	opts := c.proxy
-	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = cb.sub.Serializer, true, callbackConnect, 0, 1
+	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = cb.sub.Serializer, true, connectTimeout, 0, 1
 	now := time.Now()
 	w := &worker{host: c.host, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), begin: now, modified: cb.sub.Modified}
 	w.by.Store(new(cb.sub.By))
@@ -212,7 +212,7 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 	case first:
 		w.queue.miss(loss{gap: "its node was restarted"})
 	case moved && cb.sub.Previous != "":
-		w.begin = now.Add(ownerHold)
+		w.begin = now.Add(takeoverDelay)
 		w.queue.miss(loss{gap: "its node " + cb.sub.Previous + " was lost"})
 	}
 	cb.worker = w

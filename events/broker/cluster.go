@@ -35,7 +35,7 @@ type Cluster interface {
 type host struct {
 	id      protocol.PublisherID // of this run of the node
 	log     *slog.Logger
-	rights  *rights
+	auth    *authorizer
 	cluster Cluster
 	self    string // id of the node
 	ctx     context.Context

@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// testCluster is brokers that share one state and reach each other by function calls, which a test
+// FakeCluster is brokers that share one state and reach each other by function calls, which a test
 // can cut.
 type FakeCluster struct {
 	t      *testing.T
@@ -125,7 +125,7 @@ func (c *FakeCluster) awaitRefreshed() {
 		version := c.State.View().SubscribersVersion()
 		for _, n := range c.nodes {
 			n.Broker.peers.mu.Lock()
-			ok := n.Broker.peers.refreshed == version
+			ok := n.Broker.peers.subscribersVersion == version
 			n.Broker.peers.mu.Unlock()
 			if !ok {
 				return false
@@ -135,7 +135,7 @@ func (c *FakeCluster) awaitRefreshed() {
 	})
 }
 
-// await waits until cond holds.
+// Await waits until cond holds.
 func (c *FakeCluster) Await(what string, cond func() bool) {
 	c.t.Helper()
 	awaitThat(c.t, what, cond)
@@ -254,7 +254,7 @@ func (n *FakeNode) Send(ctx context.Context, node string, body []byte) ([]byte, 
 	return other.Broker.Message(ctx, n.id, slices.Clone(body))
 }
 
-// call calls a method of the node's servant, as a client does.
+// Call calls a method of the node's servant, as a client does.
 func (n *FakeNode) Call(method string, args ...any) (any, error) {
 	for _, m := range n.Broker.Servant().Methods {
 		if m.Name == method && m.Direct != nil {

@@ -54,7 +54,7 @@ func consumersOf(v *fsm.View, x *fsm.Cursor) (all []consumer) {
 	return append(all, latest)
 }
 
-// timeoutOf returns how long a courier waits for a call; zero means no limit.
+// timeoutOf returns how long a pushConsumer waits for a call; zero means no limit.
 func timeoutOf(v *fsm.View, x *fsm.Cursor) (timeout time.Duration) {
 	if d, ok := v.Document(timeoutDocument(x)); ok {
 		timeout, _ = time.ParseDuration(d.Text)
@@ -73,7 +73,7 @@ func (cs *cursors) addConsumer(ctx context.Context, id cursorID, sub fsm.Subscri
 	if !ok {
 		return protocol.Refusal(id.topic, fsm.Result{Code: fsm.UnknownCursor})
 	}
-	by := cs.rights.Who(ctx)
+	by := cs.auth.Who(ctx)
 	if timeout != nil && *timeout != timeoutOf(view, &x) {
 		if _, err := cs.run(ctx, fsm.Command{Kind: fsm.KindPutDocument, Actor: by, Name: timeoutDocument(&x), Settings: timeout.String()}); err != nil {
 			return err
@@ -82,9 +82,9 @@ func (cs *cursors) addConsumer(ctx context.Context, id cursorID, sub fsm.Subscri
 	return cs.putConsumer(ctx, view, &x, consumer{uri: sub.URI, serializer: sub.Serializer, by: by})
 }
 
-// keepConsumer gives the callback of a cursor a document before another one takes its place. It has
+// preserveConsumer gives the callback of a cursor a document before another one takes its place. It has
 // none if it subscribed at a node of an earlier release.
-func (cs *cursors) keepConsumer(ctx context.Context, v *fsm.View, x *fsm.Cursor) error {
+func (cs *cursors) preserveConsumer(ctx context.Context, v *fsm.View, x *fsm.Cursor) error {
 	if _, ok := v.Document(consumerPrefix(x) + x.Callback); ok || x.Callback == "" {
 		return nil
 	}

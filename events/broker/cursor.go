@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	leadPoll  = 100 * time.Millisecond // how late a node learns that it does not lead any more
-	sweepPoll = 10 * time.Second       // how late it forgets subscriptions that were removed
+	leadershipPoll = 100 * time.Millisecond // how late a node learns that it does not lead any more
+	sweepPoll      = 10 * time.Second       // how late it forgets subscriptions that were removed
 
-	maxTries  = 1_000_000
-	buryPause = 10 * time.Second // between two attempts to write to a dead-letter topic
+	maxTries        = 1_000_000
+	deadLetterRetry = 10 * time.Second // between two attempts to write to a dead-letter topic
 )
 
 // cursors are the durable subscriptions that this node serves while it leads. Which subscriber has
@@ -34,10 +34,10 @@ type cursors struct {
 	*durable
 	problems atomic.Pointer[[]Problem] // result of the latest check; nil while this node does not lead
 
-	mu      sync.Mutex
-	all     map[cursorID]*cursor
-	members map[string]*member // by id
-	reigns  chan struct{}      // closed when this node does not lead any more; nil while it does not
+	mu         sync.Mutex
+	all        map[cursorID]*cursor
+	members    map[string]*member // by id
+	leadership chan struct{}      // closed when this node does not lead any more; nil while it does not
 }
 
 type cursorID struct{ topic, name string }
@@ -45,14 +45,14 @@ type cursorID struct{ topic, name string }
 // cursor hands out the events of a durable subscription.
 type cursor struct {
 	*cursors
-	id    cursorID
-	reign chan struct{} // closed when the node does not lead any more
+	id      cursorID
+	deposed chan struct{} // closed when the node does not lead any more
 
-	mu       sync.Mutex // guards what follows
-	handouts handouts
-	freed    notify.Broadcast // woken when an event can be had before its time is over
-	idle     int              // subscribers that wait for events
-	health   health
+	mu      sync.Mutex // guards what follows
+	pending pendingSet
+	freed   notify.Broadcast // woken when an event can be had before its time is over
+	idle    int              // subscribers that wait for events
+	health  health
 }
 
 // member is a subscriber of a durable subscription.
@@ -75,8 +75,8 @@ func (m *member) Close() error {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
 	m.gone = true
-	m.learnLocked(m.cluster.LocalView()) // its last acknowledgements may have come through another node
-	m.handouts.release(m, time.Now())
+	m.syncLocked(m.cluster.LocalView()) // its last acknowledgements may have come through another node
+	m.pending.release(m, time.Now())
 	m.freed.Wake()
 	return nil
 }
@@ -89,8 +89,8 @@ func (c *cursor) join(ackWait time.Duration, receipts bool) (*member, error) {
 	c.cursors.mu.Lock()
 	defer c.cursors.mu.Unlock()
 	switch {
-	case c.reigns != c.reign:
-		return nil, errElsewhere
+	case c.leadership != c.deposed:
+		return nil, errNotLeader
 	case len(c.members) >= maxStreams:
 		return nil, python.PyroError.New("this node has %d durable subscribers already, which is the most", maxStreams)
 	}
@@ -105,28 +105,28 @@ func (cs *cursors) member(key string) *member {
 	return cs.members[key]
 }
 
-// errElsewhere means that another node leads.
-var errElsewhere = errors.New("events: this node does not lead")
+// errNotLeader means that another node leads.
+var errNotLeader = errors.New("events: this node does not lead")
 
-// follow forgets who has which event when this node does not lead any more, and has couriers call
+// follow forgets who has which event when this node does not lead any more, and has pushConsumers call
 // the callbacks while it does.
 func (cs *cursors) follow(proxy core.ProxyOptions) {
-	callbacks := &couriers{cursors: cs, proxy: proxy, all: map[courierID]*courier{}}
-	defer cs.resign()
-	for looked, swept := (time.Time{}), (time.Time{}); ; {
-		period := leadPoll
+	callbacks := &pushConsumers{cursors: cs, proxy: proxy, all: map[pushConsumerID]*pushConsumer{}}
+	defer cs.stepDown()
+	for reconciled, swept := (time.Time{}), (time.Time{}); ; {
+		period := leadershipPoll
 		if !cs.cluster.LocalView().HasTopics() {
-			period = courierPoll
+			period = pushPoll
 		}
 		if !deadline.WaitTick(cs.ctx, period) {
 			return
 		}
 		if !cs.cluster.IsLeader() {
-			cs.resign()
+			cs.stepDown()
 		}
-		if time.Since(looked) > courierPoll-leadPoll/2 {
-			cs.check(callbacks.look())
-			looked = time.Now()
+		if time.Since(reconciled) > pushPoll-leadershipPoll/2 {
+			cs.check(callbacks.reconcile())
+			reconciled = time.Now()
 		}
 		if time.Since(swept) >= sweepPoll {
 			cs.sweep()
@@ -136,12 +136,12 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 	}
 }
 
-func (cs *cursors) resign() {
+func (cs *cursors) stepDown() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if cs.reigns != nil {
-		close(cs.reigns)
-		cs.reigns, cs.all, cs.members = nil, nil, nil
+	if cs.leadership != nil {
+		close(cs.leadership)
+		cs.leadership, cs.all, cs.members = nil, nil, nil
 		cs.problems.Store(nil)
 	}
 }
@@ -158,34 +158,34 @@ func (cs *cursors) sweep() {
 	})
 }
 
-// of returns a durable subscription that this node serves. The error is errElsewhere if another one
+// get returns a durable subscription that this node serves. The error is errNotLeader if another one
 // does.
-func (cs *cursors) of(id cursorID) (*cursor, error) {
+func (cs *cursors) get(id cursorID) (*cursor, error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if !cs.isRunning() || !cs.cluster.IsLeader() {
-		return nil, errElsewhere
+		return nil, errNotLeader
 	}
-	if cs.reigns == nil {
-		cs.reigns, cs.all, cs.members = make(chan struct{}), map[cursorID]*cursor{}, map[string]*member{}
+	if cs.leadership == nil {
+		cs.leadership, cs.all, cs.members = make(chan struct{}), map[cursorID]*cursor{}, map[string]*member{}
 	}
 	c := cs.all[id]
 	if c == nil {
-		c = &cursor{cursors: cs, id: id, reign: cs.reigns}
+		c = &cursor{cursors: cs, id: id, deposed: cs.leadership}
 		cs.all[id] = c
 	}
 	return c, nil
 }
 
-// learnLocked takes over a view of the state, and counts the losses that it shows; false if the
+// syncLocked takes over a view of the state, and counts the losses that it shows; false if the
 // subscription is gone.
-func (c *cursor) learnLocked(v *fsm.View) bool {
-	created, lost := c.handouts.cursor.Created, c.handouts.lost
-	known := c.handouts.learn(v, c.id.topic, c.id.name)
-	if c.handouts.cursor.Created != created {
+func (c *cursor) syncLocked(v *fsm.View) bool {
+	created, lost := c.pending.cursor.Created, c.pending.lost
+	known := c.pending.sync(v, c.id.topic, c.id.name)
+	if c.pending.cursor.Created != created {
 		c.health, lost = health{}, 0
 	}
-	if n := c.handouts.lost - lost; n > 0 {
+	if n := c.pending.lost - lost; n > 0 {
 		c.counters.lost.Add(n)
 		c.health.noteLoss(n, time.Now())
 	}
@@ -201,18 +201,18 @@ func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.learnLocked(view)
+	c.syncLocked(view)
 	now := time.Now()
-	var kept []uint64
-	looked := 0
+	var retained []uint64
+	examined := 0
 	for _, r := range held {
-		for n := max(r.First, c.handouts.next()); n <= min(r.Last, c.handouts.last) && looked < protocol.MaxInFlight; n++ {
-			if looked++; c.handouts.claim(n, m, now, now.Add(m.ackWait)) != nil {
-				kept = append(kept, n)
+		for n := max(r.First, c.pending.next()); n <= min(r.Last, c.pending.last) && examined < protocol.MaxInFlight; n++ {
+			if examined++; c.pending.claim(n, m, now, now.Add(m.ackWait)) != nil {
+				retained = append(retained, n)
 			}
 		}
 	}
-	return protocol.RangesOf(kept), nil
+	return protocol.RangesOf(retained), nil
 }
 
 // delivery is an event on its way to a subscriber.
@@ -235,7 +235,7 @@ func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Durati
 		if err != nil {
 			return nil, unavailable(err)
 		}
-		events, again, err := c.hand(ctx, view, m, most)
+		events, again, err := c.tryTake(ctx, view, m, most)
 		if err != nil || len(events) > 0 {
 			return events, err
 		}
@@ -247,8 +247,8 @@ func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Durati
 		case <-again.later:
 		case <-over.C:
 			done = true
-		case <-c.reign:
-			err = errElsewhere
+		case <-c.deposed:
+			err = errNotLeader
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
@@ -264,27 +264,27 @@ func (c *cursor) addIdle(n int) {
 	c.idle += n
 }
 
-// occasion is when a subscriber should ask again.
-type occasion struct {
+// wakeup is when a subscriber should ask again.
+type wakeup struct {
 	freed <-chan struct{}
 	later <-chan time.Time
 }
 
-// hand hands over what there is at the moment.
-func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (events []delivery, again occasion, err error) {
+// tryTake hands over what there is at the moment.
+func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) (events []delivery, again wakeup, err error) {
 	c.mu.Lock()
-	known := c.learnLocked(v) && (m.ahead == nil || m.ahead.subscription == c.handouts.cursor.Created)
-	from, later := c.handouts.available(time.Now())
-	size := c.handouts.bytes(most)
+	known := c.syncLocked(v) && (m.ahead == nil || m.ahead.subscription == c.pending.cursor.Created)
+	from, later := c.pending.available(time.Now())
+	size := c.pending.readSize(most)
 	if m.ahead != nil {
-		size = c.handouts.bytes(courierEvents)
+		size = c.pending.readSize(pushReadAhead)
 	}
 	again.freed = c.freed.Channel()
 	gone := m.gone
 	c.mu.Unlock()
 	switch {
 	case gone || !c.cluster.IsLeader():
-		return nil, again, errElsewhere
+		return nil, again, errNotLeader
 	case !known:
 		return nil, again, protocol.Refusal(c.id.topic, fsm.Result{Code: fsm.UnknownCursor})
 	case from == 0:
@@ -299,7 +299,7 @@ func (c *cursor) hand(ctx context.Context, v *fsm.View, m *member, most int) (ev
 	}
 	events, dead := c.claim(found, m, most)
 	for i := range dead {
-		c.bury(ctx, &dead[i])
+		c.deadLetter(ctx, &dead[i])
 	}
 	if len(events) == 0 { // others were faster, or there is something behind the dead
 		now := make(chan struct{})
@@ -330,7 +330,7 @@ func (m *member) read(ctx context.Context, from uint64, size int) ([]fsm.Event, 
 	if ctx.Err() == nil {
 		m.cursor.mu.Lock()
 		defer m.cursor.mu.Unlock()
-		m.health.read.note(err)
+		m.health.read.record(err)
 	}
 	return found, err
 }
@@ -340,7 +340,7 @@ func (m *member) read(ctx context.Context, from uint64, size int) ([]fsm.Event, 
 func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []fsm.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h, now := &c.handouts, time.Now()
+	h, now := &c.pending, time.Now()
 	limit := h.cursor.Tries
 	for _, e := range found {
 		if len(events) == most || m.gone {
@@ -348,8 +348,8 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []deliver
 		}
 		switch x := h.claim(e.Number, m, now, now.Add(m.ackWait)); {
 		case x == nil:
-		case limit > 0 && x.tries >= limit:
-			x.free(now.Add(buryPause))
+		case limit > 0 && x.attempts >= limit:
+			x.free(now.Add(deadLetterRetry))
 			dead = append(dead, e)
 		default:
 			if x.received {
@@ -362,11 +362,11 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []deliver
 	return events, dead
 }
 
-// bury moves an event that nobody could handle to the topic that the subscription has for them. If
-// that fails, it is tried again after buryPause.
-func (c *cursor) bury(ctx context.Context, e *fsm.Event) {
+// deadLetter moves an event that nobody could handle to the topic that the subscription has for them. If
+// that fails, it is tried again after deadLetterRetry.
+func (c *cursor) deadLetter(ctx context.Context, e *fsm.Event) {
 	c.mu.Lock()
-	x := c.handouts.cursor
+	x := c.pending.cursor
 	c.mu.Unlock()
 	// The event has an id, in case that the leader ends before the next step.
 	dead := fsm.NewEvent{ID: fmt.Sprintf("%d/%d", x.Created, e.Number), Key: e.Key, Data: e.Data}
@@ -380,23 +380,23 @@ func (c *cursor) bury(ctx context.Context, e *fsm.Event) {
 	c.log.Warn("events: nobody could handle an event", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "moved to", x.Dead, "error", err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.health.bury.note(err)
+	c.health.deadLetter.record(err)
 }
 
 // receive notes that the subscriber's program has received events.
 func (m *member) receive(ranges ...fsm.Range) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
-	for x := range m.handouts.heldBy(m, ranges...) {
+	for x := range m.pending.heldBy(m, ranges...) {
 		x.receive()
 	}
 }
 
-// reconcile is [handouts.reconcile]. It reports whether another subscriber waits for events.
+// reconcile is [pendingSet.reconcile]. It reports whether another subscriber waits for events.
 func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
-	if m.handouts.reconcile(m, buffered, time.Now()) {
+	if m.pending.reconcile(m, buffered, time.Now()) {
 		m.freed.Wake()
 	}
 	return m.idle > 0
@@ -407,21 +407,21 @@ func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
 func (m *member) retry(number uint64) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
-	for x := range m.handouts.heldBy(m, fsm.Range{First: number, Last: number}) {
+	for x := range m.pending.heldBy(m, fsm.Range{First: number, Last: number}) {
 		x.receive()
 		x.free(time.Now())
-		if most := m.handouts.cursor.Tries; most == 0 || x.tries < most {
-			x.until = x.until.Add(min(firstPause<<min(x.tries-1, 20), lastPause))
+		if most := m.pending.cursor.Tries; most == 0 || x.attempts < most {
+			x.until = x.until.Add(min(firstRedeliveryDelay<<min(x.attempts-1, 20), maxRedeliveryDelay))
 		}
 	}
 	m.freed.Wake()
 }
 
-// giveBack frees an event that did not reach the subscriber's program, which is no attempt.
-func (m *member) giveBack(number uint64) {
+// requeue frees an event that did not reach the subscriber's program, which is no attempt.
+func (m *member) requeue(number uint64) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
-	for x := range m.handouts.heldBy(m, fsm.Range{First: number, Last: number}) {
+	for x := range m.pending.heldBy(m, fsm.Range{First: number, Last: number}) {
 		x.free(time.Now())
 	}
 	m.freed.Wake()
@@ -441,8 +441,8 @@ func (cs *cursors) acknowledge(ctx context.Context, id cursorID, ranges []fsm.Ra
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	wasFull := c.handouts.isFull()
-	c.learnLocked(c.cluster.LocalView())
+	wasFull := c.pending.isFull()
+	c.syncLocked(c.cluster.LocalView())
 	if wasFull {
 		c.freed.Wake()
 	}

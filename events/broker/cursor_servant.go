@@ -40,7 +40,7 @@ func (cs *cursors) methods() []expose.Method {
 
 // idFor returns the id of a durable subscription, if the caller may subscribe to the topic.
 func (cs *cursors) idFor(ctx context.Context, topic, name any) (id cursorID, err error) {
-	if id.topic, err = cs.rights.topicFor(ctx, subscribeAction, topic); err != nil {
+	if id.topic, err = cs.auth.topicFor(ctx, subscribeAction, topic); err != nil {
 		return id, err
 	}
 	text, ok := name.(string)
@@ -137,7 +137,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err := cs.ensure(ctx, id, want); err != nil {
 		return nil, err
 	}
-	c, err := cs.of(id)
+	c, err := cs.get(id)
 	if err != nil {
 		return elsewhere, nil
 	}
@@ -147,7 +147,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	receipts, _ := options["receipts"].(bool)
 	m, err := c.join(ackWait, receipts)
 	if err != nil {
-		if errors.Is(err, errElsewhere) {
+		if errors.Is(err, errNotLeader) {
 			return elsewhere, nil
 		}
 		return nil, err
@@ -155,11 +155,11 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err := core.Track(ctx, m); err != nil {
 		return nil, unavailable(err)
 	}
-	kept, err := c.resume(ctx, m, held)
+	retained, err := c.resume(ctx, m, held)
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, kept), "receipts": receipts}, nil
+	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": receipts}, nil
 }
 
 // settingsOf reads what a subscriber wants.
@@ -193,7 +193,7 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 	if err := args.Err(); err != nil {
 		return err
 	}
-	kept, err := protocol.ParseRanges(encoded)
+	buffered, err := protocol.ParseRanges(encoded)
 	received, err2 := protocol.ParseRanges(receipts)
 	if err := errors.Join(err, err2); err != nil {
 		return valueError(err)
@@ -208,17 +208,17 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 		return nil
 	}
 	m.receive(received...)
-	contended := m.reconcile(kept)
+	contended := m.reconcile(buffered)
 	var events []delivery
 	if most > 0 {
 		events, err = m.take(ctx, m, min(most, maxNext), min(wait, maxReadWait))
 	}
-	if errors.Is(err, errElsewhere) {
+	if errors.Is(err, errNotLeader) {
 		result.Bytes([]byte{byte(protocol.NextGone)})
 		return nil
 	}
 	if err == nil {
-		err = cs.rights.renew(ctx, m.grant)
+		err = cs.auth.renew(ctx, m.grant)
 	}
 	if err != nil {
 		return err
@@ -231,7 +231,7 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 	for i := range events {
 		plain[i] = events[i].Event
 	}
-	result.Bytes(appendKept(answer, plain))
+	result.Bytes(appendStored(answer, plain))
 	return nil
 }
 

@@ -63,13 +63,13 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 	}
 	by := "" // those who ask for events have to show their rights each time
 	if d.Callback != "" {
-		by = cs.rights.Who(ctx)
+		by = cs.auth.Who(ctx)
 	}
 	if known && d == old.Delivery && by == old.By {
 		return nil
 	}
 	if old.Callback != d.Callback {
-		if err := cs.keepConsumer(ctx, view, &old); err != nil {
+		if err := cs.preserveConsumer(ctx, view, &old); err != nil {
 			return err
 		}
 	}
@@ -84,11 +84,11 @@ func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exi
 		return nil
 	}
 	if !exists {
-		if err := cs.rights.Check(ctx, registerAction, dead); err != nil {
+		if err := cs.auth.Check(ctx, registerAction, dead); err != nil {
 			return err
 		}
 	}
-	return cs.rights.Check(ctx, publishAction, dead)
+	return cs.auth.Check(ctx, publishAction, dead)
 }
 
 // deadTopic is where the events go that no subscriber could handle, unless the subscription says

@@ -27,7 +27,7 @@ const (
 type durable struct {
 	*host
 	arrivals arrivals
-	reads    singleflight.Group // see readTogether
+	reads    singleflight.Group // see readShared
 }
 
 // apply runs the command that a call asks for. Its number is that of the call, so that it happens
@@ -67,8 +67,8 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	return r, protocol.Refusal(c.Name, r)
 }
 
-// errGone is that of events that were purged while they were looked for.
-var errGone = errors.New("the topic has changed meanwhile")
+// errPurged is that of events that were purged while they were looked for.
+var errPurged = errors.New("the topic has changed meanwhile")
 
 // unavailable makes a client try another node.
 func unavailable(err error) error {
@@ -84,26 +84,26 @@ func (d *durable) create(ctx context.Context, topic string, limits fsm.Limits, s
 	if _, err := d.cluster.View(ctx); err != nil { // this node may hear of it later than the leader
 		return unavailable(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, toldTimeout)
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
-	var told sync.WaitGroup
+	var notified sync.WaitGroup
 	for _, node := range d.cluster.LocalView().Nodes() {
 		if node.ID == d.self {
 			continue
 		}
-		told.Go(func() {
-			if _, err := d.cluster.Send(ctx, node.ID, []byte{catchUpVersion}); err != nil {
+		notified.Go(func() {
+			if _, err := d.cluster.Send(ctx, node.ID, []byte{catchUpRequest}); err != nil {
 				d.log.Warn("events: node may not know of a topic yet", "node", node.ID, "topic", topic, "error", err)
 			}
 		})
 	}
-	told.Wait()
+	notified.Wait()
 	return nil
 }
 
-// catchUpVersion is the whole message that asks another node to learn all that was acknowledged. It
+// catchUpRequest is the whole message that asks another node to learn all that was acknowledged. It
 // stands where other messages have [peerVersion].
-const catchUpVersion = 0xcc
+const catchUpRequest = 0xcc
 
 // catchUp handles such a message.
 func (d *durable) catchUp(ctx context.Context) error {
@@ -116,7 +116,7 @@ func (d *durable) catchUp(ctx context.Context) error {
 	return err
 }
 
-// read returns events of a topic from a number on, as [appendKept] encodes them. If there are none
+// read returns events of a topic from a number on, as [appendStored] encodes them. If there are none
 // it waits, and then returns none. Other callers may get the same bytes.
 func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]byte, error) {
 	if !d.isRunning() {
@@ -126,16 +126,16 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 	defer d.arrivals.leave(topic)
 	over := time.NewTimer(wait)
 	defer over.Stop()
-	for sure := false; ; {
+	for confirmed := false; ; {
 		more := d.arrivals.next(topic)
-		events, err := d.readTogether(ctx, topic, from, maxBytes)
+		events, err := d.readShared(ctx, topic, from, maxBytes)
 		if errors.Is(err, fsm.ErrEventsLost) { // no other node would answer otherwise
 			return nil, python.ValueError.New("topic %s: event %d is lost on all nodes: restore a backup, or read or purge from a later one on", quoted(topic), from)
 		}
 		if err != nil {
 			return nil, unavailable(err)
 		}
-		if len(events) > 0 || sure {
+		if len(events) > 0 || confirmed {
 			return events, nil
 		}
 		if _, ok := d.cluster.LocalView().Topic(topic); ok {
@@ -157,18 +157,18 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 		if _, ok := view.Topic(topic); !ok {
 			return nil, protocol.Refusal(topic, fsm.Result{Code: fsm.UnknownTopic})
 		}
-		sure = true
+		confirmed = true
 	}
 }
 
-// readTogether reads once for all who ask for the same events at the same time, as those do who
+// readShared reads once for all who ask for the same events at the same time, as those do who
 // have waited for them.
-func (d *durable) readTogether(ctx context.Context, topic string, from uint64, maxBytes int) ([]byte, error) {
+func (d *durable) readShared(ctx context.Context, topic string, from uint64, maxBytes int) ([]byte, error) {
 	own := false
 	read := func() (any, error) {
 		own = true
 		events, err := d.cluster.ReadEvents(ctx, topic, from, maxBytes)
-		return appendKept(nil, events), err
+		return appendStored(nil, events), err
 	}
 	encoded, err, _ := d.reads.Do(fmt.Sprint(from, " ", maxBytes, " ", topic), read)
 	if !own && len(encoded.([]byte)) == 0 {
@@ -189,7 +189,7 @@ func (d *durable) checkCluster(id string) error {
 	return e
 }
 
-// keptEvent returns an event of the log, which has a message.
-func keptEvent(topic string, e *fsm.Event) protocol.Event {
+// storedEvent returns an event of the log, which has a message.
+func storedEvent(topic string, e *fsm.Event) protocol.Event {
 	return protocol.Event{Topic: topic, Time: time.Unix(0, e.Time), Serializer: e.Data[0], Payload: e.Data[1:]}
 }

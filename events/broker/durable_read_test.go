@@ -30,7 +30,7 @@ func (c *slowReads) ReadEvents(context.Context, string, uint64, int) ([]fsm.Even
 }
 
 // Readers share a read that is under way.  If that began before the event came, they read again.
-func TestReadTogether(t *testing.T) {
+func TestReadShared(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		first []fsm.Event
@@ -42,7 +42,7 @@ func TestReadTogether(t *testing.T) {
 			var readers sync.WaitGroup
 			for i := range 4 {
 				readers.Go(func() {
-					encoded, err := d.readTogether(t.Context(), "t", 1, protocol.MaxReplyBytes)
+					encoded, err := d.readShared(t.Context(), "t", 1, protocol.MaxReplyBytes)
 					if err != nil || i > 0 && len(encoded) == 0 {
 						t.Errorf("reader %d: got %q, %v, want the event", i, encoded, err)
 					}

@@ -68,7 +68,7 @@ func secondsOf(name string, arg any) (time.Duration, error) {
 }
 
 func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
-	topic, err := d.rights.topicFor(ctx, registerAction, args[0])
+	topic, err := d.auth.topicFor(ctx, registerAction, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
 }
 
 func (d *durable) callRemove(ctx context.Context, args []any) (any, error) {
-	topic, err := d.rights.topicFor(ctx, removeAction, args[0])
+	topic, err := d.auth.topicFor(ctx, removeAction, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (d *durable) callRemove(ctx context.Context, args []any) (any, error) {
 }
 
 func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
-	topic, err := d.rights.topicFor(ctx, removeAction, args[0])
+	topic, err := d.auth.topicFor(ctx, removeAction, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
 
 // callStatus returns what [TopicStatus] describes.
 func (d *durable) callStatus(ctx context.Context, args []any) (any, error) {
-	topic, err := d.rights.topicFor(ctx, subscribeAction, args[0])
+	topic, err := d.auth.topicFor(ctx, subscribeAction, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +144,7 @@ func (d *durable) callStatus(ctx context.Context, args []any) (any, error) {
 }
 
 func (d *durable) callNumberAt(ctx context.Context, args []any) (any, error) {
-	topic, err := d.rights.topicFor(ctx, subscribeAction, args[0])
+	topic, err := d.auth.topicFor(ctx, subscribeAction, args[0])
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (d *durable) callAppend(ctx context.Context, args *expose.Decoder, result *
 	if err := args.Err(); err != nil {
 		return err
 	}
-	topic, err := d.rights.topicFor(ctx, publishAction, name)
+	topic, err := d.auth.topicFor(ctx, publishAction, name)
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 		return err
 	}
 	reading := &grant{topics: []string{topic}}
-	if err := d.rights.renew(ctx, reading); err != nil {
+	if err := d.auth.renew(ctx, reading); err != nil {
 		return err
 	}
 	if err := d.checkCluster(cluster); err != nil {
@@ -210,7 +210,7 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	}
 	events, err := d.read(ctx, topic, from, int(min(maxBytes, protocol.MaxReplyBytes)), min(wait, maxReadWait))
 	if err == nil {
-		err = d.rights.renew(ctx, reading) // it may have waited for long
+		err = d.auth.renew(ctx, reading) // it may have waited for long
 	}
 	if err == nil {
 		err = d.checkCluster(cluster) // the node may not have known before
@@ -222,8 +222,8 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	return nil
 }
 
-// appendKept encodes events as segments have them.
-func appendKept(b []byte, events []fsm.Event) []byte {
+// appendStored encodes events as segments have them.
+func appendStored(b []byte, events []fsm.Event) []byte {
 	size := len(b)
 	for i := range events {
 		size += protocol.EventOverhead + len(events[i].ID) + len(events[i].Key) + len(events[i].Data)

@@ -5,7 +5,7 @@ package broker
 
 const (
 	ConsumerExpiry = consumerExpiry
-	LossMemory     = lossMemory
+	LossWindow     = lossWindow
 	MaxNext        = maxNext
 	MsgpackID      = 4 // on the wire
 	ProblemDelay   = problemDelay
@@ -14,8 +14,8 @@ const (
 // Started returns a channel that is closed once the broker serves calls.
 func (b *Broker) Started() <-chan struct{} { return b.started }
 
-// Resign drops the delivery state, as a loss of leadership does.
-func (b *Broker) Resign() { b.cursors.resign() }
+// StepDown drops the delivery state, as a loss of leadership does.
+func (b *Broker) StepDown() { b.cursors.stepDown() }
 
 // Subscriptions returns the number of durable subscriptions in the leader's memory.
 func (b *Broker) Subscriptions() int {

@@ -16,23 +16,23 @@ import (
 type feed struct {
 	*router
 	begun atomic.Bool
-	queue chan growth
-	known map[string]growth // the latest of each topic; begin and follow use it
+	queue chan appendedRange
+	known map[string]appendedRange // the latest of each topic; begin and follow use it
 }
 
-// growth is what an entry of the log added to a topic. The zero value says that some were missed.
-type growth struct {
+// appendedRange is what an entry of the log added to a topic. The zero value says that some were missed.
+type appendedRange struct {
 	topic                   string
 	created, last, revision uint64
 }
 
-func newFeed(r *router) *feed { return &feed{router: r, queue: make(chan growth, 1024)} }
+func newFeed(r *router) *feed { return &feed{router: r, queue: make(chan appendedRange, 1024)} }
 
 // begin is called when the node knows its callbacks, and before it has other subscribers. What the
 // topics have by then is no news: the node may have read it from its log once more.
 func (f *feed) begin() {
 	f.begun.Store(true)
-	f.look()
+	f.resync()
 }
 
 // add takes what an entry of the log changed, and does not wait.
@@ -41,7 +41,7 @@ func (f *feed) add(changes []fsm.Change) {
 		return
 	}
 	for _, c := range changes {
-		var g growth
+		var g appendedRange
 		switch c.Kind {
 		case fsm.ChangeRestored:
 		case fsm.ChangeTopic:
@@ -49,7 +49,7 @@ func (f *feed) add(changes []fsm.Change) {
 			if t.Settings == protocol.ObjectLog || topic.IsCluster(c.Name) { // whose events are no messages
 				continue
 			}
-			g = growth{c.Name, t.Created, t.Last, c.Revision}
+			g = appendedRange{c.Name, t.Created, t.Last, c.Revision}
 		default:
 			continue
 		}
@@ -68,7 +68,7 @@ func (f *feed) overflow() {
 	default:
 	}
 	select {
-	case f.queue <- growth{}:
+	case f.queue <- appendedRange{}:
 	default:
 	}
 }
@@ -94,16 +94,16 @@ func (f *feed) follow() {
 	}
 }
 
-// look learns which events the topics have.
-func (f *feed) look() {
-	f.known = map[string]growth{}
+// resync learns which events the topics have.
+func (f *feed) resync() {
+	f.known = map[string]appendedRange{}
 	for t := range f.cluster.LocalView().Topics("") {
-		f.known[t.Name] = growth{topic: t.Name, created: t.Created, last: t.Last}
+		f.known[t.Name] = appendedRange{topic: t.Name, created: t.Created, last: t.Last}
 	}
 }
 
 func (f *feed) missed() {
-	f.look()
+	f.resync()
 	for topic := range f.known {
 		f.miss(topic, loss{gap: "this node could not follow the log"})
 	}
@@ -117,7 +117,7 @@ func (f *feed) miss(topic string, l loss) {
 }
 
 // deliver gives the events that are new in a topic to who hears it.
-func (f *feed) deliver(g growth) {
+func (f *feed) deliver(g appendedRange) {
 	from := uint64(1)
 	if old := f.known[g.topic]; old.created == g.created {
 		from = old.last + 1
@@ -131,7 +131,7 @@ func (f *feed) deliver(g growth) {
 		return
 	}
 	f.known[g.topic] = g
-	for from <= g.last && f.isHeard(g.topic) {
+	for from <= g.last && f.hasSubscribers(g.topic) {
 		events, err := f.cluster.ReadEvents(f.ctx, g.topic, from, protocol.BatchBytes)
 		if err != nil || len(events) == 0 || events[0].Number != from {
 			f.miss(g.topic, loss{gap: fmt.Sprintf("events of topic %s could not be read any more", quoted(g.topic))})
@@ -142,8 +142,8 @@ func (f *feed) deliver(g growth) {
 	}
 }
 
-// isHeard reports whether a subscriber of this node gets the events of a topic.
-func (f *feed) isHeard(topic string) (heard bool) {
+// hasSubscribers reports whether a subscriber of this node gets the events of a topic.
+func (f *feed) hasSubscribers(topic string) (heard bool) {
 	f.router.mu.Lock()
 	defer f.router.mu.Unlock()
 	f.streams.Match(topic, func(subscriber) { heard = true })
@@ -155,7 +155,7 @@ func (f *feed) isHeard(topic string) (heard bool) {
 }
 
 // route gives events up to the last one of g to their subscribers, in runs.
-func (f *feed) route(g growth, events []fsm.Event) {
+func (f *feed) route(g appendedRange, events []fsm.Event) {
 	f.router.mu.Lock()
 	defer f.router.mu.Unlock()
 	var run eventRun
@@ -166,16 +166,16 @@ func (f *feed) route(g growth, events []fsm.Event) {
 		}
 	}
 	for i := range events {
-		kept := &events[i]
-		if kept.Number > g.last {
+		stored := &events[i]
+		if stored.Number > g.last {
 			break
 		}
-		if n := len(kept.Data); n == 0 || n > protocol.MaxEventBytes {
+		if n := len(stored.Data); n == 0 || n > protocol.MaxEventBytes {
 			end()
 			f.missTopicLocked(g.topic, loss{lost: 1})
 			continue
 		}
-		e := protocol.Event{Topic: g.topic, Time: time.Unix(0, kept.Time), Publisher: topicPublisher(g.created), Sequence: kept.Number, Serializer: kept.Data[0], Payload: kept.Data[1:]}
+		e := protocol.Event{Topic: g.topic, Time: time.Unix(0, stored.Time), Publisher: topicPublisher(g.created), Sequence: stored.Number, Serializer: stored.Data[0], Payload: stored.Data[1:]}
 		if !run.takes(&e) {
 			end()
 		}

@@ -14,23 +14,23 @@ import (
 const (
 	// ownerLease is how long a node may call a callback after it has made sure, with a read that a
 	// majority confirmed, that it is the one to do so. Another node that takes over waits for
-	// ownerHold, which is longer, before it begins. So two nodes never call at the same time (a
+	// takeoverDelay, which is longer, before it begins. So two nodes never call at the same time (a
 	// lease as in the Raft thesis, section 6.4.1; clocks only have to run at about the same speed).
-	ownerLease = 500 * time.Millisecond
-	ownerHold  = 650 * time.Millisecond
+	ownerLease    = 500 * time.Millisecond
+	takeoverDelay = 650 * time.Millisecond
 )
 
 // fence lets a node call a callback only while it is sure to be the one to do so.
 type fence struct {
-	until atomic.Pointer[time.Time] // the lease; nil if there was none yet
-	up    atomic.Int32              // calls under way; while there is one, nothing may be written without the lease
+	until    atomic.Pointer[time.Time] // the lease; nil if there was none yet
+	inflight atomic.Int32              // calls under way; while there is one, nothing may be written without the lease
 }
 
 // call calls a callback, whose proxy has connections of fenced. The lease has to last until the
 // call is written.
 func (f *fence) call(ctx context.Context, callback *core.Proxy, method string, args ...any) error {
-	f.up.Add(1)
-	defer f.up.Add(-1)
+	f.inflight.Add(1)
+	defer f.inflight.Add(-1)
 	return callback.Call(ctx, method, nil, args...)
 }
 
@@ -78,7 +78,7 @@ var errFenced = errors.New("events: the node may not be the callback's any more"
 
 // Write looks as late as possible; what is left is the time between two instructions.
 func (c *fencedConn) Write(b []byte) (int, error) {
-	if c.fence.up.Load() > 0 && !c.fence.leased() {
+	if c.fence.inflight.Load() > 0 && !c.fence.leased() {
 		return 0, errFenced
 	}
 	return c.Conn.Write(b)

@@ -26,7 +26,7 @@ func TestFencedConn(t *testing.T) {
 			return w.proxy.Call(t.Context(), "event", nil, map[string]any{"msg": n, "subject": "t", "time": 1.5})
 		}
 		w.lease(time.Now())
-		w.up.Store(1)
+		w.inflight.Store(1)
 		if err := call(1); err != nil {
 			t.Fatal(err)
 		}
@@ -37,11 +37,11 @@ func TestFencedConn(t *testing.T) {
 				t.Errorf("got %v, want that the call was not made", err)
 			}
 		}
-		w.up.Store(0)
+		w.inflight.Store(0)
 		if err := w.proxy.Ping(t.Context()); err != nil {
 			t.Errorf("ping without the lease: %v", err)
 		}
-		w.up.Store(1)
+		w.inflight.Store(1)
 		w.lease(time.Now())
 		if err := call(3); err != nil {
 			t.Fatal(err)

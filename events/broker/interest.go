@@ -17,17 +17,17 @@ const (
 
 // interest is what the streams of this node want to hear, as the other nodes are told.
 type interest struct {
-	patterns map[string]interested
+	patterns map[string]streamCount
 	version  uint64 // grows with each change
 }
 
-// interested counts the streams that have a pattern.
-type interested struct{ all, blocking int }
+// streamCount counts the streams that have a pattern.
+type streamCount struct{ all, blocking int }
 
 // change notes by streams more, or less if it is negative, that have a pattern.
 func (i *interest) change(p topic.Pattern, blocking bool, by int) {
 	if i.patterns == nil {
-		i.patterns = map[string]interested{}
+		i.patterns = map[string]streamCount{}
 	}
 	key := p.String()
 	n := i.patterns[key]
@@ -55,8 +55,8 @@ const (
 //	1 byte   interestKind; nothing follows interestSame
 //	uvarint  version; nothing follows that of interestAll
 //	uvarint  count of patterns, each of them: 1 byte, which is 1 if publishers wait; string
-func (i *interest) append(b []byte, told uint64) []byte {
-	if i.version == told {
+func (i *interest) append(b []byte, acked uint64) []byte {
+	if i.version == acked {
 		return append(b, byte(interestSame))
 	}
 	bytes := 0
@@ -74,15 +74,15 @@ func (i *interest) append(b []byte, told uint64) []byte {
 	return b
 }
 
-// toldInterest is what interest.append wrote.
-type toldInterest struct {
+// remoteInterest is what interest.append wrote.
+type remoteInterest struct {
 	kind     interestKind
 	version  uint64
 	patterns []topic.Pattern
 	waits    []topic.Pattern // those of patterns for which publishers wait
 }
 
-func (i *toldInterest) parse(r *varint.Reader) error {
+func (i *remoteInterest) parse(r *varint.Reader) error {
 	switch i.kind = interestKind(r.Byte()); i.kind {
 	case interestSame:
 		return r.Err()

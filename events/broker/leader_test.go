@@ -51,11 +51,11 @@ func TestCallbackOfSameLeader(t *testing.T) {
 			want = append(want, i)
 			l.await(t, want...)
 			cluster.Lead("nobody")
-			cluster.Await("the end of its reign", func() bool {
+			cluster.Await("the end of its leadership", func() bool {
 				cs := cluster.Node("n1").Broker.cursors
 				cs.mu.Lock()
 				defer cs.mu.Unlock()
-				return cs.reigns == nil
+				return cs.leadership == nil
 			})
 			cluster.Lead("n1")
 		}
@@ -70,15 +70,15 @@ func TestNewTopicAtStartingNode(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		starting := New(Options{})
-		if _, err := starting.Message(ctx, "n1", []byte{catchUpVersion}); err == nil {
+		if _, err := starting.Message(ctx, "n1", []byte{catchUpRequest}); err == nil {
 			t.Error("a node that has not started says that it knows a new topic")
 		}
 		cluster := NewFakeCluster(t, "n1", "n2")
-		if _, err := cluster.Node("n1").Send(t.Context(), "n2", []byte{catchUpVersion}); err != nil {
+		if _, err := cluster.Node("n1").Send(t.Context(), "n2", []byte{catchUpRequest}); err != nil {
 			t.Errorf("a node that runs: %v", err)
 		}
 		cluster.Node("n2").SetSilent(true)
-		if _, err := cluster.Node("n2").Broker.Message(t.Context(), "n1", []byte{catchUpVersion}); err == nil {
+		if _, err := cluster.Node("n2").Broker.Message(t.Context(), "n1", []byte{catchUpRequest}); err == nil {
 			t.Error("a node without a majority says that it knows a new topic")
 		}
 	})

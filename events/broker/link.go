@@ -22,8 +22,8 @@ const (
 // link sends a node what is in its outbox, batch by batch: the next one when the one before has
 // been answered, or the same one again. One goroutine uses it.
 type link struct {
-	peer    *peer
-	parcels []parcel // taken from the outbox, but not sent yet
+	peer *peer
+	runs []outboundRun // taken from the outbox, but not sent yet
 }
 
 // linkBatch is a batch on its way.
@@ -61,13 +61,13 @@ func (l *link) abandon(b linkBatch) {
 	defer r.mu.Unlock()
 	o := &l.peer.outbox
 	n := b.events
-	for i := range l.parcels {
-		left := l.parcels[i].event.count - l.parcels[i].sent
+	for i := range l.runs {
+		left := l.runs[i].event.count - l.runs[i].sent
 		n += left
 		o.events -= left
-		o.bytes -= l.parcels[i].bytes()
+		o.bytes -= l.runs[i].bytes()
 	}
-	l.parcels = nil
+	l.runs = nil
 	o.lost += b.lost + uint64(n)
 	r.drop(dropLink, n)
 }
@@ -76,17 +76,17 @@ func (l *link) abandon(b linkBatch) {
 // link ends.
 func (l *link) waitToSend(ctx context.Context) bool {
 	ps, p := l.peer.all, l.peer
-	idle := ps.pace(heartbeat)
+	idle := ps.pollPeriod(heartbeat)
 	ps.mu.Lock()
 	if len(p.blocked) > 0 {
 		idle = roomPoll
-	} else if p.refreshed < ps.refreshed {
-		idle = heartbeat // waitTold learns from the answer that the node has caught up
+	} else if p.subscribersVersion < ps.subscribersVersion {
+		idle = heartbeat // waitPropagated learns from the answer that the node has caught up
 	}
 	// The answer to the last batch may have told that there is more to say.
-	due := p.told != ps.interest.version || !p.answers
+	due := p.ackedInterest != ps.interest.version || !p.connected
 	ps.mu.Unlock()
-	if ctx.Err() == nil && (due || len(l.parcels) > 0 || l.hasMore()) {
+	if ctx.Err() == nil && (due || len(l.runs) > 0 || l.hasMore()) {
 		return true
 	}
 	timer := time.NewTimer(deadline.UntilTick(idle))
@@ -103,7 +103,7 @@ func (l *link) waitToSend(ctx context.Context) bool {
 func (l *link) hasMore() bool {
 	l.peer.all.router.mu.Lock()
 	defer l.peer.all.router.mu.Unlock()
-	return len(l.peer.parcels) > 0
+	return len(l.peer.runs) > 0
 }
 
 // transfer sends a batch until it is answered or abandoned, or the link ends. A batch may be sent
@@ -144,12 +144,12 @@ func (l *link) pack() (b linkBatch) {
 	b.body = binary.AppendUvarint(b.body, number)
 	b.body = binary.AppendUvarint(b.body, b.lost)
 	ps.mu.Lock()
-	b.body = ps.interest.append(b.body, l.peer.told)
+	b.body = ps.interest.append(b.body, l.peer.ackedInterest)
 	ps.mu.Unlock()
 	start, items, done := len(b.body), 0, 0
 	b.body = append(b.body, make([]byte, countBytes)...)
-	for done < len(l.parcels) && len(b.body)-start < maxBatchBytes {
-		p := &l.parcels[done]
+	for done < len(l.runs) && len(b.body)-start < maxBatchBytes {
+		p := &l.runs[done]
 		before := p.sent
 		b.body = p.appendNext(b.body)
 		items++
@@ -171,12 +171,12 @@ func (l *link) take() (number, lost uint64) {
 	l.peer.all.router.mu.Lock()
 	defer l.peer.all.router.mu.Unlock()
 	o := &l.peer.outbox
-	if len(l.parcels) == 0 {
-		l.parcels, o.parcels = o.parcels, l.parcels
+	if len(l.runs) == 0 {
+		l.runs, o.runs = o.runs, l.runs
 	}
 	lost, o.lost = o.lost, 0
-	o.batches++
-	return o.batches, lost
+	o.batchNumber++
+	return o.batchNumber, lost
 }
 
 // release makes room in the outbox for events that are in a batch, the first done parcels among
@@ -186,8 +186,8 @@ func (l *link) release(done, events int) {
 	defer l.peer.all.router.mu.Unlock()
 	o := &l.peer.outbox
 	o.events -= events
-	for i := range l.parcels[:done] {
-		o.bytes -= l.parcels[i].bytes()
+	for i := range l.runs[:done] {
+		o.bytes -= l.runs[i].bytes()
 	}
-	l.parcels = slices.Delete(l.parcels, 0, done)
+	l.runs = slices.Delete(l.runs, 0, done)
 }

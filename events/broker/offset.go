@@ -51,7 +51,7 @@ func (d *durable) numberAt(ctx context.Context, topic string, at int64) (uint64,
 		for n := max(s.First, t.First); n <= s.Last; {
 			events, err := d.cluster.ReadEvents(ctx, topic, n, protocol.MaxReplyBytes)
 			if err != nil || len(events) == 0 {
-				return 0, unavailable(cmp.Or(err, errGone))
+				return 0, unavailable(cmp.Or(err, errPurged))
 			}
 			for _, e := range events {
 				if e.Time >= at {

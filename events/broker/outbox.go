@@ -16,36 +16,36 @@ const (
 
 // outbox holds events for another node until its link takes them. The router's lock guards it.
 type outbox struct {
-	wake    chan struct{} // has a token when there is something to send
-	open    bool          // there is a link that sends
-	parcels []parcel      // that the link has not taken yet
-	events  int           // that are not in a batch yet; those that the link has taken count, too
-	bytes   int           // that they occupy
-	queued  uint64        // events that were ever put here
-	lost    uint64        // events dropped since the last batch
-	batches uint64        // number of the last batch
+	wake        chan struct{} // has a token when there is something to send
+	open        bool          // there is a link that sends
+	runs        []outboundRun // that the link has not taken yet
+	events      int           // that are not in a batch yet; those that the link has taken count, too
+	bytes       int           // that they occupy
+	queued      uint64        // events that were ever put here
+	lost        uint64        // events dropped since the last batch
+	batchNumber uint64        // number of the last batch
 }
 
-// parcel is a run of events and what the other node is to do with them.
-type parcel struct {
+// outboundRun is a run of events and what the other node is to do with them.
+type outboundRun struct {
 	event   *routed
 	streams bool     // give them to the streams that want them
 	targets []string // URIs of callbacks to give them to
 	number  uint64   // outbox.queued when it was put there
 
 	// What appendNext has written already.
-	at   int // bytes of the run's messages
-	sent int // events
-	told int // targets of the next event
+	at          int // bytes of the run's messages
+	sent        int // events
+	targetsSent int // targets of the next event
 }
 
 func newOutbox() outbox { return outbox{wake: make(chan struct{}, 1)} }
 
 // put adds events for the streams of the node, or for one callback if target is not empty. What the
-// router gives it one after the other for the same events becomes one parcel. It reports whether
+// router gives it one after the other for the same events becomes one outboundRun. It reports whether
 // there was room.
 func (o *outbox) put(e *routed, target string) bool {
-	if n := len(o.parcels); n == 0 || o.parcels[n-1].event != e {
+	if n := len(o.runs); n == 0 || o.runs[n-1].event != e {
 		if !o.open || o.events+e.count > maxPeerEvents || o.bytes+e.bytes() > maxPeerBytes {
 			o.lost += uint64(e.count)
 			return false
@@ -53,10 +53,10 @@ func (o *outbox) put(e *routed, target string) bool {
 		o.queued += uint64(e.count)
 		o.events += e.count
 		o.bytes += e.bytes()
-		o.parcels = append(o.parcels, parcel{event: e, number: o.queued})
+		o.runs = append(o.runs, outboundRun{event: e, number: o.queued})
 		o.signal()
 	}
-	last := &o.parcels[len(o.parcels)-1]
+	last := &o.runs[len(o.runs)-1]
 	if target == "" {
 		last.streams = true
 		return true
@@ -75,17 +75,17 @@ func (o *outbox) signal() {
 
 // clear drops what the link has not taken yet, and returns how many events that were.
 func (o *outbox) clear() (n int) {
-	for i := range o.parcels {
-		n += o.parcels[i].event.count
-		o.bytes -= o.parcels[i].bytes()
+	for i := range o.runs {
+		n += o.runs[i].event.count
+		o.bytes -= o.runs[i].bytes()
 	}
-	o.parcels = nil
+	o.runs = nil
 	o.events -= n
 	o.lost += uint64(n)
 	return n
 }
 
-func (p *parcel) bytes() int {
+func (p *outboundRun) bytes() int {
 	n := p.event.bytes()
 	for _, t := range p.targets {
 		n += len(t)
@@ -94,7 +94,7 @@ func (p *parcel) bytes() int {
 }
 
 // isSent reports whether appendNext has written all.
-func (p *parcel) isSent() bool { return p.sent == p.event.count }
+func (p *outboundRun) isSent() bool { return p.sent == p.event.count }
 
 // The flags of an item.
 const (
@@ -107,10 +107,10 @@ const (
 //	1 byte   flags
 //	uvarint  count of targets, each of them: string
 //	         event
-func (p *parcel) appendNext(b []byte) []byte {
-	targets := p.targets[p.told:min(p.told+maxTargets, len(p.targets))]
+func (p *outboundRun) appendNext(b []byte) []byte {
+	targets := p.targets[p.targetsSent:min(p.targetsSent+maxTargets, len(p.targets))]
 	var flags byte
-	if p.told > 0 {
+	if p.targetsSent > 0 {
 		flags = itemContinued
 	} else if p.streams {
 		flags = itemStreams
@@ -124,8 +124,8 @@ func (p *parcel) appendNext(b []byte) []byte {
 	e.Sequence += uint64(p.sent)
 	message, end := protocol.CutMessage(p.event.messages, p.at)
 	e.Payload = message
-	if p.told += len(targets); p.told == len(p.targets) {
-		p.told, p.at = 0, end
+	if p.targetsSent += len(targets); p.targetsSent == len(p.targets) {
+		p.targetsSent, p.at = 0, end
 		p.sent++
 	}
 	return e.Append(b)

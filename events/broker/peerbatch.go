@@ -22,13 +22,13 @@ const maxBlocked = 64 // patterns in an answer
 //	uvarint  number of the batch, which is handled once
 //	uvarint  events lost before
 //	         interest
-//	uvarint  count of items, each of them as parcel.appendNext writes it
+//	uvarint  count of items, each of them as outboundRun.appendNext writes it
 type peerBatch struct {
-	run      protocol.PublisherID
-	number   uint64
-	lost     uint64
-	interest toldInterest
-	items    []peerItem
+	incarnation protocol.PublisherID
+	number      uint64
+	lost        uint64
+	interest    remoteInterest
+	items       []peerItem
 }
 
 // peerItem is events that were in one item, or in several that are alike.
@@ -44,7 +44,7 @@ func parsePeerBatch(body []byte) (*peerBatch, error) {
 	if v := r.Byte(); v != peerVersion {
 		return nil, fmt.Errorf("%w: version %d", protocol.ErrMalformed, v)
 	}
-	in := &peerBatch{run: protocol.ReadPublisher(r), number: r.Uint(), lost: r.Uint()}
+	in := &peerBatch{incarnation: protocol.ReadPublisher(r), number: r.Uint(), lost: r.Uint()}
 	if err := in.interest.parse(r); err != nil {
 		return nil, err
 	}

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	suspectAfter = 300 * time.Millisecond // of failing: subscribing does not wait for the node
-	silentAfter  = time.Second            // of failing: what waits for the node is dropped, and its interest forgotten
-	deadAfter    = 500 * time.Millisecond // of failing: other nodes take over the callbacks of the node
-	toldTimeout  = time.Second
-	idlePeriod   = time.Second // of all looks at other nodes while nobody here subscribes
+	suspectAfter       = 300 * time.Millisecond // of failing: subscribing does not wait for the node
+	lostAfter          = time.Second            // of failing: what waits for the node is dropped, and its interest forgotten
+	reassignAfter      = 500 * time.Millisecond // of failing: other nodes take over the callbacks of the node
+	propagationTimeout = time.Second
+	idlePeriod         = time.Second // of all looks at other nodes while nobody here subscribes
 )
 
 // peers are the other nodes. Each of them learns which topics the streams of this node want, and
@@ -28,12 +28,12 @@ const (
 type peers struct {
 	*router
 
-	mu        sync.Mutex // guards what follows, and the peers but for their outboxes
-	nodes     map[string]*peer
-	interest  interest
-	refreshed uint64           // version of the replicated subscribers that this node knows
-	callbacks bool             // there are such subscribers
-	moved     notify.Broadcast // woken when another node learned something, or refreshed changed
+	mu                 sync.Mutex // guards what follows, and the peers but for their outboxes
+	nodes              map[string]*peer
+	interest           interest
+	subscribersVersion uint64           // version of the replicated subscribers that this node knows
+	callbacks          bool             // there are such subscribers
+	progress           notify.Broadcast // woken when another node learned something, or refreshed changed
 }
 
 func newPeers(r *router) *peers {
@@ -48,24 +48,24 @@ type peer struct {
 	waits []topic.Pattern // of its streams with the policy Block; the router's lock guards it
 
 	// Toward the other node.
-	stop    context.CancelFunc // of the link; nil without one
-	acked   uint64             // the other node has the events up to this number of outbox.queued
-	answers bool
-	failing time.Time       // since when it does not answer; zero if it does, or was never asked
-	suspect bool            // it does not answer for a moment: nobody waits for it
-	told    uint64          // version of our interest that it holds
-	blocked []topic.Pattern // of its subscribers for which publishers have to wait
+	stop          context.CancelFunc // of the link; nil without one
+	acked         uint64             // the other node has the events up to this number of outbox.queued
+	connected     bool
+	failingSince  time.Time       // since when it does not answer; zero if it does, or was never asked
+	suspect       bool            // it does not answer for a moment: nobody waits for it
+	ackedInterest uint64          // version of our interest that it holds
+	blocked       []topic.Pattern // of its subscribers for which publishers have to wait
 
 	// Events that somebody here wanted may have been published there before that node knew.
-	ignorant  bool
-	refreshed uint64 // version of the replicated subscribers that it knows
+	missedInterest     bool
+	subscribersVersion uint64 // version of the replicated subscribers that it knows
 
 	// From the other node.
-	run      protocol.PublisherID // its incarnation
-	batch    uint64               // number of its last batch
-	late     bool                 // its last event came after a later one of the same publisher
-	holds    uint64               // version of its interest that the router has
-	patterns []topic.Pattern      // that interest
+	incarnation     protocol.PublisherID // its incarnation
+	batch           uint64               // number of its last batch
+	late            bool                 // its last event came after a later one of the same publisher
+	interestVersion uint64               // version of its interest that the router has
+	patterns        []topic.Pattern      // that interest
 }
 
 // put implements [subscriber] for the streams of the node.
@@ -87,7 +87,7 @@ func (p *peer) send(e *routed, target string, blocks bool) wait {
 	}
 	number := p.queued
 	return func(ctx context.Context) {
-		p.all.waitUntil(ctx, func() bool { return !p.answers || p.acked >= number && !p.isBlocked(e.folded) })
+		p.all.waitUntil(ctx, func() bool { return !p.connected || p.acked >= number && !p.isBlocked(e.folded) })
 	}
 }
 
@@ -95,8 +95,8 @@ func (p *peer) isBlocked(folded string) bool {
 	return slices.ContainsFunc(p.blocked, func(x topic.Pattern) bool { return x.Match(folded) })
 }
 
-// of returns the peer of that node, which may be one that the state does not tell of yet.
-func (ps *peers) of(node string) *peer {
+// get returns the peer of that node, which may be one that the state does not tell of yet.
+func (ps *peers) get(node string) *peer {
 	p := ps.nodes[node]
 	if p == nil {
 		p = &peer{all: ps, node: node, outbox: newOutbox()}
@@ -116,9 +116,9 @@ func (ps *peers) follow() {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for node := range known {
-		if p := ps.of(node); p.stop == nil {
+		if p := ps.get(node); p.stop == nil {
 			ctx, cancel := context.WithCancel(ps.ctx)
-			p.stop, p.failing, p.suspect = cancel, time.Time{}, false
+			p.stop, p.failingSince, p.suspect = cancel, time.Time{}, false
 			ps.open(p, true)
 			ps.wg.Go(func() { (&link{peer: p}).run(ctx) })
 		}
@@ -126,7 +126,7 @@ func (ps *peers) follow() {
 	for node, p := range ps.nodes {
 		if p.stop != nil && !known[node] { // callbacks may refer to it, so it stays
 			p.stop()
-			p.stop, p.answers = nil, false
+			p.stop, p.connected = nil, false
 			ps.open(p, false)
 			ps.forget(p)
 		}
@@ -139,9 +139,9 @@ func (ps *peers) open(p *peer, open bool) {
 	p.open = open
 }
 
-// want changes what the streams of this node want: there is one stream more with these patterns, or
+// changeInterest changes what the streams of this node want: there is one stream more with these patterns, or
 // one less. It returns the new version of the interest.
-func (ps *peers) want(patterns []topic.Pattern, blocking bool, by int) uint64 {
+func (ps *peers) changeInterest(patterns []topic.Pattern, blocking bool, by int) uint64 {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range patterns {
@@ -153,8 +153,8 @@ func (ps *peers) want(patterns []topic.Pattern, blocking bool, by int) uint64 {
 	return ps.interest.version
 }
 
-// pace returns period, or idlePeriod if no subscriber could miss another node.
-func (ps *peers) pace(period time.Duration) time.Duration {
+// pollPeriod returns period, or idlePeriod if no subscriber could miss another node.
+func (ps *peers) pollPeriod(period time.Duration) time.Duration {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	if len(ps.interest.patterns) == 0 && !ps.callbacks {
@@ -163,12 +163,12 @@ func (ps *peers) pace(period time.Duration) time.Duration {
 	return period
 }
 
-// answering returns the nodes that answer.
-func (ps *peers) answering() (nodes []string) {
+// reachable returns the nodes that answer.
+func (ps *peers) reachable() (nodes []string) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for node, p := range ps.nodes {
-		if p.answers && p.failing.IsZero() {
+		if p.connected && p.failingSince.IsZero() {
 			nodes = append(nodes, node)
 		}
 	}
@@ -180,26 +180,26 @@ func (ps *peers) count() (n int) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.nodes {
-		if p.answers {
+		if p.connected {
 			n++
 		}
 	}
 	return n
 }
 
-// isAlive reports whether a node of the cluster has answered within deadAfter, or was never asked.
+// isAlive reports whether a node of the cluster has answered within reassignAfter, or was never asked.
 func (ps *peers) isAlive(node string, now time.Time) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p := ps.nodes[node]
-	return p != nil && p.stop != nil && (p.failing.IsZero() || now.Sub(p.failing) < deadAfter)
+	return p != nil && p.stop != nil && (p.failingSince.IsZero() || now.Sub(p.failingSince) < reassignAfter)
 }
 
 // waitUntil returns when done reports true, which is called with the lock held, or ctx ends.
 func (ps *peers) waitUntil(ctx context.Context, done func() bool) {
 	for {
 		ps.mu.Lock()
-		ok, moved := done(), ps.moved.Channel()
+		ok, moved := done(), ps.progress.Channel()
 		ps.mu.Unlock()
 		if ok {
 			return
@@ -214,15 +214,17 @@ func (ps *peers) waitUntil(ctx context.Context, done func() bool) {
 	}
 }
 
-// waitTold returns once every node that answers knows these versions of interest and subscribers,
-// or after toldTimeout. Events that another node publishes before it knows are lost, and
+// waitPropagated returns once every node that answers knows these versions of interest and subscribers,
+// or after propagationTimeout. Events that another node publishes before it knows are lost, and
 // subscribers are told so.
-func (ps *peers) waitTold(ctx context.Context, interest, subscribers uint64) {
-	ctx, cancel := context.WithTimeout(ctx, toldTimeout)
+func (ps *peers) waitPropagated(ctx context.Context, interest, subscribers uint64) {
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
-	knows := func(p *peer) bool { return p.stop == nil || p.told >= interest && p.refreshed >= subscribers }
+	knows := func(p *peer) bool {
+		return p.stop == nil || p.ackedInterest >= interest && p.subscribersVersion >= subscribers
+	}
 	ps.waitUntil(ctx, func() bool {
-		if ps.refreshed < subscribers {
+		if ps.subscribersVersion < subscribers {
 			return false
 		}
 		for _, p := range ps.nodes {
@@ -235,7 +237,7 @@ func (ps *peers) waitTold(ctx context.Context, interest, subscribers uint64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, p := range ps.nodes {
-		p.ignorant = p.ignorant || !knows(p)
+		p.missedInterest = p.missedInterest || !knows(p)
 	}
 }
 
@@ -244,19 +246,19 @@ func (ps *peers) waitTold(ctx context.Context, interest, subscribers uint64) {
 func (ps *peers) failed(p *peer, err error) (lost bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if p.failing.IsZero() {
-		p.failing = time.Now()
+	if p.failingSince.IsZero() {
+		p.failingSince = time.Now()
 		ps.log.Debug("events: node does not answer", "node", p.node, "error", err)
 	}
-	since := time.Since(p.failing)
+	since := time.Since(p.failingSince)
 	if since > suspectAfter && !p.suspect {
 		p.suspect = true
-		ps.moved.Wake()
+		ps.progress.Wake()
 	}
-	lost = since > silentAfter
-	if lost && p.answers {
+	lost = since > lostAfter
+	if lost && p.connected {
 		ps.log.Info("events: node lost", "node", p.node, "error", err)
-		p.answers = false
+		p.connected = false
 		ps.miss(loss{gap: fmt.Sprintf("node %s was lost, perhaps with some", p.node)})
 	}
 	if lost {
@@ -270,37 +272,37 @@ func (ps *peers) forget(p *peer) {
 	ps.router.mu.Lock()
 	ps.drop(dropLink, p.outbox.clear())
 	p.acked = p.queued
-	ps.setInterest(p, toldInterest{})
+	ps.setInterest(p, remoteInterest{})
 	ps.router.mu.Unlock()
 	p.blocked = nil
-	ps.moved.Wake()
+	ps.progress.Wake()
 }
 
 // setInterest makes the router give the node what it wants. Both locks are held.
-func (ps *peers) setInterest(p *peer, i toldInterest) {
+func (ps *peers) setInterest(p *peer, i remoteInterest) {
 	ps.assigned.RemoveValue(p)
 	for _, x := range i.patterns {
 		if !topic.IsCluster(x.Text()) { // each node makes the events of the cluster itself
 			ps.assigned.Add(x, p)
 		}
 	}
-	p.holds, p.patterns, p.waits = i.version, i.patterns, i.waits
+	p.interestVersion, p.patterns, p.waits = i.version, i.patterns, i.waits
 }
 
 // acknowledged notes the answer to a batch that had events, up to a number of the outbox.
 func (ps *peers) acknowledged(p *peer, a peerAnswer, events int, upTo uint64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	p.answers, p.suspect, p.failing = true, false, time.Time{}
+	p.connected, p.suspect, p.failingSince = true, false, time.Time{}
 	p.acked = max(p.acked, upTo)
-	p.ignorant = p.ignorant || a.interest < p.told // since it was started anew
-	p.told, p.refreshed, p.blocked = a.interest, a.subscribers, a.blocked
-	if p.ignorant && p.told == ps.interest.version && p.refreshed >= ps.refreshed {
-		p.ignorant = false
-		ps.miss(loss{gap: p.ignorance()})
+	p.missedInterest = p.missedInterest || a.interest < p.ackedInterest // since it was started anew
+	p.ackedInterest, p.subscribersVersion, p.blocked = a.interest, a.subscribers, a.blocked
+	if p.missedInterest && p.ackedInterest == ps.interest.version && p.subscribersVersion >= ps.subscribersVersion {
+		p.missedInterest = false
+		ps.miss(loss{gap: p.missedInterestReason()})
 	}
 	ps.forwarded.Add(uint64(events))
-	ps.moved.Wake()
+	ps.progress.Wake()
 }
 
 // receive handles what the broker of another node sends, and returns the answer to it.
@@ -314,21 +316,21 @@ func (ps *peers) receive(from string, body []byte) ([]byte, error) {
 	}
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	p := ps.of(from)
+	p := ps.get(from)
 	ps.router.mu.Lock()
-	if p.run != in.run {
-		if p.run != (protocol.PublisherID{}) {
+	if p.incarnation != in.incarnation {
+		if p.incarnation != (protocol.PublisherID{}) {
 			ps.missLocked(loss{gap: fmt.Sprintf("node %s was started anew", p.node)})
 		}
-		p.run, p.batch = in.run, 0
-		ps.setInterest(p, toldInterest{})
+		p.incarnation, p.batch = in.incarnation, 0
+		ps.setInterest(p, remoteInterest{})
 	}
 	if in.number > p.batch {
 		p.batch = in.number
 		ps.handle(p, in)
 	}
 	ps.router.mu.Unlock()
-	answer := peerAnswer{interest: p.holds, subscribers: ps.refreshed, blocked: ps.full(maxBlocked)}
+	answer := peerAnswer{interest: p.interestVersion, subscribers: ps.subscribersVersion, blocked: ps.full(maxBlocked)}
 	return answer.append(nil), nil
 }
 
@@ -340,8 +342,8 @@ func (ps *peers) handle(p *peer, in *peerBatch) {
 	if in.lost > 0 {
 		ps.missLocked(loss{gap: fmt.Sprintf("node %s could not keep all events for this one", p.node)})
 	}
-	if p.ignorant && len(in.items) > 0 {
-		ps.missLocked(loss{gap: p.ignorance()}) // before its events, even if it learned only now
+	if p.missedInterest && len(in.items) > 0 {
+		ps.missLocked(loss{gap: p.missedInterestReason()}) // before its events, even if it learned only now
 	}
 	for _, item := range in.items {
 		ps.deliver(p, item)
@@ -365,6 +367,6 @@ func (ps *peers) deliver(p *peer, item peerItem) {
 	ps.deliverLocked(e, p.late, item.streams, item.targets)
 }
 
-func (p *peer) ignorance() string {
+func (p *peer) missedInterestReason() string {
 	return fmt.Sprintf("node %s did not know of all subscribers", p.node)
 }

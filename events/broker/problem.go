@@ -26,7 +26,7 @@ type Problem = protocol.Problem
 
 const (
 	problemDelay  = 30 * time.Second // for which a failure lasts until it is a problem
-	lossMemory    = 15 * time.Minute // for which a loss stays one
+	lossWindow    = 15 * time.Minute // for which a loss stays one
 	lossLogPeriod = time.Minute
 	longCall      = 15 * time.Minute
 )
@@ -41,27 +41,29 @@ type failure struct {
 	since time.Time
 }
 
-func (f *failure) note(err error) {
+func (f *failure) record(err error) {
 	if f.err == nil {
 		f.since = time.Now()
 	}
 	f.err = err
 }
 
-func (f *failure) lasts(now time.Time) bool { return f.err != nil && now.Sub(f.since) >= problemDelay }
+func (f *failure) persists(now time.Time) bool {
+	return f.err != nil && now.Sub(f.since) >= problemDelay
+}
 
 // health is what went wrong with a subscription while this node led.
 type health struct {
-	read, bury failure
-	full       failure
-	lost       uint64 // events, since the last pause of lossMemory
-	lostAt     time.Time
-	unlogged   uint64 // part of lost
-	loggedAt   time.Time
+	read, deadLetter failure
+	full             failure
+	lost             uint64 // events, since the last pause of lossWindow
+	lostAt           time.Time
+	unlogged         uint64 // part of lost
+	loggedAt         time.Time
 }
 
 func (h *health) noteLoss(n uint64, now time.Time) {
-	if now.Sub(h.lostAt) > lossMemory {
+	if now.Sub(h.lostAt) > lossWindow {
 		h.lost = 0
 	}
 	h.lost, h.unlogged, h.lostAt = h.lost+n, h.unlogged+n, now
@@ -78,7 +80,7 @@ func (cs *cursors) check(problems []Problem) {
 	for t := range cs.cluster.LocalView().Topics("") {
 		for x := range t.Cursors() {
 			if x.Next < t.First { // a subscription without subscribers loses events, too
-				_, _ = cs.of(cursorID{t.Name, x.Name})
+				_, _ = cs.get(cursorID{t.Name, x.Name})
 			}
 		}
 	}
@@ -110,19 +112,19 @@ func (c *cursor) check(now time.Time) (problems []Problem) {
 	if h.unlogged > 0 {
 		c.log.Warn("events: topic dropped events before they were handled", "topic", c.id.topic, "subscription", c.id.name, "lost", h.unlogged)
 	}
-	if h.lost > 0 && now.Sub(h.lostAt) <= lossMemory {
+	if h.lost > 0 && now.Sub(h.lostAt) <= lossWindow {
 		report(protocol.ProblemLost, "%d events were dropped by retention or a purge before they were handled; raise the limits of the topic, add subscribers, or remove the subscription", h.lost)
 	}
 	if !pending {
 		return problems
 	}
-	if h.full.lasts(now) {
+	if h.full.persists(now) {
 		report(protocol.ProblemFull, "%d events are unacknowledged, so no new ones are delivered; fix the subscribers, or limit the delivery attempts", protocol.MaxInFlight)
 	}
-	if h.bury.lasts(now) {
-		report(protocol.ProblemDeadLetter, "events cannot be moved to the dead-letter topic %s: %v", quoted(deadTopic), h.bury.err)
+	if h.deadLetter.persists(now) {
+		report(protocol.ProblemDeadLetter, "events cannot be moved to the dead-letter topic %s: %v", quoted(deadTopic), h.deadLetter.err)
 	}
-	if h.read.lasts(now) {
+	if h.read.persists(now) {
 		report(protocol.ProblemUnreadable, "the next event cannot be read: %v", h.read.err)
 	}
 	return problems
@@ -132,24 +134,24 @@ func (c *cursor) check(now time.Time) (problems []Problem) {
 func (c *cursor) examine(now time.Time) (h health, pending bool, deadTopic string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	wasFull := c.handouts.isFull()
-	if !c.learnLocked(c.cluster.LocalView()) {
+	wasFull := c.pending.isFull()
+	if !c.syncLocked(c.cluster.LocalView()) {
 		return health{}, false, ""
 	}
-	if c.handouts.isFull() {
-		c.health.full.note(errFull)
-	} else if c.health.full.note(nil); wasFull {
+	if c.pending.isFull() {
+		c.health.full.record(errFull)
+	} else if c.health.full.record(nil); wasFull {
 		c.freed.Wake() // a purge has made room, or an acknowledgement at another node
 	}
-	if pending = c.handouts.next() <= c.handouts.last; !pending {
-		c.health.read, c.health.bury = failure{}, failure{}
+	if pending = c.pending.next() <= c.pending.last; !pending {
+		c.health.read, c.health.deadLetter = failure{}, failure{}
 	}
 	if h = c.health; now.Sub(h.loggedAt) < lossLogPeriod {
 		h.unlogged = 0
 	} else if h.unlogged > 0 {
 		c.health.unlogged, c.health.loggedAt = 0, now
 	}
-	return h, pending, c.handouts.cursor.Dead
+	return h, pending, c.pending.cursor.Dead
 }
 
 func (cs *cursors) localProblems() []Problem {
@@ -159,14 +161,14 @@ func (cs *cursors) localProblems() []Problem {
 	return nil
 }
 
-// problemsVersion is the whole message that asks the leader for the problems. It stands where other
+// problemsRequest is the whole message that asks the leader for the problems. It stands where other
 // messages have [peerVersion].
-const problemsVersion = 0xcd
+const problemsRequest = 0xcd
 
 // answerProblems handles such a message.
 func (cs *cursors) answerProblems() ([]byte, error) {
 	if !cs.isRunning() || !cs.cluster.IsLeader() {
-		return nil, errElsewhere
+		return nil, errNotLeader
 	}
 	return json.Marshal(cs.localProblems())
 }
@@ -189,7 +191,7 @@ func (cs *cursors) leaderProblems(ctx context.Context) (list []Problem, err erro
 			continue
 		}
 		asking.Go(func() {
-			if body, err := cs.cluster.Send(ctx, node.ID, []byte{problemsVersion}); err == nil {
+			if body, err := cs.cluster.Send(ctx, node.ID, []byte{problemsRequest}); err == nil {
 				select {
 				case answer <- body:
 					cancel()
@@ -207,7 +209,7 @@ func (cs *cursors) leaderProblems(ctx context.Context) (list []Problem, err erro
 
 // callProblems lists what [Problem] describes.
 func (cs *cursors) callProblems(ctx context.Context, _ []any) (any, error) {
-	allowed, err := cs.rights.Allowed(ctx, subscribeAction)
+	allowed, err := cs.auth.Allowed(ctx, subscribeAction)
 	if err != nil {
 		return nil, err
 	}

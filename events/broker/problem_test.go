@@ -58,7 +58,7 @@ func TestLoss(t *testing.T) {
 		if _, list = take(t, sub, 2); list[0].Number != 91 || list[0].Lost != 78 || list[1].Lost != 0 {
 			t.Errorf("got %+v, want 78 lost before event 91 alone", list)
 		}
-		time.Sleep(broker.LossMemory + time.Second)
+		time.Sleep(broker.LossWindow + time.Second)
 		wantProblems(t, c)
 	})
 }

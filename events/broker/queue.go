@@ -41,18 +41,18 @@ type queue struct {
 	dropped func(reason dropReason, n int)
 	wake    chan struct{} // has a token while there may be something to take
 
-	mu       sync.Mutex // guards what follows
-	policy   protocol.Policy
-	capacity int
-	runs     []queued // those from head on hold the events that wait
-	head     int
-	count    int              // events that wait
-	bytes    int              // that the runs occupy
-	after    loss             // what was lost after the last event
-	room     notify.Broadcast // woken when there is room again
-	absent   bool             // the subscriber is unreachable, so publishers do not wait for it
-	ended    bool
-	endedBy  string // why it ended; empty if the subscriber is to go elsewhere
+	mu          sync.Mutex // guards what follows
+	policy      protocol.Policy
+	capacity    int
+	runs        []queued // those from head on hold the events that wait
+	head        int
+	count       int              // events that wait
+	bytes       int              // that the runs occupy
+	after       loss             // what was lost after the last event
+	room        notify.Broadcast // woken when there is room again
+	unreachable bool             // the subscriber is unreachable, so publishers do not wait for it
+	ended       bool
+	endedBy     string // why it ended; empty if the subscriber is to go elsewhere
 }
 
 func newQueue(policy protocol.Policy, capacity int, dropped func(dropReason, int)) *queue {
@@ -313,14 +313,14 @@ func (q *queue) discard(reason dropReason) {
 }
 
 func (q *queue) fullLocked() bool {
-	return !q.ended && !q.absent && (q.count >= q.capacity || q.bytes >= maxQueueBytes)
+	return !q.ended && !q.unreachable && (q.count >= q.capacity || q.bytes >= maxQueueBytes)
 }
 
-// setAbsent notes whether the subscriber is unreachable, and lets publishers go on if it is.
-func (q *queue) setAbsent(absent bool) {
+// setUnreachable notes whether the subscriber is unreachable, and lets publishers go on if it is.
+func (q *queue) setUnreachable(absent bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.absent = absent; absent {
+	if q.unreachable = absent; absent {
 		q.room.Wake()
 	}
 }

@@ -121,11 +121,11 @@ func TestLateRun(t *testing.T) {
 	})
 }
 
-// TestParcel sends a run for more callbacks than an item takes, between two others.
-func TestParcel(t *testing.T) {
+// TestOutboundRun sends a run for more callbacks than an item takes, between two others.
+func TestOutboundRun(t *testing.T) {
 	t.Parallel()
 	b := New(Options{})
-	p := b.peers.of("other")
+	p := b.peers.get("other")
 	p.open = true
 	p.send(testRun(1, 5), "", false)
 	many := testRun(6, 2)

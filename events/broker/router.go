@@ -172,8 +172,8 @@ func (r *router) missTopicLocked(topic string, l loss) {
 	r.assigned.Match(topic, func(s subscriber) { s.miss(l) })
 }
 
-// hearsLocked reports whether anybody subscribes to a topic.
-func (r *router) hearsLocked(topic string) (heard bool) {
+// hasSubscribersLocked reports whether anybody subscribes to a topic.
+func (r *router) hasSubscribersLocked(topic string) (heard bool) {
 	r.streams.Match(topic, func(subscriber) { heard = true })
 	r.assigned.Match(topic, func(subscriber) { heard = true })
 	return heard

@@ -63,7 +63,7 @@ func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	for _, s := range subjects {
-		if _, err := b.rights.topicFor(ctx, publishAction, s); err != nil {
+		if _, err := b.auth.topicFor(ctx, publishAction, s); err != nil {
 			return nil, err
 		}
 	}
@@ -82,8 +82,8 @@ func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {
 	if !b.isRunning() {
 		return nil, errNotRunning()
 	}
-	commands, others := divide(b.cluster.LocalView(), events, nil)
-	if err := label(commands, len(others) > 0, args[2], args[3]); err != nil {
+	commands, others := splitDurable(b.cluster.LocalView(), events, nil)
+	if err := setIDAndKey(commands, len(others) > 0, args[2], args[3]); err != nil {
 		return nil, err
 	}
 	most := protocol.MaxDurableBytes
@@ -93,7 +93,7 @@ func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {
 	if len(payload) > most {
 		return nil, python.ValueError.New("msg of %d bytes: want at most %d", len(payload), most)
 	}
-	for _, k := range b.durable.keep(ctx, commands) {
+	for _, k := range b.durable.appendAll(ctx, commands) {
 		if k.Unsure {
 			return nil, python.TimeoutError.New("topic %s: no majority of the nodes answers: the event may have been published", quoted(k.Topic))
 		}
@@ -118,8 +118,8 @@ func serializerOf(ctx context.Context) (python.Serializer, error) {
 	return s, nil
 }
 
-// label gives the events of a call the id and the key that the caller wants.
-func label(commands []fsm.Command, others bool, id, key any) error {
+// setIDAndKey gives the events of a call the id and the key that the caller wants.
+func setIDAndKey(commands []fsm.Command, others bool, id, key any) error {
 	idText, ok1 := id.(string)
 	keyText, ok2 := key.(string)
 	switch {
@@ -162,7 +162,7 @@ func parseNumbered(args *expose.Decoder) (n numberedEvents, err error) {
 		return n, python.ValueError.New("publisher: want %d bytes", len(n.publisher))
 	}
 	copy(n.publisher[:], publisher)
-	if first < 1 || n.publisher == (protocol.PublisherID{}) || isOwn(n.publisher) {
+	if first < 1 || n.publisher == (protocol.PublisherID{}) || isReserved(n.publisher) {
 		return n, python.ValueError.New("publisher %x, first %d: want a number from 1 and an id", publisher, first)
 	}
 	n.first = uint64(first)
@@ -175,9 +175,9 @@ func parseNumbered(args *expose.Decoder) (n numberedEvents, err error) {
 	return n, nil
 }
 
-// divide names the commands for durable topics, so that each runs once.
-func (n *numberedEvents) divide(v *fsm.View, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
-	commands, others = divide(v, n.events, denied)
+// splitDurable names the commands for durable topics, so that each runs once.
+func (n *numberedEvents) splitDurable(v *fsm.View, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
+	commands, others = splitDurable(v, n.events, denied)
 	for i := range commands {
 		c := &commands[i]
 		c.Session, c.Sequence, c.Floor = string(n.publisher[:]), n.first+c.Sequence, n.first
@@ -196,12 +196,12 @@ func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, re
 	if !b.isRunning() {
 		return errNotRunning()
 	}
-	denied, err := b.rights.denied(ctx, n.events)
+	denied, err := b.auth.denied(ctx, n.events)
 	if err != nil {
 		return err
 	}
-	commands, others := n.divide(b.cluster.LocalView(), denied)
-	results := append(b.durable.keep(ctx, commands), denied...)
+	commands, others := n.splitDurable(b.cluster.LocalView(), denied)
+	results := append(b.durable.appendAll(ctx, commands), denied...)
 	if len(others) == 0 {
 		leaderwrite.TellLeader(ctx, b.cluster.LeaderAddress())
 	}
@@ -209,7 +209,7 @@ func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, re
 		return err
 	}
 	if slices.ContainsFunc(results, func(k protocol.AppendResult) bool { return !k.OK() }) {
-		result.Value(keptList(results))
+		result.Value(resultList(results))
 	} else {
 		result.Nil()
 	}
@@ -230,16 +230,16 @@ func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, re
 	if err != nil {
 		return unavailable(err)
 	}
-	denied, err := b.rights.denied(ctx, n.events)
+	denied, err := b.auth.denied(ctx, n.events)
 	if err != nil {
 		return err
 	}
-	commands, _ := n.divide(view, denied)
-	results := append(b.durable.keep(ctx, commands), denied...)
+	commands, _ := n.splitDurable(view, denied)
+	results := append(b.durable.appendAll(ctx, commands), denied...)
 	if slices.ContainsFunc(results, func(k protocol.AppendResult) bool { return k.Unsure }) {
 		return unavailable(errors.New("no majority"))
 	}
-	result.Value(keptList(results))
+	result.Value(resultList(results))
 	return nil
 }
 
@@ -265,7 +265,7 @@ func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(strin
 		if err != nil {
 			return nil, valueError(err)
 		}
-		if err := b.rights.Check(ctx, subscribeAction, p.Glob()); err != nil {
+		if err := b.auth.Check(ctx, subscribeAction, p.Glob()); err != nil {
 			return nil, err
 		}
 		sub.Patterns = append(sub.Patterns, p.String())
@@ -285,7 +285,7 @@ func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(strin
 
 // change changes subscriptions, and returns when all nodes that answer know of it.
 func (b *Broker) change(ctx context.Context, c fsm.Command) error {
-	c.Actor = b.rights.Who(ctx)
+	c.Actor = b.auth.Who(ctx)
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if _, err := b.cluster.Apply(ctx, c); err != nil {
@@ -295,7 +295,7 @@ func (b *Broker) change(ctx context.Context, c fsm.Command) error {
 	if err != nil {
 		return python.ConnectionClosedError.New("event server: %v", err)
 	}
-	b.peers.waitTold(ctx, 0, view.SubscribersVersion())
+	b.peers.waitPropagated(ctx, 0, view.SubscribersVersion())
 	return nil
 }
 
@@ -329,7 +329,7 @@ func (b *Broker) callUnsubscribe(ctx context.Context, args []any) (any, error) {
 // expressions in one call. It leaves out one that the caller may not subscribe to, if there is
 // another.
 func (b *Broker) unsubscribable(ctx context.Context, text string) (patterns []string, err error) {
-	allowed, err := b.rights.Allowed(ctx, subscribeAction)
+	allowed, err := b.auth.Allowed(ctx, subscribeAction)
 	if err != nil {
 		return nil, err
 	}
@@ -345,7 +345,7 @@ func (b *Broker) unsubscribable(ctx context.Context, text string) (patterns []st
 		}
 	}
 	if len(patterns) == 0 && denied != "" {
-		return nil, b.rights.Check(ctx, subscribeAction, denied)
+		return nil, b.auth.Check(ctx, subscribeAction, denied)
 	}
 	return patterns, nil
 }
@@ -440,7 +440,7 @@ func (t topicInfos) of(p topic.Pattern) *topicInfo {
 
 // callTopics lists what [TopicInfo] describes.
 func (b *Broker) callTopics(ctx context.Context, _ []any) (any, error) {
-	seen, err := b.rights.seen(ctx)
+	seen, err := b.auth.visible(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -559,7 +559,7 @@ func valueError(err error) error {
 	return python.ValueError.New("%v", err)
 }
 
-// isOwn reports whether an id is one that nodes have in common.
-func isOwn(id protocol.PublisherID) bool {
+// isReserved reports whether an id is one that nodes have in common.
+func isReserved(id protocol.PublisherID) bool {
 	return id == clusterPublisher || id == topicPublisher(binary.BigEndian.Uint64(id[8:]))
 }

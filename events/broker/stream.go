@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	maxStreams    = 20_000           // of a node
-	maxSilence    = 30 * time.Second // until a stream that nobody reads ends
-	maxReadWait   = 10 * time.Second
-	maxReadEvents = 4096
-	readBytes     = 32 << 10 // of events, after which no further run is added to a batch
-	reapInterval  = time.Second
+	maxStreams        = 20_000           // of a node
+	streamIdleTimeout = 30 * time.Second // until a stream that nobody reads ends
+	maxReadWait       = 10 * time.Second
+	maxReadEvents     = 4096
+	readBytes         = 32 << 10 // of events, after which no further run is added to a batch
+	reapInterval      = time.Second
 )
 
 // stream is a subscriber that asks for its events.
@@ -42,7 +42,7 @@ func (s *stream) isFull() bool       { return s.queue.isFull() }
 // Close is called when the connection that opened the stream has ended. The stream stays, since the
 // client may read on over another one.
 func (s *stream) Close() error {
-	s.queue.setAbsent(true)
+	s.queue.setUnreachable(true)
 	return nil
 }
 
@@ -65,7 +65,7 @@ func (s *streams) open(ctx context.Context, patterns []topic.Pattern, policy pro
 	var random [16]byte
 	rand.Read(random[:])
 	st := &stream{id: hex.EncodeToString(random[:]), patterns: patterns, grant: newGrant(patterns...), queue: newQueue(policy, capacity, s.drop), lastRead: time.Now()}
-	if err := s.rights.renew(ctx, st.grant); err != nil {
+	if err := s.auth.renew(ctx, st.grant); err != nil {
 		return "", err
 	}
 	if err := s.add(st); err != nil {
@@ -79,7 +79,7 @@ func (s *streams) open(ctx context.Context, patterns []topic.Pattern, policy pro
 		s.router.streams.Add(p, st)
 	}
 	s.router.mu.Unlock()
-	s.peers.waitTold(ctx, s.peers.want(patterns, policy == protocol.Block, 1), 0)
+	s.peers.waitPropagated(ctx, s.peers.changeInterest(patterns, policy == protocol.Block, 1), 0)
 	return st.id, nil
 }
 
@@ -107,10 +107,10 @@ func (s *streams) read(ctx context.Context, id string, wait time.Duration) ([]by
 	}
 	st.reading++
 	s.mu.Unlock()
-	st.queue.setAbsent(false)
+	st.queue.setUnreachable(false)
 	scratch := takenEvents.Get().(*[]*routed)
 	t := st.take(ctx, *scratch, min(max(wait, 0), maxReadWait))
-	err := s.rights.renew(ctx, st.grant) // after the wait, which may have been long
+	err := s.auth.renew(ctx, st.grant) // after the wait, which may have been long
 	for _, e := range t.events {
 		s.counters.streams.Add(uint64(e.count))
 	}
@@ -180,7 +180,7 @@ func (s *streams) close(id string) {
 	s.router.mu.Lock()
 	s.router.streams.RemoveValue(st)
 	s.router.mu.Unlock()
-	s.peers.want(st.patterns, st.queue.blocks(), -1)
+	s.peers.changeInterest(st.patterns, st.queue.blocks(), -1)
 	st.queue.discard(dropGone)
 }
 
@@ -204,17 +204,17 @@ func (s *streams) end() {
 // reap ends streams that nobody reads any more.
 func (s *streams) reap() {
 	for deadline.WaitTick(s.ctx, reapInterval) {
-		for _, id := range s.silent(time.Now()) {
+		for _, id := range s.idle(time.Now()) {
 			s.close(id)
 		}
 	}
 }
 
-func (s *streams) silent(now time.Time) (ids []string) {
+func (s *streams) idle(now time.Time) (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, st := range s.all {
-		if st.reading == 0 && now.Sub(st.lastRead) > maxSilence {
+		if st.reading == 0 && now.Sub(st.lastRead) > streamIdleTimeout {
 			ids = append(ids, id)
 		}
 	}

@@ -15,25 +15,25 @@ import (
 )
 
 const (
-	callbackTimeout  = 10 * time.Second       // for a ping
-	callbackConnect  = 2 * time.Second        // for a connection
-	callbackPatience = 30 * time.Second       // of failing until a callback's subscription ends
-	callbackRetry    = 100 * time.Millisecond // between two attempts; grows to a second
-	viewTimeout      = 2 * time.Second
+	pingTimeout         = 10 * time.Second       // for a ping
+	connectTimeout      = 2 * time.Second        // for a connection
+	callbackGracePeriod = 30 * time.Second       // of failing until a callback's subscription ends
+	callbackRetry       = 100 * time.Millisecond // between two attempts; grows to a second
+	viewTimeout         = 2 * time.Second
 )
 
 // worker calls a callback, one event at a time.
 type worker struct {
 	*host
 	fence
-	uri      python.URI
-	queue    *queue
-	proxy    *core.Proxy
-	begin    time.Time   // not before
-	calling  atomic.Bool // an event has left the queue, and may not have been delivered
-	modified uint64      // sign of life of the subscriber that is known
-	trying   time.Time   // since when calls fail; zero if the last one did not
-	retired  bool        // another node calls now
+	uri          python.URI
+	queue        *queue
+	proxy        *core.Proxy
+	begin        time.Time   // not before
+	calling      atomic.Bool // an event has left the queue, and may not have been delivered
+	modified     uint64      // sign of life of the subscriber that is known
+	failingSince time.Time   // since when calls fail; zero if the last one did not
+	retired      bool        // another node calls now
 
 	by atomic.Pointer[[]string] // who subscribed the callback
 }
@@ -87,9 +87,9 @@ func eventDict(e *protocol.Event) (map[string]any, error) {
 // deliver calls the callback with an event, trying again while it surely did not get it; false if
 // it may not have.
 func (w *worker) deliver(e *routed, missed loss) bool {
-	may, err := w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+	may, err := w.auth.mayReceive(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
 	for err != nil && deadline.Sleep(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
-		may, err = w.rights.mayGet(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
+		may, err = w.auth.mayReceive(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
 	}
 	if !may {
 		w.drop(dropDenied, 1)
@@ -107,30 +107,30 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 	case missed.lost > 0:
 		event["lost"] = missed.lost
 	}
-	if w.trying.IsZero() {
-		w.trying = time.Now()
+	if w.failingSince.IsZero() {
+		w.failingSince = time.Now()
 	}
 	retry := backoff.New(callbackRetry, time.Second)
 	for first := true; ; first = false {
 		if !first {
-			ctx, cancel := context.WithTimeout(w.ctx, callbackTimeout)
+			ctx, cancel := context.WithTimeout(w.ctx, pingTimeout)
 			if w.proxy.Ping(ctx) == nil { // connects, for which the lease may be too short; the call tells if it did not
-				w.queue.setAbsent(false)
+				w.queue.setUnreachable(false)
 			}
 			cancel()
 		}
-		if !w.confirm() {
+		if !w.confirmOwnership() {
 			w.drop(dropMoved, 1)
 			return false
 		}
 		// The call has no deadline: Python would go on with it, beside the next one.
-		hangs := time.AfterFunc(callbackPatience, func() { w.queue.setAbsent(true) })
+		hangs := time.AfterFunc(callbackGracePeriod, func() { w.queue.setUnreachable(true) })
 		err := w.call(w.ctx, w.proxy, "event", event)
 		hangs.Stop()
 		if !errors.Is(err, errFenced) {
-			w.queue.setAbsent(isUnreachable(err))
+			w.queue.setUnreachable(isUnreachable(err))
 		}
-		again, delivered := w.judge(err)
+		again, delivered := w.classify(err)
 		if !again {
 			return delivered
 		}
@@ -149,15 +149,15 @@ func isUnreachable(err error) bool {
 	return core.OutcomeOf(err) == core.CallNotExecuted && !errors.Is(err, python.SerializeError)
 }
 
-// judge says what the outcome of a call means.
-func (w *worker) judge(err error) (again, delivered bool) {
+// classify says what the outcome of a call means.
+func (w *worker) classify(err error) (again, delivered bool) {
 	switch core.OutcomeOf(err) {
 	case core.CallOK:
-		w.trying = time.Time{}
+		w.failingSince = time.Time{}
 		w.counters.callbacks.Add(1)
 		return false, true
 	case core.CallException: // it got the event; what it makes of it is its own affair
-		w.trying = time.Time{}
+		w.failingSince = time.Time{}
 		w.counters.callbacks.Add(1)
 		w.log.Warn("events: callback raised an exception", "uri", w.uri.String(), "error", err)
 		return false, true
@@ -175,8 +175,8 @@ func (w *worker) judge(err error) (again, delivered bool) {
 	return !w.giveUp(err), false
 }
 
-// confirm makes sure that this node is still the one to call; it waits while no majority answers.
-func (w *worker) confirm() bool {
+// confirmOwnership makes sure that this node is still the one to call; it waits while no majority answers.
+func (w *worker) confirmOwnership() bool {
 	for !w.leased() {
 		start := time.Now()
 		ctx, cancel := context.WithTimeout(w.ctx, viewTimeout)
@@ -194,7 +194,7 @@ func (w *worker) confirm() bool {
 			return false
 		}
 		if sub.Modified != w.modified { // it has subscribed again
-			w.modified, w.trying = sub.Modified, time.Now()
+			w.modified, w.failingSince = sub.Modified, time.Now()
 		}
 		w.lease(start)
 	}
@@ -210,9 +210,9 @@ func (w *worker) drained(ctx context.Context) {
 	}
 }
 
-// giveUp ends the subscription if the callback has failed for too long, and reports whether it did.
+// noteUnreachable ends the subscription if the callback has failed for too long, and reports whether it did.
 func (w *worker) giveUp(cause error) bool {
-	if time.Since(w.trying) < callbackPatience {
+	if time.Since(w.failingSince) < callbackGracePeriod {
 		return false
 	}
 	return w.end("callback fails: " + cause.Error())

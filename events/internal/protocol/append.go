@@ -31,7 +31,7 @@ func CheckAppend[T any](events []T, size int) error {
 	return nil
 }
 
-// appendData encodes a message as the log has it.
+// AppendData encodes a message as the log has it.
 func AppendData(b []byte, s python.Serializer, message any) ([]byte, error) {
 	start := len(b)
 	b, err := s.AppendValue(append(b, s.ID()), message)
@@ -44,7 +44,7 @@ func AppendData(b []byte, s python.Serializer, message any) ([]byte, error) {
 	return b, nil
 }
 
-// parseNewEvents reads what appendNewEvents wrote. The data are parts of b.
+// ParseNewEvents reads what appendNewEvents wrote. The data are parts of b.
 func ParseNewEvents(b []byte) (events []fsm.NewEvent, err error) {
 	r := varint.NewReader(b, ErrMalformed)
 	for r.More() {

@@ -29,7 +29,7 @@ import (
 //	         messages, each of them: uvarint length, bytes
 const batchVersion = 1
 
-// batchStatus says how a stream goes on.
+// BatchStatus says how a stream goes on.
 type BatchStatus uint8
 
 const (
@@ -45,7 +45,7 @@ func AppendBatchHeader(b []byte, status BatchStatus, lost uint64, reason string)
 	return varint.AppendBytes(b, reason[:min(len(reason), MaxEndReason)])
 }
 
-// batch is a batch whose events are still to be read.
+// Batch is a batch whose events are still to be read.
 type Batch struct {
 	Status BatchStatus
 	Lost   uint64
@@ -67,10 +67,10 @@ func ParseBatch(b []byte) (Batch, error) {
 	return out, r.Err()
 }
 
-// isEmpty reports whether all events of the batch have been read.
+// IsEmpty reports whether all events of the batch have been read.
 func (b *Batch) IsEmpty() bool { return b.at == len(b.runs) }
 
-// next returns the next event. Its payload is a part of the bytes that were parsed. After an error
+// Next returns the next event. Its payload is a part of the bytes that were parsed. After an error
 // the batch is empty.
 func (b *Batch) Next() (e Event, err error) {
 	if b.Left == 0 {
@@ -98,7 +98,7 @@ func (b *Batch) NextMessage() []byte {
 	return message
 }
 
-// cutMessage returns the message that begins, with its length, at b[at], and where it ends; nil if
+// CutMessage returns the message that begins, with its length, at b[at], and where it ends; nil if
 // it is not whole or too long.
 func CutMessage(b []byte, at int) (message []byte, end int) {
 	var n uint64
@@ -116,7 +116,7 @@ func CutMessage(b []byte, at int) (message []byte, end int) {
 	return b[start:end:end], end
 }
 
-// nextRun reads the head of the next run.
+// NextRun reads the head of the next run.
 func (b *Batch) NextRun() error {
 	r := varint.NewReader(b.runs[b.at:], ErrMalformed)
 	e := Event{Publisher: ReadPublisher(r), Sequence: r.Uint()}

@@ -18,7 +18,7 @@ const (
 	CodeOutOfRange   = -2 // the same for [ErrOffsetOutOfRange]
 )
 
-// refusal returns the exception for a command about a topic that did not run, or nil.
+// Refusal returns the exception for a command about a topic that did not run, or nil.
 func Refusal(name string, r fsm.Result) error {
 	var text string
 	switch r.Code {
@@ -44,7 +44,7 @@ func Refusal(name string, r fsm.Result) error {
 	return e
 }
 
-// checkOffset refuses a higher offset than that of a topic's next event.
+// CheckOffset refuses a higher offset than that of a topic's next event.
 func CheckOffset(name string, offset, last uint64) error {
 	if offset <= last+1 {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// publisherID identifies whoever numbered an event: a [Client], or a node on behalf of a publisher
+// PublisherID identifies whoever numbered an event: a [Client], or a node on behalf of a publisher
 // that does not number its events.
 type PublisherID [16]byte
 
@@ -51,7 +51,7 @@ func (e *Event) Append(b []byte) []byte {
 	return varint.AppendBytes(e.AppendHead(b), e.Payload)
 }
 
-// appendHead is append up to the message.
+// AppendHead is append up to the message.
 func (e *Event) AppendHead(b []byte) []byte {
 	b = append(b, e.Publisher[:]...)
 	b = binary.AppendUvarint(b, e.Sequence)
@@ -59,7 +59,7 @@ func (e *Event) AppendHead(b []byte) []byte {
 	return append(varint.AppendBytes(b, e.Topic), e.Serializer)
 }
 
-// putUvarint fills b with n, which has room in it. The last bytes are zero if n needs fewer.
+// PutUvarint fills b with n, which has room in it. The last bytes are zero if n needs fewer.
 func PutUvarint(b []byte, n uint64) {
 	for i := range b {
 		b[i] = byte(n) | 0x80
@@ -68,7 +68,7 @@ func PutUvarint(b []byte, n uint64) {
 	b[len(b)-1] &^= 0x80
 }
 
-// errMalformed is bytes that are no event, or no batch.
+// ErrMalformed is bytes that are no event, or no batch.
 var ErrMalformed = errors.New("events: malformed message")
 
 func ReadPublisher(r *varint.Reader) (id PublisherID) {
@@ -76,7 +76,7 @@ func ReadPublisher(r *varint.Reader) (id PublisherID) {
 	return id
 }
 
-// readEvent reads what append wrote; the payload is a part of what is read.
+// ReadEvent reads what append wrote; the payload is a part of what is read.
 func ReadEvent(r *varint.Reader) Event {
 	e := Event{Publisher: ReadPublisher(r), Sequence: r.Uint()}
 	e.Time = time.Unix(0, r.Int())

@@ -34,7 +34,7 @@ func ParsePolicy(s string) (Policy, error) {
 	return "", fmt.Errorf("policy %q: want drop-oldest, drop-new, block or disconnect", s)
 }
 
-// checkQueue returns the capacity to use; zero means DefaultQueue.
+// CheckQueue returns the capacity to use; zero means DefaultQueue.
 func CheckQueue(n int) (int, error) {
 	switch {
 	case n == 0:

@@ -2,7 +2,7 @@ package protocol
 
 import "github.com/pyro-cluster/pyro-cluster/internal/varint"
 
-// nextStatus begins the answer of next_events.
+// NextStatus begins the answer of next_events.
 type NextStatus byte
 
 const (
@@ -10,14 +10,14 @@ const (
 	NextGone NextStatus = 1 // the node does not have the subscriber, or does not lead: open the subscription anew
 )
 
-// note is what a subscriber learns of a [delivery] besides the event.
+// Note is what a subscriber learns of a [delivery] besides the event.
 type Note struct {
 	Offset  uint64
 	Lost    uint64
 	Confirm bool
 }
 
-// appendNotes encodes what precedes the events in an answer to a subscriber that sends receipts:
+// AppendNotes encodes what precedes the events in an answer to a subscriber that sends receipts:
 //
 //	1 byte   1 if another subscriber waits for events
 //	uvarint  count of notes, each of them: uvarint offset, uvarint lost, 1 byte confirm
@@ -29,7 +29,7 @@ func AppendNotes(b []byte, contended bool, notes []Note) []byte {
 	return b
 }
 
-// parseNotes reads what appendNotes wrote. The notes are by offset.
+// ParseNotes reads what appendNotes wrote. The notes are by offset.
 func ParseNotes(r *varint.Reader) (contended bool, notes map[uint64]Note) {
 	contended, notes = r.Bool(), map[uint64]Note{}
 	for n := r.Uint(); n > 0 && r.Err() == nil; n-- {

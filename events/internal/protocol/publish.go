@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// submission is an event as a publisher gives it.
+// Submission is an event as a publisher gives it.
 type Submission struct {
 	Topic      string
 	Serializer uint8
@@ -23,7 +23,7 @@ type Submission struct {
 // it is encoded. It is a uvarint, whose last bytes are zero if it has more than it needs.
 const messageLengthBytes = 3
 
-// appendSubmission encodes an event whose publisher, number and time the node fills in; nothing on
+// AppendSubmission encodes an event whose publisher, number and time the node fills in; nothing on
 // error.
 func AppendSubmission(b []byte, topic string, s python.Serializer, message any) ([]byte, error) {
 	e := Event{Topic: topic, Serializer: s.ID(), Time: time.Unix(0, 0)}
@@ -62,7 +62,7 @@ func appendBin(b, p []byte) []byte {
 	return append(append(b, h...), p...)
 }
 
-// parseSubmissions takes apart what appendSubmission wrote. The payloads are parts of encoded.
+// ParseSubmissions takes apart what appendSubmission wrote. The payloads are parts of encoded.
 func ParseSubmissions(encoded []byte) (events []Submission, err error) {
 	r := varint.NewReader(encoded, ErrMalformed)
 	var e Submission
@@ -120,7 +120,7 @@ type AppendResult struct {
 	Denied string `pyro:"denied"`
 }
 
-// err returns why the topic did not take the events, or nil.
+// Err returns why the topic did not take the events, or nil.
 func (k *AppendResult) Err() error {
 	if k.Denied != "" {
 		return python.PermissionError.New("%s", k.Denied)

@@ -1,18 +1,18 @@
 package protocol
 
-// publisherSet remembers the last number of each publisher, of a bounded number of them. The zero
+// PublisherSet remembers the last number of each publisher, of a bounded number of them. The zero
 // value is ready.
 type PublisherSet struct {
-	current, previous map[PublisherID]*heard // a publisher not heard of for a whole generation is forgotten
+	current, previous map[PublisherID]*position // a publisher not heard of for a whole generation is forgotten
 
 	latest PublisherID // most events are of the same publisher as the one before
-	of     *heard      // what was heard of latest; nil if there is none
+	cached *position   // what was heard of latest; nil if there is none
 }
 
 // maxPublishers is how many publishers a set remembers.
 const maxPublishers = 16_384
 
-type heard struct {
+type position struct {
 	last uint64
 	via  string // the other node that the event came by; empty if it was published here
 }
@@ -22,10 +22,10 @@ type heard struct {
 // later one. Gap says that the event before the rest came another way, and that there may have been
 // some between them, which were lost with a node that the publisher has left.
 func (p *PublisherSet) Advance(id PublisherID, first uint64, count int, via string) (late int, gap bool) {
-	if p.of == nil || id != p.latest {
-		p.latest, p.of = id, p.lookup(id)
+	if p.cached == nil || id != p.latest {
+		p.latest, p.cached = id, p.lookup(id)
 	}
-	h := p.of
+	h := p.cached
 	if first <= h.last {
 		if h.last-first >= uint64(count)-1 {
 			return count, false
@@ -37,16 +37,16 @@ func (p *PublisherSet) Advance(id PublisherID, first uint64, count int, via stri
 	return late, gap
 }
 
-func (p *PublisherSet) lookup(id PublisherID) *heard {
+func (p *PublisherSet) lookup(id PublisherID) *position {
 	if h := p.current[id]; h != nil {
 		return h
 	}
 	h := p.previous[id]
 	if h == nil {
-		h = new(heard)
+		h = new(position)
 	}
 	if p.current == nil || len(p.current) >= maxPublishers/2 {
-		p.previous, p.current = p.current, make(map[PublisherID]*heard)
+		p.previous, p.current = p.current, make(map[PublisherID]*position)
 	}
 	p.current[id] = h
 	return h

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// rangesOf returns numbers as ranges.
+// RangesOf returns numbers as ranges.
 func RangesOf(numbers []uint64) (ranges []fsm.Range) {
 	slices.Sort(numbers)
 	for _, n := range numbers {
@@ -21,7 +21,7 @@ func RangesOf(numbers []uint64) (ranges []fsm.Range) {
 	return ranges
 }
 
-// appendRanges encodes ranges, each as two uvarints.
+// AppendRanges encodes ranges, each as two uvarints.
 func AppendRanges(b []byte, ranges []fsm.Range) []byte {
 	if b == nil {
 		b = []byte{}

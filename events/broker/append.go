@@ -15,10 +15,10 @@ type part struct {
 	events []protocol.Submission
 }
 
-// divide returns a command for each durable topic that v has among those of the events, and the
+// splitDurable returns a command for each durable topic that v has among those of the events, and the
 // other events. It leaves out those for topics in denied. The Sequence of a command is the place of
 // its first event.
-func divide(v *fsm.View, events []protocol.Submission, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
+func splitDurable(v *fsm.View, events []protocol.Submission, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
 	if !v.HasTopics() && len(denied) == 0 {
 		return nil, []part{{0, events}}
 	}
@@ -64,8 +64,8 @@ func divide(v *fsm.View, events []protocol.Submission, denied []protocol.AppendR
 
 func (p *part) end() int { return p.first + len(p.events) }
 
-// keep runs commands that append events, and tells what became of them.
-func (d *durable) keep(ctx context.Context, commands []fsm.Command) []protocol.AppendResult {
+// appendAll runs commands that append events, and tells what became of them.
+func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) []protocol.AppendResult {
 	if len(commands) == 0 {
 		return nil
 	}
@@ -86,8 +86,8 @@ func (d *durable) keep(ctx context.Context, commands []fsm.Command) []protocol.A
 	return results
 }
 
-// keptList is what a publisher reads as a []kept.
-func keptList(results []protocol.AppendResult) any {
+// resultList is what a publisher reads as a []kept.
+func resultList(results []protocol.AppendResult) any {
 	list := make([]any, len(results))
 	for i, k := range results {
 		list[i] = map[string]any{"topic": k.Topic, "count": k.Count, "code": int64(k.Code), "text": k.Text, "unsure": k.Unsure, "denied": k.Denied}

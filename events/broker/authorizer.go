@@ -47,23 +47,23 @@ func (openGuard) As(ctx context.Context, _ string) context.Context {
 	return ctx
 }
 
-// rights asks a guard about what callers want.
-type rights struct {
+// authorizer asks a guard about what callers want.
+type authorizer struct {
 	Guard
 	version atomic.Uint64 // grows when the answers of the guard may have changed
 }
 
-func newRights(g Guard) *rights {
+func newAuthorizer(g Guard) *authorizer {
 	if g == nil {
 		g = openGuard{}
 	}
-	r := &rights{Guard: g}
+	r := &authorizer{Guard: g}
 	r.version.Store(1) // no grant has it yet
 	return r
 }
 
-// note takes what an entry of the log changed.
-func (r *rights) note(changes []fsm.Change) {
+// observe takes what an entry of the log changed.
+func (r *authorizer) observe(changes []fsm.Change) {
 	for i := range changes {
 		if k := changes[i].Kind; k == fsm.ChangeDocument && !isSubscriptionDocument(changes[i].Name) || k == fsm.ChangeRestored {
 			r.version.Add(1)
@@ -73,7 +73,7 @@ func (r *rights) note(changes []fsm.Change) {
 }
 
 // topicFor returns the name that the state has for a topic, if the caller may do that to it.
-func (r *rights) topicFor(ctx context.Context, action string, arg any) (string, error) {
+func (r *authorizer) topicFor(ctx context.Context, action string, arg any) (string, error) {
 	name, err := topicOf(arg)
 	if err != nil {
 		return "", err
@@ -97,7 +97,7 @@ func newGrant(patterns ...topic.Pattern) *grant {
 }
 
 // renew returns an error if the caller may not subscribe to the topics, or not any more.
-func (r *rights) renew(ctx context.Context, g *grant) error {
+func (r *authorizer) renew(ctx context.Context, g *grant) error {
 	version := r.version.Load() // before the guard is asked, which may know of a later one
 	if g.version.Load() == version {
 		return nil
@@ -111,9 +111,9 @@ func (r *rights) renew(ctx context.Context, g *grant) error {
 	return nil
 }
 
-// mayGet reports whether a callback still gets the events of a topic: one of those who have
+// mayReceive reports whether a callback still gets the events of a topic: one of those who have
 // subscribed it has to have the right.
-func (r *rights) mayGet(ctx context.Context, topic string, by ...string) (bool, error) {
+func (r *authorizer) mayReceive(ctx context.Context, topic string, by ...string) (bool, error) {
 	for _, who := range by {
 		if who == "" {
 			return true, nil
@@ -126,7 +126,7 @@ func (r *rights) mayGet(ctx context.Context, topic string, by ...string) (bool, 
 }
 
 // denied returns the topics to which the caller may not publish, with the number of their events.
-func (r *rights) denied(ctx context.Context, events []protocol.Submission) (list []protocol.AppendResult, err error) {
+func (r *authorizer) denied(ctx context.Context, events []protocol.Submission) (list []protocol.AppendResult, err error) {
 	if allowed, err := r.Allowed(ctx, publishAction); err != nil || allowed("*") {
 		return nil, err
 	}
@@ -154,9 +154,9 @@ func (r *rights) denied(ctx context.Context, events []protocol.Submission) (list
 	return list, nil
 }
 
-// seen returns which patterns the caller finds in lists: those of topics that it may publish or
+// visible returns which patterns the caller finds in lists: those of topics that it may publish or
 // subscribe to.
-func (r *rights) seen(ctx context.Context) (func(topic.Pattern) bool, error) {
+func (r *authorizer) visible(ctx context.Context) (func(topic.Pattern) bool, error) {
 	maySubscribe, err := r.Allowed(ctx, subscribeAction)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	courierPoll = 500 * time.Millisecond // how late a new callback gets its first event
+	pushPoll = 500 * time.Millisecond // how late a new callback gets its first event
 
 	// A program that restarts subscribes with a new URI. The old one is removed when it has been
 	// unreachable for consumerExpiry while another callback works, or at once if the subscription has
@@ -22,36 +22,36 @@ const (
 	manyConsumers  = 256
 )
 
-// couriers are those of a node. One goroutine uses it.
-type couriers struct {
+// pushConsumers are those of a node. One goroutine uses it.
+type pushConsumers struct {
 	*cursors
 	proxy core.ProxyOptions
-	all   map[courierID]*courier
+	all   map[pushConsumerID]*pushConsumer
 	begin time.Time // when they may begin to call; zero while this node does not lead
 }
 
-type courierID struct {
+type pushConsumerID struct {
 	subscription uint64 // [fsm.Cursor].Created
 	uri          string
 }
 
-// look begins and ends couriers, so that there is one for each callback while this node leads. It
+// reconcile begins and ends pushConsumers, so that there is one for each callback while this node leads. It
 // returns the problems of the callbacks.
-func (cs *couriers) look() (problems []Problem) {
+func (cs *pushConsumers) reconcile() (problems []Problem) {
 	if !cs.isRunning() || !cs.cluster.IsLeader() {
 		cs.begin = time.Time{}
 	} else if cs.begin.IsZero() {
-		cs.begin = time.Now().Add(ownerHold)
+		cs.begin = time.Now().Add(takeoverDelay)
 	}
 	if cs.begin.IsZero() && len(cs.all) == 0 {
 		return nil
 	}
-	v, subscribed := cs.cluster.LocalView(), map[courierID]bool{}
+	v, subscribed := cs.cluster.LocalView(), map[pushConsumerID]bool{}
 	for t := range v.Topics("") {
 		for x := range t.Cursors() {
 			consumers := consumersOf(v, &x)
 			for _, l := range consumers {
-				subscribed[courierID{x.Created, l.uri}] = true
+				subscribed[pushConsumerID{x.Created, l.uri}] = true
 			}
 			if len(consumers) > 0 && !cs.begin.IsZero() {
 				problems = append(problems, cs.serve(&t, &x, consumers, timeoutOf(v, &x))...)
@@ -71,7 +71,7 @@ func (cs *couriers) look() (problems []Problem) {
 	return problems
 }
 
-func (c *courier) isDone() bool {
+func (c *pushConsumer) isDone() bool {
 	select {
 	case <-c.done:
 		return true
@@ -80,17 +80,17 @@ func (c *courier) isDone() bool {
 	}
 }
 
-// serve gives each permitted callback of a subscription a courier, and returns their problems.
-func (cs *couriers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer, timeout time.Duration) (problems []Problem) {
+// serve gives each permitted callback of a subscription a pushConsumer, and returns their problems.
+func (cs *pushConsumers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer, timeout time.Duration) (problems []Problem) {
 	report := func(kind protocol.ProblemKind, format string, args ...any) {
 		problems = append(problems, Problem{Topic: t.Name, Subscription: x.Name, Kind: kind, Detail: fmt.Sprintf(format, args...)})
 	}
-	var active []*courier
+	var active []*pushConsumer
 	denied := 0
 	for _, l := range consumers {
-		id := courierID{x.Created, l.uri}
+		id := pushConsumerID{x.Created, l.uri}
 		c := cs.all[id]
-		may, err := cs.rights.mayGet(cs.ctx, t.Name, l.by)
+		may, err := cs.auth.mayReceive(cs.ctx, t.Name, l.by)
 		if !may && err == nil {
 			denied++
 		}
@@ -107,11 +107,11 @@ func (cs *couriers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer, tim
 	}
 
 	now, working := time.Now(), 0
-	var latest *courierState // of the latest callback that is unreachable
-	var overdue *courierState
+	var latest *pushConsumerState // of the latest callback that is unreachable
+	var overdue *pushConsumerState
 	for _, c := range active {
 		s := c.state()
-		if s.failure.lasts(now) {
+		if s.failure.persists(now) {
 			latest = &s
 		} else {
 			working++
@@ -121,7 +121,7 @@ func (cs *couriers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer, tim
 		}
 	}
 	for _, c := range active {
-		c.judge(now, working > 0, len(consumers) > manyConsumers)
+		c.markRemovable(now, working > 0, len(consumers) > manyConsumers)
 	}
 
 	if overdue != nil {
@@ -138,8 +138,8 @@ func (cs *couriers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer, tim
 	return problems
 }
 
-// configure passes the present settings to a courier; false if it takes a new courier.
-func (c *courier) configure(l consumer, timeout time.Duration) bool {
+// configure passes the present settings to a pushConsumer; false if it takes a new pushConsumer.
+func (c *pushConsumer) configure(l consumer, timeout time.Duration) bool {
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
 	if l.serializer != c.consumer.serializer {
@@ -149,25 +149,25 @@ func (c *courier) configure(l consumer, timeout time.Duration) bool {
 	return true
 }
 
-// judge decides whether the callback is removed at its next failure.
-func (c *courier) judge(now time.Time, othersWork, crowded bool) {
+// markRemovable decides whether the callback is removed at its next failure.
+func (c *pushConsumer) markRemovable(now time.Time, othersWork, crowded bool) {
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
-	c.spare = c.consumer.document != "" && c.failure.lasts(now) && (crowded || othersWork && now.Sub(c.failure.since) > consumerExpiry)
+	c.removable = c.consumer.document != "" && c.failure.persists(now) && (crowded || othersWork && now.Sub(c.failure.since) > consumerExpiry)
 }
 
-// courierState is what a health check needs of a courier.
-type courierState struct {
+// pushConsumerState is what a health check needs of a pushConsumer.
+type pushConsumerState struct {
 	uri     string
 	failure failure
 	offset  uint64    // event of the oldest running call
 	calling time.Time // start of that call; zero if there is none
 }
 
-func (c *courier) state() courierState {
+func (c *pushConsumer) state() pushConsumerState {
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
-	s := courierState{uri: c.consumer.uri, failure: c.failure}
+	s := pushConsumerState{uri: c.consumer.uri, failure: c.failure}
 	for offset, since := range c.running {
 		if s.calling.IsZero() || since.Before(s.calling) {
 			s.offset, s.calling = offset, since
@@ -176,7 +176,7 @@ func (c *courier) state() courierState {
 	return s
 }
 
-func (s *courierState) isOverdue(now time.Time, timeout time.Duration) bool {
+func (s *pushConsumerState) isOverdue(now time.Time, timeout time.Duration) bool {
 	if timeout == 0 {
 		timeout = longCall
 	}
@@ -184,31 +184,31 @@ func (s *courierState) isOverdue(now time.Time, timeout time.Duration) bool {
 }
 
 // start begins to call a callback. It returns nil if it cannot.
-func (cs *couriers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout time.Duration) *courier {
+func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout time.Duration) *pushConsumer {
 	uri, err := python.ParseURI(l.uri)
 	if err != nil {
 		cs.log.Error("events: callback in the state", "topic", t.Name, "subscription", x.Name, "error", err)
 		return nil
 	}
-	of, err := cs.of(cursorID{t.Name, x.Name})
+	of, err := cs.get(cursorID{t.Name, x.Name})
 	if err != nil {
 		return nil
 	}
-	m, err := of.join(courierHold, true)
+	m, err := of.join(pushAckWait, true)
 	if err != nil {
 		return nil
 	}
 	m.ahead = &readAhead{subscription: x.Created}
-	c := &courier{member: m, topic: t.Created, consumer: l, timeout: timeout, running: map[uint64]time.Time{},
-		handled: make(chan uint64, courierAhead), slots: make(chan struct{}, maxOverdue), done: make(chan struct{})}
+	c := &pushConsumer{member: m, topic: t.Created, consumer: l, timeout: timeout, running: map[uint64]time.Time{},
+		handled: make(chan uint64, maxQueuedAcks), slots: make(chan struct{}, maxOverdue), done: make(chan struct{})}
 	opts := cs.proxy
-	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = l.serializer, true, callbackConnect, 0, 1
+	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = l.serializer, true, connectTimeout, 0, 1
 	opts.Dial, opts.Plain = c.fenced(opts.Dial), true
 	c.proxy = core.NewProxy(uri, opts)
 	life, abort := context.WithCancel(cs.ctx)
 	ctx, stop := context.WithCancel(life)
 	c.stop, c.abort = stop, abort
-	cs.all[courierID{x.Created, l.uri}] = c
+	cs.all[pushConsumerID{x.Created, l.uri}] = c
 	begin := cs.begin
 	cs.wg.Go(func() {
 		defer abort()

@@ -10,9 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// TestCallbackPatience has a callback that cannot be reached for a while, after a time without
+// TestCallbackGracePeriod has a callback that cannot be reached for a while, after a time without
 // events. Only one that is away for 30 s loses its subscription.
-func TestCallbackPatience(t *testing.T) {
+func TestCallbackGracePeriod(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		name string

@@ -60,11 +60,11 @@ func (c *clusterChanges) publish(change fsm.Change, sequence uint64) {
 	}
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
-	if !c.hearsLocked(protocol.TopicName) && !c.hearsLocked(protocol.TopicMember) {
+	if !c.hasSubscribersLocked(protocol.TopicName) && !c.hasSubscribersLocked(protocol.TopicMember) {
 		return // before anything is made of a change: there may be thousands in a log entry
 	}
 	topic, message := describe(change)
-	if topic == "" || !c.hearsLocked(topic) {
+	if topic == "" || !c.hasSubscribersLocked(topic) {
 		return
 	}
 	s, _ := python.SerializerByName(protocol.DefaultSerializer)

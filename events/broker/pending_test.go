@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// TestHandouts follows the events of a subscription from one subscriber to the next.
-func TestHandouts(t *testing.T) {
+// TestPendingSet follows the events of a subscription from one subscriber to the next.
+func TestPendingSet(t *testing.T) {
 	t.Parallel()
 	c := &FakeCluster{t: t, State: fsm.New()}
 	apply := func(cmd fsm.Command) {
@@ -29,12 +29,12 @@ func TestHandouts(t *testing.T) {
 		t.Helper()
 		apply(fsm.Command{Kind: fsm.KindAck, Name: "t", Cursor: &fsm.Cursor{Name: "c", Acked: []fsm.Range{{First: first, Last: last}}}})
 	}
-	var h handouts
+	var h pendingSet
 	now := time.Unix(1000, 0)
 	a, b := new(member), new(member)
 	learn := func() {
 		t.Helper()
-		if !h.learn(c.State.View(), "t", "c") {
+		if !h.sync(c.State.View(), "t", "c") {
 			t.Fatal("the subscription is gone")
 		}
 	}
@@ -49,8 +49,8 @@ func TestHandouts(t *testing.T) {
 		t.Helper()
 		got := 0
 		if x := h.claim(number, to, now, now.Add(until)); x != nil {
-			x.tries++
-			got = x.tries
+			x.attempts++
+			got = x.attempts
 		}
 		if got != want {
 			t.Errorf("claim %d: got try %d, want %d", number, got, want)
@@ -68,7 +68,7 @@ func TestHandouts(t *testing.T) {
 	ack(2, 2)
 	ack(4, 5)
 	learn()
-	h.learn(old, "t", "c") // a question that began before
+	h.sync(old, "t", "c") // a question that began before
 	claim(2, a, time.Minute, 0)
 	claim(4, a, time.Minute, 0)
 	want("with the others acknowledged", 0, time.Minute)
@@ -83,19 +83,19 @@ func TestHandouts(t *testing.T) {
 
 	ack(1, 3)
 	learn()
-	if want("when all are acknowledged", 0, 0); len(h.out) > 0 {
-		t.Errorf("when all are acknowledged: got %+v", h.out)
+	if want("when all are acknowledged", 0, 0); len(h.deliveries) > 0 {
+		t.Errorf("when all are acknowledged: got %+v", h.deliveries)
 	}
 	apply(fsm.Command{Kind: fsm.KindRemoveCursor, Name: "t", Cursor: &fsm.Cursor{Name: "c"}})
-	if h.learn(c.State.View(), "t", "c") {
+	if h.sync(c.State.View(), "t", "c") {
 		t.Error("got a subscription that was removed")
 	}
 }
 
-// TestHandoutsBounded: events that nobody acknowledges fill no memory, and block nobody who does.
-func TestHandoutsBounded(t *testing.T) {
+// TestPendingSetBounded: events that nobody acknowledges fill no memory, and block nobody who does.
+func TestPendingSetBounded(t *testing.T) {
 	t.Parallel()
-	h := handouts{first: 1, last: 1 << 40, cursor: fsm.Cursor{Name: "c", Next: 1}}
+	h := pendingSet{first: 1, last: 1 << 40, cursor: fsm.Cursor{Name: "c", Next: 1}}
 	now := time.Unix(1000, 0)
 	m := new(member)
 	for n, _ := h.available(now); n > 0; n, _ = h.available(now) {
@@ -104,26 +104,26 @@ func TestHandoutsBounded(t *testing.T) {
 			n++
 		}
 	}
-	if len(h.out) != protocol.MaxInFlight || !slices.IsSortedFunc(h.out, func(a, b handout) int { return int(a.number) - int(b.number) }) {
-		t.Errorf("got %d handouts, want %d in their order", len(h.out), protocol.MaxInFlight)
+	if len(h.deliveries) != protocol.MaxInFlight || !slices.IsSortedFunc(h.deliveries, func(a, b pendingDelivery) int { return int(a.number) - int(b.number) }) {
+		t.Errorf("got %d handouts, want %d in their order", len(h.deliveries), protocol.MaxInFlight)
 	}
 	if n, _ := h.available(now.Add(time.Minute)); n != 1 {
 		t.Errorf("a minute later: got event %d, want 1", n)
 	}
 }
 
-// TestHandoutsOfDeadSubscribers: without receipts, an event counts as tried only if it seems to kill
+// TestPendingSetOfDeadSubscribers: without receipts, an event counts as tried only if it seems to kill
 // one subscriber after the other.
-func TestHandoutsOfDeadSubscribers(t *testing.T) {
+func TestPendingSetOfDeadSubscribers(t *testing.T) {
 	t.Parallel()
-	h := handouts{first: 1, last: 3, cursor: fsm.Cursor{Name: "c", Next: 1}}
+	h := pendingSet{first: 1, last: 3, cursor: fsm.Cursor{Name: "c", Next: 1}}
 	now := time.Unix(1000, 0)
 	for deaths, tries := range [][3]int{{0, 0, 0}, {0, 0, 0}, {1, 0, 0}, {2, 0, 0}} {
 		m := new(member)
 		for i, want := range tries {
 			x := h.claim(uint64(i+1), m, now, now.Add(time.Minute))
-			if x.received = false; x.tries != want {
-				t.Errorf("event %d after %d deaths: got %d attempts, want %d", i+1, deaths, x.tries, want)
+			if x.received = false; x.attempts != want {
+				t.Errorf("event %d after %d deaths: got %d attempts, want %d", i+1, deaths, x.attempts, want)
 			}
 		}
 		h.release(m, now)
@@ -146,15 +146,15 @@ func TestAcknowledgedEventIsNotLostToPurge(t *testing.T) {
 	apply(fsm.Command{Kind: fsm.KindPutCursor, Name: "t", Cursor: &fsm.Cursor{Name: "c", Next: 1}})
 	apply(fsm.Command{Kind: fsm.KindAppend, Name: "t", Events: []fsm.NewEvent{{Data: []byte("x")}, {Data: []byte("y")}}})
 	leader := &cursor{cursors: &cursors{durable: &durable{host: &host{cluster: &FakeNode{c: c}}}}, id: cursorID{"t", "c"}}
-	leader.learnLocked(c.State.View())
+	leader.syncLocked(c.State.View())
 	subscriber := &member{cursor: leader}
-	leader.handouts.claim(1, subscriber, time.Now(), time.Now().Add(time.Hour))
+	leader.pending.claim(1, subscriber, time.Now(), time.Now().Add(time.Hour))
 
 	apply(fsm.Command{Kind: fsm.KindAck, Name: "t", Cursor: &fsm.Cursor{Name: "c", Acked: []fsm.Range{{First: 1, Last: 1}}}})
 	subscriber.Close()
 	apply(fsm.Command{Kind: fsm.KindPurge, Name: "t", Number: 3})
-	leader.learnLocked(c.State.View())
-	if lost := leader.handouts.lost; lost != 1 {
+	leader.syncLocked(c.State.View())
+	if lost := leader.pending.lost; lost != 1 {
 		t.Errorf("got %d lost events, want only the second one", lost)
 	}
 }

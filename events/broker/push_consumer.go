@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	courierPause  = 10 * time.Second // between two attempts to reach a callback, at most
-	courierEvents = 100              // that a courier reads ahead
+	maxPushBackoff = 10 * time.Second // between two attempts to reach a callback, at most
+	pushReadAhead  = 100              // that a pushConsumer reads ahead
 
-	// courierHold is the ackWait of a courier, in effect no limit: an event stays with a call until
+	// pushAckWait is the ackWait of a pushConsumer, in effect no limit: an event stays with a call until
 	// that ends.
-	courierHold = 100 * 365 * 24 * time.Hour
+	pushAckWait = 100 * 365 * 24 * time.Hour
 
 	// maxOverdue bounds the calls of a callback that run beyond the timeout. Each occupies a thread
 	// of a Python daemon.
 	maxOverdue = 8
 
-	// courierAhead is how many handled events wait while others are being acknowledged. With those,
+	// maxQueuedAcks is how many handled events wait while others are being acknowledged. With those,
 	// and one more on each side, up to 20 come again when the leader dies.
-	courierAhead = 9
+	maxQueuedAcks = 9
 
-	lastAck = time.Second // for acknowledgements when a courier has to stop
+	finalAckTimeout = time.Second // for acknowledgements when a pushConsumer has to stop
 
-	// A callback that failed gets the event again after firstPause. The pause doubles with each
-	// try, up to lastPause.
-	firstPause = time.Second
-	lastPause  = 5 * time.Minute
+	// A callback that failed gets the event again after firstRedeliveryDelay. The pause doubles with each
+	// try, up to maxRedeliveryDelay.
+	firstRedeliveryDelay = time.Second
+	maxRedeliveryDelay   = 5 * time.Minute
 )
 
-// courier calls one callback of a durable subscription, one event at a time, while this node leads.
-// The fence keeps the courier of an earlier leader, whose process may have been stopped, from
+// pushConsumer calls one callback of a durable subscription, one event at a time, while this node leads.
+// The fence keeps the pushConsumer of an earlier leader, whose process may have been stopped, from
 // calling too.
 //
-// Python goes on with a call whose caller has hung up. So a courier that has to stop still waits for
+// Python goes on with a call whose caller has hung up. So a pushConsumer that has to stop still waits for
 // its call, and acknowledges the event if the call returns.
-type courier struct {
+type pushConsumer struct {
 	*member
 	fence
 	topic   uint64 // [fsm.Topic].Created
@@ -56,26 +56,26 @@ type courier struct {
 	calls   sync.WaitGroup
 	done    chan struct{} // closed when it waits for no call any more, and a successor may begin
 
-	stateMu  sync.Mutex // guards what follows
-	consumer consumer
-	timeout  time.Duration
-	spare    bool                 // the subscription can do without the callback, see [couriers.look]
-	failure  failure              // of reaching the callback
-	running  map[uint64]time.Time // starts of the running calls, by offset
+	stateMu   sync.Mutex // guards what follows
+	consumer  consumer
+	timeout   time.Duration
+	removable bool                 // the subscription can do without the callback, see [pushConsumers.look]
+	failure   failure              // of reaching the callback
+	running   map[uint64]time.Time // starts of the running calls, by offset
 }
 
 // run delivers events until ctx ends or the node does not lead. Calls last until life ends.
-func (c *courier) run(ctx, life context.Context) {
+func (c *pushConsumer) run(ctx, life context.Context) {
 	var acks sync.WaitGroup
-	acks.Go(func() { c.settle(life) })
+	acks.Go(func() { c.ackLoop(life) })
 	c.work(ctx, life)
 	close(c.handled)
 	acks.Wait()
 }
 
-func (c *courier) work(ctx, life context.Context) {
+func (c *pushConsumer) work(ctx, life context.Context) {
 	reached := c.id.isOfBus() // a subscriber of the bus is judged only when it has an event
-	for retry := backoff.New(callbackRetry, courierPause); c.confirm(ctx); {
+	for retry := backoff.New(callbackRetry, maxPushBackoff); c.confirmLeadership(ctx); {
 		var err error
 		if !reached {
 			err = c.ping(ctx) // without an event, which other callbacks can have meanwhile
@@ -87,52 +87,52 @@ func (c *courier) work(ctx, life context.Context) {
 		case reached:
 			retry.Reset()
 			continue
-		case errors.Is(err, errElsewhere) || ctx.Err() != nil:
+		case errors.Is(err, errNotLeader) || ctx.Err() != nil:
 			return
 		case errors.Is(err, errFenced):
 			continue
 		}
-		if c.giveUp(ctx, err) || !retry.Wait(ctx) {
+		if c.noteUnreachable(ctx, err) || !retry.Wait(ctx) {
 			return
 		}
 	}
 }
 
-func (c *courier) ping(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
+func (c *pushConsumer) ping(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	err := c.proxy.Ping(ctx)
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
 	// An object that lacks the method answers pings, too.
 	if err == nil && !errors.Is(c.failure.err, python.AttributeError) {
-		c.failure.note(nil)
+		c.failure.record(nil)
 	}
 	return err
 }
 
-// deliverNext waits for an event, and calls the callback with it. The error is errElsewhere if the
-// courier has to stop, or says why the callback did not get the event.
-func (c *courier) deliverNext(ctx, life context.Context) error {
+// deliverNext waits for an event, and calls the callback with it. The error is errNotLeader if the
+// pushConsumer has to stop, or says why the callback did not get the event.
+func (c *pushConsumer) deliverNext(ctx, life context.Context) error {
 	select {
 	case c.slots <- struct{}{}:
-	case <-c.reign:
-		return errElsewhere
+	case <-c.deposed:
+		return errNotLeader
 	case <-ctx.Done():
-		return errElsewhere
+		return errNotLeader
 	}
 	events, err := c.take(ctx, c.member, 1, maxReadWait)
-	if len(events) > 0 && c.confirm(ctx) {
+	if len(events) > 0 && c.confirmLeadership(ctx) {
 		return c.deliver(life, &events[0])
 	}
 	<-c.slots
 	c.ahead.events = nil
 	switch {
 	case len(events) > 0:
-		c.giveBack(events[0].Number)
-		return errElsewhere
-	case errors.Is(err, errElsewhere) || isRefused(err):
-		return errElsewhere
+		c.requeue(events[0].Number)
+		return errNotLeader
+	case errors.Is(err, errNotLeader) || isRefused(err):
+		return errNotLeader
 	case err != nil:
 		deadline.Sleep(ctx, callbackRetry)
 	}
@@ -141,7 +141,7 @@ func (c *courier) deliverNext(ctx, life context.Context) error {
 
 // deliver waits for a call until the timeout of the subscription. After that the call goes on
 // beside later ones, and keeps its event.
-func (c *courier) deliver(ctx context.Context, e *delivery) error {
+func (c *pushConsumer) deliver(ctx context.Context, e *delivery) error {
 	result, overdue := make(chan error), make(chan struct{})
 	c.calls.Go(func() {
 		defer func() { <-c.slots }()
@@ -149,7 +149,7 @@ func (c *courier) deliver(ctx context.Context, e *delivery) error {
 		select {
 		case result <- err:
 		case <-overdue:
-			if c.conclude(e.Number, err) {
+			if c.recordResult(e.Number, err) {
 				c.commit(ctx, []uint64{e.Number})
 			}
 		}
@@ -166,7 +166,7 @@ func (c *courier) deliver(ctx context.Context, e *delivery) error {
 		close(overdue)
 		c.log.Warn("events: callback exceeds its timeout", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "timeout", timeout)
 	case err := <-result:
-		if c.conclude(e.Number, err) {
+		if c.recordResult(e.Number, err) {
 			c.handled <- e.Number
 		} else if isUnreachable(err) {
 			return err
@@ -175,7 +175,7 @@ func (c *courier) deliver(ctx context.Context, e *delivery) error {
 	return nil
 }
 
-func (c *courier) invoke(ctx context.Context, e *delivery) error {
+func (c *pushConsumer) invoke(ctx context.Context, e *delivery) error {
 	method, args, err := c.message(e)
 	if err != nil {
 		return err
@@ -188,19 +188,19 @@ func (c *courier) invoke(ctx context.Context, e *delivery) error {
 	defer c.stateMu.Unlock()
 	delete(c.running, e.Number)
 	if !isUnreachable(err) {
-		c.failure.note(nil)
+		c.failure.record(nil)
 	}
 	return err
 }
 
-// conclude takes the result of a call, and reports whether the event is to be acknowledged.
-func (c *courier) conclude(number uint64, err error) (handled bool) {
+// recordResult takes the result of a call, and reports whether the event is to be acknowledged.
+func (c *pushConsumer) recordResult(number uint64, err error) (handled bool) {
 	switch {
 	case err == nil:
 		c.counters.callbacks.Add(1)
 		c.receive(fsm.Range{First: number, Last: number})
 	case isUnreachable(err):
-		c.giveBack(number)
+		c.requeue(number)
 	default: // it failed, or nobody knows
 		c.log.Warn("events: callback failed", "topic", c.id.topic, "subscription", c.id.name, "event", number, "error", err)
 		c.retry(number)
@@ -208,18 +208,18 @@ func (c *courier) conclude(number uint64, err error) (handled bool) {
 	return err == nil
 }
 
-// giveUp notes that the callback is unreachable, and removes it if that has lasted too long.
-func (c *courier) giveUp(ctx context.Context, cause error) bool {
+// noteUnreachable notes that the callback is unreachable, and removes it if that has lasted too long.
+func (c *pushConsumer) noteUnreachable(ctx context.Context, cause error) bool {
 	c.stateMu.Lock()
 	first := c.failure.err == nil
-	c.failure.note(cause)
-	away, l, spare := time.Since(c.failure.since), c.consumer, c.spare
+	c.failure.record(cause)
+	away, l, spare := time.Since(c.failure.since), c.consumer, c.removable
 	c.stateMu.Unlock()
 	log := c.log.With("topic", c.id.topic, "subscription", c.id.name, "uri", l.uri, "error", cause)
 	switch {
 	case first:
 		log.Warn("events: callback is unreachable")
-	case c.id.isOfBus() && away > callbackPatience:
+	case c.id.isOfBus() && away > callbackGracePeriod:
 		log.Warn("events: subscriber of the message bus is gone")
 		_, err := c.cursors.run(ctx, removal(c.id))
 		return err == nil
@@ -237,7 +237,7 @@ func isRefused(err error) bool {
 }
 
 // message returns the call for an event.
-func (c *courier) message(e *delivery) (method string, args []any, err error) {
+func (c *pushConsumer) message(e *delivery) (method string, args []any, err error) {
 	if len(e.Data) == 0 {
 		return "", nil, protocol.ErrMalformed
 	}
@@ -251,8 +251,8 @@ func (c *courier) message(e *delivery) (method string, args []any, err error) {
 
 // callbackEvent returns an event as callbacks get it.
 func callbackEvent(topic string, e *delivery) (map[string]any, error) {
-	kept := keptEvent(topic, &e.Event)
-	event, err := eventDict(&kept)
+	stored := storedEvent(topic, &e.Event)
+	event, err := eventDict(&stored)
 	if err != nil {
 		return nil, err
 	}
@@ -269,8 +269,8 @@ func callbackEvent(topic string, e *delivery) (map[string]any, error) {
 	return event, nil
 }
 
-// confirm makes sure that this node leads.
-func (c *courier) confirm(ctx context.Context) bool {
+// confirmLeadership makes sure that this node leads.
+func (c *pushConsumer) confirmLeadership(ctx context.Context) bool {
 	for !c.leased() {
 		start := time.Now()
 		if _, err := c.cluster.LeaseView(ctx); err != nil {
@@ -287,8 +287,8 @@ func (c *courier) confirm(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// settle acknowledges the events that the callback has handled, while it handles others.
-func (c *courier) settle(ctx context.Context) {
+// ackLoop acknowledges the events that the callback has handled, while it handles others.
+func (c *pushConsumer) ackLoop(ctx context.Context) {
 	for number := range c.handled {
 		numbers := []uint64{number}
 		for len(c.handled) > 0 {
@@ -299,7 +299,7 @@ func (c *courier) settle(ctx context.Context) {
 }
 
 // commit acknowledges events, and retries until that is done or ctx ends.
-func (c *courier) commit(ctx context.Context, numbers []uint64) {
+func (c *pushConsumer) commit(ctx context.Context, numbers []uint64) {
 	for {
 		if t, _ := c.cluster.LocalView().Topic(c.id.topic); t.Created != c.topic {
 			return // the offsets are those of a topic that is gone
@@ -310,7 +310,7 @@ func (c *courier) commit(ctx context.Context, numbers []uint64) {
 		}
 		if !deadline.Sleep(ctx, callbackRetry) {
 			// Another node leads by now, perhaps. It need not deliver them again.
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastAck)
+			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalAckTimeout)
 			defer cancel()
 			_ = c.acknowledge(last, c.id, protocol.RangesOf(numbers))
 			return

@@ -122,8 +122,8 @@ func publishEvents(method string, topics ...string) func(ctx context.Context, p 
 	}
 }
 
-// TestRights has ann and joe do everything that there is. Ann may, and joe may not.
-func TestRights(t *testing.T) {
+// TestACL has ann and joe do everything that there is. Ann may, and joe may not.
+func TestACL(t *testing.T) {
 	t.Parallel()
 	const callback = "PYRO:listener@sub:1"
 	call := func(method string, args ...any) func(ctx context.Context, p *core.Proxy) error {
@@ -177,7 +177,7 @@ func TestRights(t *testing.T) {
 		}
 		seen := map[string]bool{
 			"read_stream": true, "close_stream": true, "next_events": true, "confirm_receipt": true, "leave_subscription": true, // need a key, which only who may subscribe has
-			"topics":                true, // see TestRightsOfLists
+			"topics":                true, // see TestACLOfLists
 			"subscription_problems": true, // see TestProblemDenied
 			"send_no_ack":           true, // is send without an answer
 		}
@@ -203,8 +203,8 @@ func TestRights(t *testing.T) {
 	})
 }
 
-// TestRightsAtOnce: the client tries nothing again that was refused.
-func TestRightsAtOnce(t *testing.T) {
+// TestACLAtOnce: the client tries nothing again that was refused.
+func TestACLAtOnce(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["publish:joe.*", "subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
 		mustCreate(t, w.clientOf("ann"), "open", events.TopicOptions{})
@@ -238,9 +238,9 @@ func TestRightsAtOnce(t *testing.T) {
 	})
 }
 
-// TestRightsWithinBatch: events of one call may be of several parts of a program. Those that are
+// TestACLWithinBatch: events of one call may be of several parts of a program. Those that are
 // allowed are published, in their order, whether their topics are durable or not.
-func TestRightsWithinBatch(t *testing.T) {
+func TestACLWithinBatch(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["publish:joe.*"]`, func(t *testing.T, w *guarded) {
 		ann, joe, ctx := w.clientOf("ann"), w.clientOf("joe"), t.Context()
@@ -280,9 +280,9 @@ func TestRightsWithinBatch(t *testing.T) {
 	})
 }
 
-// TestRightsWithdrawn: who reads gets nothing more when the rules have changed, whatever waits by
+// TestACLWithdrawn: who reads gets nothing more when the rules have changed, whatever waits by
 // then.
-func TestRightsWithdrawn(t *testing.T) {
+func TestACLWithdrawn(t *testing.T) {
 	t.Parallel()
 	const may, mayNot = `["subscribe:joe.*"]`, `["publish:joe.*"]`
 	inGuardedWorld(t, may, func(t *testing.T, w *guarded) {
@@ -351,10 +351,10 @@ func TestRightsWithdrawn(t *testing.T) {
 	})
 }
 
-// TestRightsOfCallbacksWithdrawn: callbacks get nothing while those who subscribed them may not
+// TestACLOfCallbacksWithdrawn: callbacks get nothing while those who subscribed them may not
 // have the events, whatever waits by then. Those of a durable topic wait for the right to come
 // back.
-func TestRightsOfCallbacksWithdrawn(t *testing.T) {
+func TestACLOfCallbacksWithdrawn(t *testing.T) {
 	t.Parallel()
 	const may, mayNot = `["subscribe:joe.*"]`, `["publish:joe.*"]`
 	inGuardedWorld(t, may, func(t *testing.T, w *guarded) {
@@ -403,9 +403,9 @@ func TestRightsOfCallbacksWithdrawn(t *testing.T) {
 	})
 }
 
-// TestRightsUnknown: a node that does not know the rules yet keeps the events of a callback for
+// TestACLUnknown: a node that does not know the rules yet keeps the events of a callback for
 // later, and tells nobody that there are no topics.
-func TestRightsUnknown(t *testing.T) {
+func TestACLUnknown(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
 		ann, joe := w.clientOf("ann"), w.proxy("joe", events.ObjectID)
@@ -432,8 +432,8 @@ func TestRightsUnknown(t *testing.T) {
 	})
 }
 
-// TestRightsOfLists: a caller sees what it may publish or subscribe to.
-func TestRightsOfLists(t *testing.T) {
+// TestACLOfLists: a caller sees what it may publish or subscribe to.
+func TestACLOfLists(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["publish:Orders", "subscribe:prices.*"]`, func(t *testing.T, w *guarded) {
 		ann, ctx := w.clientOf("ann"), t.Context()
@@ -474,8 +474,8 @@ func TestRightsOfLists(t *testing.T) {
 	})
 }
 
-// TestRightsOfDeadTopic: a subscriber cannot have events go to a topic that it may not publish to.
-func TestRightsOfDeadTopic(t *testing.T) {
+// TestACLOfDeadTopic: a subscriber cannot have events go to a topic that it may not publish to.
+func TestACLOfDeadTopic(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["subscribe:orders", "publish:joe.*", "register:joe.new"]`, func(t *testing.T, w *guarded) {
 		ann, joe, ctx := w.clientOf("ann"), w.clientOf("joe"), t.Context()
@@ -494,9 +494,9 @@ func TestRightsOfDeadTopic(t *testing.T) {
 	})
 }
 
-// TestUnsubscribeWithRights: a text may stand for a topic and for an expression, and the caller
+// TestUnsubscribeWithACL: a text may stand for a topic and for an expression, and the caller
 // needs no right to the other.
-func TestUnsubscribeWithRights(t *testing.T) {
+func TestUnsubscribeWithACL(t *testing.T) {
 	t.Parallel()
 	inGuardedWorld(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
 		p := w.proxy("joe", events.ObjectID)
@@ -511,9 +511,9 @@ func TestUnsubscribeWithRights(t *testing.T) {
 	})
 }
 
-// BenchmarkPublishWithRights is calls that publish one event, at a node without a guard, with one
+// BenchmarkPublishWithACL is calls that publish one event, at a node without a guard, with one
 // but no rules, and with rules for the caller.
-func BenchmarkPublishWithRights(b *testing.B) {
+func BenchmarkPublishWithACL(b *testing.B) {
 	rules := `rules: [{who: joe, may: ["publish:prices.*", "publish:news"]}]`
 	for _, bb := range []struct{ name, rules string }{{"no guard", "none"}, {"no rules", ""}, {"rules", rules}} {
 		b.Run(bb.name, func(b *testing.B) {

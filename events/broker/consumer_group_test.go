@@ -91,7 +91,7 @@ func TestLongCall(t *testing.T) {
 		time.Sleep(time.Minute)
 		subscribeCallback(t, net, "a", 5)
 		time.Sleep(2 * time.Minute)
-		net.broker.Resign()
+		net.broker.StepDown()
 		time.Sleep(3 * time.Minute)
 		to.want(t, 1, 1, 2)
 		if next := cursorOf(s, "x").Next; next != 3 {
@@ -130,7 +130,7 @@ func TestCallbacksShare(t *testing.T) {
 		endB := b.serve(net, "b")
 		subscribeCallback(t, net, "a", 1)
 		subscribeCallback(t, net, "b")
-		net.broker.Resign()
+		net.broker.StepDown()
 		time.Sleep(5 * time.Second)
 		want := func(byA, byB int) {
 			t.Helper()
