@@ -3,8 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"math"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -32,39 +30,6 @@ func (d *durable) methods() []expose.Method {
 		{Name: "append_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}}, Contract: expose.Idempotent, Direct: d.callAppend},
 		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", ""), zero("max_bytes", int64(protocol.MaxReplyBytes))}, Contract: expose.ReadOnly, Direct: d.callRead},
 	}
-}
-
-// topicOf returns the name that the state has for a topic.
-func topicOf(arg any) (string, error) {
-	topic, ok := arg.(string)
-	if !ok {
-		return "", python.TypeError.New("topic: want a string")
-	}
-	if err := checkTopic(topic); err != nil {
-		return "", valueError(err)
-	}
-	return foldTopic(topic), nil
-}
-
-// countOf returns a number that is not negative.
-func countOf(name string, arg any) (uint64, error) {
-	n, ok := arg.(int64)
-	if !ok || n < 0 {
-		return 0, python.ValueError.New("%s: got %v, want a number from 0", name, arg)
-	}
-	return uint64(n), nil
-}
-
-// secondsOf returns a time that is given in seconds.
-func secondsOf(name string, arg any) (time.Duration, error) {
-	s, ok := arg.(float64)
-	if n, isInt := arg.(int64); isInt {
-		s, ok = float64(n), true
-	}
-	if !ok || !(s >= 0 && s < float64(math.MaxInt64)/1e9) {
-		return 0, python.ValueError.New("%s: got %v, want seconds", name, arg)
-	}
-	return time.Duration(s * 1e9), nil
 }
 
 func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {

@@ -1,0 +1,190 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(string) (topic.Pattern, error)) (any, error) {
+	texts, err := textList("subjects", args[0])
+	if err != nil {
+		return nil, err
+	}
+	sub, err := subscriberOf(args[1])
+	if err != nil {
+		return nil, err
+	}
+	if info := core.CallInfoFrom(ctx); info != nil && sub.Serializer == "" {
+		sub.Serializer = info.Serializer // the one that its program speaks
+	}
+	policy, queue, err := limitsOf(args[2], args[3])
+	if err != nil {
+		return nil, err
+	}
+	sub.Policy, sub.Queue = string(policy), queue
+	for _, text := range texts {
+		p, err := parse(text)
+		if err != nil {
+			return nil, valueError(err)
+		}
+		if err := b.auth.Check(ctx, subscribeAction, p.Glob()); err != nil {
+			return nil, err
+		}
+		sub.Patterns = append(sub.Patterns, p.String())
+	}
+	if !b.isRunning() {
+		return nil, errNotRunning()
+	}
+	if old, ok := b.cluster.LocalView().Subscriber(sub.URI); ok {
+		sub.Owner = old.Owner // it stays where it is
+		if len(old.Patterns)+len(sub.Patterns) > maxPatterns {
+			return nil, python.ValueError.New("subscriber %s has %d patterns: want at most %d", sub.URI, len(old.Patterns)+len(sub.Patterns), maxPatterns)
+		}
+	}
+	sub.Owner = b.callbacks.ownerFor(sub.Owner)
+	return nil, b.change(ctx, fsm.Command{Kind: fsm.KindSubscribe, Subscriber: sub})
+}
+
+// change changes subscriptions, and returns when all nodes that answer know of it.
+func (b *Broker) change(ctx context.Context, c fsm.Command) error {
+	c.Actor = b.auth.Who(ctx)
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	if _, err := b.cluster.Apply(ctx, c); err != nil {
+		return python.ConnectionClosedError.New("event server: %v", err) // so that clients try another node
+	}
+	view, err := b.cluster.View(ctx)
+	if err != nil {
+		return python.ConnectionClosedError.New("event server: %v", err)
+	}
+	b.peers.waitPropagated(ctx, 0, view.SubscribersVersion())
+	return nil
+}
+
+func (b *Broker) callUnsubscribe(ctx context.Context, args []any) (any, error) {
+	texts, err := textList("subjects", args[0])
+	if err != nil {
+		return nil, err
+	}
+	sub, err := subscriberOf(args[1])
+	if err != nil {
+		return nil, err
+	}
+	if !b.isRunning() {
+		return nil, errNotRunning()
+	}
+	var patterns []string
+	for _, text := range texts {
+		known, err := b.unsubscribable(ctx, text)
+		if err != nil {
+			return nil, err
+		}
+		patterns = append(patterns, known...)
+	}
+	if len(patterns) == 0 {
+		return nil, nil // nobody can have subscribed to them
+	}
+	return nil, b.change(ctx, fsm.Command{Kind: fsm.KindUnsubscribe, Name: sub.URI, Names: patterns})
+}
+
+// unsubscribable returns the patterns that a text may stand for, since Pyro3 takes topics and
+// expressions in one call. It leaves out one that the caller may not subscribe to, if there is
+// another.
+func (b *Broker) unsubscribable(ctx context.Context, text string) (patterns []string, err error) {
+	allowed, err := b.auth.Allowed(ctx, subscribeAction)
+	if err != nil {
+		return nil, err
+	}
+	denied := ""
+	for _, parse := range []func(string) (topic.Pattern, error){topic.Parse, topic.ParseExpression} {
+		p, err := parse(text)
+		switch {
+		case err != nil:
+		case allowed(p.Glob()):
+			patterns = append(patterns, p.String())
+		default:
+			denied = cmp.Or(denied, p.Glob())
+		}
+	}
+	if len(patterns) == 0 && denied != "" {
+		return nil, b.auth.Check(ctx, subscribeAction, denied)
+	}
+	return patterns, nil
+}
+
+func (b *Broker) callOpenStream(ctx context.Context, args []any) (any, error) {
+	options, ok := args[0].(map[string]any)
+	if !ok {
+		return nil, python.TypeError.New("options: want a dict")
+	}
+	var patterns []topic.Pattern
+	for key, parse := range map[string]func(string) (topic.Pattern, error){"topics": topic.Parse, "expressions": topic.ParseExpression} {
+		if options[key] == nil {
+			continue
+		}
+		texts, err := textList(key, options[key])
+		if err != nil {
+			return nil, err
+		}
+		for _, text := range texts {
+			p, err := parse(text)
+			if err != nil {
+				return nil, valueError(err)
+			}
+			patterns = append(patterns, p)
+		}
+	}
+	if len(patterns) == 0 || len(patterns) > maxPatterns {
+		return nil, python.ValueError.New("%d topics and expressions: want 1 to %d", len(patterns), maxPatterns)
+	}
+	policy, queue, err := limitsOf(options["policy"], options["queue"])
+	if err != nil {
+		return nil, err
+	}
+	return b.streams.open(ctx, patterns, policy, queue)
+}
+
+// callReadStream sends large batches from where they are, which saves a copy for each stream.
+func (b *Broker) callReadStream(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+	var stream, wait any
+	args.Value(&stream)
+	args.Value(&wait)
+	if err := args.Err(); err != nil {
+		return err
+	}
+	id, ok := stream.(string)
+	seconds, isFloat := wait.(float64)
+	if n, isInt := wait.(int64); isInt {
+		seconds, isFloat = float64(n), true
+	}
+	if !ok || !isFloat || math.IsNaN(seconds) {
+		return python.TypeError.New("want the stream's id and seconds to wait")
+	}
+	if !b.isRunning() {
+		return errNotRunning()
+	}
+	seconds = min(max(seconds, 0), maxReadWait.Seconds())
+	batch, err := b.streams.read(ctx, id, time.Duration(seconds*float64(time.Second)))
+	if err != nil {
+		return err
+	}
+	result.Bytes(batch)
+	return nil
+}
+
+func (b *Broker) callCloseStream(_ context.Context, args []any) (any, error) {
+	id, ok := args[0].(string)
+	if !ok {
+		return nil, python.TypeError.New("want the stream's id")
+	}
+	b.streams.close(id)
+	return nil, nil
+}
