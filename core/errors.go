@@ -96,3 +96,11 @@ var ErrClosed = errors.New("core: closed")
 // package core/auth denies access, the server requires TLS or has none, or one side does not trust
 // the certificate of the other.
 var ErrNotAdmitted = errors.New("core: not admitted")
+
+// Two causes of [ErrNotAdmitted], which [errors.Is] finds in the same errors.
+var (
+	// ErrAccessDenied means that the server rejected the client's credentials or address.
+	ErrAccessDenied = dial.ErrAccessDenied
+	// ErrTLSRequired means that the client connected without TLS to a server that requires it.
+	ErrTLSRequired = dial.ErrTLSRequired
+)

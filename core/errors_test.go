@@ -1,10 +1,12 @@
 package core
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"testing"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -37,6 +39,29 @@ func TestExceptionHierarchy(t *testing.T) {
 					t.Errorf("%T of %s is %s: got %v, want %v", err, class, other, got, is[other])
 				}
 			}
+		}
+	}
+}
+
+func TestRefusalCauses(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[string]error{
+		dial.ReasonDenied:                     ErrAccessDenied,
+		dial.ReasonDenied + ": token expired": ErrAccessDenied,
+		dial.ReasonNoTLS:                      ErrTLSRequired,
+		dial.ReasonFull:                       nil,
+	} {
+		d := serve(t, DaemonOptions{ValidateHandshake: func(context.Context, any) (any, error) { return nil, errors.New(reason) }})
+		p := NewProxy(d.URI(daemonID), ProxyOptions{})
+		err := p.Ping(t.Context())
+		p.Close()
+		for _, cause := range []error{ErrAccessDenied, ErrTLSRequired} {
+			if got := errors.Is(err, cause); got != (cause == want) {
+				t.Errorf("errors.Is(%v, %v) = %t", err, cause, got)
+			}
+		}
+		if got := errors.Is(err, ErrNotAdmitted); got != (want != nil) {
+			t.Errorf("errors.Is(%v, ErrNotAdmitted) = %t", err, got)
 		}
 	}
 }

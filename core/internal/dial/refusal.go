@@ -22,11 +22,17 @@ const (
 	ReasonFull     = "no free workers, increase server threadpool size"
 )
 
+// Refusals that errors.Is finds in a [RefusedError].  Package core exports them.
+var (
+	ErrAccessDenied = errors.New("core: " + ReasonDenied)
+	ErrTLSRequired  = errors.New("core: " + ReasonNoTLS)
+)
+
 // IsFinal reports whether a client that could not connect for this reason need not try again before
 // somebody changes credentials, certificates or settings.
 func IsFinal(err error) bool {
 	if e, ok := errors.AsType[*RefusedError](err); ok {
-		return e.Final || e.Reason == ReasonDenied || strings.HasPrefix(e.Reason, ReasonDenied+": ") || e.Reason == ReasonNoTLS
+		return e.Final || e.Is(ErrAccessDenied) || e.Is(ErrTLSRequired)
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" { // an alert of TLS
 		return true
@@ -47,7 +53,16 @@ func (e *RefusedError) Error() string {
 	return "connection to " + e.Endpoint + " rejected: " + e.Reason
 }
 
-func (e *RefusedError) Is(target error) bool { return python.CommunicationError.Is(target) }
+// Is classifies the refusal by its reason, which is all that Pyro's CONNECTFAIL carries.
+func (e *RefusedError) Is(target error) bool {
+	switch target {
+	case ErrAccessDenied:
+		return e.Reason == ReasonDenied || strings.HasPrefix(e.Reason, ReasonDenied+": ")
+	case ErrTLSRequired:
+		return e.Reason == ReasonNoTLS
+	}
+	return python.CommunicationError.Is(target)
+}
 
 // ErrSerializer48 is why a client of protocol 48 is refused.
 func ErrSerializer48(id uint8) error {
