@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,8 +41,7 @@ func newAgent(g *globals) *cobra.Command {
 		Serve: func(clientCA string, opts *core.DaemonOptions) error {
 			own := g.secure
 			own.secretFile = "" // the file has only the host's own secret, so the nodes verify those of its clients
-			_, err := own.server(clientCA, slog.New(slog.DiscardHandler), opts)
-			return err
+			return own.protect(clientCA, opts)
 		},
 		Ask: g.withClient, Print: g.print, Row: row, Value: jsonValue, Result: g.printResult, Text: printableText, Usage: usageError, Bind: bindError,
 		Exactly: exactly, Without: without, Service: asService,

@@ -89,3 +89,5 @@ func TestAgentHostRequiresSecret(t *testing.T) {
 		t.Errorf("its owner ends the agent: exit %d, %q", r.code, r.stderr)
 	}
 }
+
+func secretOf(user string) string { return "user-" + user + ":" + user + "-0123456789abcdef" }

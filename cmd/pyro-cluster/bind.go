@@ -1,15 +1,13 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
-	"strings"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/listener"
+	"strconv"
 )
 
 // bindError makes an error about a socket name the flag that chooses the port.  Other errors stay
@@ -49,54 +47,5 @@ func dataError(err error) error {
 	return &failure{exitFailed, err, "check --data-dir"}
 }
 
-// isLoopback tells hosts that only programs of this machine reach (the rule of Pyro5's name server
-// for its broadcast responder).
-func isLoopback(host string) bool {
-	if strings.EqualFold(host, "localhost") {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
-}
-
-// isUnspecified tells hosts that mean "all addresses" when listening and nothing to others.
-func isUnspecified(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "" || (ip != nil && ip.IsUnspecified())
-}
-
-// checkReach refuses a --host that is a loopback address here while other nodes are on other
-// machines.  It is the name of the machine, mostly: installers of Debian and Ubuntu make it
-// 127.0.1.1 in /etc/hosts.
-func (cfg *nodeConfig) checkReach(ctx context.Context) error {
-	address, here := listener.OnlyHere(ctx, cfg.host)
-	if !here || isLoopback(cfg.host) {
-		return nil
-	}
-	for _, a := range cfg.join {
-		host, _, _ := net.SplitHostPort(a) // checked by validatePeers
-		if _, here := listener.OnlyHere(ctx, host); !here && !isLoopback(host) {
-			return &failure{exitFailed, fmt.Errorf("--host %s is %s on this machine: nobody else can reach it", cfg.host, address),
-				"correct /etc/hosts, or give an address"}
-		}
-	}
-	cfg.log.Warn("only programs of this machine can reach this node: its --host is a loopback address here", "host", cfg.host, "address", address)
-	return nil
-}
-
-// listenBroadcasts opens the UDP port for lookups.  A socket that is bound to the address of a
-// network gets no broadcasts, so it is bound to all, as that of Pyro's own name server is.  Nodes
-// with different addresses on one machine share the port.
-func listenBroadcasts(ctx context.Context, host string, port int) (net.PacketConn, error) {
-	if isLoopback(host) {
-		return net.ListenPacket("udp", join(host, port))
-	}
-	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		var refused error
-		err := c.Control(func(fd uintptr) {
-			refused = syscall.SetsockoptInt(socket(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
-		})
-		return errors.Join(err, refused)
-	}}
-	return config.ListenPacket(ctx, "udp", join("", port))
-}
+// join returns host:port.
+func join(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

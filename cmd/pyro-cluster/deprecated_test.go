@@ -27,7 +27,7 @@ func TestPortsOfFirstRelease(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.followPorts(cmd.Flags())
-		if got := [3]int{f.node.udpPort, f.node.raftPort, f.node.httpPort}; got != want {
+		if got := [3]int{f.node.BroadcastPort, f.node.RaftPort, f.httpPort}; got != want {
 			t.Errorf("%s: got ports %v, want %v", when, got, want)
 		}
 		if err := markFixedPorts(dir); err != nil {

@@ -16,12 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	supportcmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/server"
 )
 
 const (
@@ -73,23 +71,22 @@ func (d *dev) run(cmd *cobra.Command) (err error) {
 	if last := d.port + (devNodes-1)*devStep + 3; d.port < 1 || last > 65535 {
 		return usageError(fmt.Errorf("--port is %d, and ports up to %d are needed", d.port, last), "give a port from 1 to 65332")
 	}
-	began := time.Now()
+	began, kept := time.Now(), d.dataDir != ""
+	if !kept {
+		if d.dataDir, err = os.MkdirTemp("", "pyro-cluster-dev-"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(d.dataDir)) }()
+	}
 	nodes, err := d.bind(cmd)
 	if err != nil {
 		return err
 	}
-	if d.dataDir == "" {
-		if d.dataDir, err = os.MkdirTemp("", "pyro-cluster-dev-"); err != nil {
-			closeAll(nodes)
+	defer closeAll(nodes)
+	if kept {
+		if err := d.claimDir(); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, os.RemoveAll(d.dataDir)) }()
-	} else if err := d.claimDir(); err != nil {
-		closeAll(nodes)
-		return err
-	}
-	for i, n := range nodes {
-		n.cfg.dataDir = filepath.Join(d.dataDir, fmt.Sprintf("node%d", i+1))
 	}
 	return d.serve(cmd.Context(), nodes, began)
 }
@@ -106,26 +103,29 @@ func (d *dev) addresses() []string {
 }
 
 // bind binds the sockets of all nodes before anything is written.
-func (d *dev) bind(cmd *cobra.Command) ([]*node, error) {
-	about := &support.Node{Log: new(support.Tail), Settings: supportcmd.Settings(cmd.Flags(), origin)}
-	log := newLogger(cmd.ErrOrStderr(), d.log, d.format, about.Log)
-	spans := d.g.traces.LogTo(log)
+func (d *dev) bind(cmd *cobra.Command) ([]*server.Node, error) {
+	log, about := nodeLog(cmd, d.log, d.format)
+	spans := d.g.traces.LogTo(log).Provider()
 	peers := make([]string, devNodes)
 	for i := range peers {
 		peers[i] = join("localhost", d.port+i*devStep+2)
 	}
-	var nodes []*node
+	var nodes []*server.Node
 	for i := range devNodes {
-		port := d.port + i*devStep
-		n, err := bindNode(nodeConfig{
-			name: fmt.Sprintf("node%d", i+1), host: "localhost", port: port, udpPort: port + 1, raftPort: port + 2, httpPort: port + 3,
-			raftAdvertise: peers[i],
-			expect:        devNodes, join: peers, profile: cluster.ProfileLAN,
-			clients: core.DaemonOptions{AcceptPickle: d.pickle}, pprof: d.pprof, removeDead: defaultRemoveDead, traces: spans, support: about, log: log,
-			gateway: &gateway.Options{Expose: gateway.DefaultExpose + "|" + demoGroup},
+		name, port := fmt.Sprintf("node%d", i+1), d.port+i*devStep
+		web := &server.HTTPConfig{Port: port + 3, Gateway: &gateway.Options{Expose: gateway.DefaultExpose + "|" + demoGroup}}
+		if d.pprof {
+			web.Profiler = profiler()
+		}
+		n, err := server.New(server.Config{
+			DataDir: filepath.Join(d.dataDir, name), Name: name, Expect: devNodes, Join: peers, Profile: cluster.ProfileLAN,
+			Port: port, BroadcastPort: port + 1, RaftPort: port + 2, RaftAdvertise: peers[i], HTTP: web,
+			AcceptPickle: d.pickle, ReplaceDeadNodes: never,
+			Logger: log, TracerProvider: spans, Version: programVersion(), Support: about,
 		})
 		if err != nil {
 			closeAll(nodes)
+			err = nodeError(err, exitFailed)
 			if f, ok := errors.AsType[*failure](err); ok {
 				f.hint = fmt.Sprintf("stop its user, or choose another --port; %d to %d are needed", d.port, d.port+(devNodes-1)*devStep+3)
 			}
@@ -136,9 +136,9 @@ func (d *dev) bind(cmd *cobra.Command) ([]*node, error) {
 	return nodes, nil
 }
 
-func closeAll(nodes []*node) {
+func closeAll(nodes []*server.Node) {
 	for _, n := range nodes {
-		n.closeSockets()
+		n.Close()
 	}
 }
 
@@ -174,21 +174,22 @@ func (d *dev) claimDir() error {
 }
 
 // serve runs everything until ctx ends or a part fails.
-func (d *dev) serve(ctx context.Context, nodes []*node, began time.Time) error {
+func (d *dev) serve(ctx context.Context, nodes []*server.Node, began time.Time) error {
 	running, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var all sync.WaitGroup
-	ready := make(chan struct{}, len(nodes)) // room for all: nobody waits to say it
+	loaded, done := tuneProcess()
+	defer done()
+	loaded() // there is little to load
 	for _, n := range nodes {
-		n.cfg.onReady = func() { ready <- struct{}{} }
 		all.Go(func() {
-			if err := n.run(running); err != nil {
-				fail(err)
+			if err := n.Run(running); err != nil {
+				fail(nodeError(err, exitFailed))
 			}
 		})
 	}
 	fmt.Fprintf(d.out, "three nodes: %s (data in %s)\n", strings.Join(d.addresses(), ", "), d.dataDir)
-	err := d.serveDemo(running, fail, ready, began)
+	err := d.serveDemo(running, fail, nodes, began)
 	fail(err) // what ended the demo ends the nodes
 	all.Wait()
 	if ctx.Err() != nil { // the request to stop, however far the start had come
@@ -198,7 +199,7 @@ func (d *dev) serve(ctx context.Context, nodes []*node, began time.Time) error {
 }
 
 // serveDemo serves the replicas of the demo group and tells when all of it works.
-func (d *dev) serveDemo(ctx context.Context, fail context.CancelCauseFunc, ready <-chan struct{}, began time.Time) error {
+func (d *dev) serveDemo(ctx context.Context, fail context.CancelCauseFunc, nodes []*server.Node, began time.Time) error {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	members := make(map[string]python.URI, devNodes)
@@ -220,7 +221,7 @@ func (d *dev) serveDemo(ctx context.Context, fail context.CancelCauseFunc, ready
 		})
 		members[id] = uri
 	}
-	if err := d.start(ctx, members, ready); err != nil {
+	if err := d.start(ctx, members, nodes); err != nil {
 		return err
 	}
 	d.printReady(time.Since(began))
@@ -230,14 +231,15 @@ func (d *dev) serveDemo(ctx context.Context, fail context.CancelCauseFunc, ready
 
 // start waits for the nodes, makes the replicas members of the group, and checks that calls work
 // through each node.
-func (d *dev) start(ctx context.Context, members map[string]python.URI, ready <-chan struct{}) error {
+func (d *dev) start(ctx context.Context, members map[string]python.URI, nodes []*server.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, d.g.timeout)
 	defer cancel()
-	for range devNodes {
-		select {
-		case <-ready:
-		case <-ctx.Done():
-			return fmt.Errorf("the nodes did not get ready: %w", context.Cause(ctx))
+	for _, n := range nodes {
+		if err := n.Ready(ctx); errors.Is(err, server.ErrStopped) {
+			<-ctx.Done() // the goroutine that ran it is about to report why
+			return context.Cause(ctx)
+		} else if err != nil {
+			return err
 		}
 	}
 	c, err := d.g.clientOf(d.addresses())

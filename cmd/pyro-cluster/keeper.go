@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"log/slog"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +22,7 @@ that is alone on its machine needs a keeper.  Name its address in AnswerOptions.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			defer asService(cmd)()
 			opts := core.DaemonOptions{Answers: core.AnswerOptions{Dir: args[0]}, Advertise: "localhost"}
-			if _, err := g.secure.server("", slog.New(slog.DiscardHandler), &opts); err != nil {
+			if err := g.secure.protect("", &opts); err != nil {
 				return err
 			}
 			d, err := core.Listen(join(host, port), opts)

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,7 +16,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
-	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )
 
 // systemCA is the --tls-ca that means the authorities of the operating system.
@@ -29,31 +27,7 @@ type security struct {
 	commonName    bool
 	secretFile    string
 
-	files []certFiles // those that were read
-
 	intercept func(ctx context.Context, to python.URI, method string, run func(context.Context) error) error // makes the calls; may be nil
-}
-
-// certFiles are files with certificates, and the flags that name them.
-type certFiles struct {
-	*certs.Files
-	cert, ca string
-}
-
-// certificates returns all that the files hold now.
-func (s *security) certificates() []metricsnode.Certificate {
-	var all []metricsnode.Certificate
-	add := func(flag string, certs []*x509.Certificate) {
-		for _, c := range certs {
-			all = append(all, metricsnode.Certificate{Flag: flag, Subject: c.Subject.String(), Expires: c.NotAfter})
-		}
-	}
-	for _, f := range s.files {
-		own, authorities := f.Certificates()
-		add(f.cert, own)
-		add(f.ca, authorities)
-	}
-	return all
 }
 
 // securityFlags are the names of the flags, for commands to which they mean nothing.
@@ -86,10 +60,11 @@ func (s *security) client() (core.ProxyOptions, error) {
 	if s.cert != "" && s.ca == "" {
 		return opts, usageError(errors.New("--tls-cert without --tls-ca"), "say with --tls-ca whom to trust")
 	}
-	var err error
-	if opts.TLSSource, err = s.source(nil); err != nil {
+	files, err := s.clientFiles(nil)
+	if err != nil {
 		return opts, err
 	}
+	opts.TLSSource = tlsSource(files)
 	secret, err := s.secret()
 	if secret != "" {
 		opts.Handshake = secret
@@ -104,8 +79,8 @@ func withoutSecret(opts core.ProxyOptions) core.ProxyOptions {
 	return opts
 }
 
-// source returns where a client's configuration for TLS comes from; nil without --tls-ca.
-func (s *security) source(log *slog.Logger) (func() *tls.Config, error) {
+// clientFiles reads the files for outgoing TLS connections.  It returns nil without --tls-ca.
+func (s *security) clientFiles(log *slog.Logger) (*certs.Files, error) {
 	if s.ca == "" {
 		return nil, nil
 	}
@@ -113,12 +88,15 @@ func (s *security) source(log *slog.Logger) (func() *tls.Config, error) {
 	if ca == systemCA {
 		ca = ""
 	}
-	files, err := tlsFiles("--tls-ca, --tls-cert and --tls-key", certs.Options{Cert: s.cert, Key: s.key, CA: ca, Logger: log})
-	if err != nil {
-		return nil, err
+	return tlsFiles("--tls-ca, --tls-cert and --tls-key", certs.Options{Cert: s.cert, Key: s.key, CA: ca, Logger: log})
+}
+
+// tlsSource returns the source of TLS configurations for files, or nil if files is nil.
+func tlsSource(files *certs.Files) func() *tls.Config {
+	if files == nil {
+		return nil
 	}
-	s.files = append(s.files, certFiles{files, "tls-cert", "tls-ca"})
-	return files.Config, nil
+	return files.Config
 }
 
 // secret returns the first line of --secret-file; empty without the flag.
@@ -158,35 +136,45 @@ func secretLines(flag, file string) ([]textfile.Line, error) {
 	return lines, nil
 }
 
-// server puts what a node asks of its clients into opts, and returns the check of their secret, if
-// there is one.
-func (s *security) server(clientCA string, log *slog.Logger, opts *core.DaemonOptions) (secret auth.Check, err error) {
+// serverCredentials reads a server's TLS files and the secrets of its clients.  Each is nil if its
+// flags are not given.
+func (s *security) serverCredentials(clientCA string, log *slog.Logger) (files *certs.Files, secret auth.Check, err error) {
 	if err := s.check(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if clientCA != "" && s.cert == "" {
-		return nil, usageError(errors.New("--tls-client-ca without --tls-cert"), "give the node a certificate with --tls-cert and --tls-key")
+		return nil, nil, usageError(errors.New("--tls-client-ca without --tls-cert"), "give the node a certificate with --tls-cert and --tls-key")
 	}
 	if s.cert != "" {
-		files, err := tlsFiles("--tls-cert, --tls-key and --tls-client-ca", certs.Options{Cert: s.cert, Key: s.key, CA: clientCA, Logger: log})
+		files, err = tlsFiles("--tls-cert, --tls-key and --tls-client-ca", certs.Options{Cert: s.cert, Key: s.key, CA: clientCA, Logger: log})
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		s.files = append(s.files, certFiles{files, "tls-cert", "tls-client-ca"})
-		opts.TLS = files.Server()
 	}
 	if _, err := s.secret(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if s.secretFile != "" {
 		if secret, err = auth.SecretFileWithLogger(s.secretFile, log); err != nil {
-			return nil, usageError(err, "")
+			return nil, nil, usageError(err, "")
 		}
+	}
+	return files, secret, nil
+}
+
+// protect makes a daemon require the TLS and the secret that the flags name.
+func (s *security) protect(clientCA string, opts *core.DaemonOptions) error {
+	files, secret, err := s.serverCredentials(clientCA, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	if files != nil {
+		opts.TLS = files.Server()
 	}
 	if policy := (authn.Policy{Secret: secret, Certificate: clientCA != ""}); policy.Closed() {
 		opts.ValidateHandshake = policy.ValidateHandshake
 	}
-	return secret, nil
+	return nil
 }
 
 // tlsFiles reads the files of some flags.

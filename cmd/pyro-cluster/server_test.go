@@ -64,8 +64,8 @@ func TestDatagramsOnLoopback(t *testing.T) {
 			}
 			f.followPorts(cmd.Flags())
 			cfg, err := f.config(cmd)
-			if err != nil || cfg.udpPort != tt.want {
-				t.Errorf("%q: got port %d, %v, want %d", tt.args, cfg.udpPort, err, tt.want)
+			if err != nil || cfg.BroadcastPort != tt.want {
+				t.Errorf("%q: got port %d, %v, want %d", tt.args, cfg.BroadcastPort, err, tt.want)
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func TestPorts(t *testing.T) {
 		}
 		f.followPorts(cmd.Flags())
 		cfg, err := f.config(cmd)
-		if got := [4]int{cfg.port, cfg.udpPort, cfg.raftPort, cfg.httpPort}; err != nil || got != tt.want {
+		if got := [4]int{cfg.Port, cfg.BroadcastPort, cfg.RaftPort, f.httpPort}; err != nil || got != tt.want {
 			t.Errorf("%q: got ports %v, %v, want %v", tt.args, got, err, tt.want)
 		}
 	}

@@ -9,6 +9,3 @@ import (
 
 // passedSignals go on to the command of "lock" and "elect", beside those that ask for a stop.
 var passedSignals = []os.Signal{syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2}
-
-// socket is what the system calls a socket by.
-type socket = int

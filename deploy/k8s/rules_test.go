@@ -53,7 +53,7 @@ func check(m *manifests) problems {
 		checkStorage(p, s)
 		checkTLS(p, s)
 		checkProtection(p, m, w)
-		checkGrace(p, w, "../../cmd/pyro-cluster/node.go", "drainTimeout", "handOverTimeout")
+		checkGrace(p, w, "../../server/run.go", "drainTimeout", "handOverTimeout")
 		p.require(preStop(w) > 0, "%s: no preStop: clients come while nobody listens", w)
 	}
 	for _, d := range m.deployments {

@@ -64,6 +64,9 @@ func (l Limit) Admit(c net.Conn, use Use) error {
 	return fmt.Errorf("%w: the last of %d are kept for the disk and for other nodes", syscall.EMFILE, l)
 }
 
+// Current returns the limit of this process.  Unlike [Keep], it affects no other connections.
+func Current() Limit { return systemLimit() }
+
 var kept atomic.Int64
 
 // Keep makes this process keep the reserve from now on, and returns its limit.

@@ -37,12 +37,6 @@ var Parts = []struct{ Name, About string }{
 	{"runtime.json", "its version of Go, memory and processors"},
 }
 
-// Node is what a node knows for a bundle.
-type Node struct {
-	Log      *Tail // the end of the node's log
-	Settings []Setting
-}
-
 // Setting is a flag, its value, and where that comes from.
 type Setting struct {
 	Flag  string `json:"flag"`
@@ -50,12 +44,15 @@ type Setting struct {
 	From  string `json:"from"`
 }
 
-// Servant returns the object for bundles.  Authorize refuses those who may not administer the
-// cluster.
-func (n *Node) Servant(metrics prometheus.Gatherer, authorize func(ctx context.Context) error) *expose.Servant {
+// Servant returns the object that serves a node's [Parts].  log returns the end of the node's log, and
+// may be nil.  authorize refuses callers without the admin permission.
+func Servant(log func() []byte, settings any, metrics prometheus.Gatherer, authorize func(ctx context.Context) error) *expose.Servant {
+	if log == nil {
+		log = func() []byte { return nil }
+	}
 	parts := map[string]func() ([]byte, error){
-		"log.txt":        func() ([]byte, error) { return n.Log.Bytes(), nil },
-		"config.json":    func() ([]byte, error) { return json.MarshalIndent(n.Settings, "", "  ") },
+		"log.txt":        func() ([]byte, error) { return log(), nil },
+		"config.json":    func() ([]byte, error) { return json.MarshalIndent(settings, "", "  ") },
 		"metrics.txt":    func() ([]byte, error) { return metricsText(metrics) },
 		"goroutines.txt": func() ([]byte, error) { return profile("goroutine", 1) },
 		"heap.pprof":     func() ([]byte, error) { return profile("heap", 0) },

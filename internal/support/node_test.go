@@ -13,12 +13,12 @@ import (
 // to those who may.
 func TestWhoMayRead(t *testing.T) {
 	t.Parallel()
-	n := &Node{Log: new(Tail), Settings: []Setting{{"otlp", "http://me:geheim@collector", "default"}}}
-	n.Log.Write([]byte("level=INFO token=geheim\n"))
+	log, settings := new(Tail), []Setting{{"otlp", "http://me:geheim@collector", "default"}}
+	log.Write([]byte("level=INFO token=geheim\n"))
 	refusal := errors.New("may not administer the cluster")
 	for _, refused := range []error{nil, refusal} {
 		asked := 0
-		s := n.Servant(prometheus.NewRegistry(), func(context.Context) error { asked++; return refused })
+		s := Servant(log.Bytes, settings, prometheus.NewRegistry(), func(context.Context) error { asked++; return refused })
 		for _, part := range Parts {
 			text, err := s.Methods[0].Func(t.Context(), []any{part.Name})
 			if err != refused {

@@ -3,6 +3,11 @@ package support
 import (
 	"github.com/spf13/pflag"
 
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/internal/support"
 )
 
@@ -14,7 +19,10 @@ const ObjectID = support.ObjectID
 // Node is a node's part of a bundle.
 //
 // Deprecated: Package server runs a whole node, which serves support bundles.
-type Node = support.Node
+type Node struct {
+	Log      *Tail // the end of the node's log
+	settings []support.Setting
+}
 
 // Tail keeps the latest lines that are written to it.
 //
@@ -25,5 +33,10 @@ type Tail = support.Tail
 //
 // Deprecated: Package server runs a whole node, which serves support bundles.
 func NewNode(flags *pflag.FlagSet, origin func(*pflag.Flag) string) *Node {
-	return &Node{Log: new(Tail), Settings: Settings(flags, origin)}
+	return &Node{Log: new(Tail), settings: Settings(flags, origin)}
+}
+
+// Servant returns the object for bundles.  authorize refuses callers without the admin permission.
+func (n *Node) Servant(metrics prometheus.Gatherer, authorize func(ctx context.Context) error) *expose.Servant {
+	return support.Servant(n.Log.Bytes, n.settings, metrics, authorize)
 }

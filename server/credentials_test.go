@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"net/http"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 func tokenOf(t *testing.T, secret string) string {
@@ -74,7 +75,7 @@ func TestRouterKeepsNamedSecrets(t *testing.T) {
 	t.Parallel()
 	n := startClosedNode(t)
 	n.setSecrets("shared-0123456789")
-	n.must("all", "acl", "set", "--default")
+	n.setRules("")
 	secret := secretOf("call")
 	type dict = map[string]any
 	for _, tt := range []struct {
@@ -105,7 +106,7 @@ func TestMetricsOfClosedNode(t *testing.T) {
 	t.Parallel()
 	n := startClosedNode(t)
 	object := "http." + private + ".plan"
-	n.must("all", "ns", "register", "http.refused", n.object.String())
+	check(t, n.admin.Register(t.Context(), "http.refused", n.object, naming.RegisterOptions{}))
 	for _, c := range []credentials{{}, n.user("nobody"), n.user("lookup")} {
 		n.client(c)("GET /pyro/http.refused/echo")
 	}
@@ -124,12 +125,10 @@ func TestMetricsOfClosedNode(t *testing.T) {
 			t.Errorf("%s: want a pseudonym in anonymous scrapes only", series)
 		}
 	}
-	if top := n.must("lookup", "top", "--once"); strings.Contains(top, "hidden-") {
-		t.Errorf("top shows pseudonyms:\n%s", top)
-	}
 
 	// Calls to a name that has disappeared are an outage.
-	n.must("all", "ns", "remove", object)
+	_, err := n.admin.Remove(t.Context(), object)
+	check(t, err)
 	n.proxy(object, n.user("all")).Call(t.Context(), "echo", nil)
 	if want := `pyro_failover_calls_total{group="` + object + `",outcome="not_executed"} 1`; !strings.Contains(n.client(n.user("all"))("GET /metrics").body, want) {
 		t.Errorf("got no %s", want)

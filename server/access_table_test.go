@@ -1,4 +1,4 @@
-package main
+package server
 
 import "github.com/pyro-cluster/pyro-cluster/core/python"
 

@@ -1,7 +1,6 @@
-package main
+package server
 
 import (
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -9,24 +8,25 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // TestServicesUnderOtherNames registers the services of a node under other names.  Whoever calls
 // them there would have the rights of the node, which passes the calls on.
 func TestServicesUnderOtherNames(t *testing.T) {
 	t.Parallel()
-	web := fmt.Sprint(freePorts(t, 0))
-	node := start(t, append(oneNode(t.TempDir()), "--http-port", web, "--gateway-expose", `http\.|Pyro\.`)...)
-	uri := uriOf(t, node.line("URI = "))
-	node.line("ready")
-	at := join(uri.Host, uri.Port)
+	cfg := single(t)
+	cfg.HTTP.Gateway = &gateway.Options{Expose: `http\.|Pyro\.`}
+	node := startNode(t, cfg)
+	uri, web, names := node.URI(), strings.TrimPrefix(node.HTTPAddr(), "localhost:"), clientOf(t, node, core.ProxyOptions{})
 	ask := func(object, method string) error {
 		p := core.NewProxy(python.URI{Protocol: "PYRO", Object: object, Host: uri.Host, Port: uri.Port}, core.ProxyOptions{})
 		defer p.Close()
 		return p.Call(t.Context(), method, nil)
 	}
 	for name, method := range map[string]string{"Pyro.Cluster": "nodes", "Pyro.EventService": "topics", "Pyro.NameServer": "count"} {
-		must(t, "ns", "register", "http."+name, "PYRO:"+name+"@"+at, "--ns", at)
+		check(t, names.Register(t.Context(), "http."+name, node.daemon.URI(name), naming.RegisterOptions{}))
 		if err := ask(name, method); err != nil {
 			t.Errorf("%s itself: %v", name, err)
 		}

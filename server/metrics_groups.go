@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"sync"
@@ -30,7 +30,7 @@ func newRegisteredGroups(next failover.Observer, exists func(name string) bool) 
 }
 
 // isRegistered reports whether this node's replica of the registry has a name.
-func (n *node) isRegistered(name string) bool {
+func (n *Node) isRegistered(name string) bool {
 	view := n.raft.Load().LocalView()
 	_, isEntry := view.Entry(name)
 	_, isGroup := view.Group(name)

@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"net/http"
 	"path/filepath"
@@ -16,11 +15,14 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // users are the authenticated callers.  Each has the permission that it is named after, for all
@@ -40,7 +42,8 @@ type closedNode struct {
 	uri                       python.URI
 	http                      string
 	dir, secrets              string
-	flags                     []string // for commands, without a secret
+	node                      *Node
+	admin                     *naming.Client // of the user "all"
 	withCert, noCert, foreign *tls.Config
 	object                    python.URI
 
@@ -50,7 +53,7 @@ type closedNode struct {
 
 func startClosedNode(t *testing.T) *closedNode {
 	t.Helper()
-	n := &closedNode{t: t, dir: t.TempDir(), http: join("localhost", freePorts(t, 0))}
+	n := &closedNode{t: t, dir: t.TempDir()}
 	n.secrets = filepath.Join(n.dir, "secrets")
 	n.setSecrets()
 	ours, theirs := testcert.New(t, "ours"), testcert.New(t, "theirs")
@@ -64,10 +67,15 @@ func startClosedNode(t *testing.T) *closedNode {
 	clientCert, clientKey := ours.Issue(t, "client")
 	n.withCert, n.noCert, n.foreign = config(clientCert, clientKey), config("", ""), config(theirs.Issue(t, "client"))
 	cert, key := ours.Issue(t, "node", "localhost", "127.0.0.1", "::1")
-	node := start(t, oneNode(filepath.Join(n.dir, "data"), "--http-port", strings.TrimPrefix(n.http, "localhost:"), "--pprof",
-		"--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ours.File, "--secret-file", n.secrets)...)
-	n.uri = uriOf(t, node.line("URI = "))
-	n.flags = []string{"--ns", join(n.uri.Host, n.uri.Port), "--tls-ca", ours.File, "--tls-cert", clientCert, "--tls-key", clientKey}
+	files, err := certs.Open(certs.Options{Cert: cert, Key: key, CA: ours.File})
+	check(t, err)
+	cfg := single(t)
+	cfg.HTTP = &HTTPConfig{Gateway: &gateway.Options{}, Profiler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
+	cfg.TLS = files.Config
+	cfg.Secret, err = auth.SecretFile(n.secrets)
+	check(t, err)
+	n.node = startNode(t, cfg)
+	n.uri, n.http = n.node.URI(), n.node.HTTPAddr()
 
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{ValidateHandshake: func(_ context.Context, handshake any) (any, error) {
 		n.mu.Lock()
@@ -84,15 +92,18 @@ func startClosedNode(t *testing.T) *closedNode {
 		t.Fatal(err)
 	}
 
-	node.line("ready")
 	rules := "rules:\n"
 	for _, user := range users[1:] {
 		rules += fmt.Sprintf("  - {who: %s, may: %s}\n", userName(user), user)
 	}
-	writeFile(t, filepath.Join(n.dir, "rules"), rules)
-	n.must("all", "acl", "set", filepath.Join(n.dir, "rules"))
-	n.must("all", "ns", "register", "http."+private+".plan", n.object.String())
-	n.must("all", "events", "create", private)
+	asAdmin := core.ProxyOptions{TLS: n.withCert, Handshake: secretOf("all")}
+	n.admin = clientOf(t, n.node, asAdmin)
+	n.setRules(rules)
+	check(t, n.admin.Register(t.Context(), "http."+private+".plan", n.object, naming.RegisterOptions{}))
+	topics, err := events.NewClient([]string{n.node.Addr()}, events.ClientOptions{Proxy: asAdmin})
+	check(t, err)
+	defer topics.Close()
+	check(t, topics.CreateTopic(t.Context(), private, events.TopicOptions{}))
 	return n
 }
 
@@ -104,12 +115,12 @@ func (n *closedNode) setSecrets(more ...string) {
 	writeFile(n.t, n.secrets, strings.Join(more, "\n")+"\n")
 }
 
-// must runs a command as a user.
-func (n *closedNode) must(user string, args ...string) string {
+// setRules replaces the ACL.  An empty text restores the default.
+func (n *closedNode) setRules(text string) {
 	n.t.Helper()
-	file := filepath.Join(n.t.TempDir(), "secret")
-	writeFile(n.t, file, secretOf(user))
-	return must(n.t, slices.Concat(args, n.flags, []string{"--secret-file", file})...)
+	before, err := n.admin.Rules(n.t.Context())
+	check(n.t, err)
+	check(n.t, n.admin.SetRules(n.t.Context(), text, before.Revision))
 }
 
 // received returns the handshakes that the object's server has received since the last call.
@@ -216,13 +227,8 @@ func TestAccess(t *testing.T) {
 }
 
 func (n *closedNode) checkRoutesListed() {
-	unstarted, err := bindNode(nodeConfig{host: "localhost", pprof: true, gateway: &gateway.Options{}, log: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	defer unstarted.closeSockets()
-	patterns := unstarted.page.Patterns()
-	for _, route := range unstarted.routes() {
+	patterns := n.node.ui.Patterns()
+	for _, route := range n.node.routes() {
 		patterns = append(patterns, route.Pattern)
 	}
 	mux, tried := http.NewServeMux(), map[string]bool{}
@@ -267,9 +273,6 @@ func (n *closedNode) checkRoutes() {
 	for _, user := range users {
 		do := n.client(n.user(user))
 		for request, who := range routeAccess {
-			if strings.Contains(request, "/pprof/profile") && permits(who, user) {
-				continue // a profile takes a second
-			}
 			r := do(request)
 			refused := r.status == http.StatusForbidden && strings.Contains(r.body, " may not ")
 			if refused == permits(who, user) || r.status == http.StatusUnauthorized || strings.HasPrefix(r.body, "403 Forbidden - sign in") {

@@ -1,4 +1,4 @@
-package main
+package server
 
 import (
 	"context"
@@ -19,13 +19,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 )
 
+// maxScrapes is the number of concurrent scrapes.  Further ones get status 503.
+const maxScrapes = 4
+
 // metricsHandler answers scrapes, with whatever metrics can be read.  Callers that may not see
 // names get pseudonyms in their place.  Each kind has its own limit of concurrent scrapes, so
 // anonymous callers cannot crowd out an authenticated Prometheus.
-func (n *node) metricsHandler() http.Handler {
-	registry := n.watch.registry
+func (n *Node) metricsHandler() http.Handler {
+	registry := n.metrics.registry
 	opts := promhttp.HandlerOpts{
-		ErrorLog:            slog.NewLogLogger(n.cfg.log.Handler(), slog.LevelWarn),
+		ErrorLog:            slog.NewLogLogger(n.log.Handler(), slog.LevelWarn),
 		ErrorHandling:       promhttp.ContinueOnError,
 		Registry:            registry,
 		MaxRequestsInFlight: maxScrapes,
@@ -44,8 +47,8 @@ func (n *node) metricsHandler() http.Handler {
 // scrapeRulesTimeout bounds how long a scrape waits for a starting node to learn the ACL.
 const scrapeRulesTimeout = time.Second
 
-func (n *node) maySeeMetricNames(ctx context.Context) bool {
-	if !n.door.Closed() {
+func (n *Node) maySeeMetricNames(ctx context.Context) bool {
+	if !n.policy.Closed() {
 		return true // a scraper has no way to identify itself
 	}
 	if c, _ := acl.CallerFrom(ctx); c.Stranger {

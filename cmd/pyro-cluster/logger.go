@@ -1,0 +1,33 @@
+package main
+
+import (
+	"bytes"
+	"io"
+	"log/slog"
+
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
+	"github.com/pyro-cluster/pyro-cluster/core"
+)
+
+// newLogger returns a logger that writes to w, and the same to copies.
+func newLogger(w io.Writer, level, format string, copies ...io.Writer) *slog.Logger {
+	var l slog.Level
+	if err := l.UnmarshalText([]byte(level)); err != nil {
+		panic(err) // the flag allows only slog's words
+	}
+	opts := &slog.HandlerOptions{Level: l}
+	handler := func(w io.Writer) slog.Handler {
+		if format == "json" {
+			return slog.NewJSONHandler(w, opts)
+		}
+		return slog.NewTextHandler(w, opts)
+	}
+	if o, ok := w.(*outlet.Outlet); ok { // a program may read the log: what is said about lost lines has the form of the others
+		o.DescribeLost(func(count int) []byte {
+			var line bytes.Buffer
+			slog.New(handler(&line)).Error("lines of the log were lost: nobody read them, or they could not be written", "count", count)
+			return line.Bytes()
+		})
+	}
+	return slog.New(core.NewLogHandler(handler(io.MultiWriter(append([]io.Writer{w}, copies...)...))))
+}

@@ -1,0 +1,36 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/pprof"
+	"os"
+	"strings"
+)
+
+// profiler returns the handler for /debug/pprof/.
+func profiler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/cmdline", serveCommandLine)
+	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
+	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return mux
+}
+
+// serveCommandLine is [pprof.Cmdline] without the credentials in URLs.
+func serveCommandLine(w http.ResponseWriter, _ *http.Request) {
+	args := make([]string, len(os.Args))
+	for i, arg := range os.Args {
+		args[i] = arg
+		if value, ok := strings.CutPrefix(arg, "--otlp="); ok {
+			args[i] = "--otlp=" + redactURL(value)
+		} else if i > 0 && os.Args[i-1] == "--otlp" {
+			args[i] = redactURL(arg)
+		}
+	}
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	fmt.Fprint(w, strings.Join(args, "\x00"))
+}

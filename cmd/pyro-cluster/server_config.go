@@ -1,0 +1,182 @@
+package main
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	supportcmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
+	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	"github.com/pyro-cluster/pyro-cluster/server"
+)
+
+// config turns the flags into a valid configuration.
+func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) {
+	cfg = f.node
+	cfg.Version, cfg.Profile = programVersion(), cluster.Profile(f.profile)
+	if cfg.Consistency, err = parseConsistency(f.consistency); err != nil {
+		return cfg, err
+	}
+	memory, err := topics.ParseSize(f.maxMemory)
+	if err != nil || memory < 1 || memory > math.MaxInt {
+		return cfg, usageError(fmt.Errorf("--max-memory-per-client is %q", f.maxMemory), "write it as 500MB or 2GiB")
+	}
+	cfg.Limits.MaxMemoryPerClient = int(memory)
+	cfg.Logger, cfg.Support = nodeLog(cmd, f.logLevel, f.logFormat)
+	if err := f.configSecurity(&cfg); err != nil {
+		return cfg, err
+	}
+	if cfg.HTTP, err = f.configHTTP(cfg.Logger); err != nil {
+		return cfg, err
+	}
+	if err := f.checkZeros(); err != nil {
+		return cfg, err
+	}
+	cfg.Host = cmp.Or(cfg.Host, "0.0.0.0") // an empty --host means all addresses
+	cfg.RemoveDeadMembers, cfg.ReplaceDeadNodes = cmp.Or(cfg.RemoveDeadMembers, never), cmp.Or(cfg.ReplaceDeadNodes, never)
+	if f.backup.Dir != "" {
+		cfg.Backup = &f.backup
+	}
+	return cfg, nodeError(cfg.Validate(), exitUsage)
+}
+
+// never is the duration that disables a feature in a [server.Config].  The flags use 0.
+const never time.Duration = -1
+
+// checkZeros refuses the values of flags that a [server.Config] would take for "default" or "never".
+func (f *serverFlags) checkZeros() error {
+	switch l := f.node.Limits; {
+	case f.node.RemoveDeadMembers < 0:
+		return usageError(fmt.Errorf("--remove-dead is %v", f.node.RemoveDeadMembers), "give a time such as 10m, or 0 to keep dead members")
+	case f.backup.Interval < time.Minute:
+		return usageError(fmt.Errorf("--backup-every is %v", f.backup.Interval), "give a minute or more")
+	case f.backup.Keep < 1:
+		return usageError(fmt.Errorf("--backup-keep is %d", f.backup.Keep), "keep one or more")
+	case l.MaxConnections < 1:
+		return usageError(fmt.Errorf("--max-connections is %d", l.MaxConnections), "give one or more")
+	case l.MaxCallsPerClient < 1:
+		return usageError(fmt.Errorf("--max-calls-per-client is %d", l.MaxCallsPerClient), "give one or more")
+	}
+	return nil
+}
+
+// nodeLog returns the logger for a command's nodes, and their contribution to support bundles.
+func nodeLog(cmd *cobra.Command, level, format string) (*slog.Logger, server.SupportInfo) {
+	tail := new(support.Tail)
+	return newLogger(cmd.ErrOrStderr(), level, format, tail), server.SupportInfo{Log: tail.Bytes, Settings: supportcmd.Settings(cmd.Flags(), origin)}
+}
+
+// configHTTP returns nil for --http-port 0.  It checks the gateway's flags even then.
+func (f *serverFlags) configHTTP(log *slog.Logger) (*server.HTTPConfig, error) {
+	cfg := &server.HTTPConfig{Port: f.httpPort}
+	if !f.noGateway {
+		f.gateway.Log = log
+		opts, err := f.gateway.Options(usageError)
+		if err != nil {
+			return nil, err
+		}
+		cfg.Gateway = &opts
+	}
+	switch {
+	case f.httpPort == 0 && f.pprof:
+		return nil, usageError(errors.New("--pprof with --http-port 0"), "give a --http-port, which serves the profiles")
+	case f.httpPort == 0:
+		return nil, nil
+	case f.pprof:
+		cfg.Profiler = profiler()
+	}
+	return cfg, nil
+}
+
+// configSecurity reads the files with certificates and secrets.
+func (f *serverFlags) configSecurity(cfg *server.Config) error {
+	nodes, err := f.readNodeTLS(cfg.Logger)
+	if err != nil {
+		return err
+	}
+	clients, secret, err := f.secure.serverCredentials(f.clientCA, cfg.Logger)
+	if err != nil {
+		return err
+	}
+	dial, err := f.secure.clientFiles(cfg.Logger)
+	if err != nil {
+		return err
+	}
+	cfg.NodeTLS, cfg.NodeTLSOptional = tlsSource(nodes), f.nodeTLS == tlsOptional
+	cfg.TLS, cfg.TLSOptional, cfg.Secret = tlsSource(clients), f.clientTLS == tlsOptional, secret
+	cfg.DialTLS, cfg.DialTLSCommonName = tlsSource(dial), f.secure.commonName
+	cfg.Certificates = func() (c server.Certificates) {
+		c.Node, c.NodeCAs = certificatesOf(nodes)
+		c.Server, c.ClientCAs = certificatesOf(clients)
+		c.Dial, c.DialCAs = certificatesOf(dial)
+		return c
+	}
+	return nil
+}
+
+func certificatesOf(files *certs.Files) (own, authorities []*x509.Certificate) {
+	if files == nil {
+		return nil, nil
+	}
+	return files.Certificates()
+}
+
+// readNodeTLS reads the files for mutual TLS between nodes.  It returns nil if there are none.
+func (f *serverFlags) readNodeTLS(log *slog.Logger) (*certs.Files, error) {
+	if f.nodeCert == "" && f.nodeKey == "" && f.nodeCA == "" {
+		return nil, nil
+	}
+	if f.nodeCert == "" || f.nodeKey == "" || f.nodeCA == "" {
+		return nil, usageError(errors.New("--node-cert, --node-key and --node-ca belong together"), "give all three or none")
+	}
+	if u, err := url.Parse(f.node.NodeURI); err != nil || u.Scheme == "" || u.String() != f.node.NodeURI {
+		return nil, usageError(fmt.Errorf("--node-uri is %q", f.node.NodeURI), "give a URI such as "+cluster.DefaultNodeURI)
+	}
+	files, err := tlsFiles("--node-cert, --node-key and --node-ca", certs.Options{
+		Cert: f.nodeCert, Key: f.nodeKey, CA: f.nodeCA, Logger: log,
+		CheckCert: func(c *x509.Certificate) error { return cluster.CheckNodeCertificate(c, f.node.NodeURI) },
+	})
+	if errors.Is(err, cluster.ErrNodeCertificate) {
+		return nil, usageError(err, "") // it says what to do
+	}
+	if err != nil {
+		return nil, err
+	}
+	return files, nil
+}
+
+// configFlags names the flags behind the fields of a [server.Config] that its errors mention.
+var configFlags = map[string]string{
+	"DataDir": "--data-dir", "Name": "--name", "Expect": "--expect", "Join": "--join", "Profile": "--profile",
+	"Host": "--host", "Port": "--port", "RaftPort": "--raft-port", "BroadcastPort": "--udp-port", "HTTP.Port": "--http-port",
+	"Advertise": "--advertise", "RaftAdvertise": "--raft-advertise",
+	"TLS": "--tls-cert and --tls-key", "TLSOptional": "--tls optional",
+	"NodeTLS": "--node-cert, --node-key and --node-ca", "NodeTLSOptional": "--node-tls optional", "Insecure": "--insecure",
+	"AuditLog": "--audit-log", "Route": "--route", "NoRouter": "--no-router", "Autoclean": "--autoclean",
+	"Limits.MaxConnectionsPerClient": "--max-connections-per-client", "Limits.MaxRate": "--max-rate",
+}
+
+// nodeError rewords an error of package server in terms of flags.  code is the exit code for a
+// [server.ConfigError].
+func nodeError(err error, code int) error {
+	e, ok := errors.AsType[*server.ConfigError](err)
+	if !ok {
+		return dataError(err)
+	}
+	flag := func(field string) string { return cmp.Or(configFlags[field], field) }
+	if bind := bindError(e.Err, flag(e.Field)); isFailure(bind) {
+		return bind
+	}
+	problem, hint := e.Explain(flag)
+	return &failure{code, errors.New(problem), hint}
+}

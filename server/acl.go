@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net/http"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/audit"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// rules returns the cluster's ACL, as far as this node has applied the log.
+func (n *Node) rules() (text string, revision uint64) {
+	if raft := n.raft.Load(); raft != nil {
+		if d, ok := raft.LocalView().Document(naming.RulesDocument); ok {
+			return d.Text, d.Modified
+		}
+	}
+	return "", 0
+}
+
+// catchUp returns once the node has been up to date with a leader at any time since its start.
+func (n *Node) catchUp(ctx context.Context) error {
+	raft := n.raft.Load()
+	if raft == nil {
+		return errors.New("it reads its log")
+	}
+	_, err := raft.RecentView(ctx, math.MaxInt64)
+	return err
+}
+
+// changed passes the effects of a log entry to the audit log, the broker and the ACL guard.
+func (n *Node) changed(changes []fsm.Change) {
+	if n.audit != nil {
+		n.audit.Changed(changes)
+	}
+	n.events.Changes(changes)
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangeDocument || c.Kind == fsm.ChangeRestored }) {
+		n.guard.Changed()
+	}
+}
+
+func (n *Node) openAudit() (err error) {
+	if n.cfg.AuditLog == "" {
+		return nil
+	}
+	if n.audit, err = audit.Open(n.cfg.AuditLog, n.log); err == nil || errors.Is(err, cluster.ErrNewerVersion) {
+		return err
+	}
+	const f field = "AuditLog"
+	return &ConfigError{Field: string(f), Err: err, problem: textf("%v", err), hint: textf("name a file that the node may write with %s", f)}
+}
+
+// auditDecision records a refusal, or the action of an administrator.
+func (n *Node) auditDecision(c acl.Caller, do acl.Action, name string, d acl.Decision) {
+	if n.audit != nil {
+		n.audit.Judged(c, do, name, d)
+	}
+}
+
+// auditUnauthenticated records a request that the HTTP port refused for lack of credentials.
+func (n *Node) auditUnauthenticated(r *http.Request) {
+	const maxPath = 200 // the caller chooses it
+	c, _ := acl.CallerFrom(r.Context())
+	n.auditDecision(c, "http", r.URL.Path[:min(len(r.URL.Path), maxPath)], acl.Decision{})
+}

@@ -1,0 +1,146 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// admin adapts the Raft node to the administration API of the name server and of the web UI.
+type admin struct{ *cluster.Node }
+
+func (a admin) Nodes(ctx context.Context) ([]naming.NodeInfo, error) {
+	members, err := a.Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	infos := make([]naming.NodeInfo, len(members))
+	for i, m := range members {
+		infos[i] = nodeInfo(m)
+	}
+	return infos, nil
+}
+
+func nodeInfo(m cluster.Member) naming.NodeInfo {
+	return naming.NodeInfo{
+		ID: m.ID, Name: m.Name, PyroAddress: m.PyroAddress, RaftAddress: m.RaftAddress, HTTPAddress: m.HTTPAddress,
+		Role: role(m), Version: m.Version,
+	}
+}
+
+func (a admin) Health(ctx context.Context) (self string, nodes []naming.NodeHealth, err error) {
+	for _, h := range a.Node.Health(ctx) {
+		nodes = append(nodes, naming.NodeHealth{
+			NodeInfo: nodeInfo(h.Member), Alive: h.Alive, Ready: h.Ready, Reason: h.Reason, Leader: h.Follows, Applied: h.Applied,
+		})
+	}
+	return a.ID(), nodes, nil
+}
+
+func (a admin) TransferLeadership(ctx context.Context, to string) error {
+	return adminError(a.Node.TransferLeadership(ctx, a.idOf(ctx, to)))
+}
+
+func (a admin) RemoveNode(ctx context.Context, id string) error {
+	return adminError(a.RemoveMember(ctx, a.idOf(ctx, id)))
+}
+
+func (a admin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
+	b, err := backupOf(ctx, a.Node, events)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+func backupOf(ctx context.Context, n *cluster.Node, events bool) (*backups.Backup, error) {
+	if !events {
+		v, err := n.View(ctx)
+		return &backups.Backup{View: v, Saved: time.Now()}, err
+	}
+	held, err := cluster.Hold(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	return &backups.Backup{View: held.View, Saved: time.Now(), Events: held}, nil
+}
+
+// operator adds the operations that need other parts of the node than Raft.
+type operator struct {
+	admin
+	node *Node
+}
+
+func (o operator) SignIn(ctx context.Context) (string, error) {
+	if o.node.http == nil {
+		return "", errors.New("this node has no HTTP port")
+	}
+	ticket, err := o.node.httpAuth.Ticket(ctx)
+	if err != nil {
+		return "", err
+	}
+	scheme := "http"
+	if o.node.cfg.TLS != nil {
+		scheme = "https"
+	}
+	return fmt.Sprintf("%s://%s/sign-in?ticket=%s", scheme, o.node.HTTPAddr(), ticket), nil
+}
+
+// Conditions implements [naming.Diagnoser].
+func (o operator) Conditions(ctx context.Context) ([]naming.Condition, []string) {
+	return o.node.monitor.Conditions(ctx)
+}
+
+func (o operator) Clients(context.Context) ([]naming.ClientInfo, error) { return o.node.clients(), nil }
+
+// clients returns the connected clients.
+func (n *Node) clients() []naming.ClientInfo {
+	clients := n.daemon.Clients()
+	all := make([]naming.ClientInfo, len(clients))
+	for i, c := range clients {
+		all[i] = naming.ClientInfo(c)
+	}
+	return all
+}
+
+// idOf resolves the name of a node to its id.  Anything else is returned unchanged.
+func (a admin) idOf(ctx context.Context, node string) string {
+	members, err := a.Members(ctx)
+	if err != nil {
+		return node // the operation itself will report the error
+	}
+	for _, m := range members {
+		if m.Name == node && node != "" {
+			return m.ID
+		}
+	}
+	return node
+}
+
+// adminError translates the errors of package cluster into those that clients can tell apart.
+func adminError(err error) error {
+	switch {
+	case errors.Is(err, cluster.ErrUnknownNode):
+		return naming.ErrUnknownNode
+	case errors.Is(err, cluster.ErrNoLeader), errors.Is(err, cluster.ErrUnknownOutcome):
+		return python.ConnectionClosedError.New("%v", err) // the client retries at another node
+	}
+	return err
+}
+
+func role(m cluster.Member) string {
+	switch {
+	case m.Leader:
+		return naming.RoleLeader
+	case m.Voter:
+		return "voter"
+	}
+	return "nonvoter"
+}

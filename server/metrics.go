@@ -1,0 +1,83 @@
+package server
+
+import (
+	"crypto/x509"
+	"errors"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/monitor"
+	"github.com/pyro-cluster/pyro-cluster/internal/webui"
+	"github.com/pyro-cluster/pyro-cluster/metrics"
+	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
+)
+
+// nodeMetrics holds the metrics of one node.  Each node has its own registry, so the nodes of one
+// process are not mixed up.  Process-wide metrics are in each of them.
+type nodeMetrics struct {
+	registry *prometheus.Registry
+	served   *monitor.Refusals // calls to the node's own objects
+	routed   *metrics.Failover // calls that the node forwards
+	node     *metricsnode.Metrics
+	traffic  *webui.Traffic // served and routed again, for the web UI
+}
+
+func (n *Node) initMetrics() (err error) {
+	m := &nodeMetrics{registry: prometheus.NewRegistry(), served: new(monitor.Refusals), traffic: webui.NewTraffic()}
+	n.metrics = m
+	if m.served.Observer, err = metrics.NewServer(m.traffic.And(m.registry), metrics.Options{}); err != nil {
+		return err
+	}
+	if m.routed, err = metrics.NewFailover(m.traffic.And(m.registry), metrics.Options{}); err != nil {
+		return err
+	}
+	if m.node, err = metricsnode.New(m.registry, n.isReady); err != nil {
+		return err
+	}
+	if _, err := metricsnode.NewEvents(m.registry, n.events); err != nil {
+		return err
+	}
+	if n.saver != nil {
+		if err := metricsnode.NewBackups(m.registry, n.saver.Every, n.saver.Latest); err != nil {
+			return err
+		}
+	}
+	return errors.Join(
+		metricsnode.NewCertificates(m.registry, n.certificates),
+		metricsnode.NewReplicated(m.registry, n.conductor.Stats),
+		metrics.RegisterProcess(m.registry, n.cfg.Version))
+}
+
+// initMonitor creates the monitor, and registers its metric.
+func (n *Node) initMonitor() error {
+	opts := monitor.Options{Name: n.cfg.Name, Replicated: n.conductor.Stats, Subscriptions: n.events.Problems, Certificates: n.certificates, Refusals: n.metrics.served}
+	if n.saver != nil {
+		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
+	}
+	n.monitor = monitor.New(opts)
+	return metricsnode.NewProblems(n.metrics.registry, n.monitor.Local)
+}
+
+// certificates lists Config.Certificates with the values of the metric's label "flag".
+func (n *Node) certificates() []metricsnode.Certificate {
+	if n.cfg.Certificates == nil {
+		return nil
+	}
+	var all []metricsnode.Certificate
+	add := func(label string, certs []*x509.Certificate) {
+		for _, c := range certs {
+			all = append(all, metricsnode.Certificate{Flag: label, Subject: c.Subject.String(), Expires: c.NotAfter})
+		}
+	}
+	c := n.cfg.Certificates()
+	add("node-cert", c.Node)
+	add("node-ca", c.NodeCAs)
+	add("tls-cert", c.Server)
+	add("tls-client-ca", c.ClientCAs)
+	if !slices.EqualFunc(c.Dial, c.Server, (*x509.Certificate).Equal) {
+		add("tls-cert", c.Dial)
+	}
+	add("tls-ca", c.DialCAs)
+	return all
+}

@@ -1,0 +1,103 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+// keepaliveTimeout returns how long a group member may be unresponsive before the router fails over.
+// Zero selects the router's default of a second.
+func keepaliveTimeout(p cluster.Profile) time.Duration {
+	switch p {
+	case cluster.ProfileLAN:
+		return 300 * time.Millisecond
+	case cluster.ProfileWAN:
+		return 3 * time.Second
+	}
+	return 0
+}
+
+// serveClients registers the node's objects and starts accepting Pyro clients.
+func (n *Node) serveClients(ctx context.Context, group *services) error {
+	raft := n.raft.Load()
+	n.names = naming.NewServer(raft, naming.ServerOptions{
+		URI: n.uri, Guard: n.guard, Leader: raft.LeaderAddress, Consistency: n.cfg.Consistency,
+		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Logger: n.log,
+	})
+	routed := newRegisteredGroups(n.metrics.routed, n.isRegistered)
+	n.router = failover.NewRouter(n.names.Groups(), failover.Options{SilenceTimeout: keepaliveTimeout(n.cfg.Profile), Proxy: n.dial, Observer: routed, Logger: n.log})
+	if err := metricsnode.NewRouter(n.metrics.registry, n.router.Clients); err != nil {
+		return err
+	}
+	if err := n.openGateway(routed); err != nil {
+		return err
+	}
+	adminServant := naming.AdminServant(n.names.Guarded(operator{admin{raft}, n}))
+	adminServant.Methods = append(adminServant.Methods, naming.IdentifyMethod(n.policy.Identify))
+	for id, servant := range map[string]*expose.Servant{
+		naming.ObjectID:    n.names.Servant(),
+		naming.AdminID:     adminServant,
+		events.ObjectID:    n.events.Servant(),
+		events.BusID:       n.events.Bus(),
+		conductor.ObjectID: n.conductor.Servant(),
+		support.ObjectID:   support.Servant(n.cfg.Support.Log, n.cfg.Support.Settings, n.metrics.registry, n.aclKnown.CheckAdmin(n.guard)),
+	} {
+		if _, err := n.daemon.Register(id, servant, expose.Options{Intercept: n.spans.Serve(id)}); err != nil {
+			return err
+		}
+	}
+	group.Go(func() {
+		if err := n.daemon.Serve(context.WithoutCancel(ctx)); err != nil { // shutdown ends it
+			group.cancel(fmt.Errorf("serve clients: %w", err))
+		}
+	})
+	return nil
+}
+
+// startBackground starts the loops that run until ctx ends.  An error that is ignored here is ctx's.
+func (n *Node) startBackground(ctx context.Context, group *services) {
+	raft := n.raft.Load()
+	group.Go(func() { n.pollReady(ctx) })
+	group.Go(func() { n.ui.Run(ctx, admin{raft}) })
+	group.Go(func() { n.events.Run(ctx, raft) })
+	group.Go(func() { n.conductor.Run(ctx, raft) })
+	group.Go(func() { n.monitor.Run(ctx, raft) })
+	group.Go(func() {
+		prober := naming.Prober{Store: raft, Leader: raft, Proxy: n.dial, Logger: n.log}
+		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
+			group.cancel(fmt.Errorf("probe members: %w", err))
+		}
+	})
+	group.Go(func() {
+		reaper := naming.Reaper{Store: raft, Leader: raft, After: max(n.cfg.RemoveDeadMembers, 0), Proxy: n.dial, Logger: n.log}
+		reaper.Run(ctx)
+	})
+	group.Go(func() {
+		cleaner := naming.Cleaner{Store: raft, Leader: raft, Every: n.cfg.Autoclean, Proxy: n.dial, Logger: n.log}
+		cleaner.Run(ctx)
+	})
+	if n.saver != nil {
+		group.Go(func() {
+			n.saver.Run(ctx, func(ctx context.Context) (*backups.Backup, error) { return backupOf(ctx, raft, !n.cfg.Backup.NoEvents) })
+		})
+	}
+	if n.udp != nil {
+		group.Go(func() {
+			if err := naming.Respond(ctx, n.udp, n.uri, n.isReady); err != nil && ctx.Err() == nil {
+				// This is not fatal: clients that know the address need no broadcasts.
+				n.log.Warn("broadcast lookups are not answered", "error", err)
+			}
+		})
+	}
+}
