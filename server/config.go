@@ -54,6 +54,10 @@ type Config struct {
 	Join []string
 	// Profile selects Raft's timeouts.  The zero value is [cluster.ProfileDefault].
 	Profile cluster.Profile
+	// LogStore selects where the Raft log is stored.  The zero value keeps what DataDir has, and is
+	// [cluster.LogStoreBoltDB] for a new directory.  Another value migrates the log at startup.  The
+	// nodes of a cluster may differ.
+	LogStore cluster.LogStore
 
 	// Host is the name or IP address that all ports are bound to.  Empty means "localhost".  A wildcard
 	// address such as 0.0.0.0 requires Advertise.  Any address but loopback requires NodeTLS or

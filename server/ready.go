@@ -84,7 +84,7 @@ func (n *Node) pollReady(ctx context.Context) {
 		case n.wasReady.Swap(ready) == ready:
 		case ready:
 			interval = readyPoll
-			n.log.Info("ready: clients are served")
+			n.log.Info("ready: clients are served", "log-store", n.raft.Load().Stats().LogStore)
 			n.report(StateReady, nil)
 		case *n.stage.Load() != stageStopping:
 			n.log.Info("not ready: clients are sent to other nodes", "reason", err)

@@ -128,6 +128,7 @@ func (n *Node) clusterOptions() cluster.Options {
 		Expect:            n.cfg.Expect,
 		Join:              n.cfg.Join,
 		Profile:           n.cfg.Profile,
+		LogStore:          n.cfg.LogStore,
 		PollTime:          n.cfg.PollTime,
 		ReplaceDead:       n.cfg.ReplaceDeadNodes,
 		ReplaceDeadDryRun: n.cfg.ReplaceDeadNodesDryRun,

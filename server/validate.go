@@ -58,6 +58,9 @@ func (c *Config) checkIdentity() error {
 	if !slices.Contains([]cluster.Profile{"", cluster.ProfileLAN, cluster.ProfileDefault, cluster.ProfileWAN}, c.Profile) {
 		return badValue("Profile", string(c.Profile), "give lan, default or wan")
 	}
+	if c.LogStore.Check() != nil {
+		return badValue("LogStore", string(c.LogStore), "give %s or %s", cluster.LogStoreBoltDB, cluster.LogStoreWAL)
+	}
 	return nil
 }
 

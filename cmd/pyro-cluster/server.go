@@ -36,6 +36,7 @@ type serverFlags struct {
 	httpPort    int // 0 disables the port
 	pprof       bool
 	profile     string
+	logStore    string
 	consistency string
 	logLevel    string
 	logFormat   string
@@ -120,6 +121,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.node.ReplaceDeadNodesDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
 	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "`how often` to look for names whose server has been out of reach for 20s, and remove them (Pyro5's NS_AUTOCLEAN); 0 never does")
 	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "time-outs for nodes in one network, in between, or far apart")
+	flags.Var(&enum{&f.logStore, []string{string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)}}, "log-store", "where the Raft log is stored: boltdb is raft-boltdb, wal a faster write-ahead log.  Changing it migrates the log (default: what --data-dir has, and boltdb for a new one)")
 	flags.StringVar(&f.consistency, "consistency", "linearizable", "for clients that do not choose, "+consistencyUsage)
 	flags.StringArrayVar(&f.node.Route, "route", nil, "send stock clients that look up names with this `prefix` to this node, which passes their calls on to a live member; '' means all names.  Repeatable")
 	flags.BoolVar(&f.node.NoRouter, "no-router", false, "pass no calls on to other servers; by default clients can call every registered name at this node")

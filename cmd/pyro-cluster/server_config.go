@@ -23,7 +23,7 @@ import (
 // config turns the flags into a valid configuration.
 func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) {
 	cfg = f.node
-	cfg.Version, cfg.Profile = programVersion(), cluster.Profile(f.profile)
+	cfg.Version, cfg.Profile, cfg.LogStore = programVersion(), cluster.Profile(f.profile), cluster.LogStore(f.logStore)
 	if cfg.Consistency, err = parseConsistency(f.consistency); err != nil {
 		return cfg, err
 	}

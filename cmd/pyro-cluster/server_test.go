@@ -408,3 +408,27 @@ func TestNodeName(t *testing.T) {
 		t.Errorf("db2, removed: exit %d, %q", r.code, r.lastLine())
 	}
 }
+
+// TestLogStore switches the store of one directory back and forth.  Without the flag it stays.
+func TestLogStore(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for i, step := range []struct{ flag, want string }{{"", "boltdb"}, {"wal", "wal"}, {"", "wal"}, {"boltdb", "boltdb"}} {
+		args := oneNode(dir)
+		if step.flag != "" {
+			args = append(args, "--log-store", step.flag)
+		}
+		c := start(t, args...)
+		uri := uriOf(t, c.line("URI = "))
+		c.line("ready")
+		ns := join(uri.Host, uri.Port)
+		if i == 0 {
+			must(t, "ns", "register", "bank", "PYRO:bank@localhost:7000", "--ns", ns)
+		}
+		must(t, "ns", "lookup", "bank", "--ns", ns)
+		c.stop()
+		if got := must(t, "fsck", dir, "-o", "json"); !strings.Contains(got, `"log_store": "`+step.want+`"`) {
+			t.Errorf("--log-store %q: got %s, want %s", step.flag, got, step.want)
+		}
+	}
+}

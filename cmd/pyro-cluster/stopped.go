@@ -16,19 +16,20 @@ import (
 
 // stoppedRow is the data directory of a stopped node as it is printed.
 type stoppedRow struct {
-	Dir      string     `json:"dir"`
-	Node     string     `json:"node"`
-	Cluster  string     `json:"cluster"`
-	Last     uint64     `json:"last_entry"`
-	Term     uint64     `json:"term"`
-	Written  *time.Time `json:"written"` // null if it is not known
-	Names    int        `json:"names"`
-	Revision uint64     `json:"revision"`
+	Dir      string           `json:"dir"`
+	Node     string           `json:"node"`
+	Cluster  string           `json:"cluster"`
+	Last     uint64           `json:"last_entry"`
+	Term     uint64           `json:"term"`
+	Written  *time.Time       `json:"written"` // null if it is not known
+	Names    int              `json:"names"`
+	Revision uint64           `json:"revision"`
+	LogStore cluster.LogStore `json:"log_store"`
 }
 
 func stoppedRowOf(s *cluster.Stopped) stoppedRow {
 	r := stoppedRow{
-		Dir: s.Dir, Node: s.Node, Cluster: s.Cluster, Last: s.Last, Term: s.Term, Names: s.View.Count(), Revision: s.View.Revision(),
+		Dir: s.Dir, Node: s.Node, Cluster: s.Cluster, Last: s.Last, Term: s.Term, Names: s.View.Count(), Revision: s.View.Revision(), LogStore: s.LogStore,
 	}
 	if !s.Written.IsZero() {
 		r.Written = new(s.Written.UTC())
@@ -37,9 +38,9 @@ func stoppedRowOf(s *cluster.Stopped) stoppedRow {
 }
 
 func writeStopped(w io.Writer, rows ...stoppedRow) {
-	row(w, "DIR", "NODE", "CLUSTER", "LAST ENTRY", "TERM", "WRITTEN", "NAMES", "REVISION")
+	row(w, "DIR", "NODE", "CLUSTER", "LAST ENTRY", "TERM", "WRITTEN", "NAMES", "REVISION", "LOG STORE")
 	for _, r := range rows {
-		row(w, r.Dir, r.Node, r.Cluster, r.Last, r.Term, r.written(), r.Names, r.Revision)
+		row(w, r.Dir, r.Node, r.Cluster, r.Last, r.Term, r.written(), r.Names, r.Revision, r.LogStore)
 	}
 }
 
