@@ -6,7 +6,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // After much work, such as loading many names, a heap may hold as much garbage as live data.  A
@@ -37,7 +37,7 @@ func GiveBack(ctx context.Context) {
 		{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"},
 	}
-	for before := (usage{}); beat.Wait(ctx, calmInterval); {
+	for before := (usage{}); deadline.WaitTick(ctx, calmInterval); {
 		metrics.Read(samples)
 		now := usage{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Uint64()}
 		if now.isWasteful(before) {

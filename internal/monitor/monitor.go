@@ -15,7 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -90,7 +91,7 @@ func (m *Monitor) Run(ctx context.Context, n Node) {
 	for {
 		conditions := bounded(c.check(ctx))
 		m.latest.Store(&round{n, c.Name, time.Now(), conditions})
-		if !beat.Wait(ctx, period) {
+		if !deadline.WaitTick(ctx, period) {
 			return
 		}
 	}
@@ -98,13 +99,14 @@ func (m *Monitor) Run(ctx context.Context, n Node) {
 
 // probeJoin runs apart from the other checks, since it waits for the network.
 func (m *Monitor) probeJoin(ctx context.Context, n Node) {
+	delays := backoff.New(period/2, maxJoinPeriod)
 	for pause := period / 4; ; {
 		f := n.Formation(ctx)
 		m.formation.Store(&f)
 		if !f.Forming {
-			pause = min(2*pause, maxJoinPeriod)
+			pause = delays.Next()
 		}
-		if !beat.Wait(ctx, pause) {
+		if !deadline.WaitTick(ctx, pause) {
 			return
 		}
 	}

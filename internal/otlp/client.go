@@ -16,7 +16,8 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // client sends spans to a collector by OTLP over HTTP.  OpenTelemetry's own client, otlptracehttp,
@@ -106,16 +107,16 @@ func (c *client) UploadTraces(ctx context.Context, spans []*tracepb.ResourceSpan
 	if err != nil {
 		return err
 	}
-	if wait := time.Until(c.notBefore); wait > 0 && !patience.Pause(ctx, wait) {
+	if wait := time.Until(c.notBefore); wait > 0 && !deadline.Sleep(ctx, wait) {
 		return *c.failed.Load() // the answer that asked for the pause
 	}
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	for delays := backoff.New(firstPause, maxPause); ; {
 		again, err := c.post(ctx, body)
 		if err == nil || !again {
 			return err
 		}
 		c.failed.Store(&err)
-		if !patience.Pause(ctx, max(pause, time.Until(c.notBefore))) {
+		if !deadline.Sleep(ctx, max(delays.Next(), time.Until(c.notBefore))) {
 			return err
 		}
 	}

@@ -3,6 +3,8 @@ package proctree
 import (
 	"syscall"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // settings are the options that the supervisor needs.
@@ -50,13 +52,12 @@ func supervise(start func() (tree, error), s settings, requests <-chan request, 
 		ended, terminated      bool // the command has ended; SIGTERM was forwarded to it
 		linger, lost, overstay <-chan time.Time
 		again                  <-chan time.Time
-		pause                  = time.Millisecond
+		delays                 = backoff.New(2*time.Millisecond, time.Second)
 	)
 	// A process may fork while it is being killed, so SIGKILL is repeated until none is left.
 	kill := func() {
 		t.signalAll(syscall.SIGKILL, false)
-		pause = min(2*pause, time.Second)
-		again = time.After(pause)
+		again = time.After(delays.Next())
 	}
 	watchdog := time.NewTimer(first.Deadline - monotonic() + s.Grace)
 	defer watchdog.Stop()

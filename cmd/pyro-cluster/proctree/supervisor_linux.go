@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // supervisorName is the supervisor's argv[0] and process name.  Its command line names neither this
@@ -136,7 +138,7 @@ func (p *subprocess) reap() {
 func (p *subprocess) killOrphans() {
 	self := os.Getpid()
 	adopted := func(child process) bool { return p.started > 0 && child.started >= p.started }
-	for pause := time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for delays := backoff.New(time.Millisecond, time.Second); ; {
 		orphans := descendants(self, adopted)
 		if len(orphans) == 0 {
 			return
@@ -147,7 +149,7 @@ func (p *subprocess) killOrphans() {
 				_, _ = unix.Wait4(o.pid, nil, unix.WNOHANG|unix.WALL, nil)
 			}
 		}
-		time.Sleep(pause)
+		time.Sleep(delays.Next())
 	}
 }
 
