@@ -13,6 +13,12 @@ import (
 // benchmark runs do with a number of callers at once, at the leader and at a follower of three
 // nodes in this process, each with its log on this machine's disk.
 func benchmark(b *testing.B, do func(ctx context.Context, n *Node, i int64) error) {
+	for _, store := range logStores {
+		b.Run(string(store), func(b *testing.B) { benchmarkCluster(b, do) })
+	}
+}
+
+func benchmarkCluster(b *testing.B, do func(ctx context.Context, n *Node, i int64) error) {
 	nodes := newCluster(b, 3)
 	leader := leaderOf(b, nodes...)
 	for _, at := range []struct {

@@ -51,7 +51,7 @@ func freeAddresses(t testing.TB, n int) []string {
 func testOptions(t testing.TB, address string, expect int, join []string) Options {
 	t.Helper()
 	return Options{DataDir: t.TempDir(), Listen: address, Expect: expect, Join: join, PyroAddress: "pyro-of-" + address, Version: "test",
-		timing: &quick, Logger: testLogger(t)}
+		LogStore: storeFor(t, 0), timing: &quick, Logger: testLogger(t)}
 }
 
 func testLogger(t testing.TB) *slog.Logger {
@@ -68,6 +68,7 @@ func newCluster(t testing.TB, n int, change ...func(i int, o *Options)) []*Node 
 	nodes := make([]*Node, n)
 	for i, a := range addresses {
 		o := testOptions(t, a, n, addresses)
+		o.LogStore = storeFor(t, i)
 		for _, c := range change {
 			c(i, &o)
 		}

@@ -117,7 +117,7 @@ func TestNewerDirectory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := newCluster(t, 1)[0]
+			n := newCluster(t, 1, withWAL)[0]
 			register(t, n, "name")
 			takeSnapshot(t, n)
 			n.Close()

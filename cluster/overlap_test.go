@@ -16,14 +16,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// A leader sends an entry while its own disk writes it, and commits it only after that.  A leader
-// without other voters has nobody to send it to.
+// With the write-ahead log a leader sends an entry while its own disk writes it, and commits it only
+// after that.  A leader without other voters has nobody to send it to.
 func TestCommitWaitsForLeadersDisk(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			nodes, hang := newStuckCluster(t, size, patient)
+			nodes, hang := newStuckCluster(t, size, patient, withWAL)
 			leader := leaderOf(t, nodes...)
 			register(t, leader, "before")
 			entry := leader.raft.LastIndex() + 1
@@ -65,20 +65,22 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 // though no further write comes.
 func TestLeadersOnlyWriteFails(t *testing.T) {
 	t.Parallel()
-	broken := make([]atomic.Bool, 3)
-	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
-		o.disk = func(s raftStore) raftStore { return &faultyDisk{s, &broken[i]} }
+	eachStore(t, func(t *testing.T) {
+		broken := make([]atomic.Bool, 3)
+		nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+			o.disk = func(s raftStore) raftStore { return &faultyDisk{s, &broken[i]} }
+		})
+		leader := leaderOf(t, nodes...)
+		register(t, leader, "before")
+		broken[slices.Index(nodes, leader)].Store(true)
+		rest := others(nodes, leader)
+		register(t, rest[0], "meanwhile")
+		<-leader.Done()
+		if err := leader.Err(); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("the leader stopped with %v, want %v", err, syscall.ENOSPC)
+		}
+		mustSee(t, rest[1], "meanwhile")
 	})
-	leader := leaderOf(t, nodes...)
-	register(t, leader, "before")
-	broken[slices.Index(nodes, leader)].Store(true)
-	rest := others(nodes, leader)
-	register(t, rest[0], "meanwhile")
-	<-leader.Done()
-	if err := leader.Err(); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("the leader stopped with %v, want %v", err, syscall.ENOSPC)
-	}
-	mustSee(t, rest[1], "meanwhile")
 }
 
 // A node that has led until just now may still write an entry that the next leader sends it, too.

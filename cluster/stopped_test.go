@@ -53,33 +53,35 @@ func readUnchanged(t testing.TB, dir string) (*Stopped, error) {
 
 func TestReadStopped(t *testing.T) {
 	t.Parallel()
-	o := dataOf(t)
-	s, err := readUnchanged(t, o.DataDir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s.View.Count() != 300 || s.Snapshot == 0 || s.Last < 300 || s.Diverged || len(s.Voters) != 1 || s.Voters[0] != s.Node {
-		t.Errorf("got %d names, snapshot %d, %+v", s.View.Count(), s.Snapshot, s)
-	}
-	if age := time.Since(s.Written); age < 0 || age > time.Hour {
-		t.Errorf("last entry was written %v ago", age)
-	}
-	n := open(t, o)
-	if _, err := ReadStopped(o.DataDir); !errors.Is(err, ErrInUse) {
-		t.Errorf("while the node runs: got %v, want %v", err, ErrInUse)
-	}
-	n.Close()
+	eachStore(t, func(t *testing.T) {
+		o := dataOf(t)
+		s, err := readUnchanged(t, o.DataDir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.View.Count() != 300 || s.Snapshot == 0 || s.Last < 300 || s.Diverged || len(s.Voters) != 1 || s.Voters[0] != s.Node {
+			t.Errorf("got %d names, snapshot %d, %+v", s.View.Count(), s.Snapshot, s)
+		}
+		if age := time.Since(s.Written); age < 0 || age > time.Hour {
+			t.Errorf("last entry was written %v ago", age)
+		}
+		n := open(t, o)
+		if _, err := ReadStopped(o.DataDir); !errors.Is(err, ErrInUse) {
+			t.Errorf("while the node runs: got %v, want %v", err, ErrInUse)
+		}
+		n.Close()
 
-	// A copy without the lock file, in which a crash has left a part of a snapshot.
-	if err := os.Remove(filepath.Join(o.DataDir, lockFile)); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Mkdir(filepath.Join(o.DataDir, snapshotDir, "1-2-3.tmp"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if s, err := readUnchanged(t, o.DataDir); err != nil || s.View.Count() != 300 {
-		t.Errorf("copy: got %+v, %v", s, err)
-	}
+		// A copy without the lock file, in which a crash has left a part of a snapshot.
+		if err := os.Remove(filepath.Join(o.DataDir, lockFile)); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Mkdir(filepath.Join(o.DataDir, snapshotDir, "1-2-3.tmp"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if s, err := readUnchanged(t, o.DataDir); err != nil || s.View.Count() != 300 {
+			t.Errorf("copy: got %+v, %v", s, err)
+		}
+	})
 }
 
 func TestReadStoppedWithoutData(t *testing.T) {
@@ -101,32 +103,34 @@ func TestReadStoppedWithoutData(t *testing.T) {
 // TestReadDiverged: the log contradicts the snapshot, which a start repairs.
 func TestReadDiverged(t *testing.T) {
 	t.Parallel()
-	o := dataOf(t)
-	s, err := ReadStopped(o.DataDir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := &directory{path: o.DataDir}
-	if err := d.load(); err != nil {
-		t.Fatal(err)
-	}
-	if err := o.check(); err != nil {
-		t.Fatal(err)
-	}
-	log, err := openLogStore(d, &o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := log.StoreLog(&raft.Log{Index: s.Snapshot, Term: s.Term + 1, Type: raft.LogNoop}); err != nil {
-		t.Fatal(err)
-	}
-	if err := log.Close(); err != nil {
-		t.Fatal(err)
-	}
-	got, err := readUnchanged(t, o.DataDir)
-	if err != nil || !got.Diverged || got.Last != s.Snapshot || got.View.Count() == 0 {
-		t.Errorf("got %+v, %v", got, err)
-	}
+	eachStore(t, func(t *testing.T) {
+		o := dataOf(t)
+		s, err := ReadStopped(o.DataDir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := &directory{path: o.DataDir}
+		if err := d.load(); err != nil {
+			t.Fatal(err)
+		}
+		if err := o.check(); err != nil {
+			t.Fatal(err)
+		}
+		log, err := openLogStore(d, &o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := log.StoreLog(&raft.Log{Index: s.Snapshot, Term: s.Term + 1, Type: raft.LogNoop}); err != nil {
+			t.Fatal(err)
+		}
+		if err := log.Close(); err != nil {
+			t.Fatal(err)
+		}
+		got, err := readUnchanged(t, o.DataDir)
+		if err != nil || !got.Diverged || got.Last != s.Snapshot || got.View.Count() == 0 {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
 }
 
 // TestStoppedEvents damages a file of events.

@@ -66,120 +66,121 @@ func overwrite(t testing.TB, path string, change func([]byte) []byte) {
 func TestDamagedDirectory(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	garbage := func(b []byte) []byte {
-		for i := range b {
-			b[i] = byte(rand.Uint32())
+	eachStore(t, func(t *testing.T) {
+		garbage := func(b []byte) []byte {
+			for i := range b {
+				b[i] = byte(rand.Uint32())
+			}
+			return b
 		}
-		return b
-	}
-	zeros := func(from, to int) func([]byte) []byte {
-		return func(b []byte) []byte { clear(b[from:to]); return b }
-	}
-	newest := func(name string) string { return "newest snapshot " + name }
-	for _, test := range []struct {
-		name, file string
-		change     func([]byte) []byte // nil removes
-	}{
-		{"identity is garbage", identityFile, garbage},
-		{"identity is empty", identityFile, func([]byte) []byte { return nil }},
-		{"identity of another format", identityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"format": 1`), []byte(`"format": 2`), 1) }},
-		{"identity with another id", identityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"id": "n-`), []byte(`"id": "m-`), 1) }},
-		{"identity is missing", identityFile, nil},
-		{"log is missing", logFile, nil},
-		{"log is empty", logFile, func([]byte) []byte { return nil }},
-		{"log is garbage", logFile, garbage},
-		{"log is zeros", logFile, func(b []byte) []byte { clear(b); return b }},
-		{"log is cut to a page", logFile, func(b []byte) []byte { return b[:4096] }},
-		{"log is cut in the middle", logFile, func(b []byte) []byte { return b[:5*4096] }},
-		{"log without both meta pages", logFile, zeros(0, 8192)},
-		{"log without its other pages", logFile, func(b []byte) []byte { clear(b[8192:]); return b }},
-		{"journal is missing", logFile + ".journal1", nil},
-		{"journal is garbage", logFile + ".journal0", garbage},
-		{"snapshot is garbage", newest("state.bin"), garbage},
-		{"snapshot is cut", newest("state.bin"), func(b []byte) []byte { return b[:len(b)-1] }},
-		{"snapshot is missing", newest("state.bin"), nil},
-		{"snapshot's meta is garbage", newest("meta.json"), garbage},
-		{"snapshot's meta is missing", newest("meta.json"), nil},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			o := dataOf(t)
-			path := filepath.Join(o.DataDir, test.file)
-			if name, ok := strings.CutPrefix(test.file, newest("")); ok {
-				found, err := filepath.Glob(filepath.Join(o.DataDir, snapshotDir, "*", name))
-				if err != nil || len(found) != 1 {
-					t.Fatalf("snapshots: got %v, %v, want one", found, err)
+		zeros := func(from, to int) func([]byte) []byte {
+			return func(b []byte) []byte { clear(b[from:to]); return b }
+		}
+		newest := func(name string) string { return "newest snapshot " + name }
+		for _, test := range []struct {
+			name, file string
+			change     func([]byte) []byte // nil removes
+		}{
+			{"identity is garbage", identityFile, garbage},
+			{"identity is empty", identityFile, func([]byte) []byte { return nil }},
+			{"identity of another format", identityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"format": 1`), []byte(`"format": 2`), 1) }},
+			{"identity with another id", identityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"id": "n-`), []byte(`"id": "m-`), 1) }},
+			{"identity is missing", identityFile, nil},
+			{"log is missing", logFile, nil},
+			{"log is empty", logFile, func([]byte) []byte { return nil }},
+			{"log is garbage", logFile, garbage},
+			{"log is zeros", logFile, func(b []byte) []byte { clear(b); return b }},
+			{"log is cut to a page", logFile, func(b []byte) []byte { return b[:4096] }},
+			{"log is cut in the middle", logFile, func(b []byte) []byte { return b[:5*4096] }},
+			{"log without both meta pages", logFile, zeros(0, 8192)},
+			{"log without its other pages", logFile, func(b []byte) []byte { clear(b[8192:]); return b }},
+			{"journal is missing", logFile + ".journal1", nil},
+			{"journal is garbage", logFile + ".journal0", garbage},
+			{"snapshot is garbage", newest("state.bin"), garbage},
+			{"snapshot is cut", newest("state.bin"), func(b []byte) []byte { return b[:len(b)-1] }},
+			{"snapshot is missing", newest("state.bin"), nil},
+			{"snapshot's meta is garbage", newest("meta.json"), garbage},
+			{"snapshot's meta is missing", newest("meta.json"), nil},
+		} {
+			if strings.Contains(test.file, "journal") && storeFor(t, 0) != LogStoreWAL {
+				continue
+			}
+			t.Run(test.name, func(t *testing.T) {
+				t.Parallel()
+				o := dataOf(t)
+				path := filepath.Join(o.DataDir, test.file)
+				if name, ok := strings.CutPrefix(test.file, newest("")); ok {
+					found, err := filepath.Glob(filepath.Join(o.DataDir, snapshotDir, "*", name))
+					if err != nil || len(found) != 1 {
+						t.Fatalf("snapshots: got %v, %v, want one", found, err)
+					}
+					path = found[0]
 				}
-				path = found[0]
-			}
-			if test.change == nil {
-				if err := os.Remove(path); err != nil {
-					t.Fatal(err)
+				if test.change == nil {
+					if err := os.Remove(path); err != nil {
+						t.Fatal(err)
+					}
+				} else {
+					overwrite(t, path, test.change)
 				}
-			} else {
-				overwrite(t, path, test.change)
-			}
-			if _, err := readUnchanged(t, o.DataDir); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) {
-				t.Errorf("read: got %v, want %v with the file", err, ErrDamaged)
-			}
-			err := openAndEnd(t, o)
-			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) || !strings.Contains(err.Error(), "join anew") {
-				t.Errorf("open: got %v, want %v with the file and what to do", err, ErrDamaged)
-			}
-		})
-	}
+				if _, err := readUnchanged(t, o.DataDir); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) {
+					t.Errorf("read: got %v, want %v with the file", err, ErrDamaged)
+				}
+				err := openAndEnd(t, o)
+				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) || !strings.Contains(err.Error(), "join anew") {
+					t.Errorf("open: got %v, want %v with the file and what to do", err, ErrDamaged)
+				}
+			})
+		}
+	})
 }
 
-// What a killed node had acknowledged is in its directory, though not all of it has moved from the
-// journal to the log store.
-func TestJournalOfKilledNode(t *testing.T) {
+// What a killed node had acknowledged is in its directory.
+func TestLogOfKilledNode(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, 1)[0]
-	register(t, n, "a")
-	acknowledged := n.raft.AppliedIndex()
-	killed := t.TempDir()
-	if err := os.CopyFS(killed, os.DirFS(n.opts.DataDir)); err != nil {
-		t.Fatal(err)
+	eachStore(t, func(t *testing.T) {
+		n := newCluster(t, 1)[0]
+		register(t, n, "a")
+		acknowledged := n.raft.AppliedIndex()
+		killed := t.TempDir()
+		if err := os.CopyFS(killed, os.DirFS(n.opts.DataDir)); err != nil {
+			t.Fatal(err)
+		}
+		s, err := ReadStopped(killed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, ok := s.View.Entry("a"); !ok {
+			t.Error("read the directory: the name is missing")
+		}
+		o := n.opts
+		o.DataDir = killed
+		d, err := openDisk(&o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.close()
+		if d.last < acknowledged {
+			t.Errorf("open: got entries up to %d, want %d", d.last, acknowledged)
+		}
+	})
+}
+
+// A directory from before there was a write-ahead log has raft.db alone, and keeps its store.
+func TestDirectoryOfFirstRelease(t *testing.T) {
+	t.Parallel()
+	d := mustOpen(t, t.TempDir(), LogStoreBoltDB)
+	appendEntries(t, d, 3, 10)
+	d.close()
+	must(t, os.Remove(d.dir.file(lastIndexFile)))
+	if s, err := readUnchanged(t, d.dir.path); err != nil || s.Last != 3 || s.LogStore != LogStoreBoltDB {
+		t.Errorf("read: got %+v, %v", s, err)
 	}
-	s, err := ReadStopped(killed)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, ok := s.View.Entry("a"); !ok {
-		t.Error("read the directory: the name is missing")
-	}
-	o := n.opts
-	o.DataDir = killed
-	d, err := openDisk(&o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	d = mustOpen(t, d.dir.path, "")
 	defer d.close()
-	if d.last < acknowledged {
-		t.Errorf("open: got entries up to %d, want %d", d.last, acknowledged)
-	}
-}
-
-// A directory from before there was a journal gets one.
-func TestDirectoryWithoutJournal(t *testing.T) {
-	t.Parallel()
-	o := dataOf(t)
-	d, err := openDirectory(o.DataDir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := d.file(logFile)
-	plain := func(id *identity) error { id.Log = plainLog; return nil }
-	if err := errors.Join(d.update(plain), d.close(), os.Remove(path+".journal0"), os.Remove(path+".journal1")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ReadStopped(o.DataDir); err != nil {
-		t.Errorf("read: %v", err)
-	}
-	for range 2 {
-		if _, err := contentOf(o); err != nil {
-			t.Errorf("open: %v", err)
-		}
+	wantEntries(t, d.store, 3)
+	if d.store.kind != LogStoreBoltDB {
+		t.Errorf("store: got %q, want %q", d.store.kind, LogStoreBoltDB)
 	}
 }
 
@@ -187,49 +188,51 @@ func TestDirectoryWithoutJournal(t *testing.T) {
 // has what was there.
 func TestDamagedPages(t *testing.T) {
 	t.Parallel()
-	o := dataOf(t)
-	path := filepath.Join(o.DataDir, logFile)
-	want, err := contentOf(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	good, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var found int
-	for i := range tier.Samples(150) {
-		b := bytes.Clone(good)
-		page := rand.N(len(b)/4096) * 4096
-		switch i % 6 {
-		case 0:
-			clear(b[page : page+4096])
-		case 1:
-			for j := range 64 {
-				b[page+j] = byte(rand.Uint32())
-			}
-		default:
-			at := page + rand.N(4096)
-			for b[at] == 0 && at%4096 != 0 { // what is in use is at both ends of a page
-				at--
-			}
-			b[at] ^= 1 << rand.N(8)
-		}
-		if err := os.WriteFile(path, b, 0o600); err != nil {
+	eachStore(t, func(t *testing.T) {
+		o := dataOf(t)
+		path := filepath.Join(o.DataDir, logFile)
+		want, err := contentOf(o)
+		if err != nil {
 			t.Fatal(err)
 		}
-		switch got, err := contentOf(o); {
-		case errors.Is(err, ErrDamaged):
-			found++
-		case err != nil:
-			t.Errorf("damage %d of page %d: got %v, want %v", i, page/4096, err, ErrDamaged)
-		case got != want:
-			t.Errorf("damage %d of page %d was not found: got %+v, want %+v", i, page/4096, got, want)
+		good, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if found == 0 {
-		t.Error("no damage was found")
-	}
+		var found int
+		for i := range tier.Samples(150) {
+			b := bytes.Clone(good)
+			page := rand.N(len(b)/4096) * 4096
+			switch i % 6 {
+			case 0:
+				clear(b[page : page+4096])
+			case 1:
+				for j := range 64 {
+					b[page+j] = byte(rand.Uint32())
+				}
+			default:
+				at := page + rand.N(4096)
+				for b[at] == 0 && at%4096 != 0 { // what is in use is at both ends of a page
+					at--
+				}
+				b[at] ^= 1 << rand.N(8)
+			}
+			if err := os.WriteFile(path, b, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			switch got, err := contentOf(o); {
+			case errors.Is(err, ErrDamaged):
+				found++
+			case err != nil:
+				t.Errorf("damage %d of page %d: got %v, want %v", i, page/4096, err, ErrDamaged)
+			case got != want:
+				t.Errorf("damage %d of page %d was not found: got %+v, want %+v", i, page/4096, got, want)
+			}
+		}
+		if found == 0 {
+			t.Error("no damage was found")
+		}
+	})
 }
 
 // A flipped bit in a file of a snapshot is found, or changes nothing.
@@ -367,34 +370,36 @@ func (d *faultyDisk) SetUint64(k []byte, v uint64) error {
 // on.
 func TestDiskFailsWhileRunning(t *testing.T) {
 	t.Parallel()
-	for _, leader := range []bool{true, false} {
-		t.Run(fmt.Sprintf("leader=%v", leader), func(t *testing.T) {
-			t.Parallel()
-			broken := make([]atomic.Bool, 3)
-			nodes := newCluster(t, 3, func(i int, o *Options) {
-				o.disk = func(s raftStore) raftStore { return &faultyDisk{s, &broken[i]} }
+	eachStore(t, func(t *testing.T) {
+		for _, leader := range []bool{true, false} {
+			t.Run(fmt.Sprintf("leader=%v", leader), func(t *testing.T) {
+				t.Parallel()
+				broken := make([]atomic.Bool, 3)
+				nodes := newCluster(t, 3, func(i int, o *Options) {
+					o.disk = func(s raftStore) raftStore { return &faultyDisk{s, &broken[i]} }
+				})
+				victim := leaderOf(t, nodes...)
+				if !leader {
+					victim = others(nodes, victim)[0]
+				}
+				rest := others(nodes, victim)
+				for i, n := range nodes {
+					broken[i].Store(n == victim)
+				}
+				register(t, rest[0], "one")
+				register(t, rest[1], "two")
+				if err := ended(t, victim); !errors.Is(err, syscall.ENOSPC) {
+					t.Errorf("node with a full disk ended with %v, want %v", err, syscall.ENOSPC)
+				}
+				broken[0].Store(false)
+				broken[1].Store(false)
+				broken[2].Store(false)
+				again := reopen(t, victim)
+				waitServing(t, again)
+				mustSee(t, again, "two")
 			})
-			victim := leaderOf(t, nodes...)
-			if !leader {
-				victim = others(nodes, victim)[0]
-			}
-			rest := others(nodes, victim)
-			for i, n := range nodes {
-				broken[i].Store(n == victim)
-			}
-			register(t, rest[0], "one")
-			register(t, rest[1], "two")
-			if err := ended(t, victim); !errors.Is(err, syscall.ENOSPC) {
-				t.Errorf("node with a full disk ended with %v, want %v", err, syscall.ENOSPC)
-			}
-			broken[0].Store(false)
-			broken[1].Store(false)
-			broken[2].Store(false)
-			again := reopen(t, victim)
-			waitServing(t, again)
-			mustSee(t, again, "two")
-		})
-	}
+		}
+	})
 }
 
 // A panic inside the log store, which is what bbolt does about damage, and a fault while reading
@@ -424,58 +429,60 @@ func (panicking) LastIndex() (uint64, error) { panic("page 7: not a leaf") }
 // go (hashicorp/raft issue 697).
 func TestRepair(t *testing.T) {
 	t.Parallel()
-	for _, test := range []struct {
-		name    string
-		first   uint64
-		terms   []uint64 // of the entries from first on
-		deleted bool
-	}{
-		{"empty log", 1, nil, false},
-		{"shorter than the snapshot", 5, []uint64{2, 2, 2}, true},
-		{"ends with it", 8, []uint64{3, 3, 3}, false},
-		{"goes on in the same term", 8, []uint64{3, 3, 3, 3, 3}, false},
-		{"goes on in a higher term", 8, []uint64{3, 3, 3, 4, 5}, false},
-		{"begins after it", 11, []uint64{3, 3}, false},
-		{"begins after it, with a higher term", 11, []uint64{4}, false},
-		{"other term at its end", 8, []uint64{2, 2, 2, 2, 2}, true},
-		{"other term at its end, and nothing after", 8, []uint64{2, 2, 2}, true},
-		{"higher term at its end", 8, []uint64{3, 3, 4, 4}, true},
-		{"begins after it, with a lower term", 11, []uint64{2, 2, 2}, true},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			d, err := openDirectory(t.TempDir())
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer d.close()
-			o := testOptions(t, "127.0.0.1:0", 1, nil)
-			if err := o.check(); err != nil {
-				t.Fatal(err)
-			}
-			s, err := openLogStore(d, &o)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer s.Close()
-			for i, term := range test.terms {
-				if err := s.StoreLog(&raft.Log{Index: test.first + uint64(i), Term: term, Type: raft.LogNoop}); err != nil {
+	eachStore(t, func(t *testing.T) {
+		for _, test := range []struct {
+			name    string
+			first   uint64
+			terms   []uint64 // of the entries from first on
+			deleted bool
+		}{
+			{"empty log", 1, nil, false},
+			{"shorter than the snapshot", 5, []uint64{2, 2, 2}, true},
+			{"ends with it", 8, []uint64{3, 3, 3}, false},
+			{"goes on in the same term", 8, []uint64{3, 3, 3, 3, 3}, false},
+			{"goes on in a higher term", 8, []uint64{3, 3, 3, 4, 5}, false},
+			{"begins after it", 11, []uint64{3, 3}, false},
+			{"begins after it, with a higher term", 11, []uint64{4}, false},
+			{"other term at its end", 8, []uint64{2, 2, 2, 2, 2}, true},
+			{"other term at its end, and nothing after", 8, []uint64{2, 2, 2}, true},
+			{"higher term at its end", 8, []uint64{3, 3, 4, 4}, true},
+			{"begins after it, with a lower term", 11, []uint64{2, 2, 2}, true},
+		} {
+			t.Run(test.name, func(t *testing.T) {
+				t.Parallel()
+				d, err := openDirectory(t.TempDir())
+				if err != nil {
 					t.Fatal(err)
 				}
-			}
-			deleted, err := s.repair(snapshotEnd{10, 3})
-			if err != nil || deleted != test.deleted {
-				t.Errorf("repair: got %v, %v, want %v", deleted, err, test.deleted)
-			}
-			last, err := s.LastIndex()
-			if err != nil || (last == 0) != (test.deleted || len(test.terms) == 0) {
-				t.Errorf("last index after repair: got %d, %v", last, err)
-			}
-			if err := s.verify(10); err != nil {
-				t.Errorf("verify after repair: %v", err)
-			}
-		})
-	}
+				defer d.close()
+				o := testOptions(t, "127.0.0.1:0", 1, nil)
+				if err := o.check(); err != nil {
+					t.Fatal(err)
+				}
+				s, err := openLogStore(d, &o)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer s.Close()
+				for i, term := range test.terms {
+					if err := s.StoreLog(&raft.Log{Index: test.first + uint64(i), Term: term, Type: raft.LogNoop}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				deleted, err := s.repair(snapshotEnd{10, 3})
+				if err != nil || deleted != test.deleted {
+					t.Errorf("repair: got %v, %v, want %v", deleted, err, test.deleted)
+				}
+				last, err := s.LastIndex()
+				if err != nil || (last == 0) != (test.deleted || len(test.terms) == 0) {
+					t.Errorf("last index after repair: got %d, %v", last, err)
+				}
+				if err := s.verify(10); err != nil {
+					t.Errorf("verify after repair: %v", err)
+				}
+			})
+		}
+	})
 }
 
 func TestVerifyFindsGaps(t *testing.T) {

@@ -354,18 +354,20 @@ func newStuckCluster(t *testing.T, n int, change ...func(int, *Options)) (nodes 
 // not ready.
 func TestLeaderWithStuckDisk(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newStuckCluster(t, 3)
-	old := leaderOf(t, nodes...)
-	rest := others(nodes, old)
-	free := hang(old)
-	register(t, rest[0], "meanwhile")
-	mustSee(t, rest[1], "meanwhile")
-	if err := old.Ready(t.Context()); err == nil {
-		t.Error("ready while its disk hangs and another node leads: got nil, want an error")
-	}
-	free()
-	waitServing(t, nodes...)
-	mustSee(t, old, "meanwhile")
+	eachStore(t, func(t *testing.T) {
+		nodes, hang := newStuckCluster(t, 3)
+		old := leaderOf(t, nodes...)
+		rest := others(nodes, old)
+		free := hang(old)
+		register(t, rest[0], "meanwhile")
+		mustSee(t, rest[1], "meanwhile")
+		if err := old.Ready(t.Context()); err == nil {
+			t.Error("ready while its disk hangs and another node leads: got nil, want an error")
+		}
+		free()
+		waitServing(t, nodes...)
+		mustSee(t, old, "meanwhile")
+	})
 }
 
 // The disks of the followers hang, so no node can lead that takes writes.  The leader is not ready

@@ -34,6 +34,7 @@ func TestOptions(t *testing.T) {
 		{"least", func(*Options) {}, ""},
 		{"no directory", func(o *Options) { o.DataDir = "" }, "no data directory"},
 		{"unknown profile", func(o *Options) { o.Profile = "moon" }, `profile "moon": want lan, default or wan`},
+		{"unknown log store", func(o *Options) { o.LogStore = "bolt" }, `log store "bolt": want boltdb or wal`},
 		{"each profile", func(o *Options) { o.Profile = ProfileWAN }, ""},
 		{"no port", func(o *Options) { o.Listen = "127.0.0.1" }, "want host:port"},
 		{"unspecified without advertise", func(o *Options) { o.Listen = "0.0.0.0:0" }, "needs an address to advertise"},
