@@ -32,15 +32,14 @@ import (
 // For reads by lease a round also asks for pledges.  While those of a majority last, no further
 // round is needed.
 type confirmer struct {
-	ctx      context.Context // the term's
-	id       string          // of this node
-	number   uint64          // raft's term
-	raft     *raft.Raft
-	members  *members
-	timing   *timing
-	pollTime time.Duration  // see [Options].PollTime
-	leads    func() bool    // reports whether raft still leads in this term
-	polls    sync.WaitGroup // the goroutines that run poll
+	ctx     context.Context // the term's
+	id      string          // of this node
+	number  uint64          // raft's term
+	raft    *raft.Raft
+	members *members
+	timing  *timing
+	leads   func() bool    // reports whether raft still leads in this term
+	polls   sync.WaitGroup // the goroutines that run poll
 
 	quick  atomic.Bool   // the last round took less than hurryAfter
 	signal chan struct{} // of size 1; gets a token when something below has changed
@@ -99,14 +98,14 @@ func (c *confirmer) leased() (index uint64, ok bool) {
 
 // try returns what round does, if the voters that are asked first answer within hurryAfter.  Where
 // they mostly do not, it would only delay the round that has to follow, so it does nothing after a
-// slow one.  With inRow the round is one of many that a single reader makes, and worth polling.
-func (c *confirmer) try(inRow bool) (index uint64, ok bool) {
+// slow one.
+func (c *confirmer) try() (index uint64, ok bool) {
 	if !c.quick.Load() {
 		return 0, false
 	}
 	index = c.raft.CommitIndex()
 	servers := c.members.servers()
-	number := c.ask(servers, false, inRow)
+	number := c.ask(servers, false)
 	return index, c.majority(servers, func(v *voter) bool { return v.known >= number }) && !c.lost() && c.leads()
 }
 
@@ -116,7 +115,7 @@ func (c *confirmer) confirm(ctx context.Context, lease bool) (uint64, error) {
 	defer cancel()
 	index := c.raft.CommitIndex()
 	servers := c.members.servers()
-	number := c.ask(servers, lease, false)
+	number := c.ask(servers, lease)
 	defer notify(c.signal) // another round may wait, too
 	defer func() { c.quick.Store(time.Since(began) < hurryAfter) }()
 	for hurried := false; !c.majority(servers, func(v *voter) bool { return v.known >= number }); hurried = true {
@@ -192,7 +191,7 @@ const (
 )
 
 // ask begins a round, waits for the first answers, and returns the round's number.
-func (c *confirmer) ask(servers []raft.Server, lease, inRow bool) (number uint64) {
+func (c *confirmer) ask(servers []raft.Server, lease bool) (number uint64) {
 	number, fastest := c.begin(servers, lease)
 	asked := fastest[:0]
 	for _, v := range fastest {
@@ -201,7 +200,7 @@ func (c *confirmer) ask(servers []raft.Server, lease, inRow bool) (number uint64
 			continue
 		}
 		if v.question == 0 {
-			c.send(v, inRow)
+			c.send(v)
 		}
 		asked = append(asked, v)
 	}
@@ -318,10 +317,10 @@ func (c *confirmer) askVoter(v *voter) bool {
 	v.turn.Lock()
 	defer v.turn.Unlock()
 	if v.line == nil {
-		v.line, _ = c.members.line(c.ctx, peer{string(v.id), c.members.addressOf(v.id)}, c.pollTime) // raft logs who cannot be reached
+		v.line, _ = c.members.line(c.ctx, peer{string(v.id), c.members.addressOf(v.id)}) // raft logs who cannot be reached
 	}
 	if v.question == 0 {
-		c.send(v, false)
+		c.send(v)
 	}
 	if c.receive(v, time.Now().Add(c.timing.election)) {
 		return true
@@ -339,7 +338,7 @@ func (v *voter) hangUp() {
 }
 
 // send asks a voter for its term, and for its pledge if a round wants that.  The caller has v.turn.
-func (c *confirmer) send(v *voter, inRow bool) {
+func (c *confirmer) send(v *voter) {
 	c.mu.Lock()
 	number := c.asked // read before the question is sent: rounds that begin later need another one
 	v.took = c.timing.request
@@ -349,7 +348,7 @@ func (c *confirmer) send(v *voter, inRow bool) {
 		question = binary.AppendUvarint(question, uint64(c.timing.pledge().Milliseconds()))
 	}
 	c.mu.Unlock()
-	if v.question, v.sent = number, time.Now(); v.line == nil || v.line.Send(byte(requestTerm), question, inRow) != nil {
+	if v.question, v.sent = number, time.Now(); v.line == nil || v.line.Send(byte(requestTerm), question) != nil {
 		v.hangUp()
 	}
 }

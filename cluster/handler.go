@@ -27,9 +27,7 @@ func (r *responder) serve(ctx context.Context, conn net.Conn, p *preamble) {
 	handle := func(ctx context.Context, kind requestKind, body []byte) ([]byte, error) {
 		return r.handle(ctx, p, kind, body)
 	}
-	s := requestServer(r.opts.timing.request, handle)
-	s.PollTime = r.opts.PollTime
-	s.Serve(ctx, conn)
+	requestServer(r.opts.timing.request, handle).Serve(ctx, conn)
 }
 
 // handle answers one request.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -158,14 +157,14 @@ func (m *members) link(ctx context.Context, p peer) (*link, error) {
 }
 
 // line connects to a node for one request at a time, until ctx ends.
-func (m *members) line(ctx context.Context, p peer, pollTime time.Duration) (*frames.Line, error) {
+func (m *members) line(ctx context.Context, p peer) (*frames.Line, error) {
 	connecting, cancel := context.WithTimeout(ctx, m.links.timeout)
 	defer cancel()
 	conn, _, err := m.links.stream.connect(connecting, kindRequest, m.whereIs(p), p.ID)
 	if err != nil {
 		return nil, err
 	}
-	return frames.NewLine(ctx, conn, pollTime), nil
+	return frames.NewLine(ctx, conn), nil
 }
 
 // dial connects to a node's port, and says nothing.

@@ -97,10 +97,9 @@ type Options struct {
 	TLSOptional bool
 	Insecure    bool
 
-	// PollTime makes linearizable reads faster that come one after the other, and has them take
-	// more processor time.  The leader then waits for a voter's answer without sleeping, and the
-	// voter for the next question, each for up to four times PollTime.  Zero turns it off; it needs
-	// Linux.
+	// PollTime has no effect.
+	//
+	// Deprecated: nodes do not busy-poll their connections to each other.
 	PollTime time.Duration
 
 	// ReplaceDead is how long a voter must have been dead before the leader removes it, which it

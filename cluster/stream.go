@@ -149,9 +149,6 @@ type trackedConn struct {
 	lineage lineage
 }
 
-// NetConn returns the socket, for polling.
-func (c *trackedConn) NetConn() net.Conn { return c.Conn }
-
 // peek returns the first byte without taking it.
 func (c *trackedConn) peek() (byte, error) {
 	b := make([]byte, 1)

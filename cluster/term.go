@@ -56,7 +56,7 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 	t.batcher.observe, t.batcher.now = c.opts.Observer.Committed, c.opts.wall
 	t.confirm = &confirmer{
 		ctx: ctx, id: c.id, number: number, raft: c.raft, members: c.members,
-		timing: c.opts.timing, pollTime: c.opts.PollTime, leads: t.leads,
+		timing: c.opts.timing, leads: t.leads,
 		signal: make(chan struct{}, 1), voters: map[raft.ServerID]*voter{},
 	}
 	t.reads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.round, Try: t.confirm.try}

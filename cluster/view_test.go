@@ -123,9 +123,9 @@ func TestLateAnswerConfirmsItsOwnRound(t *testing.T) {
 			return binary.AppendUvarint(nil, 7), nil
 		}).Serve(t.Context(), there)
 		c := &confirmer{ctx: t.Context(), number: 7, timing: &calm, signal: make(chan struct{}, 1), asked: 1}
-		v := &voter{line: frames.NewLine(t.Context(), here, 0)}
+		v := &voter{line: frames.NewLine(t.Context(), here)}
 		defer v.hangUp()
-		c.send(v, false)
+		c.send(v)
 		if c.receive(v, time.Now().Add(hurryAfter)) {
 			t.Fatal("got an answer that was not given")
 		}

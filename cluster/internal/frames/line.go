@@ -21,22 +21,15 @@ type Line struct {
 	r      *bufio.Reader
 	out    []byte
 	forget func() bool // ends the watch of the line's context
-	answer poller
-	hurry  bool // Receive is to poll
 }
-
-// hurried is the number of a request whose sender polls for the answer, and expects to send the
-// next request soon.  Other requests of a line have the number 0.
-const hurried = 1 << 63
 
 // maxAnswer is the size of the largest frame that a line receives.
 const maxAnswer = 8 << 10
 
-// NewLine returns a line over conn, which is closed when ctx ends.  With a pollTime of 0 it never
-// polls.
-func NewLine(ctx context.Context, conn net.Conn, pollTime time.Duration) *Line {
+// NewLine returns a line over conn, which is closed when ctx ends.
+func NewLine(ctx context.Context, conn net.Conn) *Line {
 	forget := context.AfterFunc(ctx, func() { conn.Close() })
-	return &Line{conn: conn, r: bufio.NewReaderSize(conn, maxAnswer), forget: forget, answer: newPoller(conn, pollTime)}
+	return &Line{conn: conn, r: bufio.NewReaderSize(conn, maxAnswer), forget: forget}
 }
 
 // Close closes the connection.
@@ -45,14 +38,9 @@ func (l *Line) Close() {
 	l.conn.Close()
 }
 
-// Send sends a request.  The last one must have been answered.  With hurry both ends poll for a
-// moment: this one for the answer, and the other one for the next request.
-func (l *Line) Send(kind byte, body []byte, hurry bool) error {
-	var number uint64
-	if l.hurry = hurry; hurry {
-		number = hurried
-	}
-	l.out = append(appendHeader(l.out[:0], len(body), number, kind), body...)
+// Send sends a request.  The last one must have been answered.
+func (l *Line) Send(kind byte, body []byte) error {
+	l.out = append(appendHeader(l.out[:0], len(body), 0, kind), body...)
 	_, err := l.conn.Write(l.out)
 	return err
 }
@@ -63,12 +51,6 @@ var ErrNotYet = errors.New("no answer yet")
 // Receive returns the answer to the last request, if all of it has come by that time.  The body is
 // valid until the next call.
 func (l *Line) Receive(until time.Time) (kind byte, body []byte, err error) {
-	if l.hurry {
-		l.hurry = false
-		began := time.Now()
-		l.answer.wait()
-		until = until.Add(time.Since(began)) // or else an answer that has come might not be read
-	}
 	if err := l.conn.SetReadDeadline(until); err != nil {
 		return 0, nil, err
 	}

@@ -15,9 +15,9 @@ func TestLineReceivesAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
-		l := NewLine(t.Context(), here, 0)
+		l := NewLine(t.Context(), here)
 		defer l.Close()
-		go l.Send(7, []byte("question"), false)
+		go l.Send(7, []byte("question"))
 		if f, err := Read(bufio.NewReader(there)); err != nil || f.Kind != 7 || string(f.Body) != "question" {
 			t.Fatalf("the request: got %+v, %v", f, err)
 		}
@@ -44,7 +44,7 @@ func TestLineEndsWithItsContext(t *testing.T) {
 		here, _ := net.Pipe()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, _, err := NewLine(ctx, here, 0).Receive(time.Now().Add(time.Hour)); err == nil || err == ErrNotYet {
+		if _, _, err := NewLine(ctx, here).Receive(time.Now().Add(time.Hour)); err == nil || err == ErrNotYet {
 			t.Errorf("got %v, want that the connection is closed", err)
 		}
 	})

@@ -27,7 +27,6 @@ type Server struct {
 	Quick    func(kind byte) bool
 	MinBytes int           // of the body of a request; a shorter one ends the connection
 	Timeout  time.Duration // of writing an answer, and the idle deadline in the midst of a request
-	PollTime time.Duration // for the next request of a [Line] that is in a hurry; 0 means not at all
 }
 
 // Serve answers the requests of a connection until that ends, and returns when all handlers have.
@@ -35,7 +34,7 @@ type Server struct {
 func (s Server) Serve(ctx context.Context, conn net.Conn) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	in := &idle.Reader{Conn: conn, Timeout: s.Timeout}
-	r, w, next := bufio.NewReader(in), &Writer{Conn: conn, Timeout: s.Timeout}, newPoller(conn, s.PollTime)
+	r, w := bufio.NewReader(in), &Writer{Conn: conn, Timeout: s.Timeout}
 	room := make(chan struct{}, maxRequests)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -56,9 +55,7 @@ func (s Server) Serve(ctx context.Context, conn net.Conn) {
 			return
 		}
 		if s.Quick(f.Kind) {
-			if answer(f); f.Number == hurried {
-				next.wait()
-			}
+			answer(f)
 			continue
 		}
 		places := 1 + len(f.Body)/largeRequest

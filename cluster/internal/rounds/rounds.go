@@ -15,9 +15,8 @@ type Group struct {
 	Context context.Context // of the runs
 	Run     func(context.Context) (uint64, error)
 	// Try, if not nil, is a run that gives up after a moment.  A caller that finds no run under way
-	// calls it itself, which spares it the wait for another goroutine.  inRow says that the caller
-	// seems to be the only one, and to come again and again.
-	Try    func(inRow bool) (result uint64, ok bool)
+	// calls it itself, which spares it the wait for another goroutine.
+	Try    func() (result uint64, ok bool)
 	NotRun error // what Do returns when the caller has no result of a run
 	wg     sync.WaitGroup
 
@@ -25,7 +24,6 @@ type Group struct {
 	next    *round
 	running bool
 	ended   bool
-	alone   time.Time // when the last Try ended; zero if others have joined it
 }
 
 type round struct {
@@ -39,9 +37,6 @@ type round struct {
 // patience is how long callers wait before they look at their contexts.  The end of a context costs
 // timers and locks as soon as somebody waits for it, and hardly any round takes so long.
 const patience = 20 * time.Millisecond
-
-// rowGap is within which time a caller comes again that makes one call after the other.
-const rowGap = 500 * time.Microsecond
 
 func newRound() *round {
 	r := &round{done: make(chan struct{}), soon: make(chan struct{})}
@@ -81,21 +76,17 @@ func (r *Group) try() (uint64, bool) {
 		return 0, false
 	}
 	r.running = true
-	inRow := time.Since(r.alone) < rowGap
 	r.wg.Add(1)
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.running = r.next != nil; r.running {
-			r.alone = time.Time{}
 			r.wg.Go(r.loop)
-		} else {
-			r.alone = time.Now()
 		}
 		r.wg.Done()
 	}()
-	return r.Try(inRow)
+	return r.Try()
 }
 
 // join returns the next round, and sees to it that it runs.  It returns nil after Wait.

@@ -17,7 +17,7 @@ func gated(ctx context.Context) (g *Group, runs, tries chan uint64) {
 	return &Group{
 		Context: ctx, NotRun: errNotRun,
 		Run: func(context.Context) (uint64, error) { return <-runs, nil },
-		Try: func(bool) (uint64, bool) { n := <-tries; return n, n > 0 },
+		Try: func() (uint64, bool) { n := <-tries; return n, n > 0 },
 	}, runs, tries
 }
 
@@ -71,31 +71,5 @@ func TestCallerGivesUp(t *testing.T) {
 		}
 		runs <- 1
 		g.Wait()
-	})
-}
-
-func TestInRow(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var inRow, isJoined bool
-		g := &Group{Context: t.Context(), Run: func(context.Context) (uint64, error) { return 0, nil }}
-		defer g.Wait()
-		g.Try = func(b bool) (uint64, bool) {
-			if inRow = b; isJoined {
-				g.join()
-			}
-			return 0, true
-		}
-		for i, step := range []struct {
-			after        time.Duration
-			joined, want bool
-		}{{0, false, false}, {rowGap - 1, false, true}, {rowGap, false, false}, {0, true, true}, {0, false, false}} {
-			time.Sleep(step.after) // within the bubble
-			isJoined = step.joined
-			if _, err := g.Do(t.Context()); err != nil || inRow != step.want {
-				t.Errorf("call %d: got %v, in a row %t, want %t", i, err, inRow, step.want)
-			}
-			synctest.Wait()
-		}
 	})
 }
