@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"log/slog"
 
 	"github.com/hashicorp/raft"
@@ -45,6 +46,9 @@ func openDisk(opts *Options) (_ *disk, err error) {
 	end := d.snapshots.end()
 	if err := d.checkLog(end); err != nil {
 		return nil, err
+	}
+	if err := d.store.migrateVote(); err != nil {
+		return nil, fmt.Errorf("cluster: migrate the vote: %w", err)
 	}
 	if d.last, err = d.store.LastIndex(); err != nil {
 		return nil, err

@@ -218,7 +218,7 @@ func (n *Node) connect() {
 	}
 	n.successor = &successor{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
-		opened: n.opened, dials: &n.stream.wg,
+		opened: n.opened,
 	}
 	n.detector = &detector{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members, watch: n.watch,
@@ -307,9 +307,6 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 		},
 		requestProgress: func(context.Context, *preamble, []byte) ([]byte, error) {
 			return n.successor.progress().append(nil), n.leadership.config.stall() // a stalled node is no successor
-		},
-		requestPrepare: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
-			return nil, n.successor.handlePrepare(ctx, body)
 		},
 		requestLead: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
 			return nil, n.successor.handleLead(ctx, from, body)

@@ -53,8 +53,8 @@ const (
 	requestWanted requestKind = 20
 	// requestVouched is a requestReadIndex or a requestRenew with a [voucher].
 	requestVouched requestKind = 21
-	// requestPrepare tells a voter which node is about to get a requestLead.
-	requestPrepare requestKind = 22
+	// Kind 22 is reserved.  Older leaders send it before a leadership transfer, and ignore the error.
+
 	// requestTimeLeft has the id of a lease.  The answer is its time left in nanoseconds.
 	requestTimeLeft requestKind = 23
 	// requestClock asks a node for its wall clock, in nanoseconds since 1970.

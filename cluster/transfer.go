@@ -13,7 +13,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -115,7 +114,6 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 			"try again when that node is ready",
 			id, last-to.lastIndex, t.id)
 	}
-	t.prepare(ctx, id)
 	waiting, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
 	resume := func() {}
@@ -134,19 +132,6 @@ func (t *term) handOver(ctx context.Context, p peer) error {
 	}
 	resume()
 	return t.awaitNext(ctx)
-}
-
-// prepare tells all voters, this one too, that a node is about to stand for election.  A node of an
-// earlier version refuses the request, and one that hangs is not waited for long.  The election
-// works without it, and only takes longer.
-func (t *term) prepare(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election/20)
-	defer cancel()
-	self := peer{t.id, t.members.addressOf(raft.ServerID(t.id))}
-	body := fields.AppendString(binary.AppendUvarint(nil, t.number), id)
-	await.Gather(append(t.otherVoters(""), self), func(p peer) ([]byte, error) {
-		return t.members.call(ctx, p, requestPrepare, body, nil)
-	})
 }
 
 // eagerQuestions is how often elect asks a voter for its progress without a pause.  Writes wait

@@ -15,7 +15,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -175,101 +174,6 @@ func TestTransferToNodeThatLags(t *testing.T) {
 		t.Errorf("transfer to a node that lacks much of the log: got %v, want a refusal", err)
 	}
 	register(t, nodes[0], "after")
-}
-
-// To prepare a hand-over puts the next term on all disks and deposes nobody.
-func TestPrepare(t *testing.T) {
-	t.Parallel()
-	nodes := newQuietCluster(t, 3)
-	leader := leaderOf(t, nodes...)
-	next := others(nodes, leader)[0]
-	term, err := leader.leadership.term()
-	if err != nil {
-		t.Fatal(err)
-	}
-	reserved := func() error {
-		for _, n := range nodes {
-			if got, err := n.disk.store.GetUint64([]byte("CurrentTerm")); got != term.number+1 {
-				return fmt.Errorf("%s has term %d on its disk (%v), want %d", n.ID(), got, err, term.number+1)
-			}
-		}
-		return nil
-	}
-	eventually(t, "the next term is reserved", func() error {
-		term.prepare(t.Context(), next.ID())
-		return reserved()
-	})
-	if register(t, next, "a"); !term.leads() {
-		t.Fatal("the leader was deposed")
-	}
-	if err := term.transfer(t.Context(), next.ID()); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "all are in the next term", reserved)
-}
-
-// countedConn counts its writes.
-type countedConn struct {
-	net.Conn
-	writes *atomic.Int64
-}
-
-func (c countedConn) Write(b []byte) (int, error) {
-	c.writes.Add(1)
-	return c.Conn.Write(b)
-}
-
-// The node that is to lead next reaches the other follower while the leader still takes writes.
-// The test does not wait for that, since followers also speak with each other now and then.
-func TestSuccessorConnectsAhead(t *testing.T) {
-	t.Parallel()
-	var addresses []string
-	var writes [3][3]atomic.Int64 // by the nodes that dialled and were dialled
-	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
-		if i == 0 { // no node runs yet
-			addresses = o.Join
-		}
-		o.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			return countedConn{conn, &writes[i][slices.Index(addresses, address)]}, nil
-		}
-	})
-	leader := leaderOf(t, nodes...)
-	next, other := others(nodes, leader)[0], others(nodes, leader)[1]
-	term, err := leader.leadership.term()
-	if err != nil {
-		t.Fatal(err)
-	}
-	sent := &writes[slices.Index(nodes, next)][slices.Index(nodes, other)]
-	sent.Store(0)
-	body := fields.AppendString(binary.AppendUvarint(nil, term.number), next.ID())
-	if err := next.successor.handlePrepare(t.Context(), body); err != nil || sent.Load() < 2 {
-		t.Errorf("prepare: got %v after %d writes to the other follower, want two pings at least", err, sent.Load())
-	}
-	if !term.leads() {
-		t.Error("the leader was deposed")
-	}
-}
-
-// A transfer that is refused reserves no term, by which a node would depose the leader after its
-// next start.
-func TestRefusedTransferKeepsTerm(t *testing.T) {
-	t.Parallel()
-	nodes := newQuietCluster(t, 3)
-	leader := leaderOf(t, nodes...)
-	down, up := others(nodes, leader)[0], others(nodes, leader)[1]
-	down.Close()
-	if err := leader.TransferLeadership(t.Context(), down.ID()); err == nil {
-		t.Fatal("a node that is down has taken over")
-	}
-	for _, n := range []*Node{leader, up} {
-		if got, err := n.disk.store.GetUint64([]byte("CurrentTerm")); got != n.raft.CurrentTerm() {
-			t.Errorf("%s has term %d on its disk (%v), want %d", n.ID(), got, err, n.raft.CurrentTerm())
-		}
-	}
 }
 
 // A node that was stopped when it was asked to lead finds the question later, when the others have

@@ -318,15 +318,6 @@ func (t *namedTransport) RequestPreVote(id raft.ServerID, a raft.ServerAddress,
 // maxPool is how many idle connections to each node raft keeps.
 const maxPool = 3
 
-// ping leaves a connection to a node in raft's pool, if the node answers.  The request is of term
-// 0, which raft refuses without a word in its log.
-func (t *namedTransport) ping(s raft.Server) {
-	req := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	_ = pastPool(func() error {
-		return t.NetworkTransport.AppendEntries(s.ID, t.named(s.ID, s.Address), &req, new(raft.AppendEntriesResponse))
-	})
-}
-
 // pastPool asks a node until a new connection was tried.  Raft's idle connections may lead to a
 // process that has ended since.  Raft would take the error for a refusal, and an election might
 // fail for want of that vote.  To ask twice does no harm.
