@@ -172,14 +172,14 @@ func (n *Node) startRaft() (err error) {
 		leader: pipeline.Leader{
 			Commit: n.members.commit, End: &n.disk.store.end, Stop: n.ctx.Done(), IdlePeriod: time.Second,
 		},
-		heartbeats: pipeline.Heartbeats{Period: n.opts.timing.heartbeat(), End: &n.disk.store.end},
-		written:    &n.disk.store.background,
-		snapshot:   n.disk.snapshots.end,
-		covers:     n.disk.snapshots.covers,
-		holds:      n.arbiter.roster.hold,
-		rpcs:       make(chan raft.RPC),
-		ballots:    ballot.New(n.disk.store),
-		news:       make(chan raft.RPC),
+		heartbeatTimeout: n.opts.timing.heartbeat(),
+		written:          &n.disk.store.background,
+		snapshot:         n.disk.snapshots.end,
+		covers:           n.disk.snapshots.covers,
+		holds:            n.arbiter.roster.hold,
+		rpcs:             make(chan raft.RPC),
+		ballots:          ballot.New(n.disk.store),
+		news:             make(chan raft.RPC),
 	}
 	n.stream.wg.Go(func() { n.transport.pump(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
 	n.disk.snapshots.logs, n.disk.snapshots.events, n.disk.snapshots.fail = n.disk.store, n.disk.events, n.fail

@@ -173,12 +173,13 @@ type timing struct {
 // A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
 // packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
 // repeat at once what was lost.  An idle leader sends less, and is allowed more, see
-// [detector.silent] and [pipeline.Heartbeats.Send].
+// [detector.silent] and [pipeline.End.Heartbeat].
 func (t *timing) silence() time.Duration {
 	return min(max(t.election/2, 200*time.Millisecond), t.election*4/5)
 }
 
-// heartbeat returns the longest time between two heartbeats.
+// heartbeat returns the longest interval between two heartbeats.  Raft sends one after a tenth to a
+// fifth of the election timeout, and leaders of older versions after a quarter.
 func (t *timing) heartbeat() time.Duration { return t.election / 4 }
 
 // pledge returns how long voters stay with a leader that asks for it.  Even with reads by lease, a

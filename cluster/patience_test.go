@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 )
 
@@ -120,6 +121,7 @@ func TestReplicationIsPatient(t *testing.T) {
 				patient: func(raft.ServerID) bool { test.leads--; return test.leads >= 0 },
 				holds:   func(string, uint64) {},
 				written: new(overlap.Writer),
+				leader:  pipeline.Leader{End: new(pipeline.End)},
 				wait:    func() bool { test.running--; return test.running >= 0 },
 			}
 			defer transport.Close()

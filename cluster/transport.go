@@ -52,16 +52,16 @@ type namedTransport struct {
 
 	gotEntries atomic.Int64 // when a leader last sent some, in nanoseconds after epoch
 
-	leader     pipeline.Leader
-	heartbeats pipeline.Heartbeats
-	written    *overlap.Writer
-	snapshot   func() snapshotEnd     // the end of this node's newest snapshot
-	covers     func(snapshotEnd) bool // see [snapshotStore.covers]
-	rpcs       chan raft.RPC
-	ballots    *ballot.Store
-	handle     func(raft.RPC)                // raft's way to handle heartbeats
-	news       chan raft.RPC                 // heartbeats of a new term
-	holds      func(id string, index uint64) // hears up to which committed entry a node has the log on disk
+	leader           pipeline.Leader
+	heartbeatTimeout time.Duration // see [pipeline.End.Heartbeat]
+	written          *overlap.Writer
+	snapshot         func() snapshotEnd     // the end of this node's newest snapshot
+	covers           func(snapshotEnd) bool // see [snapshotStore.covers]
+	rpcs             chan raft.RPC
+	ballots          *ballot.Store
+	handle           func(raft.RPC)                // raft's way to handle heartbeats
+	news             chan raft.RPC                 // heartbeats of a new term
+	holds            func(id string, index uint64) // hears up to which committed entry a node has the log on disk
 }
 
 // Consumer implements raft.Transport.
@@ -262,7 +262,7 @@ func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesR
 func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0 {
-		return t.heartbeats.Send(id, t.leader.Stop, func() error { return t.appendEntries(id, a, req, resp) })
+		return t.leader.End.Heartbeat(t.heartbeatTimeout, func() error { return t.appendEntries(id, a, req, resp) })
 	}
 	accepted := 0
 	for part := range pipeline.Split(req) {

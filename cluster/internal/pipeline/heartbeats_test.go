@@ -2,29 +2,12 @@ package pipeline
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
 const period = 125 * time.Millisecond
-
-// Heartbeats wait for the beat, but not after one that has missed it.
-func TestHeartbeatsKeepTheBeat(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		h, start := Heartbeats{Period: period, End: new(End)}, time.Now()
-		var got []int64
-		for _, pause := range []time.Duration{10, 60, 100, 130, 50} { // raft's, in milliseconds
-			time.Sleep(pause * time.Millisecond) // within the bubble
-			h.Send("a", nil, func() error { got = append(got, time.Since(start).Milliseconds()); return nil })
-		}
-		if want := []int64{10, 125, 250, 380, 500}; !slices.Equal(got, want) {
-			t.Errorf("sent after %v ms, want %v", got, want)
-		}
-	})
-}
 
 func TestHeartbeatsStirPipelines(t *testing.T) {
 	t.Parallel()
@@ -42,9 +25,9 @@ func TestHeartbeatsStirPipelines(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				h, during := Heartbeats{Period: period, End: new(End)}, false
-				isStirred := func() bool { return h.End.after(0) == nil }
-				err := h.Send("a", nil, func() error {
+				end, during := new(End), false
+				isStirred := func() bool { return end.after(0) == nil }
+				err := end.Heartbeat(period, func() error {
 					time.Sleep(tt.takes) // within the bubble
 					during = isStirred()
 					return tt.err
