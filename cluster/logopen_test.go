@@ -103,7 +103,10 @@ func TestMigration(t *testing.T) {
 		if want == LogStoreWAL {
 			name, files = "boltdb+journal", []string{logFile, logFile + ".journal0", logFile + ".journal1"}
 		}
-		if got := d.dir.logFiles(); d.store.kind != want || d.dir.identity().Log != name ||
+		got := slices.DeleteFunc(d.dir.logFiles(), func(path string) bool { // it adds files as it needs them
+			return want == LogStoreWAL && filepath.Base(path) > logFile+".journal1"
+		})
+		if d.store.kind != want || d.dir.identity().Log != name ||
 			!slices.EqualFunc(got, files, func(a, b string) bool { return filepath.Base(a) == b }) {
 			t.Errorf("option %q: got store %q, %q in node.json, files %q; want %q", kind, d.store.kind, d.dir.identity().Log, got, want)
 		}

@@ -27,10 +27,10 @@ func TestJoinedVoteIsMigrated(t *testing.T) {
 			t.Errorf("joined vote: got %q, %v, want it empty", joined, err)
 		}
 	}
-	vote(6, "h:1")
-	must(t, d.store.Set([]byte(joinedVote), append(binary.BigEndian.AppendUint64(nil, 7), "h:2"...)))
-	restart(7, "h:2")
-	vote(8, "h:3")
-	restart(8, "h:3")
+	vote(6, "host:1")
+	must(t, d.store.Set([]byte(joinedVote), append(binary.BigEndian.AppendUint64(nil, 7), "host:2"...)))
+	restart(7, "host:2")
+	vote(8, "host:3")
+	restart(8, "host:3")
 	d.close()
 }
