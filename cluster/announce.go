@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // announcer tells the other nodes where this one is: at once by a request to each, and for good by
@@ -30,7 +31,8 @@ type announcer struct {
 // a restart at another address, also if all nodes were restarted so.  It runs until ctx ends, since
 // the configuration may change at any time.
 func (a *announcer) stayKnown(ctx context.Context) {
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	retry := backoff.New(20*time.Millisecond, time.Second)
+	for {
 		changed := a.watch.changes.Channel()
 		configured, member := a.members.server(a.self.ID)
 		// Raft (v1.7.3) may still name a leader when this node has stood for election against it in
@@ -39,11 +41,11 @@ func (a *announcer) stayKnown(ctx context.Context) {
 		switch {
 		case member && known && string(configured.Address) == a.self.RaftAddress,
 			!member && a.dir.identity().Cluster == "":
-			pause = time.Second
+			retry = backoff.New(time.Second, time.Second)
 		default: // also if this node was removed, since the others then tell it so
 			a.announce(ctx)
 		}
-		if !await.Sleep(ctx, pause, changed) {
+		if !await.Sleep(ctx, retry.Next(), changed) {
 			return
 		}
 	}
@@ -90,13 +92,14 @@ func (a *announcer) announce(ctx context.Context) {
 
 // publish puts this node's addresses into the log, if they have changed.
 func (a *announcer) publish(ctx context.Context) {
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	retry := backoff.New(10*time.Millisecond, time.Second)
+	for {
 		changed := a.watch.changes.Channel()
 		_, member := a.members.server(a.self.ID)
 		if member && a.watch.current().ID != "" && a.publishOnce(ctx) {
 			return
 		}
-		if !await.Sleep(ctx, pause, changed) {
+		if !await.Sleep(ctx, retry.Next(), changed) {
 			return
 		}
 	}

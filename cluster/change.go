@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dead"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // A nonvoter gets its vote when it was seen promoteAfter times in a row within promoteWithin
@@ -24,7 +24,7 @@ const (
 func (t *term) maintain() {
 	ready := map[string]int{} // how often in a row each nonvoter was close to the leader
 	voters := dead.New(t.opts.ReplaceDead)
-	for beat.Wait(t.ctx, t.opts.timing.election/2) {
+	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		for _, s := range t.members.servers() {
 			if err := t.tend(s, ready); err != nil && t.ctx.Err() == nil {
 				t.opts.Logger.Warn("cluster: change of members", "member", s.ID, "err", err)

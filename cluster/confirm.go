@@ -13,9 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // confirmer makes sure that this node still leads, as a read index needs it (Raft thesis, section
@@ -111,12 +110,12 @@ func (c *confirmer) try() (index uint64, ok bool) {
 
 func (c *confirmer) confirm(ctx context.Context, lease bool) (uint64, error) {
 	began := time.Now()
-	ctx, cancel := patience.Limit(ctx, c.timing.request)
+	ctx, cancel := deadline.After(ctx, c.timing.request)
 	defer cancel()
 	index := c.raft.CommitIndex()
 	servers := c.members.servers()
 	number := c.ask(servers, lease)
-	defer notify(c.signal) // another round may wait, too
+	defer wakeUp(c.signal) // another round may wait, too
 	defer func() { c.quick.Store(time.Since(began) < hurryAfter) }()
 	for hurried := false; !c.majority(servers, func(v *voter) bool { return v.known >= number }); hurried = true {
 		if !hurried {
@@ -176,7 +175,7 @@ func (c *confirmer) awaitPledges(ctx context.Context) bool {
 		if left <= 0 {
 			return true
 		}
-		if !patience.Pause(ctx, left) {
+		if !deadline.Sleep(ctx, left) {
 			return false
 		}
 	}
@@ -196,7 +195,7 @@ func (c *confirmer) ask(servers []raft.Server, lease bool) (number uint64) {
 	asked := fastest[:0]
 	for _, v := range fastest {
 		if !v.turn.TryLock() {
-			notify(v.wake)
+			wakeUp(v.wake)
 			continue
 		}
 		if v.question == 0 {
@@ -209,7 +208,7 @@ func (c *confirmer) ask(servers []raft.Server, lease bool) (number uint64) {
 		c.receive(v, until)
 		v.turn.Unlock()
 		if c.awaits(v, number) {
-			notify(v.wake)
+			wakeUp(v.wake)
 		}
 	}
 	return number
@@ -228,7 +227,7 @@ func (c *confirmer) begin(servers []raft.Server, lease bool) (number uint64, fas
 	enough := (len(others) + 1) / 2 // this node is the one more that a majority needs
 	if c.asked%measureEvery == 0 {
 		for _, v := range others[enough:] {
-			notify(v.wake)
+			wakeUp(v.wake)
 		}
 	}
 	return c.asked, others[:enough]
@@ -239,7 +238,7 @@ func (c *confirmer) askAll(servers []raft.Server) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, v := range c.othersLocked(servers) {
-		notify(v.wake)
+		wakeUp(v.wake)
 	}
 }
 
@@ -362,7 +361,7 @@ func (c *confirmer) receive(v *voter, until time.Time) bool {
 	if err == frames.ErrNotYet {
 		return false
 	}
-	f := fields.NewReader(body)
+	f := newReader(body)
 	theirs := f.Uint()
 	pledged := f.More() && f.Bool() // an older version gives no pledges
 	if err != nil || code(kind) != codeOK || f.End() != nil {
@@ -382,6 +381,6 @@ func (c *confirmer) receive(v *voter, until time.Time) bool {
 	}
 	c.mu.Unlock()
 	v.question = 0
-	notify(c.signal)
+	wakeUp(c.signal)
 	return true
 }

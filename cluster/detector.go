@@ -15,10 +15,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
@@ -77,14 +76,16 @@ func (d *detector) run(ctx context.Context) {
 
 // findFirst returns when this node has heard of a leader since it was opened, and has one elected.
 func (d *detector) findFirst(ctx context.Context) {
-	for wait := 10 * time.Millisecond; d.watch.seen.Load() == 0 && patience.Pause(ctx, wait); wait = min(2*wait, d.timing.election) {
+	retry := backoff.New(10*time.Millisecond, d.timing.election)
+	for d.watch.seen.Load() == 0 && retry.Wait(ctx) {
 		d.replace(ctx, peer{}, "nobody has led since it was started")
 	}
 }
 
 // watchProcess looks for the end of the leader's process, until ctx ends.
 func (d *detector) watchProcess(ctx context.Context, leader peer) {
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, d.timing.election) {
+	retry := backoff.New(10*time.Millisecond, d.timing.election)
+	for {
 		if l, err := d.members.link(ctx, leader); err == nil {
 			select {
 			case <-l.Done():
@@ -94,7 +95,7 @@ func (d *detector) watchProcess(ctx context.Context, leader peer) {
 		if d.refuses(ctx, leader) {
 			d.replace(ctx, leader, "its port refuses")
 		}
-		if !patience.Pause(ctx, wait) {
+		if !retry.Wait(ctx) {
 			return
 		}
 	}
@@ -125,7 +126,7 @@ func (d *detector) watchSilence(ctx context.Context) {
 	for {
 		wait := max(d.timing.silence()/2-d.silent(), period)
 		if d.raft.State() == raft.Leader {
-			wait = beat.Until(d.timing.silence())
+			wait = deadline.UntilTick(d.timing.silence())
 		}
 		due := time.Now().Add(wait)
 		timer.Reset(wait)
@@ -195,7 +196,7 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	}
 	asking, cancel := context.WithTimeout(ctx, d.timing.silence()/2)
 	defer cancel()
-	question := binary.AppendUvarint(fields.AppendString(nil, leader.ID), term)
+	question := binary.AppendUvarint(appendString(nil, leader.ID), term)
 	agree, own := 1, d.claim()
 	for _, c := range await.Gather(others, func(p peer) (claim, error) { return d.ask(asking, p, question) }) {
 		if c.beats(own) {
@@ -231,8 +232,8 @@ func (d *detector) ask(ctx context.Context, p peer, question []byte) (claim, err
 
 // handleMissing answers another voter that misses the leader of a term.
 func (d *detector) handleMissing(ctx context.Context, body []byte) ([]byte, error) {
-	f := fields.NewReader(body)
-	id, term := f.Text(), f.Uint()
+	f := newReader(body)
+	id, term := f.Text(maxString), f.Uint()
 	if err := f.End(); err != nil {
 		return nil, err
 	}
@@ -303,7 +304,7 @@ func (c *claim) append(b []byte) []byte {
 }
 
 func (c *claim) parse(b []byte) error {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	c.term, c.index = f.Uint(), f.Uint()
 	return f.End()
 }

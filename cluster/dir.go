@@ -15,7 +15,6 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/internal/flock"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
@@ -196,7 +195,7 @@ func parseIdentity(b []byte) (identity, error) {
 		return id, fmt.Errorf("format %d, want %d", id.Format, identityFormat)
 	case id.Checksum != want:
 		return id, fmt.Errorf("checksum %q, want %q", id.Checksum, want)
-	case id.ID == "" || len(id.ID) > fields.MaxString:
+	case id.ID == "" || len(id.ID) > maxString:
 		return id, errors.New("no node id")
 	case id.Log != plainLog && id.Log != journaledLog:
 		return id, fmt.Errorf("log store %q, want %q or %q", id.Log, plainLog, journaledLog)

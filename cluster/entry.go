@@ -14,8 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // How long a node waits without progress before it says why it has no leader, and the longest pause
@@ -45,7 +44,7 @@ type explainer struct {
 func (e *explainer) run() {
 	patience, since, checked := entryPatience, time.Now(), false
 	stage := e.stage()
-	for beat.Wait(e.ctx, entryPatience/6) {
+	for deadline.WaitTick(e.ctx, entryPatience/6) {
 		now := e.stage()
 		if now != stage {
 			patience, since, stage = entryPatience, time.Now(), now
@@ -226,7 +225,7 @@ func (e *explainer) handleReach(ctx context.Context, from *preamble) []byte {
 	conn, _, err := e.stream.connect(ctx, kindProbe, from.address, from.id)
 	if err != nil {
 		text := explain(err)
-		return []byte(text[:min(len(text), fields.MaxString)])
+		return []byte(text[:min(len(text), maxString)])
 	}
 	conn.Close()
 	return nil

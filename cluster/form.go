@@ -15,8 +15,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // former makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
@@ -54,12 +54,13 @@ func (f *former) see(p peer) {
 // run works towards membership until this node is in a cluster or stops.
 func (f *former) run() {
 	f.heard = time.Now()
-	for pause := 20 * time.Millisecond; ; pause = min(2*pause, 500*time.Millisecond) {
+	retry := backoff.New(20*time.Millisecond, 500*time.Millisecond)
+	for {
 		if f.dir.identity().Cluster != "" {
 			return
 		}
 		f.note(f.step())
-		if !await.Sleep(f.ctx, pause, nil) {
+		if !await.Sleep(f.ctx, retry.Next(), nil) {
 			return
 		}
 	}
@@ -279,7 +280,7 @@ func (f *former) poll(ctx context.Context, p *promise) error {
 		if m.ID == f.self.ID {
 			continue
 		}
-		question := fields.AppendString(nil, p.Cluster)
+		question := appendString(nil, p.Cluster)
 		body, err := f.members.links.call(ctx, m.Address, m.ID, requestRefuse, question, nil)
 		if err != nil || len(body) != 1 {
 			continue

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
 // directoryWith makes a data directory of a fresh node with a promise, and returns the node's id.
@@ -166,7 +165,7 @@ func TestPromiseIsGivenOnce(t *testing.T) {
 		return n.promises.handlePromise(r.append(nil))
 	}
 	refuse := func(cluster string) stance {
-		b, err := n.promises.handleRefuse(fields.AppendString(nil, cluster))
+		b, err := n.promises.handleRefuse(appendString(nil, cluster))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // defaultTimeout bounds operations whose context has no deadline.
@@ -40,7 +41,8 @@ func (f *forwarder) bounded(ctx context.Context) (context.Context, context.Cance
 func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) error {
 	var last error
 	unknown := false // some attempt may have had an effect
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	delays := backoff.New(5*time.Millisecond, 100*time.Millisecond)
+	for {
 		if ctx.Err() != nil {
 			return gaveUp(ctx, unknown, last)
 		}
@@ -58,7 +60,7 @@ func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) 
 			return err
 		}
 		last = err
-		if !await.Sleep(ctx, pause, changed) {
+		if !await.Sleep(ctx, delays.Next(), changed) {
 			return gaveUp(ctx, unknown, last)
 		}
 	}

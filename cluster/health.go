@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 const (
@@ -53,10 +53,10 @@ func (c *checkup) look(ctx context.Context, h *Health) {
 			return
 		}
 	}
-	f := fields.NewReader(body)
-	h.Ready, h.Reason, h.Follows, h.Applied = f.Bool(), f.Text(), f.Text(), f.Uint()
+	f := newReader(body)
+	h.Ready, h.Reason, h.Follows, h.Applied = f.Bool(), f.Text(maxString), f.Text(maxString), f.Uint()
 	if f.More() {
-		h.LogStore = LogStore(f.Text())
+		h.LogStore = LogStore(f.Text(maxString))
 	}
 	h.Alive = f.End() == nil
 }
@@ -74,10 +74,10 @@ func (c *checkup) handleHealth(ctx context.Context, request []byte) []byte {
 	if err != nil {
 		reason = err.Error()
 	}
-	b := fields.AppendString(fields.AppendString(fields.AppendBool(nil, err == nil), reason), c.watch.current().ID)
+	b := appendString(appendString(varint.AppendBool(nil, err == nil), reason), c.watch.current().ID)
 	b = binary.AppendUvarint(b, c.machine.index())
 	if len(request) > 0 {
-		b = fields.AppendString(b, string(c.store))
+		b = appendString(b, string(c.store))
 	}
 	return b
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // machine is the state machine as raft sees it.
@@ -32,10 +33,10 @@ type machine struct {
 	stateBytes atomic.Int64 // of the state in the latest snapshot, before compression
 	eventMark  atomic.Int64 // written() at the latest snapshot
 
-	mu      sync.Mutex
-	applied uint64        // index of the last entry in state, also if only raft understands it
-	wake    chan struct{} // closed when applied changes; nil if nobody waits
-	failed  error         // why nothing is applied any more
+	mu       sync.Mutex
+	applied  uint64           // index of the last entry in state, also if only raft understands it
+	progress notify.Broadcast // wakes when applied changes
+	failed   error            // why nothing is applied any more
 }
 
 var _ raft.BatchingFSM = (*machine)(nil)
@@ -106,18 +107,11 @@ func (m *machine) advance(index uint64, failed error) {
 	m.failed = failed
 	if index > 0 {
 		m.applied = index
-		m.wakeLocked()
+		m.progress.Wake()
 	}
 	m.mu.Unlock()
 	if first {
 		m.fail(failed)
-	}
-}
-
-func (m *machine) wakeLocked() {
-	if m.wake != nil {
-		close(m.wake)
-		m.wake = nil
 	}
 }
 
@@ -136,10 +130,7 @@ func (m *machine) wait(ctx context.Context, index uint64) error {
 			m.mu.Unlock()
 			return nil
 		}
-		if m.wake == nil {
-			m.wake = make(chan struct{})
-		}
-		wake := m.wake
+		wake := m.progress.Channel()
 		m.mu.Unlock()
 		select {
 		case <-wake:
@@ -239,7 +230,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	m.changed(m.state.View())
 	m.mu.Lock()
 	m.applied, m.failed = index, nil
-	m.wakeLocked()
+	m.progress.Wake()
 	m.mu.Unlock()
 	return nil
 }

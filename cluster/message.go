@@ -2,11 +2,24 @@ package cluster
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
+
+// maxString is the longest string in a message between nodes, in bytes.
+const maxString = 512
+
+var errMalformed = errors.New("malformed message")
+
+func newReader(message []byte) *varint.Reader { return varint.NewReader(message, errMalformed) }
+
+// appendString appends s, truncated to maxString bytes.
+func appendString(b []byte, s string) []byte {
+	return varint.AppendBytes(b, s[:min(len(s), maxString)])
+}
 
 // peer is another node, by id and advertised address.
 type peer struct {
@@ -31,9 +44,9 @@ type status struct {
 
 func (s *status) append(b []byte) []byte {
 	for _, v := range []string{s.ID, s.Address, s.cluster, s.promise, s.leader.ID, s.leader.Address} {
-		b = fields.AppendString(b, v)
+		b = appendString(b, v)
 	}
-	b = fields.AppendBool(fields.AppendBool(b, s.bound), s.fresh)
+	b = varint.AppendBool(varint.AppendBool(b, s.bound), s.fresh)
 	for _, v := range []uint64{s.round, s.expect, s.term, s.lastIndex, s.applied} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -41,9 +54,9 @@ func (s *status) append(b []byte) []byte {
 }
 
 func (s *status) parse(b []byte) error {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	for _, v := range []*string{&s.ID, &s.Address, &s.cluster, &s.promise, &s.leader.ID, &s.leader.Address} {
-		*v = f.Text()
+		*v = f.Text(maxString)
 	}
 	s.bound, s.fresh = f.Bool(), f.Bool()
 	for _, v := range []*uint64{&s.round, &s.expect, &s.term, &s.lastIndex, &s.applied} {
@@ -53,26 +66,26 @@ func (s *status) parse(b []byte) error {
 }
 
 func (p *peer) append(b []byte) []byte {
-	return fields.AppendString(fields.AppendString(b, p.ID), p.Address)
+	return appendString(appendString(b, p.ID), p.Address)
 }
 
 // parsePeer parses a message that is a peer and nothing else.
 func parsePeer(b []byte) (peer, error) {
-	f := fields.NewReader(b)
-	p := peer{f.Text(), f.Text()}
+	f := newReader(b)
+	p := peer{f.Text(maxString), f.Text(maxString)}
 	return p, f.End()
 }
 
 // parseString parses a message that is a string and nothing else.
 func parseString(b []byte) (string, error) {
-	f := fields.NewReader(b)
-	s := f.Text()
+	f := newReader(b)
+	s := f.Text(maxString)
 	return s, f.End()
 }
 
 // parseUint parses a message that is a number and nothing else.
 func parseUint(b []byte) (uint64, error) {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	v := f.Uint()
 	return v, f.End()
 }
@@ -88,7 +101,7 @@ func (p *progress) append(b []byte) []byte {
 }
 
 func (p *progress) parse(b []byte) error {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	p.lastIndex, p.clock = f.Uint(), f.Uint()
 	return f.End()
 }
@@ -100,18 +113,18 @@ func appendStrings(b []byte, list []string) []byte {
 	}
 	b = binary.AppendUvarint(slices.Grow(b, size), uint64(len(list)))
 	for _, s := range list {
-		b = fields.AppendString(b, s)
+		b = appendString(b, s)
 	}
 	return b
 }
 
 // parseStrings parses a message that is a list of strings and nothing else.
 func parseStrings(b []byte) ([]string, error) {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	n := f.Uint()
 	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // room for n, unless n is a lie
 	for ; n > 0 && f.Err() == nil; n-- {
-		list = append(list, f.Text())
+		list = append(list, f.Text(maxString))
 	}
 	return list, f.End()
 }
@@ -135,7 +148,7 @@ func appendResult(b []byte, r fsm.Result) []byte {
 }
 
 func parseResult(b []byte) (fsm.Result, error) {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	code := f.Byte()
 	r := fsm.Result{Code: fsm.Code(code &^ withNumber), Count: int(f.Int()), Revision: f.Uint()}
 	if code&withNumber != 0 {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,10 +19,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/sessions"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/seqno"
 )
 
 // Node is a running node.  Its methods are safe for concurrent use.
@@ -54,7 +55,7 @@ type Node struct {
 	detector   *detector
 	forward    *forwarder
 	reads      *reader
-	sessions   sessions.Sessions
+	numbers    seqno.Source[string] // for commands that come without a session
 	messenger  *messenger
 	checkup    *checkup
 	repairer   *segments.Repairer
@@ -102,7 +103,6 @@ func (n *Node) open(ctx context.Context) (err error) {
 	}
 	dir := n.disk.dir
 	n.self = peer{dir.identity().ID, n.stream.advertise}
-	n.sessions.Node = n.self.ID
 	n.machine = newMachine(n.fail, n.applied)
 	n.machine.keep(n.disk.events)
 	n.links = newLinks(n.stream, n.opts.timing.request)
@@ -165,7 +165,7 @@ func (n *Node) startRaft() (err error) {
 		configured: n.members.addressOf,
 		overlooked: n.members.overlooked,
 		patient:    n.leadership.leads,
-		wait:       func() bool { return patience.Pause(n.ctx, 50*time.Millisecond) },
+		wait:       func() bool { return deadline.Sleep(n.ctx, 50*time.Millisecond) },
 		ctx:        n.ctx,
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,
@@ -228,7 +228,7 @@ func (n *Node) connect() {
 		ctx: n.ctx, self: n.self.ID, timing: n.opts.timing, members: n.members,
 		watch: n.watch, leadership: n.leadership,
 	}
-	n.reads = newReader(n.ctx, n.forward, n.machine)
+	n.reads = newReadPath(n.ctx, n.forward, n.machine)
 	n.messenger = &messenger{
 		dir: n.disk.dir, view: n.LocalView, members: n.members,
 		links: n.messages, receive: n.opts.Message,
@@ -516,7 +516,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if c.Session == "" {
 		var end func()
-		c.Session, c.Sequence, c.Floor, end = n.sessions.Begin()
+		c.Session, c.Sequence, c.Floor, end = n.numbers.Next(n.newSession)
 		defer end()
 	}
 	d := n.drafts.Get().(*draft)
@@ -548,6 +548,8 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	}
 	return n.forward.apply(ctx, &command[0], p)
 }
+
+func (n *Node) newSession() string { return n.self.ID + "/" + rand.Text()[:13] }
 
 // Ready returns nil if a leader is known, and this node has a vote and has applied what the leader
 // had committed when asked.  Else it returns the reason.  It does not wait for a leader.

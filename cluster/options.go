@@ -306,7 +306,7 @@ func (o *Options) secured() bool { return o.TLS != nil || o.TLSSource != nil }
 const commitTimeout = 20 * time.Millisecond
 
 // newRaftConfig returns hashicorp/raft's configuration for a node.
-func (o *Options) newRaftConfig(id string, notify chan<- bool) *raft.Config {
+func (o *Options) newRaftConfig(id string, led chan<- bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.ProtocolVersion = 3
 	c.LocalID = raft.ServerID(id)
@@ -322,7 +322,7 @@ func (o *Options) newRaftConfig(id string, notify chan<- bool) *raft.Config {
 	c.TrailingLogs = 10240
 	c.SnapshotThreshold = 8192
 	c.SnapshotInterval = 30 * time.Second
-	c.NotifyCh = notify
+	c.NotifyCh = led
 	c.NoLegacyTelemetry = true
 	c.Logger = raftlog.New(o.Logger, o.stopping)
 	if o.raftConfig != nil {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // handleTerm answers a leader with raft's term on this node, and whether the leader has its pledge.
@@ -17,7 +17,7 @@ func handleTerm(p *pledge.Pledge, r *raft.Raft, body []byte) ([]byte, error) {
 	if len(body) == 0 {
 		return binary.AppendUvarint(nil, r.CurrentTerm()), nil
 	}
-	f := fields.NewReader(body)
+	f := newReader(body)
 	term, ms := f.Uint(), f.Uint()
 	if err := f.End(); err != nil {
 		return nil, err
@@ -25,5 +25,5 @@ func handleTerm(p *pledge.Pledge, r *raft.Raft, body []byte) ([]byte, error) {
 	given := r.CurrentTerm() == term && ms <= maxWaitMs && p.Give(time.Duration(ms)*time.Millisecond)
 	// The term is read after the pledge was given.  If raft begins an election of its own just now,
 	// either the answer has the new term, or the election waits for the end of the pledge.
-	return fields.AppendBool(binary.AppendUvarint(nil, r.CurrentTerm()), given), nil
+	return varint.AppendBool(binary.AppendUvarint(nil, r.CurrentTerm()), given), nil
 }

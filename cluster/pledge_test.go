@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // cell is one name as a register that is written and read.  The input is the value that is written,
@@ -98,7 +98,7 @@ func TestLeaseHistory(t *testing.T) {
 					attempt, cancel := context.WithTimeout(t.Context(), quick.election)
 					do(attempt, client*1_000_000+i)
 					cancel()
-					patience.Pause(ctx, time.Millisecond) // what the checker can judge in a second
+					deadline.Sleep(ctx, time.Millisecond) // what the checker can judge in a second
 				}
 			})
 		}

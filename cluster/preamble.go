@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -106,16 +106,16 @@ func (r *handshakeReply) err(cluster string) error {
 func (p *preamble) append(b []byte) []byte {
 	b = append(b, byte(p.kind))
 	for _, s := range []string{p.group, p.cluster, p.id, p.address, p.target} {
-		b = fields.AppendString(b, s)
+		b = appendString(b, s)
 	}
-	return fields.AppendBool(appendLineage(b, p.lineage, p.last), p.begins)
+	return varint.AppendBool(appendLineage(b, p.lineage, p.last), p.begins)
 }
 
 func (p *preamble) parse(b []byte) error {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	p.kind = connKind(f.Byte())
 	for _, s := range []*string{&p.group, &p.cluster, &p.id, &p.address, &p.target} {
-		*s = f.Text()
+		*s = f.Text(maxString)
 	}
 	p.lineage, p.last, p.begins = readLineage(f), f.Uint(), f.Bool()
 	return f.End()
@@ -124,16 +124,16 @@ func (p *preamble) parse(b []byte) error {
 func (r *handshakeReply) append(b []byte) []byte {
 	b = append(b, byte(r.status))
 	for _, s := range []string{r.cluster, r.id, r.text} {
-		b = fields.AppendString(b, s)
+		b = appendString(b, s)
 	}
 	return appendLineage(b, r.lineage, r.last)
 }
 
 func (r *handshakeReply) parse(b []byte) error {
-	f := fields.NewReader(b)
+	f := newReader(b)
 	r.status = handshakeStatus(f.Byte())
 	for _, s := range []*string{&r.cluster, &r.id, &r.text} {
-		*s = f.Text()
+		*s = f.Text(maxString)
 	}
 	r.lineage, r.last = readLineage(f), f.Uint()
 	return f.End()
@@ -178,7 +178,7 @@ func readHello(r io.Reader) (version byte, body []byte, err error) {
 	return h[4], body, err
 }
 
-func readLineage(f *fields.Reader) lineage {
+func readLineage(f *varint.Reader) lineage {
 	n := f.Uint()
 	if n > maxLineage {
 		f.Fail()

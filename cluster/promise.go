@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
 // promise binds a fresh node to one cluster that is about to be formed, or that the node joins.  It
@@ -52,7 +50,7 @@ type promiseRequest struct {
 const maxExpect = 64
 
 func (r *promiseRequest) append(b []byte) []byte {
-	b = fields.AppendString(fields.AppendString(b, r.promise.Cluster), r.promise.Coordinator)
+	b = appendString(appendString(b, r.promise.Cluster), r.promise.Coordinator)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, r.expect), r.round)
 	for _, m := range r.promise.Members {
 		b = m.append(b)
@@ -61,11 +59,11 @@ func (r *promiseRequest) append(b []byte) []byte {
 }
 
 func (r *promiseRequest) parse(b []byte) error {
-	f := fields.NewReader(b)
-	r.promise.Cluster, r.promise.Coordinator = f.Text(), f.Text()
+	f := newReader(b)
+	r.promise.Cluster, r.promise.Coordinator = f.Text(maxString), f.Text(maxString)
 	r.expect, r.round = f.Uint(), f.Uint()
 	for f.More() && len(r.promise.Members) < maxExpect {
-		r.promise.Members = append(r.promise.Members, peer{f.Text(), f.Text()})
+		r.promise.Members = append(r.promise.Members, peer{f.Text(maxString), f.Text(maxString)})
 	}
 	return f.End()
 }

@@ -22,7 +22,7 @@ type reader struct {
 	complete atomic.Int64
 }
 
-func newReader(ctx context.Context, f *forwarder, m *machine) *reader {
+func newReadPath(ctx context.Context, f *forwarder, m *machine) *reader {
 	r := &reader{forward: f, machine: m}
 	r.asks = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: func(ctx context.Context) (uint64, error) {
 		return r.askIndex(ctx, nil)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // Requests between nodes share one connection for each pair of nodes and direction; only the
@@ -252,7 +252,7 @@ func requestServer(timeout time.Duration, handle func(context.Context, requestKi
 		Timeout: timeout, MinBytes: 4,
 		Quick: func(kind byte) bool { return requestKind(kind) == requestTerm || requestKind(kind) == requestStatus },
 		Handle: func(ctx context.Context, f frames.Frame) (byte, []byte) {
-			ctx, cancel := patience.Limit(ctx, time.Duration(binary.BigEndian.Uint32(f.Body))*time.Millisecond)
+			ctx, cancel := deadline.After(ctx, time.Duration(binary.BigEndian.Uint32(f.Body))*time.Millisecond)
 			defer cancel()
 			body, err := handle(ctx, requestKind(f.Kind), f.Body[4:])
 			if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // stall returns an error if a write to this node's log, or the application of one entry, has taken
@@ -32,7 +32,7 @@ func (c *termConfig) applyStall() error {
 // watchDisk hands leadership over while this node is stalled.
 func (t *term) watchDisk() {
 	var warned raftlog.Warnings
-	for beat.Wait(t.ctx, t.opts.timing.election/2) {
+	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		if err := t.stall(); err != nil {
 			t.abdicate(err, &warned)
 		}
@@ -43,7 +43,7 @@ func (t *term) watchDisk() {
 // because it stalls before its first entry is applied.  It runs until ctx ends.
 func (l *leadership) watchFirstEntry(ctx context.Context) {
 	var warned raftlog.Warnings
-	for beat.Wait(ctx, l.config.opts.timing.election/2) {
+	for deadline.WaitTick(ctx, l.config.opts.timing.election/2) {
 		err := l.config.stall()
 		if err == nil || l.config.raft.State() != raft.Leader || l.isLeader() {
 			continue

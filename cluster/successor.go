@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 )
 
 // successor is this node's side of a transfer of leadership, when its leader asks it to take over.
@@ -31,7 +29,7 @@ func (s *successor) progress() *progress {
 // finds the request in its socket later.  An election would then only cost the others the leader
 // that they have.
 func (s *successor) handleLead(ctx context.Context, from *preamble, body []byte) error {
-	f := fields.NewReader(body)
+	f := newReader(body)
 	term, until := f.Uint(), f.Uint()
 	if err := f.End(); err != nil {
 		return err

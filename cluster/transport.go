@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // namedTransport is raft's transport, with seven additions.
@@ -151,7 +151,7 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 				continue
 			}
 			holding.Go(func() {
-				patience.Pause(ctx, t.pledge.Left())
+				deadline.Sleep(ctx, t.pledge.Left())
 				requeue(rpc)
 			})
 			continue
@@ -304,7 +304,7 @@ func (t *namedTransport) appendEntries(id raft.ServerID, a raft.ServerAddress,
 func (t *namedTransport) RequestVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	// Raft is in the new term, so that this node gives its old leader no further pledge.
-	if !patience.Pause(t.ctx, t.pledge.Left()) {
+	if !deadline.Sleep(t.ctx, t.pledge.Left()) {
 		return context.Cause(t.ctx)
 	}
 	return pastPool(func() error { return t.NetworkTransport.RequestVote(id, t.named(id, a), req, resp) })

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/fields"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
 )
 
@@ -33,7 +32,7 @@ func (f *forwarder) vouching(ctx context.Context, kind requestKind, body []byte,
 
 // handleVouched answers a request that comes with a voucher.
 func (l *leadership) handleVouched(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
-	f := fields.NewReader(body)
+	f := newReader(body)
 	v, kind, body := voucher{from.id, f.Uint()}, requestKind(f.Byte()), f.Rest()
 	switch kind {
 	case requestReadIndex:

@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// notify puts a token into a channel of size 1, unless one is there already.
-func notify(c chan struct{}) {
+// wakeUp puts a token into a channel of size 1, unless one is there already.
+func wakeUp(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:

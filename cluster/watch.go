@@ -7,13 +7,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // leaderWatch knows which node leads the cluster.
 type leaderWatch struct {
-	changes await.Broadcast // wakes at a new leader, and when this node begins or ends a term
-	seen    atomic.Uint64   // counts the leaders since the node was opened
+	changes notify.Broadcast // wakes at a new leader, and when this node begins or ends a term
+	seen    atomic.Uint64    // counts the leaders since the node was opened
 
 	mu     sync.Mutex // guards leader
 	leader peer

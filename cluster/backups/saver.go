@@ -17,7 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // Saver saves backups to a directory from time to time, and removes old ones.
@@ -47,7 +47,7 @@ func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, 
 	for {
 		if newest := s.newest(); !newest.IsZero() {
 			// Nodes that share the directory do not all come at once.
-			if !patience.Pause(ctx, max(time.Until(newest.Add(s.Every)), 0)+rand.N(s.Every/20+1)) {
+			if !deadline.Sleep(ctx, max(time.Until(newest.Add(s.Every)), 0)+rand.N(s.Every/20+1)) {
 				return
 			}
 		}
@@ -56,7 +56,7 @@ func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, 
 		}
 		if err := s.save(ctx, backup); err != nil && ctx.Err() == nil {
 			s.Logger.Warn("no backup was saved: the node tries again in a minute", "dir", s.Dir, "error", err)
-			patience.Pause(ctx, saverRetry)
+			deadline.Sleep(ctx, saverRetry)
 		}
 		if ctx.Err() != nil {
 			return

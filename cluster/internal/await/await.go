@@ -9,33 +9,6 @@ import (
 	"time"
 )
 
-// Broadcast wakes every goroutine that waits for a change.  The zero value is ready.
-type Broadcast struct {
-	mu sync.Mutex
-	c  chan struct{} // nil if nobody waits
-}
-
-// Wake tells of a change.
-func (b *Broadcast) Wake() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.c != nil {
-		close(b.c)
-		b.c = nil
-	}
-}
-
-// Channel returns a channel that is closed at the next change.  Take it before you look at the
-// state that may change, or you miss a change in between.
-func (b *Broadcast) Channel() <-chan struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.c == nil {
-		b.c = make(chan struct{})
-	}
-	return b.c
-}
-
 // Sleep waits for a random time between d/2 and 3d/2, or until wake is closed.  It returns false if
 // ctx has ended.  The time is random so that nodes that started together do not act together.
 func Sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -79,7 +79,7 @@ func (k *Keeper) Begin(ctx context.Context, hasCommands bool) {
 func (k *Keeper) Run(ctx context.Context) {
 	var pending time.Duration // offset on which a quorum agrees
 	var since time.Time       // when it began to; zero if no step is pending
-	for beat.Wait(ctx, pollPeriod) {
+	for deadline.WaitTick(ctx, pollPeriod) {
 		readings, quorum := k.poll(ctx, false)
 		offset, ok := agreed(readings, quorum)
 		k.report(readings)

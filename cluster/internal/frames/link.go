@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // Link is a connection on which many requests can be under way at once.  It is safe for concurrent
@@ -144,7 +144,7 @@ func (l *Link) watch() {
 	seen := uint64(0)
 	for silent := 0; ; {
 		select {
-		case <-beat.After(l.patience):
+		case <-deadline.Tick(l.patience):
 		case <-l.done:
 			return
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -55,7 +55,7 @@ func New(view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Re
 
 // Run ends leases until ctx ends.
 func (l *Lessor) Run(ctx context.Context) {
-	for last := l.now(); beat.Wait(ctx, tick); last = l.now() {
+	for last := l.now(); deadline.WaitTick(ctx, tick); last = l.now() {
 		l.wake(l.now().Sub(last))
 		if ended := l.overdue(); len(ended) > 0 {
 			c := fsm.Command{Kind: fsm.KindEndLeases, Names: ended, Reason: "nobody renewed the lease"}

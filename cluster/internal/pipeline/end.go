@@ -3,6 +3,8 @@ package pipeline
 import (
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // End is the end of the leader's log, for which idle pipelines wait.  The zero value is that of an
@@ -10,7 +12,7 @@ import (
 type End struct {
 	mu      sync.Mutex // guards what follows
 	index   uint64
-	moved   chan struct{} // nil if nobody waits
+	moved   notify.Broadcast
 	stirred time.Time
 }
 
@@ -19,7 +21,7 @@ func (e *End) Set(index uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.index = index
-	e.wakeLocked()
+	e.moved.Wake()
 }
 
 // Stir makes all pipelines behave for [IdleAfter] as if there was a new entry.  That finds a
@@ -28,14 +30,7 @@ func (e *End) Stir() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.stirred = time.Now()
-	e.wakeLocked()
-}
-
-func (e *End) wakeLocked() {
-	if e.moved != nil {
-		close(e.moved)
-		e.moved = nil
-	}
+	e.moved.Wake()
 }
 
 // after returns a channel that is closed when the log may have entries after index, or is stirred.
@@ -46,8 +41,5 @@ func (e *End) after(index uint64) <-chan struct{} {
 	if e.index > index || time.Since(e.stirred) < IdleAfter {
 		return nil
 	}
-	if e.moved == nil {
-		e.moved = make(chan struct{})
-	}
-	return e.moved
+	return e.moved.Channel()
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // Pipeline is raft's pipeline for log entries, changed in four places (raft v1.7.3: replication.go,
@@ -130,7 +130,7 @@ func (p *Pipeline) rest(req *raft.AppendEntriesRequest) bool {
 		return true
 	}
 	select {
-	case <-beat.After(p.leader.IdlePeriod):
+	case <-deadline.Tick(p.leader.IdlePeriod):
 		return true
 	case <-moved:
 	case <-p.leader.Stop:

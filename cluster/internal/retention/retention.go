@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/beat"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 // Expire has events dropped that are too old, until ctx ends.  Only the leader does so.  clock
 // returns the cluster's time.
 func Expire(ctx context.Context, clock func() int64, view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) {
-	for beat.Wait(ctx, expireTick) {
+	for deadline.WaitTick(ctx, expireTick) {
 		now := clock()
 		for t := range view().Topics("") {
 			if t.Expired(now) {
@@ -50,7 +50,7 @@ type Room struct {
 func (r *Room) Run(ctx context.Context) {
 	for {
 		select {
-		case <-beat.After(roomTick):
+		case <-deadline.Tick(roomTick):
 		case <-r.Grown:
 		case <-ctx.Done():
 			return

@@ -44,7 +44,7 @@ func (f *Files) Check(id ID, s *fsm.Segment) (ok bool, err error) {
 	}
 	f.missing[id] = gaps
 	if !listed {
-		notify(f.Compared)
+		wakeUp(f.Compared)
 	}
 	return ok, nil
 }

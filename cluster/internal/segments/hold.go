@@ -53,7 +53,7 @@ func (f *Files) hold() (release func()) {
 		f.writing.Lock()
 		defer f.writing.Unlock()
 		f.holds--
-		notify(f.Removed)
+		wakeUp(f.Removed)
 	})
 }
 

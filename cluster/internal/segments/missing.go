@@ -147,7 +147,7 @@ func (f *Files) Compare(v *fsm.View) error {
 		}
 	}
 	f.missing, f.unsure, f.suspended = missing, false, false
-	notify(f.Compared)
+	wakeUp(f.Compared)
 	return f.saveLocked()
 }
 

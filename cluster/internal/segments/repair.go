@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -50,10 +51,11 @@ func (r *Repairer) Run(ctx context.Context) {
 	var scrubber sync.WaitGroup
 	defer scrubber.Wait()
 	scrubber.Go(func() { r.scrub(ctx) })
-	for wait := repairAgain; ; {
+	retry := backoff.New(repairAgain, repairAtLeast)
+	for {
 		// What this node seems to lack may have been removed by entries that it is to apply again.
 		if r.CatchUp(ctx) != nil {
-			if !patience.Pause(ctx, time.Second) {
+			if !deadline.Sleep(ctx, time.Second) {
 				return
 			}
 			continue
@@ -63,10 +65,9 @@ func (r *Repairer) Run(ctx context.Context) {
 		}
 		var again <-chan time.Time
 		if r.repairAll(ctx) > 0 {
-			again = time.After(wait)
-			wait = min(2*wait, repairAtLeast)
+			again = time.After(retry.Next())
 		} else {
-			wait = repairAgain
+			retry.Reset()
 		}
 		select {
 		case <-again:

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/patience"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 // scrub verifies the checksums of all segments from time to time, until ctx ends.  Otherwise events
 // that nobody reads could decay on one node after the other, until no good copy is left.
 func (r *Repairer) scrub(ctx context.Context) {
-	for pause := scrubAfter; patience.Pause(ctx, pause); pause = scrubEvery {
+	for pause := scrubAfter; deadline.Sleep(ctx, pause); pause = scrubEvery {
 		var names []string // a pass is long, and must not keep an old state in memory
 		for t := range r.View().Topics("") {
 			names = append(names, t.Name)
@@ -31,7 +31,7 @@ func (r *Repairer) scrub(ctx context.Context) {
 			// The newest come first: a crash tears those, and a restart ends the pass.
 			for _, s := range slices.Backward(slices.Collect(t.Segments(0))) {
 				r.verify(ctx, name, ID{t.Created, s.First}, &s, s.Last < t.Last)
-				if !patience.Pause(ctx, time.Duration(s.Bytes)*time.Second/scrubBytesPerSecond) {
+				if !deadline.Sleep(ctx, time.Duration(s.Bytes)*time.Second/scrubBytesPerSecond) {
 					return
 				}
 			}

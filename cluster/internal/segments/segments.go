@@ -136,7 +136,7 @@ func (f *Files) write(id ID, w *fsm.Write) error {
 	f.dirty[id] = struct{}{}
 	n := int64(len(w.Data))
 	if now := f.written.Add(n); now/growBytes > (now-n)/growBytes {
-		notify(f.Grown)
+		wakeUp(f.Grown)
 	}
 	_, err := file.WriteAt(w.Data, int64(w.Offset))
 	return err
@@ -184,11 +184,11 @@ func (f *Files) remove(id ID) error {
 		delete(f.named, id.Topic)
 	}
 	f.removed = append(f.removed, id)
-	notify(f.Removed)
+	wakeUp(f.Removed)
 	return nil
 }
 
-func notify(c chan struct{}) {
+func wakeUp(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -316,6 +316,6 @@ func (f *Files) Resume() error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	f.suspended = false
-	notify(f.Compared)
+	wakeUp(f.Compared)
 	return f.Save()
 }
