@@ -4,13 +4,15 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // admission is this node's side of the handshake between nodes: it says who this node is, and
 // decides which other nodes are let in.
 type admission struct {
 	self    peer
-	dir     *directory
+	dir     *storage.Dir
 	stream  *stream
 	view    func() *fsm.View
 	members *members
@@ -20,7 +22,7 @@ type admission struct {
 
 // preamble returns what this node says of itself when it dials.
 func (a *admission) preamble(kind connKind) preamble {
-	id := a.dir.identity()
+	id := a.dir.Identity()
 	self := a.arbiter.process()
 	p := preamble{
 		kind: kind, group: registryGroup, cluster: id.Cluster, id: self.id, address: self.address,
@@ -34,7 +36,7 @@ func (a *admission) preamble(kind connKind) preamble {
 
 // admit judges the preamble of another node.
 func (a *admission) admit(p *preamble) handshakeReply {
-	id := a.dir.identity()
+	id := a.dir.Identity()
 	reply := handshakeReply{cluster: id.Cluster, id: a.self.ID, lineage: id.Incarnations, last: a.arbiter.last}
 	other, known := a.view().Node(p.id)
 	switch {

@@ -12,6 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // announcer tells the other nodes where this one is: at once by a request to each, and for good by
@@ -19,7 +21,7 @@ import (
 type announcer struct {
 	self     fsm.Node // what is published
 	opts     *Options
-	dir      *directory
+	dir      *storage.Dir
 	members  *members
 	watch    *leaderWatch
 	arbiter  *arbiter
@@ -40,7 +42,7 @@ func (a *announcer) stayKnown(ctx context.Context) {
 		known := a.watch.current().ID != "" && a.members.raft.State() != raft.Candidate
 		switch {
 		case member && known && string(configured.Address) == a.self.RaftAddress,
-			!member && a.dir.identity().Cluster == "":
+			!member && a.dir.Identity().Cluster == "":
 			retry = backoff.New(time.Second, time.Second)
 		default: // also if this node was removed, since the others then tell it so
 			a.announce(ctx)
@@ -85,7 +87,7 @@ func (a *announcer) announce(ctx context.Context) {
 	// address of Join may have come to another cluster since, and that is no reason to end a node
 	// that has a cluster of its own.
 	if err := elsewhere.Load(); err != nil && !found.Load() && a.watch.seen.Load() == 0 &&
-		!a.dir.identity().Restored {
+		!a.dir.Identity().Restored {
 		a.fail(*err)
 	}
 }

@@ -7,8 +7,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // roster remembers which process runs each of the other nodes.
@@ -57,7 +61,7 @@ type arbiter struct {
 	self   peer
 	last   uint64 // index of the last log entry when the node was opened
 	opts   *Options
-	dir    *directory
+	dir    *storage.Dir
 	stream *stream
 	view   func() *fsm.View
 	fail   func(error) // stops the node
@@ -68,7 +72,7 @@ type arbiter struct {
 
 // process returns what this process says of itself.
 func (a *arbiter) process() process {
-	id := a.dir.identity()
+	id := a.dir.Identity()
 	return process{
 		id: a.self.ID, address: a.self.Address, lineage: id.Incarnations, last: a.last,
 		begins: a.introducing.Load() || id.Cluster == "",
@@ -81,40 +85,40 @@ func (a *arbiter) recognize(p process) (handshakeStatus, string) {
 	if p.id == a.self.ID {
 		return a.confront(p)
 	}
-	view, latest := a.view(), p.lineage.latest()
+	view, latest := a.view(), p.lineage.Latest()
 	logged := view.Incarnation(p.id)
 	before := a.roster.get(p.id)
 	switch {
-	case !p.lineage.follows(logged):
+	case !p.lineage.Follows(logged):
 		return statusDuplicate, "another process has run node " + p.id + " since"
-	case latest == before.lineage.latest():
+	case latest == before.lineage.Latest():
 		return statusOK, ""
 	case before.id == "":
 		node, _ := view.Node(p.id)
-		before.process = process{id: p.id, address: node.RaftAddress, lineage: lineage{logged}}
+		before.process = process{id: p.id, address: node.RaftAddress, lineage: storage.History{logged}}
 	}
 	// The log may have settled already which of the two came first.
-	old := before.lineage.latest()
-	settled := old == latest || p.lineage.outdates(old) || !before.lineage.follows(logged)
+	old := before.lineage.Latest()
+	settled := old == latest || p.lineage.Outdates(old) || !before.lineage.Follows(logged)
 	if !settled && a.lives(before.process, latest) {
 		return statusDuplicate, fmt.Sprintf("node %s runs at %s", p.id, before.address)
 	}
 	m := met{process: p}
-	if p.lineage.follows(old) {
+	if p.lineage.Follows(old) {
 		if m.holds = before.holds; p.last < m.holds {
 			return statusRolledBack, fmt.Sprintf("ends with entry %d, after node %s had acknowledged entry %d",
 				p.last, p.id, m.holds)
 		}
 	}
 	a.roster.put(m)
-	a.stream.sever(p.id, func(l lineage) bool { return l.latest() == latest })
+	a.stream.sever(p.id, func(l storage.History) bool { return l.Latest() == latest })
 	return statusOK, ""
 }
 
 // lives reports whether a process runs the node at p's address that is not the one of incarnation
 // but.
 func (a *arbiter) lives(p process, but uint64) bool {
-	if p.address == "" || p.lineage.latest() == 0 {
+	if p.address == "" || p.lineage.Latest() == 0 {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(a.stream.ctx, a.opts.timing.election)
@@ -123,7 +127,7 @@ func (a *arbiter) lives(p process, but uint64) bool {
 	if conn != nil {
 		conn.Close()
 	}
-	return reply != nil && reply.id == p.id && reply.lineage.latest() != but
+	return reply != nil && reply.id == p.id && reply.lineage.Latest() != but
 }
 
 // confront judges a process that says it runs this very node.  A process that runs already objects
@@ -131,7 +135,7 @@ func (a *arbiter) lives(p process, but uint64) bool {
 // this one may have been away while the others let the next one in.  So one of them stays.
 func (a *arbiter) confront(p process) (handshakeStatus, string) {
 	own := a.process()
-	theirs, ours := p.lineage.latest(), own.lineage.latest()
+	theirs, ours := p.lineage.Latest(), own.lineage.Latest()
 	if theirs == ours || !p.begins || own.begins && theirs < ours {
 		return statusOK, ""
 	}
@@ -141,7 +145,7 @@ func (a *arbiter) confront(p process) (handshakeStatus, string) {
 // introduce tells the other members that this process begins to run the node, before raft hears or
 // says anything.  One of them may object, or the process that runs the node already.  If nobody
 // answers, as when all were restarted, the node goes on.
-func (a *arbiter) introduce(ctx context.Context, members []peer, links *links) error {
+func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, links *links) error {
 	if len(a.process().lineage) == 1 {
 		return nil // this process made the directory, so that there is no copy yet
 	}
@@ -156,7 +160,8 @@ func (a *arbiter) introduce(ctx context.Context, members []peer, links *links) e
 	}
 	var mu sync.Mutex           // guards silent
 	silent := map[string]bool{} // the other members that have not answered
-	for _, m := range members {
+	for _, s := range members.Servers {
+		m := peer{string(s.ID), string(s.Address)}
 		targets[m] = true
 		if m.ID != a.self.ID {
 			silent[m.ID] = true
@@ -184,7 +189,7 @@ func (a *arbiter) turnedAway(kind connKind, r *handshakeReply, err error) {
 	case r.status == statusDuplicate:
 		a.fail(a.duplicate(r.text))
 	case r.status == statusRolledBack:
-		a.fail(damaged(a.dir.path, r.text))
+		a.fail(storage.Damaged(a.dir.Path, r.text))
 	case r.status == statusRemoved && kind == kindRaft:
 		a.fail(err)
 	case errors.Is(err, ErrWrongCluster) && kind == kindRaft:
@@ -193,7 +198,7 @@ func (a *arbiter) turnedAway(kind connKind, r *handshakeReply, err error) {
 }
 
 func (a *arbiter) duplicate(why string) error {
-	return fmt.Errorf("%w: %s: empty %s and start again, to join as a new node", ErrDuplicate, why, a.dir.path)
+	return fmt.Errorf("%w: %s: empty %s and start again, to join as a new node", ErrDuplicate, why, a.dir.Path)
 }
 
 // observe looks at what a log entry changed: the log overrules what this node remembers.
@@ -216,8 +221,8 @@ func (a *arbiter) observe(changes []fsm.Change) {
 func (a *arbiter) overrule(id string) {
 	logged := a.view().Incarnation(id)
 	if id != a.self.ID {
-		a.stream.sever(id, func(l lineage) bool { return l.follows(logged) })
-	} else if !a.process().lineage.follows(logged) {
+		a.stream.sever(id, func(l storage.History) bool { return l.Follows(logged) })
+	} else if !a.process().lineage.Follows(logged) {
 		a.fail(a.duplicate("another process has run node " + id + " since"))
 	}
 }
@@ -232,7 +237,7 @@ type registry interface {
 // there already.  It reports whether the cluster knows the process now.
 func (a *arbiter) tellStart(ctx context.Context, v *fsm.View, to registry) bool {
 	l, id := a.process().lineage, a.self.ID
-	if v.Incarnation(id) != l.latest() {
+	if v.Incarnation(id) != l.Latest() {
 		c := fsm.Command{Kind: fsm.KindStartNode, Node: fsm.Node{ID: id}, Incarnations: l, Actor: id}
 		r, err := to.Apply(ctx, c)
 		switch {
@@ -247,7 +252,7 @@ func (a *arbiter) tellStart(ctx context.Context, v *fsm.View, to registry) bool 
 		}
 	}
 	// Starts before this one are settled, so that the directory can forget them.
-	err := a.dir.updateIf(func(id *identity) (bool, error) {
+	err := a.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		changed := len(id.Incarnations) > 1
 		id.Incarnations = l[len(l)-1:]
 		return changed, nil

@@ -13,8 +13,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Bounds of what the leader takes.
@@ -88,10 +89,10 @@ type batcher struct {
 	ended   chan struct{}                 // closed when run has ended; commands in the queue then never run
 	overdue atomic.Pointer[chan struct{}] // what late returns at present, or nil
 
-	flying atomic.Int32    // entries in flight
-	wanted atomic.Int64    // commands that run waits for; 0 if it does not
-	enough chan struct{}   // gets a token when the queue has wanted commands, or when an entry has landed
-	stall  stopwatch.Watch // runs while an entry is waited for, until one is committed
+	flying atomic.Int32      // entries in flight
+	wanted atomic.Int64      // commands that run waits for; 0 if it does not
+	enough chan struct{}     // gets a token when the queue has wanted commands, or when an entry has landed
+	stall  storage.Stopwatch // runs while an entry is waited for, until one is committed
 
 	room     chan struct{} // has a token for each entry in flight
 	commands []fsm.Command // empty; room for those of an entry

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -9,16 +10,18 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // readMeter counts the bytes of entries that are read from a log.
 type readMeter struct {
-	raftStore
+	storage.Backend
 	bytes *atomic.Int64
 }
 
 func (m readMeter) GetLog(index uint64, l *raft.Log) error {
-	err := m.raftStore.GetLog(index, l)
+	err := m.Backend.GetLog(index, l)
 	m.bytes.Add(int64(len(l.Data)))
 	return err
 }
@@ -30,7 +33,7 @@ func TestCatchUpReadsEntriesOnce(t *testing.T) {
 	const events, size = 14, 1 << 20
 	var read [3]atomic.Int64
 	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
-		o.disk = func(s raftStore) raftStore { return readMeter{s, &read[i]} }
+		o.disk = func(s storage.Backend) storage.Backend { return readMeter{s, &read[i]} }
 	})
 	leader := leaderOf(t, nodes...)
 	late := others(nodes, leader)[0]
@@ -39,7 +42,7 @@ func TestCatchUpReadsEntriesOnce(t *testing.T) {
 	for range events {
 		publish(t, leader, "t", strings.Repeat("x", size))
 	}
-	meter := leader.disk.store.bolt.(readMeter).bytes
+	meter := &read[slices.Index(nodes, leader)]
 	meter.Store(0)
 	late.opts.timing = &timing{election: calm.election, lease: calm.lease, request: limit, patience: limit}
 	waitServing(t, reopen(t, late))

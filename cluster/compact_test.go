@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/boltcheck"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Few entries with much in them are a reason for a snapshot, too, and fewer if no more follow.
@@ -24,7 +24,7 @@ func TestSnapshotByBytes(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	eachStore(t, func(t *testing.T) {
-		for _, bytes := range []int{compact.SnapshotBytes + 1<<20, 4 << 20} {
+		for _, bytes := range []int{storage.SnapshotBytes + 1<<20, 4 << 20} {
 			taken := make(chan error, 100)
 			n := newCluster(t, 1, func(_ int, o *Options) {
 				o.Observer.Snapshot = func(_ time.Duration, _ int64, err error) { taken <- err }
@@ -39,7 +39,7 @@ func TestSnapshotByBytes(t *testing.T) {
 			if err := <-taken; err != nil {
 				t.Fatal(err)
 			}
-			if n.disk.snapshots.end().index == 0 {
+			if n.disk.Snapshots.End().Index == 0 {
 				t.Errorf("no snapshot after %d bytes", bytes)
 			}
 		}
@@ -61,18 +61,18 @@ func TestSnapshotWithEvents(t *testing.T) {
 				publish(t, n, "t", text)
 			}
 		}
-		write(compact.SnapshotBytes / 2)
-		if end := n.disk.snapshots.end(); n.compactor.IsDue(true) || end.index > 0 {
-			t.Errorf("after %d bytes of events: got a snapshot, or one is due; its last entry is %d", compact.SnapshotBytes/2, end.index)
+		write(storage.SnapshotBytes / 2)
+		if end := n.disk.Snapshots.End(); n.compactor.IsDue(true) || end.Index > 0 {
+			t.Errorf("after %d bytes of events: got a snapshot, or one is due; its last entry is %d", storage.SnapshotBytes/2, end.Index)
 		}
-		write(compact.SnapshotBytes / 2)
+		write(storage.SnapshotBytes / 2)
 		eventually(t, "a snapshot", func() error {
-			if n.disk.snapshots.end().index == 0 {
+			if n.disk.Snapshots.End().Index == 0 {
 				return errors.New("none")
 			}
 			return nil
 		})
-		if got := n.machine.eventBytes(); got > compact.SnapshotBytes/2 {
+		if got := n.machine.eventBytes(); got > storage.SnapshotBytes/2 {
 			t.Errorf("bytes of events after the snapshot: got %d, want those since then", got)
 		}
 	})
@@ -86,13 +86,13 @@ func TestLogShrinks(t *testing.T) {
 		n := newCluster(t, 1)[0]
 		register(t, n, "a")
 		n.Close()
-		path := n.disk.dir.file(logFile)
+		path := n.disk.Dir.File(storage.LogFile)
 		s, err := raftboltdb.New(raftboltdb.Options{Path: path, MsgpackUseNewTimeFormat: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 		const first = 1000
-		for i := range 2 * boltcheck.ShrinkAbove / (1 << 20) {
+		for i := range 2 * storage.ShrinkAbove / (1 << 20) {
 			if err := s.StoreLog(&raft.Log{Index: first + uint64(i), Data: make([]byte, 1<<20)}); err != nil {
 				t.Fatal(err)
 			}

@@ -8,6 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // MaxMessage bounds the bytes of a message of [Node.Send] and of its answer.
@@ -15,7 +17,7 @@ const MaxMessage = maxCommandBytes
 
 // messenger carries messages of the program between nodes.
 type messenger struct {
-	dir     *directory
+	dir     *storage.Dir
 	view    func() *fsm.View
 	members *members
 	links   *links // of its own, so that messages do not delay what the cluster itself sends
@@ -30,7 +32,7 @@ func (m *messenger) send(ctx context.Context, node string, body []byte) ([]byte,
 	}
 	// A connection that is made now would say for as long as it lasts that this node is in no
 	// cluster.
-	if m.dir.identity().Cluster == "" {
+	if m.dir.Identity().Cluster == "" {
 		return nil, errors.New("cluster: this node is not part of a cluster yet: it sends no messages")
 	}
 	to, _ := m.view().Node(node)
@@ -47,7 +49,7 @@ func (m *messenger) send(ctx context.Context, node string, body []byte) ([]byte,
 
 // handle passes a message of another node of this cluster to the program.
 func (m *messenger) handle(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
-	own := m.dir.identity().Cluster
+	own := m.dir.Identity().Cluster
 	if own == "" || from.cluster != own {
 		return nil, fmt.Errorf("cluster: message of node %s, which is not of this node's cluster, "+
 			"or this node is not part of one yet", from.id)

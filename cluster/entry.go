@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // How long a node waits without progress before it says why it has no leader, and the longest pause
@@ -29,7 +31,7 @@ type explainer struct {
 	ctx     context.Context // ends when the node stops
 	self    peer
 	opts    *Options
-	dir     *directory
+	dir     *storage.Dir
 	stream  *stream
 	members *members
 	watch   *leaderWatch
@@ -82,7 +84,7 @@ type entryStage struct {
 }
 
 func (e *explainer) stage() entryStage {
-	id := e.dir.identity()
+	id := e.dir.Identity()
 	s := entryStage{in: e.watch.current().ID != "", cluster: id.Cluster}
 	if id.Promise != nil {
 		s.promise, s.bound = id.Promise.Cluster, id.Promise.Bound
@@ -111,7 +113,7 @@ func (e *explainer) otherAddresses() []peer {
 func (e *explainer) obstacles() []string {
 	others := e.otherAddresses()
 	if len(others) == 0 {
-		if e.opts.Expect == 1 || e.dir.identity().Cluster != "" {
+		if e.opts.Expect == 1 || e.dir.Identity().Cluster != "" {
 			return nil // a cluster of one: raft or the disk says what is wrong
 		}
 		return []string{e.explainAlone()}
@@ -139,7 +141,7 @@ func (e *explainer) explainAlone() string {
 
 // mismatches says why nodes that reach each other form no cluster.
 func (e *explainer) mismatches(others []peer) []string {
-	if e.dir.identity().Cluster != "" {
+	if e.dir.Identity().Cluster != "" {
 		return nil // they elect, which raft logs
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, healthTimeout)

@@ -7,6 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Errors of a node.  After ErrNoLeader and ErrStopped the command did not run.  After
@@ -17,8 +19,8 @@ var (
 	ErrStopped        = errors.New("cluster: node is stopped")
 	ErrWrongCluster   = errors.New("cluster: the other node belongs to a different cluster")
 	ErrRemoved        = errors.New("cluster: this node was removed from the cluster")
-	ErrDamaged        = errors.New("cluster: the data directory is damaged")
-	ErrInUse          = errors.New("cluster: the data directory is used by another process")
+	ErrDamaged        = storage.ErrDamaged
+	ErrInUse          = storage.ErrInUse
 	ErrDuplicate      = errors.New("cluster: another process runs this node")
 	ErrUnknownNode    = errors.New("cluster: no such node")
 	ErrNameTaken      = errors.New("cluster: another node has the name")

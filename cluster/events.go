@@ -27,7 +27,7 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 		if !ok {
 			return nil, nil
 		}
-		return n.disk.events.Read(&t, from, maxBytes)
+		return n.disk.Events.Read(&t, from, maxBytes)
 	}
 	events, damage := read()
 	if damage == nil {

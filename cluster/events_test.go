@@ -14,9 +14,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 func apply(t testing.TB, n *Node, c fsm.Command) fsm.Result {
@@ -143,7 +144,7 @@ func takeSnapshot(t testing.TB, nodes ...*Node) {
 
 func filesOf(n *Node, topic string) string {
 	t, _ := n.LocalView().Topic(topic)
-	return filepath.Join(n.opts.DataDir, topicsDir, fmt.Sprintf("%016x", t.Created))
+	return filepath.Join(n.opts.DataDir, storage.TopicsDir, fmt.Sprintf("%016x", t.Created))
 }
 
 func waitRepaired(t testing.TB, n *Node) {
@@ -331,11 +332,11 @@ func TestFullDiskOfOneNode(t *testing.T) {
 			return nil
 		})
 	}
-	free.Store(retention.MaxReserve - 1)
+	free.Store(storage.MaxReserve - 1)
 	await(fsm.DiskFull, nodes[0].ID())
 	register(t, nodes[1], "name")
 	apply(t, nodes[2], fsm.Command{Kind: fsm.KindPurge, Name: "news", Number: 2})
-	free.Store(2 * retention.MaxReserve)
+	free.Store(2 * storage.MaxReserve)
 	await(fsm.OK, "")
 }
 

@@ -17,6 +17,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // former makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
@@ -25,7 +27,7 @@ type former struct {
 	ctx      context.Context // ends when the node stops
 	self     peer
 	opts     *Options
-	dir      *directory
+	dir      *storage.Dir
 	promises *promises
 	members  *members
 	fail     func(error) // stops the node
@@ -56,7 +58,7 @@ func (f *former) run() {
 	f.heard = time.Now()
 	retry := backoff.New(20*time.Millisecond, 500*time.Millisecond)
 	for {
-		if f.dir.identity().Cluster != "" {
+		if f.dir.Identity().Cluster != "" {
 			return
 		}
 		f.note(f.step())
@@ -84,7 +86,7 @@ func (f *former) step() error {
 	ctx, cancel := context.WithTimeout(f.ctx, f.opts.timing.request)
 	defer cancel()
 	others := f.discover(ctx)
-	id := f.dir.identity()
+	id := f.dir.Identity()
 	p := id.Promise
 	for _, o := range others {
 		if o.cluster != "" {
@@ -118,9 +120,9 @@ func (f *former) discover(ctx context.Context) []status {
 		targets[peer{id, a}] = true
 	}
 	f.mu.Unlock()
-	if p := f.dir.identity().Promise; p != nil {
+	if p := f.dir.Identity().Promise; p != nil {
 		for _, m := range p.Members {
-			targets[m] = true
+			targets[peer(m)] = true
 		}
 	}
 	var peers []peer
@@ -180,20 +182,20 @@ func (f *former) joinBy(ctx context.Context, via status) error {
 
 // coordinate forms a cluster if enough fresh nodes are there and this one has the smallest id.
 func (f *former) coordinate(ctx context.Context, others []status, round uint64) error {
-	members := []peer{f.self}
+	members := []storage.Peer{storage.Peer(f.self)}
 	rounds := map[string]uint64{}
 	for _, o := range others {
 		isFree := o.fresh && o.promise == "" && o.expect == uint64(f.opts.Expect)
 		if isFree && len(members) < f.opts.Expect {
-			members = append(members, o.peer)
+			members = append(members, storage.Peer(o.peer))
 			rounds[o.ID] = o.round
 		}
 	}
-	smallest := slices.MinFunc(members, func(a, b peer) int { return cmp.Compare(a.ID, b.ID) })
+	smallest := slices.MinFunc(members, func(a, b storage.Peer) int { return cmp.Compare(a.ID, b.ID) })
 	if f.opts.Expect == 0 || len(members) < f.opts.Expect || smallest.ID != f.self.ID {
 		return nil
 	}
-	p := promise{Cluster: newClusterID(), Coordinator: f.self.ID, Members: members}
+	p := storage.Promise{Cluster: storage.NewClusterID(), Coordinator: f.self.ID, Members: members}
 	if err := f.promises.give(p, round); err != nil {
 		return err
 	}
@@ -219,7 +221,7 @@ func (f *former) bind(cluster string) error {
 
 // bootstrap writes the configuration into this node's log, if the log is empty.  All members write
 // the same one.
-func (f *former) bootstrap(p *promise) error {
+func (f *former) bootstrap(p *storage.Promise) error {
 	if len(p.Members) == 0 || len(f.members.servers()) > 0 {
 		return nil
 	}
@@ -251,9 +253,9 @@ func (f *former) await(call func() error) error {
 }
 
 // watch looks whether the coordinator of a promise has given up, or is gone.
-func (f *former) watch(ctx context.Context, p *promise) error {
-	coordinator, _ := p.member(p.Coordinator)
-	if st, err := f.members.links.status(ctx, coordinator); err == nil {
+func (f *former) watch(ctx context.Context, p *storage.Promise) error {
+	coordinator, _ := p.Member(p.Coordinator)
+	if st, err := f.members.links.status(ctx, peer(coordinator)); err == nil {
 		f.heard = time.Now()
 		if st.promise != p.Cluster && st.cluster != p.Cluster {
 			// The coordinator promised to itself before it asked anybody, and only it can begin the
@@ -274,7 +276,7 @@ func (f *former) watch(ctx context.Context, p *promise) error {
 // poll asks the other members whether the abandoned cluster is dead or alive.  It is dead when so
 // many refuse that the rest is no majority.  It is alive when a majority is bound.  Both are for
 // good, and they exclude each other.
-func (f *former) poll(ctx context.Context, p *promise) error {
+func (f *former) poll(ctx context.Context, p *storage.Promise) error {
 	refuse, bound := 1, 0 // this node refuses
 	for _, m := range p.Members {
 		if m.ID == f.self.ID {
@@ -296,9 +298,9 @@ func (f *former) poll(ctx context.Context, p *promise) error {
 		bound++ // the coordinator, which was bound first
 	}
 	switch {
-	case refuse > len(p.Members)-p.majority():
+	case refuse > len(p.Members)-p.Quorum():
 		return f.promises.release(p.Cluster)
-	case bound >= p.majority():
+	case bound >= p.Quorum():
 		return f.promises.revive(p.Cluster)
 	}
 	return nil

@@ -8,26 +8,28 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // directoryWith makes a data directory of a fresh node with a promise, and returns the node's id.
-func directoryWith(t testing.TB, path string, change func(*identity)) string {
+func directoryWith(t testing.TB, path string, change func(*storage.Identity)) string {
 	t.Helper()
-	d, err := openDirectory(path)
+	d, err := storage.OpenDir(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer d.close()
-	if err := d.update(func(id *identity) error { change(id); return nil }); err != nil {
+	defer d.Close()
+	if err := d.Update(func(id *storage.Identity) error { change(id); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	return d.identity().ID
+	return d.Identity().ID
 }
 
 func oneCluster(nodes ...*Node) error {
-	id := nodes[0].disk.dir.identity().Cluster
+	id := nodes[0].disk.Dir.Identity().Cluster
 	for _, n := range nodes {
-		if got := n.disk.dir.identity().Cluster; id == "" || got != id {
+		if got := n.disk.Dir.Identity().Cluster; id == "" || got != id {
 			return fmt.Errorf("node %s is in cluster %q, node %s in %q", n.ID(), got, nodes[0].ID(), id)
 		}
 	}
@@ -53,13 +55,13 @@ func TestOverlappingSetsFormOneCluster(t *testing.T) {
 				nodes[i].Close()
 				nodes[i] = reopen(t, nodes[i])
 				for _, n := range nodes {
-					if id := n.disk.dir.identity().Cluster; id != "" {
+					if id := n.disk.Dir.Identity().Cluster; id != "" {
 						seen[id] = true
 					}
 				}
 			}
 			eventually(t, "all are in one cluster", func() error { return oneCluster(nodes...) })
-			seen[nodes[0].disk.dir.identity().Cluster] = true
+			seen[nodes[0].disk.Dir.Identity().Cluster] = true
 			if len(seen) != 1 {
 				t.Errorf("clusters seen: got %v, want one", seen)
 			}
@@ -83,17 +85,17 @@ func TestCoordinatorIsGone(t *testing.T) {
 	t.Parallel()
 	addresses := freeAddresses(t, 4)
 	options := make([]Options, 3)
-	p := promise{Cluster: "c-gone", Coordinator: "n-gone", Members: []peer{{"n-gone", addresses[3]}}}
+	p := storage.Promise{Cluster: "c-gone", Coordinator: "n-gone", Members: promised([]peer{{"n-gone", addresses[3]}})}
 	for i := range options {
 		options[i] = testOptions(t, addresses[i], 3, addresses[:3])
 		if i < 2 {
-			p.Members = append(p.Members, peer{directoryWith(t, options[i].DataDir, func(*identity) {}), addresses[i]})
+			p.Members = append(p.Members, storage.Peer(peer{directoryWith(t, options[i].DataDir, func(*storage.Identity) {}), addresses[i]}))
 		}
 	}
 	var nodes []*Node
 	for i, o := range options {
 		if i < 2 {
-			directoryWith(t, o.DataDir, func(id *identity) { id.Promise = &p })
+			directoryWith(t, o.DataDir, func(id *storage.Identity) { id.Promise = &p })
 		}
 		nodes = append(nodes, open(t, o))
 	}
@@ -101,7 +103,7 @@ func TestCoordinatorIsGone(t *testing.T) {
 	if err := oneCluster(nodes...); err != nil {
 		t.Error(err)
 	}
-	if got := nodes[0].disk.dir.identity().Cluster; got == p.Cluster {
+	if got := nodes[0].disk.Dir.Identity().Cluster; got == p.Cluster {
 		t.Errorf("cluster: got %s, which was given up", got)
 	}
 }
@@ -111,22 +113,22 @@ func TestCoordinatorIsGone(t *testing.T) {
 func TestCoordinatorIsGoneButClusterLives(t *testing.T) {
 	t.Parallel()
 	addresses := freeAddresses(t, 3)
-	p := promise{Cluster: "c-lives", Coordinator: "n-gone", Members: []peer{{"n-gone", addresses[2]}}}
+	p := storage.Promise{Cluster: "c-lives", Coordinator: "n-gone", Members: promised([]peer{{"n-gone", addresses[2]}})}
 	options := make([]Options, 2)
 	for i := range options {
 		options[i] = testOptions(t, addresses[i], 3, addresses)
-		p.Members = append(p.Members, peer{directoryWith(t, options[i].DataDir, func(*identity) {}), addresses[i]})
+		p.Members = append(p.Members, storage.Peer(peer{directoryWith(t, options[i].DataDir, func(*storage.Identity) {}), addresses[i]}))
 	}
 	var nodes []*Node
 	for i, o := range options {
 		p := p
 		p.Bound, p.Abandoned = i == 0, i == 1
-		directoryWith(t, o.DataDir, func(id *identity) { id.Promise = &p })
+		directoryWith(t, o.DataDir, func(id *storage.Identity) { id.Promise = &p })
 		nodes = append(nodes, open(t, o))
 	}
 	waitServing(t, nodes...)
 	for _, n := range nodes {
-		if got := n.disk.dir.identity().Cluster; got != p.Cluster {
+		if got := n.disk.Dir.Identity().Cluster; got != p.Cluster {
 			t.Errorf("cluster of %s: got %s, want %s", n.ID(), got, p.Cluster)
 		}
 	}
@@ -142,10 +144,10 @@ func TestCoordinatorIsTooLate(t *testing.T) {
 	nodes := newCluster(t, 1)
 	address := freeAddresses(t, 1)[0]
 	o := testOptions(t, address, 3, []string{nodes[0].Address()})
-	id := directoryWith(t, o.DataDir, func(*identity) {})
-	directoryWith(t, o.DataDir, func(i *identity) {
-		i.Promise = &promise{Cluster: "c-late", Coordinator: id, Bound: true,
-			Members: []peer{{id, address}, {nodes[0].ID(), nodes[0].Address()}, {"n-gone", freeAddresses(t, 1)[0]}}}
+	id := directoryWith(t, o.DataDir, func(*storage.Identity) {})
+	directoryWith(t, o.DataDir, func(i *storage.Identity) {
+		i.Promise = &storage.Promise{Cluster: "c-late", Coordinator: id, Bound: true,
+			Members: promised([]peer{{id, address}, {nodes[0].ID(), nodes[0].Address()}, {"n-gone", freeAddresses(t, 1)[0]}})}
 	})
 	if err := openAndEnd(t, o); !errors.Is(err, ErrWrongCluster) {
 		t.Errorf("coordinator ended with %v, want %v", err, ErrWrongCluster)
@@ -157,8 +159,8 @@ func TestCoordinatorIsTooLate(t *testing.T) {
 func TestPromiseIsGivenOnce(t *testing.T) {
 	t.Parallel()
 	n := open(t, testOptions(t, "127.0.0.1:0", 3, nil))
-	p := func(cluster string) promise {
-		return promise{Cluster: cluster, Coordinator: "n-a", Members: []peer{{"n-a", "127.0.0.1:1"}, {n.ID(), n.Address()}, {"n-b", "127.0.0.1:2"}}}
+	p := func(cluster string) storage.Promise {
+		return storage.Promise{Cluster: cluster, Coordinator: "n-a", Members: promised([]peer{{"n-a", "127.0.0.1:1"}, {n.ID(), n.Address()}, {"n-b", "127.0.0.1:2"}})}
 	}
 	request := func(cluster string, round uint64) error {
 		r := promiseRequest{promise: p(cluster), expect: 3, round: round}
@@ -177,7 +179,7 @@ func TestPromiseIsGivenOnce(t *testing.T) {
 	if err := request("early", 0); !errors.Is(err, errStale) {
 		t.Errorf("promise that was refused before: got %v, want %v", err, errStale)
 	}
-	round := n.disk.dir.identity().Round
+	round := n.disk.Dir.Identity().Round
 	if err := errors.Join(request("one", round), request("one", round)); err != nil {
 		t.Errorf("promise, and again: got %v, want nil", err)
 	}
@@ -196,7 +198,7 @@ func TestPromiseIsGivenOnce(t *testing.T) {
 	if err := request("one", round); !errors.Is(err, errStale) {
 		t.Errorf("promise that was given up: got %v, want %v", err, errStale)
 	}
-	if err := errors.Join(request("three", n.disk.dir.identity().Round), n.former.bind("three")); err != nil {
+	if err := errors.Join(request("three", n.disk.Dir.Identity().Round), n.former.bind("three")); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.promises.release("three"); !errors.Is(err, errStale) {
@@ -235,4 +237,11 @@ func TestFreshNodeWaits(t *testing.T) {
 	if err := n.Close(); err != nil {
 		t.Error(err)
 	}
+}
+
+func promised(peers []peer) (members []storage.Peer) {
+	for _, p := range peers {
+		members = append(members, storage.Peer(p))
+	}
+	return members
 }

@@ -28,7 +28,7 @@ func (n *Node) Formation(ctx context.Context) Formation {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	servers := n.members.servers()
-	if n.disk.dir.identity().Cluster != "" || len(servers) > 0 {
+	if n.disk.Dir.Identity().Cluster != "" || len(servers) > 0 {
 		return Formation{Foreign: n.foreign(ctx, servers)}
 	}
 	f := Formation{Forming: true, Found: 1, Expected: n.opts.Expect}

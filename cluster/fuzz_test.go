@@ -5,16 +5,18 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // FuzzMessages: what other nodes send is parsed or refused, and what was parsed is written as it
 // was read.
 func FuzzMessages(f *testing.F) {
 	peers := []peer{{"n-1", "h:1"}, {"n-2", "h:2"}}
-	f.Add((&preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", lineage{1, 300}, 5, true}).append(nil))
-	f.Add((&handshakeReply{statusWrongCluster, "c-2", "n-2", "no", lineage{1}, 6}).append(nil))
+	f.Add((&preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", storage.History{1, 300}, 5, true}).append(nil))
+	f.Add((&handshakeReply{statusWrongCluster, "c-2", "n-2", "no", storage.History{1}, 6}).append(nil))
 	f.Add((&status{peer: peers[0], cluster: "c", promise: "p", bound: true, round: 1, expect: 3, term: 300, leader: peers[1]}).append(nil))
-	f.Add((&promiseRequest{promise: promise{Cluster: "c", Coordinator: "n-1", Members: peers}, expect: 2, round: 7}).append(nil))
+	f.Add((&promiseRequest{promise: storage.Promise{Cluster: "c", Coordinator: "n-1", Members: promised(peers)}, expect: 2, round: 7}).append(nil))
 	f.Add(appendResult(nil, fsm.Result{Code: 1, Count: -2, Revision: 300, Text: "t"}))
 	f.Add(appendResult(nil, fsm.Result{Number: 300}))
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01})

@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // copyOf returns options for a process on a copy of a node's directory as it is now, at an address
@@ -41,7 +43,7 @@ func mustBeDuplicate(t testing.TB, o Options) {
 func started(t testing.TB, at, n *Node) {
 	t.Helper()
 	eventually(t, "the log has the node's start", func() error {
-		if got, want := at.LocalView().Incarnation(n.ID()), n.arbiter.process().lineage.latest(); got != want {
+		if got, want := at.LocalView().Incarnation(n.ID()), n.arbiter.process().lineage.Latest(); got != want {
 			return fmt.Errorf("incarnation %x, want %x", got, want)
 		}
 		return nil
@@ -225,12 +227,12 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 		for _, n := range nodes {
 			n.Close()
 		}
-		for range maxLineage + 5 {
-			d, err := openDirectory(nodes[0].opts.DataDir)
+		for range storage.MaxHistory + 5 {
+			d, err := storage.OpenDir(nodes[0].opts.DataDir)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := d.close(); err != nil {
+			if err := d.Close(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -275,31 +277,31 @@ func TestRolledBackDirectory(t *testing.T) {
 
 func TestLineage(t *testing.T) {
 	t.Parallel()
-	var l lineage
+	var l storage.History
 	var starts []uint64
-	for range 3 * maxLineage {
-		l = l.next()
-		starts = append(starts, l.latest())
+	for range 3 * storage.MaxHistory {
+		l = l.Next()
+		starts = append(starts, l.Latest())
 	}
-	if len(l) != maxLineage || l[0] != starts[0] || !slices.IsSorted(l) || l.latest()>>32 != uint64(len(starts)) {
-		t.Errorf("after %d starts: got %d, %x to %x", len(starts), len(l), l[0], l.latest())
+	if len(l) != storage.MaxHistory || l[0] != starts[0] || !slices.IsSorted(l) || l.Latest()>>32 != uint64(len(starts)) {
+		t.Errorf("after %d starts: got %d, %x to %x", len(starts), len(l), l[0], l.Latest())
 	}
-	later := l[len(l)-1:].next()
+	later := l[len(l)-1:].Next()
 	for _, test := range []struct {
 		name string
-		l    lineage
+		l    storage.History
 		i    uint64
 		want bool
 	}{
 		{"nothing known", l, 0, true},
 		{"its first", l, starts[0], true},
-		{"itself", l, l.latest(), true},
+		{"itself", l, l.Latest(), true},
 		{"one before the cluster saw the first", later, starts[0], true},
-		{"a later start of a copy", l, l.next().latest(), false},
-		{"the same start of a copy", l[:1].next(), l[:1].next().latest(), false},
+		{"a later start of a copy", l, l.Next().Latest(), false},
+		{"the same start of a copy", l[:1].Next(), l[:1].Next().Latest(), false},
 		{"none", nil, 1, false},
 	} {
-		if got := test.l.follows(test.i); got != test.want {
+		if got := test.l.Follows(test.i); got != test.want {
 			t.Errorf("%s: %x follows %x: got %t, want %t", test.name, test.l, test.i, got, test.want)
 		}
 	}
@@ -312,7 +314,7 @@ func TestSupersededByTheLog(t *testing.T) {
 	started(t, n, n)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	next := n.arbiter.process().lineage.next()
+	next := n.arbiter.process().lineage.Next()
 	if _, err := n.Apply(ctx, fsm.Command{Kind: fsm.KindStartNode, Node: fsm.Node{ID: n.ID()}, Incarnations: next}); err != nil && !errors.Is(err, ErrStopped) {
 		t.Error(err)
 	}

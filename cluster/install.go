@@ -36,7 +36,7 @@ func receiveSnapshot(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
 // new leader has an older one than the deposed leader had.
 func (t *namedTransport) skip(rpc *raft.RPC) bool {
 	r, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || !t.covers(snapshotEnd{r.LastLogIndex, r.LastLogTerm}) {
+	if !ok || !t.covers(r.LastLogIndex, r.LastLogTerm) {
 		return false
 	}
 	rpc.Respond(&raft.InstallSnapshotResponse{Term: r.Term, Success: true}, nil)

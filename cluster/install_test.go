@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // The leader gave up on a snapshot, and the network delivers it after the follower has applied
@@ -146,7 +148,7 @@ func TestOwnSnapshotDoesNotSupersedeLeaders(t *testing.T) {
 			t.Error("older snapshot: got nil, want an error, or raft takes it for the newest")
 		}
 		own.Release()
-		if got := f.snapshots.end().index; got != 5 {
+		if got := f.snapshots.End().Index; got != 5 {
 			t.Errorf("newest snapshot: got entry %d, want 5", got)
 		}
 		f.mustAccept(f.append(5, 3, 3, 3))
@@ -176,7 +178,7 @@ func TestLeadersSnapshotWaitsUntilOwnIsRecorded(t *testing.T) {
 		}
 		install := f.install(5, 3, strings.NewReader(f.snapshot(5)))
 		synctest.Wait()
-		if got := f.snapshots.end().index; got != 2 {
+		if got := f.snapshots.End().Index; got != 2 {
 			t.Errorf("newest snapshot before the release: got entry %d, want 2", got)
 		}
 		own.Release()
@@ -193,13 +195,13 @@ func TestUnloadableSnapshotStopsNode(t *testing.T) {
 		var f *follower
 		f = newFollower(t, func(o *Options) {
 			o.Observer.Snapshot = func(time.Duration, int64, error) {
-				if err := os.RemoveAll(f.snapshots.path); err != nil {
+				if err := os.RemoveAll(f.dir.File(storage.SnapshotDir)); err != nil {
 					t.Error(err)
 				}
 			}
 		})
 		var failed error
-		f.snapshots.fail = func(err error) { failed = err }
+		f.snapshots.Fail = func(err error) { failed = err }
 		if a := <-f.install(4, 3, strings.NewReader(f.snapshot(4))).answer; a.Error == nil {
 			t.Errorf("snapshot that cannot be opened: got %+v, want an error", a.Response)
 		}

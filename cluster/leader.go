@@ -13,13 +13,15 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // leadership runs a term each time that raft makes this node the leader, and does for other nodes
 // what only a leader can do.
 type leadership struct {
 	config termConfig
-	dir    *directory
+	dir    *storage.Dir
 	// current is set while this node leads and has applied an entry of its term.
 	current atomic.Pointer[term]
 }
@@ -92,7 +94,7 @@ func (l *leadership) startTerm(ctx context.Context) (stop func()) {
 }
 
 func (l *leadership) runTerm(ctx context.Context) {
-	fresh := l.dir.identity().Cluster == ""
+	fresh := l.dir.Identity().Cluster == ""
 	number, err := l.firstEntry(ctx)
 	if err != nil {
 		return // leadership was lost meanwhile
@@ -115,9 +117,9 @@ func (l *leadership) runTerm(ctx context.Context) {
 // term when the entry is applied.
 func (l *leadership) firstEntry(ctx context.Context) (uint64, error) {
 	c := fsm.Command{Kind: fsm.KindNoop} // without a time: nobody has checked this node's clock yet
-	if id := l.dir.identity(); id.Cluster == "" {
+	if id := l.dir.Identity(); id.Cluster == "" {
 		c.Kind = fsm.KindInit
-		if c.ClusterID = newClusterID(); id.Promise != nil {
+		if c.ClusterID = storage.NewClusterID(); id.Promise != nil {
 			c.ClusterID = id.Promise.Cluster
 		}
 	}

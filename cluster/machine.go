@@ -12,10 +12,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // machine is the state machine as raft sees it.
@@ -28,7 +28,7 @@ type machine struct {
 	fail    func(error)
 	changed func(*fsm.View)
 
-	applying stopwatch.Watch // runs while an entry is applied
+	applying storage.Stopwatch // runs while an entry is applied
 
 	stateBytes atomic.Int64 // of the state in the latest snapshot, before compression
 	eventMark  atomic.Int64 // written() at the latest snapshot
@@ -177,13 +177,13 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 // ownSnapshot is a snapshot that raft takes of this node's state.
 type ownSnapshot struct {
 	snapshot
-	sink *snapshotSink // nil until Persist
+	sink *storage.Sink // nil until Persist
 }
 
 // Persist implements raft.FSMSnapshot.
 func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
-	if sink, ok := sink.(*snapshotSink); ok {
-		sink.own, s.sink = true, sink
+	if sink, ok := sink.(*storage.Sink); ok {
+		sink.Own, s.sink = true, sink
 	}
 	return s.snapshot.Persist(sink)
 }
@@ -192,7 +192,7 @@ func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
 // newest and has shortened the log, or has given up.
 func (s *ownSnapshot) Release() {
 	if s.sink != nil {
-		s.sink.release()
+		s.sink.Release()
 	}
 }
 
@@ -205,7 +205,7 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 func (s snapshot) write(w io.Writer) error {
-	bytes, err := snapfile.WriteState(w, s.view, s.index)
+	bytes, err := storage.WriteState(w, s.view, s.index)
 	if err != nil {
 		return fmt.Errorf("cluster: write snapshot: %w", err)
 	}
@@ -238,12 +238,12 @@ func (m *machine) Restore(r io.ReadCloser) error {
 func (m *machine) restore(r io.Reader) (index uint64, err error) {
 	buffered := bufio.NewReader(r)
 	// Readers rely on the state never going back.  namedTransport.skip keeps such snapshots away.
-	if index, ok := snapfile.PeekIndex(buffered); ok && index < m.index() {
+	if index, ok := storage.PeekIndex(buffered); ok && index < m.index() {
 		return 0, fmt.Errorf("%w: snapshot up to entry %d, but entry %d is applied", ErrDiverged, index, m.index())
 	}
-	index, bytes, err := snapfile.ReadState(buffered, m.state)
+	index, bytes, err := storage.ReadState(buffered, m.state)
 	switch {
-	case errors.Is(err, snapfile.ErrDamaged):
+	case errors.Is(err, storage.ErrBadState):
 		return 0, fmt.Errorf("%w: %w", ErrDamaged, err)
 	case err != nil:
 		return 0, fmt.Errorf("cluster: read snapshot: %w", err)

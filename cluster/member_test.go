@@ -269,7 +269,7 @@ func TestSnapshotAndRestart(t *testing.T) {
 		if err := n.raft.Snapshot().Error(); err != nil {
 			t.Fatalf("snapshot at %s: %v", n.ID(), err)
 		}
-		first, err := n.disk.store.FirstIndex()
+		first, err := n.disk.Log.FirstIndex()
 		if err != nil || first < 20 {
 			t.Errorf("log of %s begins at %d, %v, want it truncated", n.ID(), first, err)
 		}
@@ -301,7 +301,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	for i := range 50 {
 		mustSee(t, late, fmt.Sprint("name", i))
 	}
-	if late.disk.snapshots.end().index == 0 {
+	if late.disk.Snapshots.End().Index == 0 {
 		t.Error("caught up without a snapshot: the test proves nothing")
 	}
 	register(t, late, "after")

@@ -23,8 +23,8 @@ func appendString(b []byte, s string) []byte {
 
 // peer is another node, by id and advertised address.
 type peer struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
+	ID      string
+	Address string
 }
 
 // status is what a node tells of itself.
@@ -34,7 +34,7 @@ type status struct {
 	promise   string // cluster that the node is promised to, or joins
 	bound     bool   // the promise holds for good
 	fresh     bool   // the node has no data, and is free to take part in forming a cluster
-	round     uint64 // see identity.Round
+	round     uint64 // see storage.Identity.Round
 	expect    uint64 // [Options].Expect
 	term      uint64
 	lastIndex uint64 // of its log

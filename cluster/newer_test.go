@@ -17,10 +17,13 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -32,8 +35,9 @@ func must(t *testing.T, err error) {
 // newerIdentity changes node.json as a newer version would: with the right checksum.
 func newerIdentity(old, changed string) func(*testing.T, Options) {
 	return func(t *testing.T, o Options) {
-		overwrite(t, filepath.Join(o.DataDir, identityFile), func(b []byte) []byte {
-			id, err := parseIdentity(b)
+		overwrite(t, filepath.Join(o.DataDir, storage.IdentityFile), func(b []byte) []byte {
+			var id storage.Identity
+			err := json.Unmarshal(b, &id)
 			id.Checksum = ""
 			b, err2 := json.Marshal(id)
 			must(t, errors.Join(err, err2))
@@ -46,8 +50,8 @@ func newerIdentity(old, changed string) func(*testing.T, Options) {
 // newerSnapshot changes the state in the snapshot, and gives the file store the right checksum.
 func newerSnapshot(change func(*testing.T, []byte) []byte) func(*testing.T, Options) {
 	return func(t *testing.T, o Options) {
-		dir := filepath.Join(o.DataDir, snapshotDir)
-		meta, _, err := snapfile.Check(dir)
+		dir := filepath.Join(o.DataDir, storage.SnapshotDir)
+		meta, _, err := storage.CheckSnapshots(dir)
 		must(t, err)
 		overwrite(t, meta.File(dir), func(b []byte) []byte {
 			b = change(t, b)
@@ -69,10 +73,10 @@ func newerEntry(command fsm.Command, change func(body []byte)) func(*testing.T, 
 		must(t, o.check())
 		d, err := openDisk(&o)
 		must(t, err)
-		defer d.close()
+		defer d.Close()
 		var last raft.Log
-		must(t, d.store.GetLog(d.last, &last))
-		must(t, d.store.StoreLog(&raft.Log{
+		must(t, d.Log.GetLog(d.Last, &last))
+		must(t, d.Log.StoreLog(&raft.Log{
 			Index: last.Index + 1, Term: last.Term, Data: binary.BigEndian.AppendUint32(body, crc32.Checksum(body, castagnoli)),
 		}))
 	}
@@ -85,16 +89,16 @@ func TestNewerDirectory(t *testing.T) {
 	for name, change := range map[string]func(*testing.T, Options){
 		"identity":           newerIdentity(`"format":1`, `"format":2,"round":"now a text"`),
 		"identity's new key": newerIdentity(`"format":1`, `"format":1,"zone":"a"`),
-		"kind of log":        newerIdentity(journaledLog, "wal"),
+		"kind of log":        newerIdentity("boltdb+journal", "wal"),
 		"journal": func(t *testing.T, o Options) {
-			overwrite(t, filepath.Join(o.DataDir, logFile+".journal0"), func(b []byte) []byte {
+			overwrite(t, filepath.Join(o.DataDir, storage.LogFile+".journal0"), func(b []byte) []byte {
 				b[6] = 2
 				binary.LittleEndian.PutUint32(b[24:], crc32.Checksum(b[:24], castagnoli))
 				return b
 			})
 		},
 		"events": func(t *testing.T, o Options) {
-			must(t, os.WriteFile(filepath.Join(o.DataDir, topicsDir, "version"), []byte("2\n"), 0o600))
+			must(t, os.WriteFile(filepath.Join(o.DataDir, storage.TopicsDir, "version"), []byte("2\n"), 0o600))
 		},
 		"snapshot's header": newerSnapshot(func(_ *testing.T, b []byte) []byte {
 			b[7] = 2
@@ -102,7 +106,7 @@ func TestNewerDirectory(t *testing.T) {
 			return b
 		}),
 		"snapshot's state": newerSnapshot(func(t *testing.T, b []byte) []byte {
-			r, err := zstd.NewReader(bytes.NewReader(b[snapfile.HeaderBytes:]))
+			r, err := zstd.NewReader(bytes.NewReader(b[storage.StateHeaderBytes:]))
 			must(t, err)
 			defer r.Close()
 			state, err := io.ReadAll(r)
@@ -110,7 +114,7 @@ func TestNewerDirectory(t *testing.T) {
 			state[bytes.IndexFunc(state, func(r rune) bool { return r < ' ' })] = 200 // the version, after the magic
 			w, err := zstd.NewWriter(nil)
 			must(t, err)
-			return w.EncodeAll(state, b[:snapfile.HeaderBytes])
+			return w.EncodeAll(state, b[:storage.StateHeaderBytes])
 		}),
 		"log entry":  newerEntry(fsm.Command{Kind: fsm.KindSetFormat, Format: 1}, func(body []byte) { body[0]++ }),
 		"log format": newerEntry(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format + 1}, func([]byte) {}),

@@ -6,23 +6,25 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/compact"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/seqno"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Node is a running node.  Its methods are safe for concurrent use.
@@ -34,8 +36,8 @@ type Node struct {
 	self   peer
 	opened time.Time
 
-	disk      *disk
-	data      space.Directory
+	disk      *storage.Disk
+	data      storage.DirSize
 	machine   *machine
 	stream    *stream
 	links     *links // for requests of the cluster itself
@@ -43,7 +45,7 @@ type Node struct {
 	copies    *links // for events that this node lacks
 	transport *namedTransport
 	raft      *raft.Raft
-	compactor *compact.Compactor
+	compactor *storage.Compactor
 
 	arbiter    *arbiter
 	members    *members
@@ -80,7 +82,7 @@ func Open(ctx context.Context, opts Options) (*Node, error) {
 	if err := opts.check(); err != nil {
 		return nil, err
 	}
-	n := &Node{opts: opts, data: space.Directory{Path: opts.DataDir}, done: make(chan struct{}), opened: time.Now()}
+	n := &Node{opts: opts, data: storage.DirSize{Path: opts.DataDir}, done: make(chan struct{}), opened: time.Now()}
 	n.drafts.New = newDraft
 	n.ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	n.opts.stopping = func() bool { return n.leaving.Load() || n.ctx.Err() != nil }
@@ -101,10 +103,10 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if n.stream, err = listen(ctx, &n.opts); err != nil {
 		return err
 	}
-	dir := n.disk.dir
-	n.self = peer{dir.identity().ID, n.stream.advertise}
+	dir := n.disk.Dir
+	n.self = peer{dir.Identity().ID, n.stream.advertise}
 	n.machine = newMachine(n.fail, n.applied)
-	n.machine.keep(n.disk.events)
+	n.machine.keep(n.disk.Events)
 	n.links = newLinks(n.stream, n.opts.timing.request)
 	n.links.patience = n.opts.timing.election
 	n.messages = newLinks(n.stream, n.opts.timing.request)
@@ -112,7 +114,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.members = newMembers(n.links)
 	n.watch = &leaderWatch{}
 	n.arbiter = &arbiter{
-		self: n.self, last: n.disk.last, opts: &n.opts, dir: dir, stream: n.stream,
+		self: n.self, last: n.disk.Last, opts: &n.opts, dir: dir, stream: n.stream,
 		view: n.LocalView, fail: n.fail,
 	}
 	n.promises = &promises{dir: dir, id: n.self.ID, expect: n.opts.Expect, refused: map[string]bool{}}
@@ -134,7 +136,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		}
 	})
 	n.stream.start()
-	if err := n.arbiter.introduce(n.ctx, n.disk.members(), n.links); err != nil {
+	if err := n.arbiter.introduce(n.ctx, n.disk.Configuration(), n.links); err != nil {
 		return err
 	}
 	if err := n.startRaft(); err != nil {
@@ -142,6 +144,19 @@ func (n *Node) open(ctx context.Context) (err error) {
 	}
 	n.start()
 	return nil
+}
+
+// openDisk opens the data directory.  From then on the logger of opts names the node.
+func openDisk(opts *Options) (*storage.Disk, error) {
+	d, err := storage.Open(storage.Config{
+		Path: opts.DataDir, Kind: storage.Kind(opts.LogStore), Wrap: opts.disk, Logger: opts.Logger,
+		RaftLogger: func(l *slog.Logger) hclog.Logger { return raftlog.New(l, opts.stopping) },
+		LogWritten: opts.Observer.LogWritten, SnapshotWritten: opts.Observer.Snapshot,
+	})
+	if err == nil {
+		opts.Logger = opts.Logger.With("node", d.Dir.Identity().ID)
+	}
+	return d, err
 }
 
 // startRaft makes raft run, and the parts that need it.  Raft answers some errors of the disk with
@@ -152,10 +167,11 @@ func (n *Node) startRaft() (err error) {
 			err = fmt.Errorf("%v", r)
 		}
 	}()
-	if n.promises.empty, err = n.disk.isEmpty(); err != nil {
+	if n.promises.empty, err = n.disk.IsEmpty(); err != nil {
 		return err
 	}
-	n.leadership = &leadership{dir: n.disk.dir}
+	n.leadership = &leadership{dir: n.disk.Dir}
+	end := new(pipeline.End)
 	n.transport = &namedTransport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: n.stream, MaxPool: maxPool, Timeout: n.opts.timing.request,
@@ -170,23 +186,23 @@ func (n *Node) startRaft() (err error) {
 		pledge:     pledge.New(n.opts.timing.pledge()),
 		election:   n.opts.timing.election,
 		leader: pipeline.Leader{
-			Commit: n.members.commit, End: &n.disk.store.end, Stop: n.ctx.Done(), IdlePeriod: time.Second,
+			Commit: n.members.commit, End: end, Stop: n.ctx.Done(), IdlePeriod: time.Second,
 		},
 		heartbeatTimeout: n.opts.timing.heartbeat(),
-		written:          &n.disk.store.background,
-		snapshot:         n.disk.snapshots.end,
-		covers:           n.disk.snapshots.covers,
+		written:          &n.disk.Log.Background,
+		snapshot:         n.disk.Snapshots.End,
+		covers:           n.disk.Snapshots.Covers,
 		holds:            n.arbiter.roster.hold,
 		rpcs:             make(chan raft.RPC),
-		ballots:          ballot.New(n.disk.store),
+		ballots:          ballot.New(n.disk.Log),
 		news:             make(chan raft.RPC),
 	}
 	n.stream.wg.Go(func() { n.transport.pump(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
-	n.disk.snapshots.logs, n.disk.snapshots.events, n.disk.snapshots.fail = n.disk.store, n.disk.events, n.fail
-	n.disk.store.overlaps = n.members.leadsVoters
+	n.disk.Snapshots.Fail, n.disk.Log.Stored = n.fail, end.Set
+	n.disk.Log.Overlaps = n.members.leadsVoters
 	led := make(chan bool, 16) // raft waits for room in it
 	n.raft, err = raft.NewRaft(n.opts.newRaftConfig(n.self.ID, led),
-		n.machine, n.disk.store, n.transport.ballots, n.disk.snapshots, n.transport)
+		n.machine, n.disk.Log, n.transport.ballots, n.disk.Snapshots, n.transport)
 	if cause := context.Cause(n.ctx); errors.Is(cause, ErrNewerVersion) {
 		err = cause // raft has tried older snapshots, or says only that it found none
 	} else if err == nil {
@@ -197,13 +213,12 @@ func (n *Node) startRaft() (err error) {
 	}
 	n.connect()
 	n.members.run(n.raft)
-	fail := n.fail
-	n.disk.store.fail.Store(&fail)
-	n.compactor = compact.New(n.raft, &n.disk.store.meter, func() compact.Snapshot {
-		return compact.Snapshot{Index: n.disk.snapshots.end().index, StateBytes: n.machine.stateBytes.Load(), EventBytes: n.machine.eventBytes()}
-	}, n.disk.logger)
+	n.disk.Log.OnFailure(n.fail)
+	n.compactor = storage.NewCompactor(n.raft, &n.disk.Log.Meter, func() storage.LatestSnapshot {
+		return storage.LatestSnapshot{Index: n.disk.Snapshots.End().Index, StateBytes: n.machine.stateBytes.Load(), EventBytes: n.machine.eventBytes()}
+	}, n.opts.Logger)
 	n.wg.Go(func() { n.compactor.Run(n.ctx) })
-	n.wg.Go(func() { n.leadership.run(n.ctx, led, n.disk.store.end.Stir) })
+	n.wg.Go(func() { n.leadership.run(n.ctx, led, end.Stir) })
 	n.wg.Go(func() { n.leadership.watchFirstEntry(n.ctx) })
 	n.wg.Go(func() { n.watch.follow(n.ctx, n.raft) })
 	n.wg.Go(func() { n.detector.run(n.ctx) })
@@ -214,7 +229,7 @@ func (n *Node) startRaft() (err error) {
 func (n *Node) connect() {
 	n.leadership.config = termConfig{
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
-		view: n.LocalView, writing: &n.disk.store.writing, applying: &n.machine.applying,
+		view: n.LocalView, writing: &n.disk.Log.Writing, applying: &n.machine.applying,
 	}
 	n.successor = &successor{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
@@ -230,11 +245,11 @@ func (n *Node) connect() {
 	}
 	n.reads = newReadPath(n.ctx, n.forward, n.machine)
 	n.messenger = &messenger{
-		dir: n.disk.dir, view: n.LocalView, members: n.members,
+		dir: n.disk.Dir, view: n.LocalView, members: n.members,
 		links: n.messages, receive: n.opts.Message,
 	}
 	n.checkup = &checkup{
-		id: n.self.ID, store: n.disk.store.kind, ready: n.opts.Ready, watch: n.watch, machine: n.machine, members: n.members,
+		id: n.self.ID, store: LogStore(n.disk.Log.Kind), ready: n.opts.Ready, watch: n.watch, machine: n.machine, members: n.members,
 	}
 	if n.checkup.ready == nil {
 		n.checkup.ready = n.Ready
@@ -254,7 +269,7 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 		requestStatus: func(context.Context, *preamble, []byte) ([]byte, error) { return n.status(), nil },
 		requestAnnounce: func(_ context.Context, from *preamble, body []byte) ([]byte, error) {
 			p, err := parsePeer(body)
-			isMember := from.cluster != "" && from.cluster == n.disk.dir.identity().Cluster
+			isMember := from.cluster != "" && from.cluster == n.disk.Dir.Identity().Cluster
 			if err == nil && isMember && p.ID == from.id {
 				n.members.learn(p)
 			}
@@ -319,14 +334,14 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 
 func (n *Node) explainer() *explainer {
 	return &explainer{
-		ctx: n.ctx, self: n.self, opts: &n.opts, dir: n.disk.dir, stream: n.stream,
+		ctx: n.ctx, self: n.self, opts: &n.opts, dir: n.disk.Dir, stream: n.stream,
 		members: n.members, watch: n.watch, failure: n.former.failure.Load,
 	}
 }
 
 // status returns what this node tells of itself.
 func (n *Node) status() []byte {
-	id := n.disk.dir.identity()
+	id := n.disk.Dir.Identity()
 	s := status{
 		peer: n.self, cluster: id.Cluster, fresh: n.promises.free(&id), round: id.Round,
 		expect: uint64(n.opts.Expect), term: n.raft.CurrentTerm(), lastIndex: n.raft.LastIndex(),
@@ -340,7 +355,7 @@ func (n *Node) status() []byte {
 
 // start starts what runs for as long as the node does.
 func (n *Node) start() {
-	id := n.disk.dir.identity()
+	id := n.disk.Dir.Identity()
 	if id.Cluster != "" || !n.promises.empty {
 		if n.opts.Expect > 0 {
 			n.opts.Logger.Info("cluster: expect is ignored, since the data directory belongs to a cluster already",
@@ -354,7 +369,7 @@ func (n *Node) start() {
 			ID: n.self.ID, Name: n.opts.Name, Version: n.opts.Version, PyroAddress: n.opts.PyroAddress,
 			RaftAddress: n.self.Address, HTTPAddress: n.opts.HTTPAddress,
 		},
-		opts: &n.opts, dir: n.disk.dir, members: n.members, watch: n.watch,
+		opts: &n.opts, dir: n.disk.Dir, members: n.members, watch: n.watch,
 		arbiter: n.arbiter, registry: n, fail: n.fail,
 	}
 	n.wg.Go(func() { a.stayKnown(n.ctx) })
@@ -363,9 +378,9 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.repairer.Run(n.ctx) })
 	n.wg.Go(func() { n.repairer.Sweep(n.ctx) })
 	disk := func() (int64, int64, error) { return n.opts.space(n.opts.DataDir) }
-	n.wg.Go(func() { space.Watch(n.ctx, n.opts.Logger, disk) })
+	n.wg.Go(func() { storage.WatchSpace(n.ctx, n.opts.Logger, disk) })
 	r := retention.Room{
-		ID: n.self.ID, View: n.LocalView, Apply: n.Apply, Space: disk, Grown: n.disk.events.Grown, Log: n.opts.Logger,
+		ID: n.self.ID, View: n.LocalView, Apply: n.Apply, Space: disk, Grown: n.disk.Events.Grown, Log: n.opts.Logger,
 	}
 	n.wg.Go(func() { r.Run(n.ctx) })
 	go n.supervise() // Close waits for it
@@ -428,15 +443,15 @@ func (n *Node) releaseAll() {
 		n.transport.Close()
 	}
 	if n.disk != nil {
-		n.disk.close()
+		n.disk.Close()
 	}
 }
 
 // applied is told of each new state by the state machine.
 func (n *Node) applied(v *fsm.View) {
-	dir := n.disk.dir
-	if id := v.ClusterID(); id != "" && dir.identity().Cluster == "" {
-		if err := dir.update(func(i *identity) error {
+	dir := n.disk.Dir
+	if id := v.ClusterID(); id != "" && dir.Identity().Cluster == "" {
+		if err := dir.Update(func(i *storage.Identity) error {
 			i.Cluster, i.Promise = id, nil
 			return nil
 		}); err != nil {

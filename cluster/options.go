@@ -15,8 +15,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Profile is a set of time-outs.
@@ -136,7 +137,7 @@ type Options struct {
 	timing     *timing
 	raftConfig func(*raft.Config)
 	cut        func() bool
-	disk       func(raftStore) raftStore
+	disk       func(storage.Backend) storage.Backend
 	dial       dialer.Func
 	format     *uint8 // the highest that the node says it can read
 	space      func(path string) (size, free int64, err error)
@@ -213,9 +214,6 @@ func (o *Options) check() error {
 	if o.cut == nil {
 		o.cut = func() bool { return false }
 	}
-	if o.disk == nil {
-		o.disk = func(s raftStore) raftStore { return s }
-	}
 	if o.dial == nil {
 		o.dial = new(net.Dialer).DialContext
 	}
@@ -226,7 +224,7 @@ func (o *Options) check() error {
 		o.format = new(uint8(fsm.Format))
 	}
 	if o.space == nil {
-		o.space = space.Disk
+		o.space = storage.DiskSpace
 	}
 	if o.DataDir == "" {
 		return errors.New("cluster: no data directory given")

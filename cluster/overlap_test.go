@@ -11,9 +11,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 )
 
 // With the write-ahead log a leader sends an entry while its own disk writes it, and commits it only
@@ -39,7 +42,7 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 						return errors.New("a follower lacks it")
 					}
 				}
-				if leader.disk.store.writing.Elapsed() == 0 {
+				if leader.disk.Log.Writing.Elapsed() == 0 {
 					return errors.New("no write")
 				}
 				return nil
@@ -47,7 +50,7 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 			for range 50 { // each takes a round of messages, which follow the answers to the entry
 				mustSee(t, leader, "before")
 			}
-			if pending := leader.disk.store.background.Last(); pending > 0 {
+			if pending := leader.disk.Log.Background.Last(); pending > 0 {
 				entry = min(entry, pending) // an earlier one, if that was answered before it was written
 			}
 			if got := leader.raft.CommitIndex(); got >= entry && leader.raft.State() == raft.Leader {
@@ -68,7 +71,7 @@ func TestLeadersOnlyWriteFails(t *testing.T) {
 	eachStore(t, func(t *testing.T) {
 		broken := make([]atomic.Bool, 3)
 		nodes := newQuietCluster(t, 3, func(i int, o *Options) {
-			o.disk = func(s raftStore) raftStore { return &faultyDisk{s, &broken[i]} }
+			o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{s, &broken[i]} }
 		})
 		leader := leaderOf(t, nodes...)
 		register(t, leader, "before")
@@ -89,8 +92,8 @@ func TestFormerLeaderAnswersFromDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		transport := &namedTransport{
-			pledge: pledge.New(0), rpcs: make(chan raft.RPC), written: new(overlap.Writer),
-			snapshot: func() snapshotEnd { return snapshotEnd{} },
+			pledge: pledge.New(0), rpcs: make(chan raft.RPC), written: new(wal.Overlap),
+			snapshot: func() storage.Position { return storage.Position{} },
 		}
 		disk := make(chan error)
 		entries := []*raft.Log{{Index: 1}}

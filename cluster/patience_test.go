@@ -11,9 +11,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 )
 
 // deadUntil is a stream layer whose other side is down for a number of attempts, and then a raft
@@ -120,7 +123,7 @@ func TestReplicationIsPatient(t *testing.T) {
 				},
 				patient: func(raft.ServerID) bool { test.leads--; return test.leads >= 0 },
 				holds:   func(string, uint64) {},
-				written: new(overlap.Writer),
+				written: new(wal.Overlap),
 				leader:  pipeline.Leader{End: new(pipeline.End)},
 				wait:    func() bool { test.running--; return test.running >= 0 },
 			}
@@ -142,7 +145,7 @@ func TestCandidateEncouragesNobody(t *testing.T) {
 	t.Parallel()
 	transport := &namedTransport{
 		pledge: pledge.New(0), rpcs: make(chan raft.RPC), election: time.Hour,
-		snapshot: func() snapshotEnd { return snapshotEnd{} }, holds: func(string, uint64) {},
+		snapshot: func() storage.Position { return storage.Position{} }, holds: func(string, uint64) {},
 		overlooked: func(raft.ServerID, uint64) bool { return false },
 	}
 	requests := make(chan raft.RPC)

@@ -9,6 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // A connection between nodes begins with a preamble of the node that dialled, and an answer:
@@ -48,7 +50,7 @@ type preamble struct {
 	id      string
 	address string
 	target  string
-	lineage lineage
+	lineage storage.History
 	last    uint64
 	begins  bool
 }
@@ -78,7 +80,7 @@ type handshakeReply struct {
 	cluster string
 	id      string
 	text    string
-	lineage lineage
+	lineage storage.History
 	last    uint64
 }
 
@@ -178,20 +180,20 @@ func readHello(r io.Reader) (version byte, body []byte, err error) {
 	return h[4], body, err
 }
 
-func readLineage(f *varint.Reader) lineage {
+func readLineage(f *varint.Reader) storage.History {
 	n := f.Uint()
-	if n > maxLineage {
+	if n > storage.MaxHistory {
 		f.Fail()
 		return nil
 	}
-	var l lineage
+	var l storage.History
 	for range n {
 		l = append(l, f.Uint())
 	}
 	return l
 }
 
-func appendLineage(b []byte, l lineage, last uint64) []byte {
+func appendLineage(b []byte, l storage.History, last uint64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(l)))
 	for _, i := range l {
 		b = binary.AppendUvarint(b, i)

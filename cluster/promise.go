@@ -4,45 +4,15 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
-
-// promise binds a fresh node to one cluster that is about to be formed, or that the node joins.  It
-// is on disk before any other node hears of it, since two clusters must never come out of one set
-// of nodes.  DESIGN.md has the argument.
-type promise struct {
-	Cluster string `json:"cluster"` // the id that the cluster will have
-	// Coordinator is the id of the node that forms the cluster.  It is empty if this node joins an
-	// existing one.
-	Coordinator string `json:"coordinator"`
-	Members     []peer `json:"members,omitempty"`
-
-	// Bound means that this node has let raft's messages of that cluster in or, as coordinator, has
-	// all promises.  There is no way back.  A bound member has the configuration in its log before
-	// raft hears anything, so that it needs no other node for that.
-	Bound bool `json:"bound,omitempty"`
-	// Abandoned means that the coordinator is gone, and that this node lets no message of raft in.
-	// The way back is open only if the cluster lives for certain.
-	Abandoned bool `json:"abandoned,omitempty"`
-}
-
-func newClusterID() string { return "c-" + randomHex(8) }
-
-func (p *promise) majority() int { return len(p.Members)/2 + 1 }
-
-func (p *promise) member(id string) (peer, bool) {
-	i := slices.IndexFunc(p.Members, func(m peer) bool { return m.ID == id })
-	if i < 0 {
-		return peer{}, false
-	}
-	return p.Members[i], true
-}
 
 // promiseRequest asks a fresh node to take part in forming a cluster.  The round is the one that
 // the node's status had.
 type promiseRequest struct {
-	promise promise
+	promise storage.Promise
 	expect  uint64
 	round   uint64
 }
@@ -53,7 +23,7 @@ func (r *promiseRequest) append(b []byte) []byte {
 	b = appendString(appendString(b, r.promise.Cluster), r.promise.Coordinator)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, r.expect), r.round)
 	for _, m := range r.promise.Members {
-		b = m.append(b)
+		b = (*peer)(&m).append(b)
 	}
 	return b
 }
@@ -63,7 +33,7 @@ func (r *promiseRequest) parse(b []byte) error {
 	r.promise.Cluster, r.promise.Coordinator = f.Text(maxString), f.Text(maxString)
 	r.expect, r.round = f.Uint(), f.Uint()
 	for f.More() && len(r.promise.Members) < maxExpect {
-		r.promise.Members = append(r.promise.Members, peer{f.Text(maxString), f.Text(maxString)})
+		r.promise.Members = append(r.promise.Members, storage.Peer{ID: f.Text(maxString), Address: f.Text(maxString)})
 	}
 	return f.End()
 }
@@ -83,7 +53,7 @@ var errStale = errors.New("cluster: promised otherwise")
 // promises gives and ends this node's promises.  Each method is one transaction on the directory:
 // it judges what is on disk, and returns when the change is there.
 type promises struct {
-	dir    *directory
+	dir    *storage.Dir
 	id     string // of this node
 	expect int    // [Options].Expect
 	empty  bool   // raft had no data when the node was opened; set before raft runs
@@ -93,13 +63,13 @@ type promises struct {
 }
 
 // free reports whether this node may promise, or has promised but is not bound.
-func (p *promises) free(id *identity) bool {
+func (p *promises) free(id *storage.Identity) bool {
 	return p.empty && id.Cluster == "" && (id.Promise == nil || !id.Promise.Bound)
 }
 
 // give makes a promise, if this node is free and still in that round.
-func (p *promises) give(to promise, round uint64) error {
-	return p.dir.updateIf(func(id *identity) (bool, error) {
+func (p *promises) give(to storage.Promise, round uint64) error {
+	return p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		switch {
 		case id.Promise != nil && id.Promise.Cluster == to.Cluster && !id.Promise.Abandoned:
 			return false, nil // asked twice
@@ -113,8 +83,8 @@ func (p *promises) give(to promise, round uint64) error {
 
 // bind ties this node to a cluster for good, or says why it cannot.  It returns the promise, or nil
 // if there was none.
-func (p *promises) bind(cluster string) (bound *promise, err error) {
-	err = p.dir.updateIf(func(id *identity) (bool, error) {
+func (p *promises) bind(cluster string) (bound *storage.Promise, err error) {
+	err = p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		bound = id.Promise
 		isMember := id.Cluster != "" && id.Cluster == cluster
 		isPromised := id.Cluster == "" && bound != nil && bound.Cluster == cluster && !bound.Abandoned
@@ -134,7 +104,7 @@ func (p *promises) bind(cluster string) (bound *promise, err error) {
 
 // release gives a promise up, as long as this node is not bound.
 func (p *promises) release(cluster string) error {
-	return p.dir.update(func(id *identity) error {
+	return p.dir.Update(func(id *storage.Identity) error {
 		if id.Promise == nil || id.Promise.Cluster != cluster || id.Promise.Bound {
 			return errStale
 		}
@@ -146,7 +116,7 @@ func (p *promises) release(cluster string) error {
 
 // abandon keeps a promise whose coordinator is gone, but lets no message of raft in from then on.
 func (p *promises) abandon(cluster string) error {
-	return p.dir.update(func(id *identity) error {
+	return p.dir.Update(func(id *storage.Identity) error {
 		if id.Promise == nil || id.Promise.Cluster != cluster || id.Promise.Bound {
 			return errStale
 		}
@@ -160,7 +130,7 @@ func (p *promises) abandon(cluster string) error {
 // revive takes back that a promise was abandoned: the cluster lives for certain, so nobody can have
 // counted on it being dead.
 func (p *promises) revive(cluster string) error {
-	return p.dir.update(func(id *identity) error {
+	return p.dir.Update(func(id *storage.Identity) error {
 		if id.Promise == nil || id.Promise.Cluster != cluster {
 			return errStale
 		}
@@ -174,13 +144,13 @@ func (p *promises) revive(cluster string) error {
 // follow promises this node to a cluster that exists and that the node via belongs to.  It returns
 // [ErrWrongCluster] if this node is bound to another one.
 func (p *promises) follow(via status) error {
-	return p.dir.updateIf(func(id *identity) (bool, error) {
+	return p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		was := id.Promise
 		switch {
 		case was == nil || was.Cluster != via.cluster && !was.Bound:
 			// Leaving a promise for a cluster that exists is safe: it only makes the promised one
 			// less likely.
-			id.Promise = &promise{Cluster: via.cluster}
+			id.Promise = &storage.Promise{Cluster: via.cluster}
 			id.Round++
 			return true, nil
 		case was.Cluster != via.cluster:
@@ -202,7 +172,7 @@ func (p *promises) handlePromise(body []byte) error {
 	if err := req.parse(body); err != nil {
 		return err
 	}
-	_, isMember := req.promise.member(p.id)
+	_, isMember := req.promise.Member(p.id)
 	agreed := req.expect == uint64(p.expect) && int(req.expect) == len(req.promise.Members)
 	if !isMember || req.promise.Cluster == "" || !agreed {
 		return fmt.Errorf("cluster: asked to form one of %d nodes, expecting %d",
@@ -224,7 +194,7 @@ func (p *promises) handleRefuse(body []byte) ([]byte, error) {
 	before := p.refused[cluster]
 	p.mu.Unlock()
 	answer := stanceRefuses
-	err = p.dir.updateIf(func(id *identity) (bool, error) {
+	err = p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		held := id.Promise
 		switch {
 		case id.Cluster == cluster || held != nil && held.Cluster == cluster && held.Bound:

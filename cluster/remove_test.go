@@ -11,11 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // hookedDisk asks a function before each write to the log.
 type hookedDisk struct {
-	raftStore
+	storage.Backend
 	before *atomic.Pointer[func(*raft.Log) error]
 }
 
@@ -25,7 +27,7 @@ func (d hookedDisk) StoreLogs(logs []*raft.Log) error {
 			return err
 		}
 	}
-	return d.raftStore.StoreLogs(logs)
+	return d.Backend.StoreLogs(logs)
 }
 
 // A removal takes two entries.  The leader of two nodes crashes at either of them.
@@ -36,7 +38,7 @@ func TestInterruptedRemovalKeepsQuorum(t *testing.T) {
 			t.Parallel()
 			var hooks [2]atomic.Pointer[func(*raft.Log) error]
 			nodes := newQuietCluster(t, 2, func(i int, o *Options) {
-				o.disk = func(s raftStore) raftStore { return hookedDisk{s, &hooks[i]} }
+				o.disk = func(s storage.Backend) storage.Backend { return hookedDisk{s, &hooks[i]} }
 			})
 			leader := leaderOf(t, nodes...)
 			gone := others(nodes, leader)[0]

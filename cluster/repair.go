@@ -12,7 +12,7 @@ import (
 // connections of its own, so that large answers do not delay what the cluster itself sends.
 func newRepairer(n *Node) *segments.Repairer {
 	return &segments.Repairer{
-		Files: n.disk.events, View: n.LocalView, Log: n.opts.Logger,
+		Files: n.disk.Events, View: n.LocalView, Log: n.opts.Logger,
 		CatchUp: func(ctx context.Context) error { _, err := n.View(ctx); return err },
 		Others: func() (ids []string) {
 			for _, s := range n.members.servers() {
@@ -25,7 +25,7 @@ func newRepairer(n *Node) *segments.Repairer {
 		Ask: func(ctx context.Context, node string, request []byte) ([]byte, error) {
 			// A connection that is made now would say for as long as it lasts that this node is in
 			// no cluster.
-			if n.disk.dir.identity().Cluster == "" {
+			if n.disk.Dir.Identity().Cluster == "" {
 				return nil, errNotRun
 			}
 			ctx, cancel := context.WithTimeout(ctx, n.opts.timing.request)
@@ -37,7 +37,7 @@ func newRepairer(n *Node) *segments.Repairer {
 
 // handleEvents gives another node of this cluster events that it lacks.
 func (n *Node) handleEvents(_ context.Context, from *preamble, request []byte) ([]byte, error) {
-	if own := n.disk.dir.identity().Cluster; own == "" || from.cluster != own {
+	if own := n.disk.Dir.Identity().Cluster; own == "" || from.cluster != own {
 		return nil, fmt.Errorf("cluster: node %s is not of this node's cluster, and gets no events", from.id)
 	}
 	return n.repairer.Answer(request)

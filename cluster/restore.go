@@ -4,16 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // WriteState writes a state in the format of the snapshots that nodes keep.
@@ -42,16 +38,16 @@ func Restore(dir string, v *fsm.View, events io.Reader) (Identity, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return Identity{}, fmt.Errorf("cluster: make data directory: %w", err)
 	}
-	d := &directory{path: dir}
-	if err := d.acquire(); err != nil {
+	d := storage.DirAt(dir)
+	if err := d.Lock(); err != nil {
 		return Identity{}, err
 	}
-	id, err := d.found(v, LogStoreBoltDB, func() error { return d.loadEvents(events, v) })
-	return id, errors.Join(err, d.close())
+	id, err := d.Seed(v, storage.BoltDB, func() error { return loadEvents(d, events, v) })
+	return Identity{id.ID, id.Cluster}, errors.Join(err, d.Close())
 }
 
-func (d *directory) loadEvents(r io.Reader, v *fsm.View) error {
-	files, err := segments.Open(d.file(topicsDir))
+func loadEvents(d *storage.Dir, r io.Reader, v *fsm.View) error {
+	files, err := segments.Open(d.File(storage.TopicsDir))
 	if err != nil {
 		return err
 	}
@@ -59,47 +55,4 @@ func (d *directory) loadEvents(r io.Reader, v *fsm.View) error {
 }
 
 // ErrNotEmpty refuses to restore into a directory that has the data of a node.
-var ErrNotEmpty = errors.New("cluster: the directory has the data of a node")
-
-// unreachable is the address of the new node until it is started, and writes its own one into the
-// configuration.  Raft wants one.
-const unreachable = "127.0.0.1:1"
-
-// found writes the data of the first node of a new cluster, with the events that loadEvents writes.
-// The snapshot comes first and the identity last: no node starts on a snapshot without an identity,
-// which is what a crash leaves.
-func (d *directory) found(v *fsm.View, store LogStore, loadEvents func() error) (Identity, error) {
-	for _, name := range []string{identityFile, logFile, snapshotDir, topicsDir} {
-		if _, err := os.Lstat(d.file(name)); !errors.Is(err, fs.ErrNotExist) {
-			return Identity{}, fmt.Errorf("%w: there is %s", ErrNotEmpty, d.file(name))
-		}
-	}
-	id := newIdentity()
-	id.Cluster, id.Restored = newClusterID(), true
-	id.setLogStore(store)
-	err := d.foundSnapshot(id, v.ForNewCluster(id.Cluster, time.Now().UnixNano()))
-	if err == nil {
-		err = loadEvents()
-	}
-	if err != nil {
-		return Identity{}, errors.Join(fmt.Errorf("cluster: restore: %w", err), os.RemoveAll(d.file(topicsDir)), os.RemoveAll(d.file(snapshotDir)))
-	}
-	return Identity{id.ID, id.Cluster}, d.update(func(i *identity) error { *i = id; return nil })
-}
-
-// foundSnapshot writes the state as a snapshot of raft's, with the node as the only voter.
-func (d *directory) foundSnapshot(id identity, v *fsm.View) error {
-	files, err := raft.NewFileSnapshotStoreWithLogger(d.path, snapshotsKept, hclog.NewNullLogger())
-	if err != nil {
-		return err
-	}
-	address, transport := raft.NewInmemTransport(unreachable)
-	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(id.ID), Address: address}}}
-	sink, err := snapfile.Begin(files, d.file(snapshotDir), raft.SnapshotMeta{
-		Version: 1, Index: max(v.Index(), 1), Term: 1, Configuration: only, ConfigurationIndex: 1,
-	}, transport)
-	if err != nil {
-		return err
-	}
-	return (snapshot{v, max(v.Index(), 1), func(int64) {}}).Persist(sink)
-}
+var ErrNotEmpty = storage.ErrNotEmpty

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // refusal returns the text with which a node refuses a connection for reasons of TLS, empty if it
@@ -142,7 +144,7 @@ func TestSilentStrangers(t *testing.T) {
 		if !ok {
 			break
 		}
-		s.name(c, "n", lineage{})
+		s.name(c, "n", storage.History{})
 	}
 	if nodes != maxConns || len(s.conns) != maxConns {
 		t.Errorf("%d nodes are admitted among strangers, and there are %d connections, want %d of both", nodes, len(s.conns), maxConns)

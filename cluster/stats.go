@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Stats is what a node knows about itself and raft at one moment.
@@ -53,7 +53,7 @@ func (n *Node) Stats() Stats {
 		LastIndex:     n.raft.LastIndex(),
 		CommitIndex:   n.raft.CommitIndex(),
 		AppliedIndex:  n.machine.index(),
-		LogStore:      n.disk.store.kind,
+		LogStore:      LogStore(n.disk.Log.Kind),
 		LeaderChanges: n.watch.seen.Load(),
 	}
 	if state != raft.Leader {
@@ -74,13 +74,13 @@ func (n *Node) Stats() Stats {
 		}
 	}
 	s.PlainConns = n.stream.plainConns()
-	end, at := n.disk.snapshots.latest()
-	s.SnapshotIndex, s.SnapshotTime = end.index, at
-	if info, err := os.Stat(n.disk.store.path); err == nil {
+	end, at := n.disk.Snapshots.Latest()
+	s.SnapshotIndex, s.SnapshotTime = end.Index, at
+	if info, err := os.Stat(n.disk.Log.Path); err == nil {
 		s.LogBytes = info.Size()
 	}
 	s.DataBytes = n.data.Size()
-	if size, free, err := space.Disk(n.opts.DataDir); err == nil {
+	if size, free, err := storage.DiskSpace(n.opts.DataDir); err == nil {
 		s.DiskBytes, s.DiskFreeBytes = size, free
 	}
 	s.SegmentsMissing, s.SegmentsLost = n.repairer.Missing()

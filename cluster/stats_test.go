@@ -1,13 +1,10 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // watcher keeps what an observer is told.
@@ -112,34 +109,4 @@ func TestStats(t *testing.T) {
 		t.Errorf("a stopped node: got %q, want shutdown", got)
 	}
 	check(reopen(t, leader)) // read from the disk
-}
-
-func TestFailedLogWriteIsObserved(t *testing.T) {
-	t.Parallel()
-	w := &watcher{}
-	s := &logStore{bolt: brokenStore{}, written: w.observer().LogWritten}
-	if err := s.StoreLog(&raft.Log{Index: 1, Data: []byte("four")}); err == nil {
-		t.Fatal("no error from a disk that is full")
-	}
-	if w.failedWrites != 1 || w.bytes != 4 {
-		t.Errorf("told %+v, want one failed write of 4 bytes", w)
-	}
-}
-
-type brokenStore struct{ raftStore }
-
-func (brokenStore) StoreLogs([]*raft.Log) error { return errors.New("disk full") }
-
-func TestSnapshotThatIsGivenUp(t *testing.T) {
-	t.Parallel()
-	w := &watcher{}
-	sink := &snapshotSink{SnapshotSink: &raft.DiscardSnapshotSink{}, store: &snapshotStore{done: w.observer().Snapshot}, start: time.Now()}
-	for range 2 { // as raft does
-		if err := sink.Cancel(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if w.snapshots != 1 || w.failures != 1 {
-		t.Errorf("told of %d snapshots, %d failed, want one that failed", w.snapshots, w.failures)
-	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Stopped is what the data directory of a node has that does not run.
@@ -53,48 +55,36 @@ var ErrNoNode = errors.New("cluster: there is no data of a node")
 // The error joins what is wrong with each part of the directory: [ErrDamaged], mostly.  It is
 // [ErrNoNode], [ErrNewerVersion], or [ErrInUse] if the node runs.
 func ReadStopped(dir string) (_ *Stopped, err error) {
-	d := &directory{path: dir}
-	if err := d.acquireExisting(); err != nil {
+	d := storage.DirAt(dir)
+	if err := d.LockExisting(); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, d.close()) }()
-	return d.read(nil)
+	defer func() { err = errors.Join(err, d.Close()) }()
+	return readDir(d, nil)
 }
 
-// acquireExisting is acquire for a directory in which nothing may change.  Without a lock file, as
-// in a copy, there is nothing to lock.
-func (d *directory) acquireExisting() error {
-	f, err := os.Open(d.file(lockFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return fmt.Errorf("cluster: lock data directory: %w", err)
-	}
-	return d.hold(f)
-}
-
-// read reads the directory.  It has events written that the log has, unless events is nil.
-func (d *directory) read(events *segments.Files) (*Stopped, error) {
-	s := &Stopped{Dir: d.path}
-	identified := d.load()
+// readDir reads the directory.  It has events written that the log has, unless events is nil.
+func readDir(d *storage.Dir, events *segments.Files) (*Stopped, error) {
+	s := &Stopped{Dir: d.Path}
+	identified := d.Load()
 	if errors.Is(identified, ErrNewerVersion) {
 		return nil, identified // the other files cannot be judged
 	}
 	if errors.Is(identified, fs.ErrNotExist) {
-		if identified = d.checkFresh(); identified == nil {
-			return nil, fmt.Errorf("%w in %s", ErrNoNode, d.path)
+		if identified = d.CheckFresh(); identified == nil {
+			return nil, fmt.Errorf("%w in %s", ErrNoNode, d.Path)
 		}
 	}
-	s.Identity = Identity{d.id.ID, d.id.Cluster}
+	s.Identity = Identity{d.Identity().ID, d.Identity().Cluster}
 	if identified == nil {
-		s.LogStore = d.id.logStore()
+		s.LogStore = LogStore(d.Identity().Kind())
 	}
-	newest, _, snapshotErr := checkSnapshots(d.file(snapshotDir))
+	newest, _, snapshotErr := storage.CheckSnapshots(d.File(storage.SnapshotDir))
 	s.Snapshot, s.Last, s.Term = newest.Index, newest.Index, newest.Term
 	configuration := newest.Configuration
 	m := newMachine(func(error) {}, func(*fsm.View) {})
 	if snapshotErr == nil && newest.Index > 0 {
-		snapshotErr = m.restoreFile(newest.File(d.file(snapshotDir)))
+		snapshotErr = m.restoreFile(newest.File(d.File(storage.SnapshotDir)))
 	}
 	saved := m.state.View()
 	if events != nil && snapshotErr == nil {
@@ -102,12 +92,12 @@ func (d *directory) read(events *segments.Files) (*Stopped, error) {
 		m.keep(events)
 	}
 	var logErr error
-	if d.id.LogCreated || identified != nil {
-		log, err := openLogToRead(d)
+	if d.Identity().LogCreated || identified != nil {
+		log, err := storage.OpenLogToRead(d)
 		if err == nil {
 			err = s.readLog(log, m, snapshotErr == nil)
-			if len(log.configuration.Servers) > 0 {
-				configuration = log.configuration
+			if len(log.Configuration.Servers) > 0 {
+				configuration = log.Configuration
 			}
 			err = errors.Join(err, log.Close())
 		}
@@ -121,19 +111,19 @@ func (d *directory) read(events *segments.Files) (*Stopped, error) {
 	s.View = m.state.View()
 	var eventsErr error
 	if events == nil {
-		s.BadSegments, eventsErr = segments.Audit(d.file(topicsDir), saved, s.View)
+		s.BadSegments, eventsErr = segments.Audit(d.File(storage.TopicsDir), saved, s.View)
 	}
 	return s, errors.Join(identified, snapshotErr, logErr, eventsErr)
 }
 
 // readLog checks the log, and applies its entries to m if apply is set.
-func (s *Stopped) readLog(log *logStore, m *machine, apply bool) error {
-	end := snapshotEnd{s.Snapshot, s.Term}
+func (s *Stopped) readLog(log *storage.Log, m *machine, apply bool) error {
+	end := storage.Position{Index: s.Snapshot, Term: s.Term}
 	// The file cannot be written, so a repair fails.  Only whether it is needed matters here.
-	if s.Diverged, _ = log.repair(end); s.Diverged {
-		return log.verifyValues()
+	if s.Diverged, _ = log.Repair(end); s.Diverged {
+		return log.VerifyValues()
 	}
-	if err := log.verify(s.Snapshot); err != nil {
+	if err := log.Verify(s.Snapshot); err != nil {
 		return err
 	}
 	last, err := log.LastIndex()

@@ -13,6 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // contents returns the files below a directory, and when they were changed.
@@ -72,10 +74,10 @@ func TestReadStopped(t *testing.T) {
 		n.Close()
 
 		// A copy without the lock file, in which a crash has left a part of a snapshot.
-		if err := os.Remove(filepath.Join(o.DataDir, lockFile)); err != nil {
+		if err := os.Remove(filepath.Join(o.DataDir, storage.LockFile)); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Mkdir(filepath.Join(o.DataDir, snapshotDir, "1-2-3.tmp"), 0o700); err != nil {
+		if err := os.Mkdir(filepath.Join(o.DataDir, storage.SnapshotDir, "1-2-3.tmp"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		if s, err := readUnchanged(t, o.DataDir); err != nil || s.View.Count() != 300 {
@@ -109,23 +111,10 @@ func TestReadDiverged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := &directory{path: o.DataDir}
-		if err := d.load(); err != nil {
-			t.Fatal(err)
-		}
-		if err := o.check(); err != nil {
-			t.Fatal(err)
-		}
-		log, err := openLogStore(d, &o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := log.StoreLog(&raft.Log{Index: s.Snapshot, Term: s.Term + 1, Type: raft.LogNoop}); err != nil {
-			t.Fatal(err)
-		}
-		if err := log.Close(); err != nil {
-			t.Fatal(err)
-		}
+		d, err := openDisk(&o)
+		must(t, err)
+		must(t, d.Log.StoreLog(&raft.Log{Index: s.Snapshot, Term: s.Term + 1, Type: raft.LogNoop}))
+		d.Close()
 		got, err := readUnchanged(t, o.DataDir)
 		if err != nil || !got.Diverged || got.Last != s.Snapshot || got.View.Count() == 0 {
 			t.Errorf("got %+v, %v", got, err)

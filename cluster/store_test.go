@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -23,10 +22,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/seal"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/snapfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 func smallLogs(c *raft.Config) {
@@ -81,21 +80,21 @@ func TestDamagedDirectory(t *testing.T) {
 			name, file string
 			change     func([]byte) []byte // nil removes
 		}{
-			{"identity is garbage", identityFile, garbage},
-			{"identity is empty", identityFile, func([]byte) []byte { return nil }},
-			{"identity of another format", identityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"format": 1`), []byte(`"format": 2`), 1) }},
-			{"identity with another id", identityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"id": "n-`), []byte(`"id": "m-`), 1) }},
-			{"identity is missing", identityFile, nil},
-			{"log is missing", logFile, nil},
-			{"log is empty", logFile, func([]byte) []byte { return nil }},
-			{"log is garbage", logFile, garbage},
-			{"log is zeros", logFile, func(b []byte) []byte { clear(b); return b }},
-			{"log is cut to a page", logFile, func(b []byte) []byte { return b[:4096] }},
-			{"log is cut in the middle", logFile, func(b []byte) []byte { return b[:5*4096] }},
-			{"log without both meta pages", logFile, zeros(0, 8192)},
-			{"log without its other pages", logFile, func(b []byte) []byte { clear(b[8192:]); return b }},
-			{"journal is missing", logFile + ".journal1", nil},
-			{"journal is garbage", logFile + ".journal0", garbage},
+			{"identity is garbage", storage.IdentityFile, garbage},
+			{"identity is empty", storage.IdentityFile, func([]byte) []byte { return nil }},
+			{"identity of another format", storage.IdentityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"format": 1`), []byte(`"format": 2`), 1) }},
+			{"identity with another id", storage.IdentityFile, func(b []byte) []byte { return bytes.Replace(b, []byte(`"id": "n-`), []byte(`"id": "m-`), 1) }},
+			{"identity is missing", storage.IdentityFile, nil},
+			{"log is missing", storage.LogFile, nil},
+			{"log is empty", storage.LogFile, func([]byte) []byte { return nil }},
+			{"log is garbage", storage.LogFile, garbage},
+			{"log is zeros", storage.LogFile, func(b []byte) []byte { clear(b); return b }},
+			{"log is cut to a page", storage.LogFile, func(b []byte) []byte { return b[:4096] }},
+			{"log is cut in the middle", storage.LogFile, func(b []byte) []byte { return b[:5*4096] }},
+			{"log without both meta pages", storage.LogFile, zeros(0, 8192)},
+			{"log without its other pages", storage.LogFile, func(b []byte) []byte { clear(b[8192:]); return b }},
+			{"journal is missing", storage.LogFile + ".journal1", nil},
+			{"journal is garbage", storage.LogFile + ".journal0", garbage},
 			{"snapshot is garbage", newest("state.bin"), garbage},
 			{"snapshot is cut", newest("state.bin"), func(b []byte) []byte { return b[:len(b)-1] }},
 			{"snapshot is missing", newest("state.bin"), nil},
@@ -110,7 +109,7 @@ func TestDamagedDirectory(t *testing.T) {
 				o := dataOf(t)
 				path := filepath.Join(o.DataDir, test.file)
 				if name, ok := strings.CutPrefix(test.file, newest("")); ok {
-					found, err := filepath.Glob(filepath.Join(o.DataDir, snapshotDir, "*", name))
+					found, err := filepath.Glob(filepath.Join(o.DataDir, storage.SnapshotDir, "*", name))
 					if err != nil || len(found) != 1 {
 						t.Fatalf("snapshots: got %v, %v, want one", found, err)
 					}
@@ -159,29 +158,11 @@ func TestLogOfKilledNode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer d.close()
-		if d.last < acknowledged {
-			t.Errorf("open: got entries up to %d, want %d", d.last, acknowledged)
+		defer d.Close()
+		if d.Last < acknowledged {
+			t.Errorf("open: got entries up to %d, want %d", d.Last, acknowledged)
 		}
 	})
-}
-
-// A directory from before there was a write-ahead log has raft.db alone, and keeps its store.
-func TestDirectoryOfFirstRelease(t *testing.T) {
-	t.Parallel()
-	d := mustOpen(t, t.TempDir(), LogStoreBoltDB)
-	appendEntries(t, d, 3, 10)
-	d.close()
-	must(t, os.Remove(d.dir.file(lastIndexFile)))
-	if s, err := readUnchanged(t, d.dir.path); err != nil || s.Last != 3 || s.LogStore != LogStoreBoltDB {
-		t.Errorf("read: got %+v, %v", s, err)
-	}
-	d = mustOpen(t, d.dir.path, "")
-	defer d.close()
-	wantEntries(t, d.store, 3)
-	if d.store.kind != LogStoreBoltDB {
-		t.Errorf("store: got %q, want %q", d.store.kind, LogStoreBoltDB)
-	}
 }
 
 // Whatever happens to single pages of the log, the process lives, and either finds the damage or
@@ -190,7 +171,7 @@ func TestDamagedPages(t *testing.T) {
 	t.Parallel()
 	eachStore(t, func(t *testing.T) {
 		o := dataOf(t)
-		path := filepath.Join(o.DataDir, logFile)
+		path := filepath.Join(o.DataDir, storage.LogFile)
 		want, err := contentOf(o)
 		if err != nil {
 			t.Fatal(err)
@@ -239,8 +220,8 @@ func TestDamagedPages(t *testing.T) {
 func TestFlippedSnapshot(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	dir := filepath.Join(dataOf(t).DataDir, snapshotDir)
-	want, _, err := checkSnapshots(dir)
+	dir := filepath.Join(dataOf(t).DataDir, storage.SnapshotDir)
+	want, _, err := storage.CheckSnapshots(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,7 +237,7 @@ func TestFlippedSnapshot(t *testing.T) {
 			if err := os.WriteFile(path, bad, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			got, _, err := checkSnapshots(dir)
+			got, _, err := storage.CheckSnapshots(dir)
 			got.Peers = want.Peers // which raft does not read any more
 			if !errors.Is(err, ErrDamaged) && (err != nil || !reflect.DeepEqual(got, want)) {
 				t.Errorf("%s, bit %d of byte %d: got %+v, %v, want %+v", name, i%8, i, got, err, want)
@@ -280,16 +261,16 @@ func contentOf(o Options) (c content, err error) {
 	if err != nil {
 		return c, err
 	}
-	defer d.close()
-	for i := d.snapshots.end().index + 1; i <= d.last; i++ {
+	defer d.Close()
+	for i := d.Snapshots.End().Index + 1; i <= d.Last; i++ {
 		var l raft.Log
-		if err := d.store.GetLog(i, &l); err != nil {
+		if err := d.Log.GetLog(i, &l); err != nil {
 			return c, err
 		}
 		c.entries += fmt.Sprintf("%d %d %d %x\n", l.Index, l.Term, l.Type, l.Data)
 	}
-	for _, key := range seal.Values {
-		value, err := d.store.Get([]byte(key))
+	for _, key := range []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand"} {
+		value, err := d.Log.Get([]byte(key))
 		c.values += fmt.Sprintf("%s %x %v\n", key, value, err)
 	}
 	return c, nil
@@ -305,7 +286,7 @@ func TestDiskAtStart(t *testing.T) {
 	t.Run("full", func(t *testing.T) {
 		t.Parallel()
 		dir := t.TempDir()
-		if err := os.Symlink("/dev/full", filepath.Join(dir, identityFile+".tmp")); err != nil {
+		if err := os.Symlink("/dev/full", filepath.Join(dir, storage.IdentityFile+".tmp")); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := Open(t.Context(), options(dir)); !errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrDamaged) {
@@ -315,7 +296,7 @@ func TestDiskAtStart(t *testing.T) {
 	t.Run("full at raft's first write", func(t *testing.T) {
 		t.Parallel()
 		o := options(t.TempDir())
-		o.disk = func(s raftStore) raftStore { return &faultyDisk{raftStore: s, broken: alwaysBroken()} }
+		o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{Backend: s, broken: alwaysBroken()} }
 		if _, err := Open(t.Context(), o); err == nil || !strings.Contains(err.Error(), "no space left") {
 			t.Errorf("open on a full disk: got %v, want %v", err, syscall.ENOSPC)
 		}
@@ -342,7 +323,7 @@ func TestDiskAtStart(t *testing.T) {
 
 // faultyDisk fails every write while broken is set.
 type faultyDisk struct {
-	raftStore
+	storage.Backend
 	broken *atomic.Bool
 }
 
@@ -356,14 +337,14 @@ func (d *faultyDisk) fault() error {
 }
 
 func (d *faultyDisk) StoreLogs(logs []*raft.Log) error {
-	return errors.Join(d.fault(), d.raftStore.StoreLogs(logs))
+	return errors.Join(d.fault(), d.Backend.StoreLogs(logs))
 }
 
 func (d *faultyDisk) SetUint64(k []byte, v uint64) error {
 	if err := d.fault(); err != nil {
 		return err
 	}
-	return d.raftStore.SetUint64(k, v)
+	return d.Backend.SetUint64(k, v)
 }
 
 // A disk that fills up stops the node, not the process, whatever it was doing, and the others go
@@ -376,7 +357,7 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 				t.Parallel()
 				broken := make([]atomic.Bool, 3)
 				nodes := newCluster(t, 3, func(i int, o *Options) {
-					o.disk = func(s raftStore) raftStore { return &faultyDisk{s, &broken[i]} }
+					o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{s, &broken[i]} }
 				})
 				victim := leaderOf(t, nodes...)
 				if !leader {
@@ -400,120 +381,6 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 			})
 		}
 	})
-}
-
-// A panic inside the log store, which is what bbolt does about damage, and a fault while reading
-// its mapping, are errors.
-func TestLogStorePanics(t *testing.T) {
-	t.Parallel()
-	var reported error
-	s := &logStore{path: "raft.db", bolt: panicking{}}
-	fail := func(err error) { reported = err }
-	s.fail.Store(&fail)
-	if _, err := s.LastIndex(); !errors.Is(err, ErrDamaged) || !errors.Is(reported, ErrDamaged) {
-		t.Errorf("panic: got %v, reported %v, want %v", err, reported, ErrDamaged)
-	}
-	if _, err := s.FirstIndex(); !errors.Is(err, ErrDamaged) {
-		t.Errorf("after a panic: got %v, want %v", err, ErrDamaged)
-	}
-	if err := s.Close(); err != nil {
-		t.Errorf("close after a panic: %v", err)
-	}
-}
-
-type panicking struct{ raftStore }
-
-func (panicking) LastIndex() (uint64, error) { panic("page 7: not a leaf") }
-
-// The states of a log beside a snapshot that ends with entry 10 of term 3, and whether the log must
-// go (hashicorp/raft issue 697).
-func TestRepair(t *testing.T) {
-	t.Parallel()
-	eachStore(t, func(t *testing.T) {
-		for _, test := range []struct {
-			name    string
-			first   uint64
-			terms   []uint64 // of the entries from first on
-			deleted bool
-		}{
-			{"empty log", 1, nil, false},
-			{"shorter than the snapshot", 5, []uint64{2, 2, 2}, true},
-			{"ends with it", 8, []uint64{3, 3, 3}, false},
-			{"goes on in the same term", 8, []uint64{3, 3, 3, 3, 3}, false},
-			{"goes on in a higher term", 8, []uint64{3, 3, 3, 4, 5}, false},
-			{"begins after it", 11, []uint64{3, 3}, false},
-			{"begins after it, with a higher term", 11, []uint64{4}, false},
-			{"other term at its end", 8, []uint64{2, 2, 2, 2, 2}, true},
-			{"other term at its end, and nothing after", 8, []uint64{2, 2, 2}, true},
-			{"higher term at its end", 8, []uint64{3, 3, 4, 4}, true},
-			{"begins after it, with a lower term", 11, []uint64{2, 2, 2}, true},
-		} {
-			t.Run(test.name, func(t *testing.T) {
-				t.Parallel()
-				d, err := openDirectory(t.TempDir())
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer d.close()
-				o := testOptions(t, "127.0.0.1:0", 1, nil)
-				if err := o.check(); err != nil {
-					t.Fatal(err)
-				}
-				s, err := openLogStore(d, &o)
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer s.Close()
-				for i, term := range test.terms {
-					if err := s.StoreLog(&raft.Log{Index: test.first + uint64(i), Term: term, Type: raft.LogNoop}); err != nil {
-						t.Fatal(err)
-					}
-				}
-				deleted, err := s.repair(snapshotEnd{10, 3})
-				if err != nil || deleted != test.deleted {
-					t.Errorf("repair: got %v, %v, want %v", deleted, err, test.deleted)
-				}
-				last, err := s.LastIndex()
-				if err != nil || (last == 0) != (test.deleted || len(test.terms) == 0) {
-					t.Errorf("last index after repair: got %d, %v", last, err)
-				}
-				if err := s.verify(10); err != nil {
-					t.Errorf("verify after repair: %v", err)
-				}
-			})
-		}
-	})
-}
-
-func TestVerifyFindsGaps(t *testing.T) {
-	t.Parallel()
-	for _, test := range []struct {
-		name    string
-		indexes []uint64
-		bad     bool
-	}{
-		{"no log", nil, false},
-		{"all within the snapshot, with a gap", []uint64{3, 4, 8}, false},
-		{"old entries, then those after the snapshot", []uint64{3, 4, 11, 12}, false},
-		{"a gap after the snapshot", []uint64{12}, true},
-		{"a gap later", []uint64{10, 11, 13}, true},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			s := &logStore{path: "raft.db", bolt: struct {
-				*raft.InmemStore
-				io.Closer
-			}{raft.NewInmemStore(), io.NopCloser(nil)}}
-			for _, i := range test.indexes {
-				if err := s.StoreLog(&raft.Log{Index: i, Term: 1, Type: raft.LogNoop}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := s.verify(10); errors.Is(err, ErrDamaged) != test.bad {
-				t.Errorf("verify: got %v, want damaged: %v", err, test.bad)
-			}
-		})
-	}
 }
 
 // A follower whose log contradicts the snapshot that the new leader sends it (hashicorp/raft issue
@@ -554,7 +421,7 @@ func TestDivergedFollowerRecovers(t *testing.T) {
 	}
 	old := reopen(t, nodes[0])
 	waitServing(t, old)
-	if old.disk.snapshots.end().index == 0 {
+	if old.disk.Snapshots.End().Index == 0 {
 		t.Error("caught up without a snapshot: the test proves nothing")
 	}
 	old.Close()
@@ -571,18 +438,13 @@ func TestDivergedFollowerRecovers(t *testing.T) {
 func addLostTail(t *testing.T, nodes []*Node, n int) uint64 {
 	t.Helper()
 	currentTerm := []byte("CurrentTerm") // raft's key
-	stores := make([]*logStore, len(nodes))
+	stores := make([]*storage.Log, len(nodes))
 	term := uint64(0)
 	for i, n := range nodes {
-		d, err := openDirectory(n.opts.DataDir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer d.close()
-		if stores[i], err = openLogStore(d, &n.opts); err != nil {
-			t.Fatal(err)
-		}
-		defer stores[i].Close()
+		d, err := openDisk(&n.opts)
+		must(t, err)
+		defer d.Close()
+		stores[i] = d.Log
 		was, err := stores[i].GetUint64(currentTerm)
 		if err != nil {
 			t.Fatal(err)
@@ -623,7 +485,7 @@ func registration(t *testing.T, name string) []byte {
 // have the entries there.
 func TestPreviousEntryIsInSnapshot(t *testing.T) {
 	t.Parallel()
-	transport := &namedTransport{snapshot: func() snapshotEnd { return snapshotEnd{56, 2} }, holds: func(string, uint64) {}}
+	transport := &namedTransport{snapshot: func() storage.Position { return storage.Position{Index: 56, Term: 2} }, holds: func(string, uint64) {}}
 	for _, test := range []struct {
 		index, term, want uint64 // of the entry before the new ones
 		first             uint64 // the first that is left of three new entries, or 0
@@ -708,7 +570,7 @@ func TestTermNeverFalls(t *testing.T) {
 	t.Parallel()
 	disk := slowDisk{writing: make(chan bool), done: make(chan bool)}
 	f := newFollower(t, func(o *Options) {
-		o.disk = func(s raftStore) raftStore { disk.raftStore = s; return disk }
+		o.disk = func(s storage.Backend) storage.Backend { disk.Backend = s; return disk }
 	})
 	vote := f.call("vote", &raft.RequestVoteRequest{RPCHeader: leaderHeader, Term: 3}, nil)
 	<-disk.writing
@@ -728,7 +590,7 @@ func TestTermNeverFalls(t *testing.T) {
 
 // slowDisk says when term 3 is to be written, and waits until it may be.
 type slowDisk struct {
-	raftStore
+	storage.Backend
 	writing, done chan bool
 }
 
@@ -737,7 +599,7 @@ func (d slowDisk) SetUint64(key []byte, value uint64) error {
 		d.writing <- true
 		<-d.done
 	}
-	return d.raftStore.SetUint64(key, value)
+	return d.Backend.SetUint64(key, value)
 }
 
 // follower is raft with a node's disk, state machine and transport.  It never stands for election,
@@ -747,7 +609,8 @@ type follower struct {
 	machine   *machine
 	requests  chan raft.RPC
 	transport *namedTransport
-	snapshots *snapshotStore
+	snapshots *storage.Snapshots
+	dir       *storage.Dir
 	raft      *raft.Raft
 }
 
@@ -765,27 +628,27 @@ func newFollower(t *testing.T, change ...func(*Options)) *follower {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(d.close)
+	t.Cleanup(d.Close)
 	transport := &namedTransport{
 		NetworkTransport: raft.NewNetworkTransport(deafStream{make(chan struct{})}, 1, time.Hour, io.Discard),
-		snapshot:         d.snapshots.end, covers: d.snapshots.covers, holds: func(string, uint64) {}, rpcs: make(chan raft.RPC),
+		snapshot:         d.Snapshots.End, covers: d.Snapshots.Covers, holds: func(string, uint64) {}, rpcs: make(chan raft.RPC),
 		overlooked: func(raft.ServerID, uint64) bool { return false }, pledge: pledge.New(0),
-		ctx: t.Context(), ballots: ballot.New(d.store), news: make(chan raft.RPC),
+		ctx: t.Context(), ballots: ballot.New(d.Log), news: make(chan raft.RPC),
 	}
 	f := &follower{
 		t: t, machine: newMachine(func(err error) { t.Error(err) }, func(*fsm.View) {}),
-		requests: make(chan raft.RPC), transport: transport, snapshots: d.snapshots,
+		requests: make(chan raft.RPC), transport: transport, snapshots: d.Snapshots, dir: d.Dir,
 	}
 	t.Cleanup(func() { transport.NetworkTransport.Close() })
-	f.machine.keep(d.events)
-	d.snapshots.logs, d.snapshots.events, d.snapshots.fail = d.store, d.events, f.machine.fail
-	r, err := raft.NewRaft(o.newRaftConfig("follower", make(chan bool, 16)), f.machine, d.store, transport.ballots, d.snapshots, transport)
+	f.machine.keep(d.Events)
+	d.Snapshots.Fail = f.machine.fail
+	r, err := raft.NewRaft(o.newRaftConfig("follower", make(chan bool, 16)), f.machine, d.Log, transport.ballots, d.Snapshots, transport)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.raft = r
 	t.Cleanup(func() { r.Shutdown().Error() })
-	transport.written = &d.store.background
+	transport.written = &d.Log.Background
 	go transport.pump(t.Context(), f.requests)
 	return f
 }
@@ -920,7 +783,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	for i := range b.Len() {
 		bad := bytes.Clone(b.Bytes())
 		bad[i] ^= 0x40
-		if err := m.Restore(io.NopCloser(bytes.NewReader(bad))); err == nil && i < snapfile.HeaderBytes {
+		if err := m.Restore(io.NopCloser(bytes.NewReader(bad))); err == nil && i < storage.StateHeaderBytes {
 			t.Errorf("byte %d flipped: got nil, want an error", i)
 		}
 		if err := m.Restore(io.NopCloser(bytes.NewReader(b.Bytes()[:i]))); err == nil || failed == nil {
@@ -951,18 +814,4 @@ func TestUnknownEntryStops(t *testing.T) {
 	if _, err := m.Snapshot(); err == nil {
 		t.Error("snapshot of a failed machine: got nil, want an error")
 	}
-}
-
-func FuzzParseIdentity(f *testing.F) {
-	id := identity{Format: identityFormat, ID: "n-1", Log: plainLog, Promise: &promise{Cluster: "c", Members: []peer{{"n-1", "h:1"}}}}
-	id.Checksum, _ = id.sum()
-	good, _ := json.Marshal(id)
-	f.Add(good)
-	f.Add([]byte("{}"))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		id, err := parseIdentity(b)
-		if err == nil && (id.ID == "" || id.Format != identityFormat) {
-			t.Errorf("parse %q: got %+v without an error", b, id)
-		}
-	})
 }

@@ -21,6 +21,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Bounds of the port that nodes share.
@@ -146,7 +148,7 @@ type trackedConn struct {
 	// node and lineage are those of the process at the other end, once it has said so.  stream.mu
 	// guards them.
 	node    string
-	lineage lineage
+	lineage storage.History
 }
 
 // peek returns the first byte without taking it.
@@ -167,7 +169,7 @@ func (c *trackedConn) Read(b []byte) (int, error) {
 }
 
 // name notes which process is at the other end of a connection.
-func (s *stream) name(c *trackedConn, node string, l lineage) {
+func (s *stream) name(c *trackedConn, node string, l storage.History) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.node, c.lineage = node, l
@@ -175,7 +177,7 @@ func (s *stream) name(c *trackedConn, node string, l lineage) {
 
 // sever ends the connections with processes that say they run a node, except those whose lineage
 // keep accepts.
-func (s *stream) sever(node string, keep func(lineage) bool) {
+func (s *stream) sever(node string, keep func(storage.History) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for conn := range s.conns {

@@ -11,8 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/lessor"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/stopwatch"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // termConfig is what every term of this node works with.
@@ -22,10 +23,10 @@ type termConfig struct {
 	raft    *raft.Raft
 	members *members
 	watch   *leaderWatch
-	view    func() *fsm.View // the state that this node has applied
-	writing *stopwatch.Watch // runs while raft writes to this node's log
+	view    func() *fsm.View   // the state that this node has applied
+	writing *storage.Stopwatch // runs while raft writes to this node's log
 	// applying runs while the state machine applies an entry.
-	applying *stopwatch.Watch
+	applying *storage.Stopwatch
 }
 
 // term is the time during which this node leads.  It begins when the node has applied an entry of

@@ -17,6 +17,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // calm are time-outs with which a busy machine elects nobody by itself.
@@ -216,7 +218,7 @@ func TestLateRequestToLead(t *testing.T) {
 
 // stuckDisk lets writes to the log wait while stuck is set.
 type stuckDisk struct {
-	raftStore
+	storage.Backend
 	stuck *atomic.Pointer[chan struct{}]
 }
 
@@ -224,7 +226,7 @@ func (d *stuckDisk) StoreLogs(logs []*raft.Log) error {
 	if c := d.stuck.Load(); c != nil {
 		<-*c
 	}
-	return d.raftStore.StoreLogs(logs)
+	return d.Backend.StoreLogs(logs)
 }
 
 // newStuckCluster returns a cluster and a function that lets the disks of nodes hang, until the
@@ -233,7 +235,7 @@ func newStuckCluster(t *testing.T, n int, change ...func(int, *Options)) (nodes 
 	t.Helper()
 	disks := make([]atomic.Pointer[chan struct{}], n)
 	nodes = newQuietCluster(t, n, append(change, func(i int, o *Options) {
-		o.disk = func(s raftStore) raftStore { return &stuckDisk{s, &disks[i]} }
+		o.disk = func(s storage.Backend) storage.Backend { return &stuckDisk{s, &disks[i]} }
 	})...)
 	return nodes, func(victims ...*Node) func() {
 		c := make(chan struct{})

@@ -13,10 +13,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/overlap"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 )
 
 // namedTransport is raft's transport, with seven additions.
@@ -54,9 +57,9 @@ type namedTransport struct {
 
 	leader           pipeline.Leader
 	heartbeatTimeout time.Duration // see [pipeline.End.Heartbeat]
-	written          *overlap.Writer
-	snapshot         func() snapshotEnd     // the end of this node's newest snapshot
-	covers           func(snapshotEnd) bool // see [snapshotStore.covers]
+	written          *wal.Overlap
+	snapshot         func() storage.Position       // the end of this node's newest snapshot
+	covers           func(index, term uint64) bool // see [storage.Snapshots.Covers]
 	rpcs             chan raft.RPC
 	ballots          *ballot.Store
 	handle           func(raft.RPC)                // raft's way to handle heartbeats
@@ -211,11 +214,11 @@ func (t *namedTransport) fit(rpc *raft.RPC) {
 	if n > 0 {
 		t.gotEntries.Store(int64(time.Since(epoch)))
 	}
-	r.LeaderCommitIndex = min(r.LeaderCommitIndex, max(r.PrevLogEntry+n, end.index))
-	if r.PrevLogEntry == 0 || r.PrevLogEntry > end.index || r.PrevLogEntry == end.index && r.PrevLogTerm != end.term {
+	r.LeaderCommitIndex = min(r.LeaderCommitIndex, max(r.PrevLogEntry+n, end.Index))
+	if r.PrevLogEntry == 0 || r.PrevLogEntry > end.Index || r.PrevLogEntry == end.Index && r.PrevLogTerm != end.Term {
 		return
 	}
-	r.Entries = r.Entries[min(end.index-r.PrevLogEntry, n):]
+	r.Entries = r.Entries[min(end.Index-r.PrevLogEntry, n):]
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // raft does not look then
 }
 

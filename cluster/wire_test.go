@@ -21,6 +21,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/authority"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 func TestOptions(t *testing.T) {
@@ -73,10 +75,10 @@ func TestOptions(t *testing.T) {
 // The bytes of version 2: nodes of different versions meet in one cluster.
 func TestWireVectors(t *testing.T) {
 	t.Parallel()
-	p := &preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", lineage{1, 300}, 5, true}
-	r := &handshakeReply{statusWrongCluster, "c-2", "n-2", "no", lineage{1}, 6}
+	p := &preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", storage.History{1, 300}, 5, true}
+	r := &handshakeReply{statusWrongCluster, "c-2", "n-2", "no", storage.History{1}, 6}
 	s := &status{peer: peer{"n-1", "h:1"}, cluster: "c", promise: "p", bound: true, round: 1, expect: 3, term: 300, lastIndex: 5, applied: 4, leader: peer{"n-2", "h:2"}}
-	q := &promiseRequest{promise: promise{Cluster: "c", Coordinator: "n-1", Members: []peer{{"n-1", "h:1"}, {"n-2", "h:2"}}}, expect: 2, round: 7}
+	q := &promiseRequest{promise: storage.Promise{Cluster: "c", Coordinator: "n-1", Members: promised([]peer{{"n-1", "h:1"}, {"n-2", "h:2"}})}, expect: 2, round: 7}
 	for _, test := range []struct {
 		name string
 		got  []byte
@@ -240,9 +242,9 @@ func TestPortRefusesBadFrames(t *testing.T) {
 }
 
 func FuzzWire(f *testing.F) {
-	p := &preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", lineage{1, 300}, 5, true}
+	p := &preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", storage.History{1, 300}, 5, true}
 	s := &status{peer: peer{"n-1", "h:1"}, cluster: "c"}
-	q := &promiseRequest{promise: promise{Cluster: "c", Coordinator: "n-1", Members: []peer{{"n-1", "h:1"}}}, expect: 1}
+	q := &promiseRequest{promise: storage.Promise{Cluster: "c", Coordinator: "n-1", Members: promised([]peer{{"n-1", "h:1"}})}, expect: 1}
 	for _, seed := range [][]byte{p.append(nil), s.append(nil), q.append(nil), appendResult(nil, fsm.Result{Count: 1}), {0xff, 0xff, 0xff, 0xff, 0x0f}} {
 		f.Add(seed)
 	}

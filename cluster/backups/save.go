@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 )
 
 // Save makes the file path, or replaces it, by what write writes.  After an error or a crash
@@ -85,7 +85,7 @@ func replace(path string, write func(io.Writer) error) (info Info, err error) {
 	if err != nil {
 		return info, errors.Join(err, os.Remove(f.Name()))
 	}
-	return info, durable.SyncDir(dir)
+	return info, atomicfile.SyncDir(dir)
 }
 
 // Stream passes to w what write writes, and verifies it on the way, in bounded memory and without a

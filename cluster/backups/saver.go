@@ -15,8 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/space"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
@@ -31,7 +30,7 @@ type Saver struct {
 	Keep   int // how many backups stay, if the disk has room for them
 	Logger *slog.Logger
 
-	space func(path string) (size, free int64, err error) // of a disk; nil means [space.Disk]
+	space func(path string) (size, free int64, err error) // of a disk; nil means [storage.DiskSpace]
 
 	latest atomic.Int64
 }
@@ -145,11 +144,11 @@ func (s *Saver) makeRoom(b *Backup) error {
 	}
 	look := s.space
 	if look == nil {
-		look = space.Disk
+		look = storage.DiskSpace
 	}
 	for {
 		size, free, err := look(s.Dir)
-		if err != nil || need < free/100 || free-need >= 2*retention.Reserve(size) {
+		if err != nil || need < free/100 || free-need >= 2*storage.Reserve(size) {
 			return nil // after an error, writing finds out
 		}
 		kept := 0

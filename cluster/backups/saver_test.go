@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -85,7 +85,7 @@ func TestSaverMakesRoom(t *testing.T) {
 	v, event := smallView(t)
 	each := int64(len(event))
 	size := 100 * each
-	dir, room := t.TempDir(), 2*retention.Reserve(size)+3*each
+	dir, room := t.TempDir(), 2*storage.Reserve(size)+3*each
 	s := &Saver{Dir: dir, Keep: 24, Logger: slog.New(slog.DiscardHandler)}
 	s.space = func(string) (int64, int64, error) {
 		saved := len(names(t, dir)) - 1 // one of the files is being written

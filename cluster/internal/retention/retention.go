@@ -8,6 +8,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 const (
@@ -15,10 +17,6 @@ const (
 	// leader about a millisecond.
 	expireTick = time.Second
 	roomTick   = time.Second // how often a node looks at its disk; see also [Room].Grown
-	// A disk is too full for events when less than a tenth of it is free, and less than MaxReserve.
-	// The log, snapshots and the registry need that.
-	reserveShare = 10
-	MaxReserve   = 1 << 30
 )
 
 // Expire has events dropped that are too old, until ctx ends.  Only the leader does so.  clock
@@ -88,12 +86,9 @@ func (r *Room) tell(ctx context.Context, size, free int64) {
 // isFull reports whether a disk is too full for events.  One that was must have half as much again
 // free, so that the answer does not change all the time.
 func isFull(was bool, size, free int64) bool {
-	reserve := Reserve(size)
+	reserve := storage.Reserve(size)
 	if was {
 		reserve += reserve / 2
 	}
 	return free < reserve
 }
-
-// Reserve returns how much of a disk of a size must be free for events to be taken.
-func Reserve(size int64) int64 { return min(size/reserveShare, MaxReserve) }

@@ -12,8 +12,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 )
 
 // Span is a part of a segment: the bytes from From on, before To.
@@ -84,7 +85,7 @@ func (f *Files) saveLocked() error {
 	if text == f.saved {
 		return nil
 	}
-	write := func() error { return durable.WriteFile(filepath.Join(f.path, missingFile), []byte(text)) }
+	write := func() error { return atomicfile.WriteFile(filepath.Join(f.path, missingFile), []byte(text)) }
 	if err := withDescriptor(write); err != nil {
 		return fmt.Errorf("segments: %w", err)
 	}

@@ -20,8 +20,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/durable"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 )
 
 // Files are the segments of a node.  One goroutine calls Write and Compare, that of the state
@@ -72,7 +73,7 @@ func Open(path string) (*Files, error) {
 		places: map[place]uint64{}, missing: map[ID][]gap{}, inherited: map[ID]uint64{},
 	}
 	if err := os.Mkdir(path, 0o700); err == nil {
-		if err := durable.SyncDir(filepath.Dir(path)); err != nil {
+		if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
 			return nil, fmt.Errorf("segments: %w", err)
 		}
 	} else if !errors.Is(err, fs.ErrExist) {
@@ -291,7 +292,7 @@ func (f *Files) spareCache(synced map[ID]struct{}) {
 func (f *Files) sync(id ID) (err error) {
 	var file *os.File
 	if id.Segment == 0 {
-		err = durable.SyncDir(f.file(id))
+		err = atomicfile.SyncDir(f.file(id))
 	} else if file, err = os.OpenFile(f.file(id), os.O_WRONLY, 0); err == nil { // Windows syncs no other
 		err = errors.Join(file.Sync(), file.Close())
 	}

@@ -1,0 +1,138 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/hashicorp/raft"
+	berrors "go.etcd.io/bbolt/errors"
+)
+
+// errChecksum means that something is not as it was written.
+var errChecksum = errors.New("damaged")
+
+// sealedStore adds a checksum to all that it writes to a store, and compares it when it reads.  What has
+// none was written by an earlier version.  Earlier versions can read what Store writes.
+type sealedStore struct {
+	Backend
+	// Check, if not nil, judges the data of each command that is read, also of one without a seal.
+	Check func(data []byte) error
+}
+
+// Backend is what raft needs of a disk.
+type Backend interface {
+	raft.LogStore
+	raft.StableStore
+	Close() error
+}
+
+const sumBytes = 4
+
+// sumOf returns the checksum of an entry.
+func sumOf(l *raft.Log) []byte {
+	b := make([]byte, 0, 24)
+	b = binary.BigEndian.AppendUint64(b, l.Index)
+	b = binary.BigEndian.AppendUint64(b, l.Term)
+	b = append(b, byte(l.Type))
+	sum := crc32.Update(crc32.Checksum(b, castagnoli), castagnoli, l.Data)
+	return binary.BigEndian.AppendUint32(nil, sum)
+}
+
+// StoreLog implements [raft.LogStore].
+func (s sealedStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+
+// StoreLogs implements [raft.LogStore].  The checksum is in the entry's extensions, which nobody
+// else uses.
+func (s sealedStore) StoreLogs(logs []*raft.Log) error {
+	sealed, pointers := make([]raft.Log, len(logs)), make([]*raft.Log, len(logs))
+	for i, l := range logs {
+		sealed[i], pointers[i] = *l, &sealed[i]
+		sealed[i].Extensions = sumOf(l)
+	}
+	return s.Backend.StoreLogs(pointers)
+}
+
+// GetLog implements [raft.LogStore].
+func (s sealedStore) GetLog(index uint64, l *raft.Log) error {
+	switch err := s.Backend.GetLog(index, l); {
+	case err == raft.ErrLogNotFound || errors.Is(err, berrors.ErrDatabaseNotOpen):
+		return err
+	case err != nil: // the entry cannot be decoded
+		return fmt.Errorf("%w: %w", errChecksum, err)
+	}
+	if l.Index != index || len(l.Extensions) > 0 && !slices.Equal(l.Extensions, sumOf(l)) {
+		return errChecksum
+	}
+	if l.Type == raft.LogCommand && s.Check != nil && s.Check(l.Data) != nil {
+		return errChecksum
+	}
+	l.Extensions = nil
+	return nil
+}
+
+// A value is followed by sealed and its checksum.  None of raft's values has that byte there: they
+// are numbers of 8 bytes and an address.
+const sealed = 0
+
+// Set implements [raft.StableStore].
+func (s sealedStore) Set(key, value []byte) error {
+	value = append(slices.Clone(value), sealed)
+	return s.Backend.Set(key, binary.BigEndian.AppendUint32(value, sumOfValue(key, value)))
+}
+
+func sumOfValue(key, value []byte) uint32 {
+	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
+}
+
+// Get implements [raft.StableStore].
+func (s sealedStore) Get(key []byte) ([]byte, error) {
+	b, err := s.Backend.Get(key)
+	n := len(b) - sumBytes
+	if err != nil || n < 1 || len(b) == 8 {
+		return b, err
+	}
+	value, isSealed := b[:n-1], b[n-1] == sealed
+	isSound := sumOfValue(key, append(slices.Clone(value), sealed)) == binary.BigEndian.Uint32(b[n:])
+	switch {
+	case isSound != isSealed: // the flipped bit may be in the byte that says so
+		return nil, errChecksum
+	case isSealed:
+		return value, nil
+	}
+	return b, nil
+}
+
+// SetUint64 implements [raft.StableStore].
+func (s sealedStore) SetUint64(key []byte, value uint64) error {
+	return s.Set(key, binary.BigEndian.AppendUint64(nil, value))
+}
+
+// GetUint64 implements [raft.StableStore].
+func (s sealedStore) GetUint64(key []byte) (uint64, error) {
+	b, err := s.Get(key)
+	if err != nil {
+		return 0, err
+	}
+	if len(b) != 8 {
+		return 0, errChecksum
+	}
+	return binary.BigEndian.Uint64(b), nil
+}
+
+// stableKeys are the keys under which raft keeps its few values beside the log.
+var stableKeys = []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand", "LastVote"}
+
+// knownKey reports whether raft's log store has such a key in one of its buckets.  The bucket "" has
+// the others.
+func knownKey(bucket string, key []byte) bool {
+	switch bucket {
+	case "":
+		return string(key) == "logs" || string(key) == "conf"
+	case "logs":
+		return len(key) == 8
+	}
+	return slices.Contains(stableKeys, string(key))
+}

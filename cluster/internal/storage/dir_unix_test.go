@@ -1,0 +1,32 @@
+//go:build unix
+
+package storage
+
+import (
+	"syscall"
+	"testing"
+)
+
+// A directory is free once it is closed, also while a child of this process has its files open: a
+// fork copies them until the child runs its program.
+func TestDirectoryFreeDespiteChild(t *testing.T) {
+	t.Parallel()
+	path := t.TempDir()
+	d, err := OpenDir(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	child, err := syscall.Dup(int(d.lock.Fd())) // has the lock, too, as a child's would
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Close(child)
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	again, err := OpenDir(path)
+	if err != nil {
+		t.Fatalf("after it was closed: %v", err)
+	}
+	again.Close()
+}

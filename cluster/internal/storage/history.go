@@ -1,0 +1,42 @@
+package storage
+
+import (
+	"math/rand/v2"
+	"slices"
+)
+
+// History names the starts of a node that its data directory knows, the latest last.  The first one
+// is the latest that the cluster is known to have seen.  If the directory was copied, two processes
+// run one node, and the ends of their lineages differ.  DESIGN.md has the argument.
+//
+// One start is an incarnation (the word is SWIM's).  The upper half of its number counts the starts
+// of the directory, which tells the older of two.  The lower half is random, since a copy of the
+// directory counts on from the same start.
+type History []uint64
+
+// MaxHistory bounds how many starts are kept: each preamble carries them.
+const MaxHistory = 128
+
+// Next returns the lineage with one more start.  If there are too many it drops one in the middle:
+// the cluster knows the first one or one soon after it, and other nodes may have met the last ones.
+func (l History) Next() History {
+	l = append(slices.Clone(l), (l.Latest()>>32+1)<<32|uint64(rand.Uint32()))
+	if len(l) > MaxHistory {
+		l = slices.Delete(l, MaxHistory/2, MaxHistory/2+1)
+	}
+	return l
+}
+
+func (l History) Latest() uint64 {
+	if len(l) == 0 {
+		return 0
+	}
+	return l[len(l)-1]
+}
+
+// Outdates reports whether the cluster saw a later start than i before the directory was read.
+// Then it is settled what i did.
+func (l History) Outdates(i uint64) bool { return len(l) > 0 && i>>32 < l[0]>>32 }
+
+// Follows reports whether i is a start of the same directory, and not of a copy.
+func (l History) Follows(i uint64) bool { return i == 0 || l.Outdates(i) || slices.Contains(l, i) }

@@ -1,0 +1,94 @@
+package storage
+
+import (
+	"context"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"time"
+)
+
+const (
+	spaceInterval = 5 * time.Second // between two looks at the room on the disk
+	spaceShort    = 10              // a disk is short of room when less than 1/spaceShort of it is free
+)
+
+// lookShare bounds the scanning of a [DirSize] to 1/lookShare of the time.
+const lookShare = 100
+
+// DirSize tells the size of a directory, which may have thousands of files.
+type DirSize struct {
+	Path string
+
+	mu   sync.Mutex // guards what follows
+	size int64
+	next time.Time // when the size is found out again
+}
+
+// Size returns the size of all files in the directory, as it was a moment ago. The moment is longer
+// where looking takes long.
+func (d *DirSize) Size() int64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if began := time.Now(); !began.Before(d.next) {
+		d.size = sizeOf(d.Path)
+		d.next = time.Now().Add(lookShare * time.Since(began))
+	}
+	return d.size
+}
+
+// sizeOf returns the size of all files in a directory.  Files that vanish meanwhile, as old
+// snapshots do, do not count.
+func sizeOf(path string) (size int64) {
+	// The function never returns an error, and so the walk does not either.
+	_ = filepath.WalkDir(path, func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return nil
+		}
+		if info, err := d.Info(); err == nil {
+			size += info.Size()
+		}
+		return nil
+	})
+	return size
+}
+
+// WatchSpace warns of a disk that fills up, until ctx ends.  A node that cannot write its log
+// stops, and then it is too late for a metric.  It warns again each time that only half of the room
+// of the last warning is left.
+func WatchSpace(ctx context.Context, log *slog.Logger, space func() (size, free int64, err error)) {
+	warned := int64(-1) // what was free at the last warning; negative if there was none
+	tick := time.NewTicker(spaceInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		size, free, err := space()
+		isShort := free < size/spaceShort
+		switch {
+		case err != nil: // the node itself finds out when it writes
+		case !isShort && warned >= 0:
+			warned = -1
+			log.Info("cluster: the disk of the data directory has room again",
+				"free_bytes", free, "size_bytes", size)
+		case isShort && (warned < 0 || 2*free < warned):
+			warned = free
+			log.Warn("cluster: the disk of the data directory is almost full, and the node stops when it is: make room",
+				"free_bytes", free, "size_bytes", size)
+		}
+	}
+}
+
+// A disk is too full for events when less than a tenth of it is free, and less than MaxReserve.  The
+// log, snapshots and the registry need that.
+const (
+	reserveShare = 10
+	MaxReserve   = 1 << 30
+)
+
+// Reserve returns how much of a disk of a size must be free for events to be taken.
+func Reserve(size int64) int64 { return min(size/reserveShare, MaxReserve) }

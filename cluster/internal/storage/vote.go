@@ -1,0 +1,38 @@
+package storage
+
+import (
+	"encoding/binary"
+
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+)
+
+// Raft's keys for its last vote.  Release 541cb90b keeps both parts under joinedVote instead: 8 bytes
+// of term, big endian, and the candidate.
+const (
+	voteTerm      = "LastVoteTerm"
+	voteCandidate = "LastVoteCand"
+	joinedVote    = "LastVote"
+)
+
+// migrateVote moves a joined vote to raft's own keys.  Without that the node would forget the vote,
+// and could cast a second one in the same term.
+//
+// The joined vote is cleared last, so a crash only repeats the migration.  It must be cleared: after
+// a downgrade it would hide the votes that were cast since.  The release reads raft's keys when it
+// is empty.
+func (s *Log) migrateVote() error {
+	vote, err := s.Get([]byte(joinedVote))
+	if err != nil && err != raftboltdb.ErrKeyNotFound {
+		return err
+	}
+	if len(vote) < 8 {
+		return nil
+	}
+	if err := s.SetUint64([]byte(voteTerm), binary.BigEndian.Uint64(vote)); err != nil {
+		return err
+	}
+	if err := s.Set([]byte(voteCandidate), vote[8:]); err != nil {
+		return err
+	}
+	return s.Set([]byte(joinedVote), nil)
+}

@@ -1,0 +1,340 @@
+package wal
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+// A file begins with a header, and records follow.  All numbers are little endian.
+//
+//	7 bytes  fileMagic; a later format has its version (2, 3, ...) in place of the last byte, and
+//	         keeps the checksum of the header where it is
+//	1 byte   in the first file, the number of the last one; else 1
+//	8 bytes  generation: it grows whenever any of the files is begun anew
+//	8 bytes  0; or 1 + [file].last once the entries are moved or deleted; or cutBit + [file].cut
+//	4 bytes  CRC-32C of the above
+//
+// A record has the entries of one write:
+//
+//	4 bytes  length of the entries
+//	4 bytes  CRC-32C of generation and entries
+//	8 bytes  generation
+//	         entries: index, term and time (8 bytes each), length of data and of extensions (4
+//	         bytes each), type (1 byte), data, extensions
+//
+// What follows the last record is zeros, or what an earlier generation has left.  The file is made
+// longer in steps, by zeros, so that most writes change its content only.  Such a write costs one
+// journey to the disk (fdatasync).  One that also changes the file's length costs two.
+const (
+	fileMagic    = "pyrojnl"
+	headerBytes  = 28
+	recordHeader = 16
+	entryHeader  = 33
+	growBytes    = 1 << 20
+	cutBit       = 1 << 63
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// ErrDamaged means that entries are lost which were on the disk.
+var ErrDamaged = errors.New("journal damaged")
+
+// file is one of the files of a journal.
+type file struct {
+	*os.File
+	count      int // of the files of the journal, if this is the first one
+	generation uint64
+	finished   bool // its entries are in the log store, or deleted
+	// last is the index of the last entry that the log store had when this file's had moved.  It is
+	// 0 if later entries may have been deleted since.
+	last   uint64
+	cut    uint64 // the index from which on its entries are deleted, or 0
+	end    int64  // of the last record
+	length int64
+}
+
+// place is where an entry is.
+type place struct {
+	file     *file
+	at, size uint32
+	// The checksum of its record up to the entry, and with it.  So an entry can be checked alone.
+	before, after uint32
+}
+
+// createFile makes a file without entries.
+func createFile(path string) (_ *file, err error) {
+	f := &file{count: leastFiles}
+	if f.File, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
+		return nil, err
+	}
+	if err := f.finish(0); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// openFile opens a file and reads its header.
+func openFile(path string, flag int) (_ *file, err error) {
+	f := &file{}
+	if f.File, err = os.OpenFile(path, flag, 0); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %s: missing", ErrDamaged, path)
+	} else if err != nil {
+		return nil, err
+	}
+	if err := f.readHeader(); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+func (f *file) readHeader() (err error) {
+	if f.length, err = f.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
+	b := make([]byte, min(f.length, headerBytes))
+	if _, err := f.ReadAt(b, 0); err != nil {
+		return err
+	}
+	if len(b) < headerBytes || string(b[:6]) != fileMagic[:6] ||
+		crc32.Checksum(b[:24], castagnoli) != binary.LittleEndian.Uint32(b[24:]) {
+		return fmt.Errorf("%w: %s: header % x", ErrDamaged, f.Name(), b)
+	}
+	if b[6] != fileMagic[6] {
+		return fmt.Errorf("%s: %w", f.Name(), versions.Check(max(2, uint64(b[6])), 1))
+	}
+	f.count, f.generation = int(b[7])+1, binary.LittleEndian.Uint64(b[8:])
+	switch state := binary.LittleEndian.Uint64(b[16:]); {
+	case state >= cutBit:
+		f.cut = state - cutBit
+	case state > 0:
+		f.finished, f.last = true, state-1
+	}
+	return nil
+}
+
+// scan returns the places of all entries, and the index of the first one.  The write that a crash
+// has interrupted may have left a part of a record.  Nothing was written after that part, so a
+// sound record behind it means damage.
+func (f *file) scan() (first uint64, places []place, err error) {
+	if f.finished {
+		return 0, nil, nil
+	}
+	b := make([]byte, f.length)
+	if _, err := f.ReadAt(b, 0); err != nil {
+		return 0, nil, err
+	}
+	f.end = headerBytes
+	for body := f.record(b, f.end); body != nil; body = f.record(b, f.end) {
+		sum := crc32.Checksum(b[f.end+8:][:8], castagnoli)
+		for f.end += recordHeader; len(body) > 0; {
+			l, rest := parseEntry(body)
+			if l != nil && len(places) == 0 {
+				first = l.Index
+			}
+			if l == nil || l.Index != first+uint64(len(places)) {
+				return 0, nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), f.end)
+			}
+			p := f.placeOf(body[:size(l)], f.end, sum)
+			places, body, sum = append(places, p), rest, p.after
+			f.end += size(l)
+		}
+	}
+	generation := binary.LittleEndian.AppendUint64(nil, f.generation)
+	for at := f.end + 1; at+recordHeader < f.length; at++ {
+		skip := bytes.Index(b[at+8:], generation)
+		if skip < 0 {
+			break
+		}
+		if at += int64(skip); f.record(b, at) != nil {
+			return 0, nil, fmt.Errorf("%w: %s: record at %d", ErrDamaged, f.Name(), f.end)
+		}
+	}
+	if f.cut > 0 {
+		if f.cut <= first || f.cut-first > uint64(len(places)) {
+			return 0, nil, fmt.Errorf("%w: %s: entry %d is missing", ErrDamaged, f.Name(), f.cut-1)
+		}
+		places = places[:f.cut-first]
+	}
+	return first, places, nil
+}
+
+// placeOf returns the place of an encoded entry.  sum is the checksum of its record so far.
+func (f *file) placeOf(entry []byte, at int64, sum uint32) place {
+	return place{f, uint32(at), uint32(len(entry)), sum, crc32.Update(sum, castagnoli, entry)}
+}
+
+// read returns the entries at some places, which follow each other.  It is safe for concurrent use.
+func (f *file) read(places ...place) ([]*raft.Log, error) {
+	start, last := places[0].at, places[len(places)-1]
+	b := make([]byte, last.at+last.size-start)
+	if _, err := f.ReadAt(b, int64(start)); err != nil && err != io.EOF {
+		return nil, err
+	}
+	entries := make([]*raft.Log, len(places))
+	for i, p := range places {
+		entry := b[p.at-start:][:p.size]
+		if entries[i], _ = parseEntry(entry); entries[i] == nil || f.placeOf(entry, int64(p.at), p.before) != p {
+			return nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), p.at)
+		}
+	}
+	return entries, nil
+}
+
+// record returns the entries of the record at a place, or nil if there is none.
+func (f *file) record(b []byte, at int64) []byte {
+	if at+recordHeader > int64(len(b)) {
+		return nil
+	}
+	b = b[at:]
+	n := int64(binary.LittleEndian.Uint32(b))
+	if binary.LittleEndian.Uint64(b[8:]) != f.generation || n == 0 || recordHeader+n > int64(len(b)) {
+		return nil
+	}
+	if crc32.Checksum(b[8:recordHeader+n], castagnoli) != binary.LittleEndian.Uint32(b[4:]) {
+		return nil
+	}
+	return b[recordHeader : recordHeader+n]
+}
+
+// begin makes the file empty.  The header is durable together with the first record.
+func (f *file) begin(generation uint64) error {
+	f.generation, f.finished, f.last, f.cut, f.end = generation, false, 0, 0, headerBytes
+	return f.writeHeader()
+}
+
+// finish notes that the entries are not needed any more, and which one is the last of the log
+// store, or 0.
+func (f *file) finish(last uint64) error {
+	f.finished, f.last = true, last
+	return f.saveHeader()
+}
+
+// truncate gives the room of a finished file back.
+func (f *file) truncate() error {
+	f.length = headerBytes
+	return f.Truncate(headerBytes)
+}
+
+// saveHeader returns when the header is on the disk.
+func (f *file) saveHeader() error {
+	if err := f.writeHeader(); err != nil {
+		return err
+	}
+	return syncData(f.File)
+}
+
+func (f *file) writeHeader() error {
+	b := append(append(make([]byte, 0, headerBytes), fileMagic...), byte(f.count-1))
+	b = binary.LittleEndian.AppendUint64(b, f.generation)
+	var state uint64
+	if f.finished {
+		state = 1 + f.last
+	} else if f.cut > 0 {
+		state = cutBit + f.cut
+	}
+	b = binary.LittleEndian.AppendUint64(b, state)
+	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	_, err := f.WriteAt(b, 0)
+	f.length = max(f.length, headerBytes)
+	return err
+}
+
+// encode returns the next record of the file, in the memory of room, and the places that its
+// entries will have.
+func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places []place) {
+	b := binary.LittleEndian.AppendUint64(append(room, make([]byte, 8)...), f.generation)
+	sum := crc32.Checksum(b[8:], castagnoli)
+	places = make([]place, len(entries))
+	for i, l := range entries {
+		at := len(b)
+		b = appendEntry(b, l)
+		places[i] = f.placeOf(b[at:], f.end+int64(at), sum)
+		sum = places[i].after
+	}
+	binary.LittleEndian.PutUint32(b, uint32(len(b)-recordHeader))
+	binary.LittleEndian.PutUint32(b[4:], sum)
+	return b, places
+}
+
+// append writes a record and returns when it is on the disk.
+func (f *file) append(record []byte) error {
+	if _, err := f.WriteAt(record, f.end); err != nil {
+		return err
+	}
+	if f.end += int64(len(record)); f.end > f.length {
+		f.length = f.end
+		if len(record) < growBytes/8 { // else the zeros cost more than they save
+			if err := f.grow(); err != nil {
+				return err
+			}
+		}
+	}
+	return syncData(f.File)
+}
+
+// zeros are written at a time.  Linux keeps what one call has written in one piece of its cache (a
+// folio).  With pieces of 1 MB, each later write and sync took a fifth more of the processor.
+var zeros [64 << 10]byte
+
+// grow adds zeros up to the next multiple of growBytes.
+func (f *file) grow() error {
+	for f.length%growBytes != 0 {
+		n, err := f.WriteAt(zeros[f.length%int64(len(zeros)):], f.length)
+		if f.length += int64(n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func size(l *raft.Log) int64 { return int64(entryHeader + len(l.Data) + len(l.Extensions)) }
+
+func appendEntry(b []byte, l *raft.Log) []byte {
+	b = binary.LittleEndian.AppendUint64(b, l.Index)
+	b = binary.LittleEndian.AppendUint64(b, l.Term)
+	at := int64(math.MinInt64) // the zero time
+	if !l.AppendedAt.IsZero() {
+		at = l.AppendedAt.UnixNano()
+	}
+	b = binary.LittleEndian.AppendUint64(b, uint64(at))
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(l.Data)))
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(l.Extensions)))
+	b = append(b, byte(l.Type))
+	return append(append(b, l.Data...), l.Extensions...)
+}
+
+// parseEntry returns the first entry and what follows it, or nil if b is too short.
+func parseEntry(b []byte) (*raft.Log, []byte) {
+	if len(b) < entryHeader {
+		return nil, nil
+	}
+	l := &raft.Log{
+		Index: binary.LittleEndian.Uint64(b), Term: binary.LittleEndian.Uint64(b[8:]), Type: raft.LogType(b[32]),
+	}
+	if at := int64(binary.LittleEndian.Uint64(b[16:])); at != math.MinInt64 {
+		l.AppendedAt = time.Unix(0, at)
+	}
+	data, extensions := uint64(binary.LittleEndian.Uint32(b[24:])), uint64(binary.LittleEndian.Uint32(b[28:]))
+	if b = b[entryHeader:]; data+extensions > uint64(len(b)) {
+		return nil, nil
+	}
+	if data > 0 {
+		l.Data = b[:data:data]
+	}
+	if b = b[data:]; extensions > 0 {
+		l.Extensions = b[:extensions:extensions]
+	}
+	return l, b[extensions:]
+}

@@ -1,0 +1,104 @@
+package wal
+
+import (
+	"math"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// PKGDOC overlap lets a leader write entries to its own disk while they travel to its followers
+// (Raft thesis, section 10.2.1).  A commit then waits for the disks once, not twice in a row.
+//
+// hashicorp/raft sends an entry only after its log store has returned, and counts the leader among
+// those that have it from then on.  Here the store returns before the write has ended.  That is
+// safe if the node keeps three rules:
+//
+//   - It writes in the background only while no entry can be committed without another voter.
+//   - While it leads, raft hears that a follower has an entry only after [Overlap.Await] has
+//     returned for that entry.  So nothing is committed that the leader does not have on its disk.
+//   - When it follows again, it answers entries only after the write under way has ended.
+//
+// After a crash followers may have an entry that the leader has lost.  That entry was not
+// committed, and the next leader commits it or replaces it, as any other.
+
+// Overlap has at most one write under way, so a crash can tear only the last one.  The zero value is
+// ready.  One goroutine at a time may call Begin; the other methods are safe for concurrent use.
+type Overlap struct {
+	pending atomic.Pointer[pendingWrite] // nil if all entries are on the disk; stays after an error
+}
+
+type pendingWrite struct {
+	entries []*raft.Log
+	done    chan struct{}
+	err     error // set before done is closed
+}
+
+// Begin waits for the previous write, and calls store in the background.  The entries, of which
+// there is at least one, follow each other without a gap.  The error is that of an earlier write:
+// after a failure nothing is written any more.
+func (w *Overlap) Begin(entries []*raft.Log, store func([]*raft.Log) error) error {
+	if err := w.Wait(); err != nil {
+		return err
+	}
+	p := &pendingWrite{entries: entries, done: make(chan struct{})}
+	w.pending.Store(p)
+	go func() {
+		defer close(p.done)
+		if p.err = store(entries); p.err == nil {
+			w.pending.Store(nil)
+		}
+	}()
+	return nil
+}
+
+// Wait returns when the write under way has ended, with its error.
+func (w *Overlap) Wait() error { return w.Await(math.MaxUint64, nil) }
+
+// Await returns nil when the entries up to an index are on the disk, and else the error of their
+// write.  It returns [raft.ErrTransportShutdown] if giveUp is closed before.
+func (w *Overlap) Await(index uint64, giveUp <-chan struct{}) error {
+	p := w.pending.Load()
+	if p == nil || index < p.entries[0].Index {
+		return nil
+	}
+	select {
+	case <-p.done:
+		return p.err
+	case <-giveUp:
+		return raft.ErrTransportShutdown
+	}
+}
+
+// Err returns the error of a write that has failed, or nil.  It does not wait.  Raft has not heard
+// of that error, so the node must see to it that raft stops leading.
+func (w *Overlap) Err() error {
+	p := w.pending.Load()
+	if p == nil {
+		return nil
+	}
+	select {
+	case <-p.done:
+		return p.err
+	default:
+		return nil
+	}
+}
+
+// Entry returns an entry that is being written, or nil.  Ask before the log store, which has the
+// entry by the time that the Writer forgets it.
+func (w *Overlap) Entry(index uint64) *raft.Log {
+	p := w.pending.Load()
+	if p == nil || index-p.entries[0].Index >= uint64(len(p.entries)) { // a lower index wraps around
+		return nil
+	}
+	return p.entries[index-p.entries[0].Index]
+}
+
+// Last returns the index of the last entry that is being written, or 0.
+func (w *Overlap) Last() uint64 {
+	if p := w.pending.Load(); p != nil {
+		return p.entries[len(p.entries)-1].Index
+	}
+	return 0
+}

@@ -1,0 +1,564 @@
+// Package wal puts a journal before raft's log store, so that an entry costs one journey to the
+// disk.
+//
+// The log store is bbolt.  Each of its commits waits for the disk twice, one time after the other,
+// and writes whole pages.  The journal only writes the new entries behind those that it has, into
+// one file after the other.  Mostly a snapshot has made the entries of a file needless before the
+// journal is full, and the file is used again.  Else the oldest entries move to the log store, in
+// the background.  All of them move when the journal is closed.
+package wal
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+)
+
+// limits say how large a journal gets.
+type limits struct {
+	// fileBytes is how many bytes of entries a file gets, unless one write has more.  As many of
+	// the latest entries are in memory.
+	fileBytes int64
+	files     int
+}
+
+// usual has room for what package compact leaves in the log of a node with many events.
+var usual = limits{fileBytes: 4 << 20, files: 32}
+
+// leastFiles is how many files a closed journal has.  Earlier versions refuse one with more.
+const leastFiles = 2
+
+// Log is raft's log, of which the latest entries are in a journal.  Raft's few other values go to
+// the log store directly.
+type Log struct {
+	raft.StableStore
+	store  Store
+	path   string
+	limits limits
+	// guard runs what the journal does in the background with the log store.
+	guard func(func() error) error
+
+	// writing is held while entries are written or deleted.  It guards what follows, and the files.
+	// A move in the background has the oldest file, spare and failed for itself, until moving.Wait.
+	writing    sync.Mutex
+	files      []*file // by their number
+	active     *file   // gets new entries; nil if they begin another one
+	spare      []*file // those without entries
+	generation uint64  // the latest
+	record     []byte  // room for the next one
+	moving     sync.WaitGroup
+	failed     error // of the last move
+	// unwritten is the error of a write, after which nobody knows what its file has.
+	unwritten error
+
+	mu sync.RWMutex // guards what follows
+	// places says where the entries are, from the one with the index first on, without a gap.
+	first  uint64
+	places []place
+	// recent are the last entries, for followers that are a little behind, and recentBytes their
+	// size.
+	recent      []*raft.Log
+	recentBytes int64
+}
+
+// Store is a log store that a journal can stand before.
+type Store interface {
+	raft.LogStore
+	raft.StableStore
+	Close() error
+}
+
+func pathOf(path string, number int) string { return fmt.Sprint(path, ".journal", number) }
+
+// Paths returns the files that there are of the journal of the log store with that path.
+func Paths(path string) (paths []string) {
+	for number := range usual.files {
+		if _, err := os.Lstat(pathOf(path, number)); err == nil {
+			paths = append(paths, pathOf(path, number))
+		}
+	}
+	return paths
+}
+
+// Create makes an empty journal for the log store with that path.  The caller makes the names of
+// its files durable.
+func Create(path string) error {
+	for number := range leastFiles {
+		f, err := createFile(pathOf(path, number))
+		if err != nil {
+			return err
+		}
+		if err := f.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Open returns the log of a log store and its journal.  The error is [ErrDamaged] if some entries
+// cannot be read.
+func Open(path string, s Store, guard func(func() error) error) (*Log, error) {
+	l := &Log{StableStore: s, store: s, path: path, limits: usual, guard: guard}
+	if err := l.open(os.O_RDWR); err != nil {
+		return nil, errors.Join(err, l.closeFiles())
+	}
+	for _, f := range l.files {
+		// A process that was killed may have written entries that are not on the disk yet.
+		if err := syncData(f.File); err != nil {
+			return nil, errors.Join(err, l.closeFiles())
+		}
+	}
+	return l, nil
+}
+
+// Drain moves all entries of a journal to its log store, which stays open.  The journal is valid
+// after an error or a crash at any point, and has no entry once Drain has returned nil.
+func Drain(path string, s Store) error {
+	l, err := Open(path, s, nil)
+	if err != nil {
+		return err
+	}
+	return errors.Join(l.empty(), l.closeFiles())
+}
+
+// OpenToRead is Open for a log in which nothing may change.
+func OpenToRead(path string, s Store) (*Log, error) {
+	l := &Log{StableStore: s, store: s, path: path}
+	if err := l.open(os.O_RDONLY); err != nil {
+		return nil, errors.Join(err, l.closeFiles())
+	}
+	return l, nil
+}
+
+func (l *Log) open(flag int) error {
+	var known uint64
+	for number := 0; number == 0 || number < l.files[0].count; number++ {
+		f, err := openFile(pathOf(l.path, number), flag)
+		if err != nil {
+			return err
+		}
+		l.files = append(l.files, f)
+		known, l.generation = max(known, f.last), max(l.generation, f.generation)
+	}
+	// A flipped bit in the log store may hide its latest pages, which nothing else would tell.
+	last, err := l.store.LastIndex()
+	if err != nil {
+		return err
+	}
+	if last < known {
+		return fmt.Errorf("%w: %s ends with entry %d, and had entry %d", ErrDamaged, l.path, last, known)
+	}
+	// Go on anywhere.  So no client can guess what a record looks like, and put one into a name.
+	// And a record whose header a crash has lost never belongs to a later one.
+	if l.generation == 0 {
+		l.generation = rand.Uint64() >> 1
+	}
+	l.generation += rand.Uint64N(1 << 32)
+
+	oldestFirst := func(a, b *file) int { return cmp.Compare(a.generation, b.generation) }
+	for _, f := range slices.SortedFunc(slices.Values(l.files), oldestFirst) {
+		first, places, err := f.scan()
+		switch {
+		case err != nil:
+			return err
+		case len(places) == 0:
+			l.spare = append(l.spare, f)
+		case !l.follows(first):
+			return fmt.Errorf("%w: %s: entry %d after entry %d", ErrDamaged, f.Name(), first, l.next()-1)
+		default:
+			l.remember(first, places, nil)
+		}
+	}
+	return nil
+}
+
+// StoreLog implements [raft.LogStore].
+func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements [raft.LogStore].  The entries follow each other without a gap.  After one
+// could not be written the log takes no more of them.
+func (l *Log) StoreLogs(entries []*raft.Log) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	if l.unwritten != nil {
+		return l.unwritten
+	}
+	if !l.follows(entries[0].Index) {
+		if err := l.empty(); err != nil {
+			return err
+		}
+	}
+	var bytes int64
+	for _, e := range entries {
+		bytes += size(e)
+	}
+	if l.active == nil || l.active.end+bytes > l.limits.fileBytes {
+		if err := l.turn(); err != nil {
+			return err
+		}
+	}
+	record, places := l.active.encode(l.record[:0], entries)
+	if l.record = record; cap(record) > maxKeptRecord {
+		l.record = nil
+	}
+	if l.unwritten = l.active.append(record); l.unwritten != nil {
+		return l.unwritten
+	}
+	l.remember(entries[0].Index, places, entries)
+	return nil
+}
+
+// maxKeptRecord is how much room is kept for the next record: enough for an event of 1 MiB.
+const maxKeptRecord = 2 << 20
+
+// turn begins another file.  If the journal can get no further one, the entries of the oldest begin
+// to move.
+func (l *Log) turn() (err error) {
+	if err := l.settle(); err != nil {
+		return err
+	}
+	l.active = nil
+	switch {
+	case len(l.spare) > 0:
+	case len(l.files) < l.limits.files:
+		err = l.addFile()
+	default: // a crash has interrupted that move
+		err = l.moveOldest()
+	}
+	if err != nil {
+		return err
+	}
+	f := l.spare[len(l.spare)-1]
+	l.generation++
+	if err := f.begin(l.generation); err != nil {
+		return err
+	}
+	l.active, l.spare = f, l.spare[:len(l.spare)-1]
+	if len(l.spare) == 0 && len(l.files) >= l.limits.files {
+		l.moving.Go(func() { l.failed = l.guard(l.moveOldest) })
+	}
+	return nil
+}
+
+// addFile makes a spare file.  The first file tells of it before it gets entries, so that it is
+// missed if it is lost.
+func (l *Log) addFile() error {
+	f, err := createFile(pathOf(l.path, len(l.files)))
+	if err != nil {
+		return err
+	}
+	if err := atomicfile.SyncDir(filepath.Dir(l.path)); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	l.files[0].count = len(l.files) + 1
+	if err := l.files[0].saveHeader(); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	l.files, l.spare = append(l.files, f), append(l.spare, f)
+	return nil
+}
+
+// settle waits until no entries move.
+func (l *Log) settle() error {
+	l.moving.Wait()
+	return l.failed
+}
+
+// empty moves all entries to the log store, and truncates their files.
+func (l *Log) empty() error {
+	if err := l.settle(); err != nil {
+		return err
+	}
+	l.active = nil
+	for f, _, _ := l.oldest(); f != nil; f, _, _ = l.oldest() {
+		if err := l.moveOldest(); err != nil {
+			return err
+		}
+		if err := f.truncate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// oldest returns the file that has the first entries, the index of the first one, and where they
+// are.  The file is nil if the journal has none.
+func (l *Log) oldest() (f *file, first uint64, places []place) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if len(l.places) == 0 {
+		return nil, 0, nil
+	}
+	f = l.places[0].file
+	n := slices.IndexFunc(l.places, func(p place) bool { return p.file != f })
+	if n < 0 {
+		n = len(l.places)
+	}
+	return f, l.first, l.places[:n]
+}
+
+// moveOldest brings the entries of the oldest file to the log store.
+func (l *Log) moveOldest() error {
+	f, first, places := l.oldest()
+	entries, err := f.read(places...)
+	if err != nil {
+		return err
+	}
+	if err := l.store.StoreLogs(entries); err != nil {
+		return err
+	}
+	last, err := l.store.LastIndex()
+	if err != nil {
+		return err
+	}
+	return l.release(f, first+uint64(len(places)), last)
+}
+
+// release makes a spare of the oldest file, whose entries end before next.  last is for
+// [file.finish].
+func (l *Log) release(f *file, next, last uint64) error {
+	if err := f.finish(last); err != nil {
+		return err
+	}
+	l.forget(next)
+	l.spare = append(l.spare, f)
+	return nil
+}
+
+// DeleteRange implements [raft.LogStore], for the first entries or the last ones.
+//
+// A crash in its midst leaves the log as if fewer had been deleted.  First entries may come back
+// after a crash even when it has returned, last ones never.  The whole log counts as last entries.
+func (l *Log) DeleteRange(low, high uint64) error {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	first, err1 := l.FirstIndex()
+	last, err2 := l.LastIndex()
+	switch err := errors.Join(l.settle(), l.unwritten, err1, err2); {
+	case err != nil:
+		return err
+	case high >= last:
+		return l.deleteFrom(low)
+	case low <= first:
+		return l.deleteUpTo(high)
+	}
+	return fmt.Errorf("journal: entries %d to %d are in the midst of the log", low, high)
+}
+
+// deleteUpTo deletes the first entries, and leaves some.
+func (l *Log) deleteUpTo(high uint64) error {
+	if err := l.deleteStored(0, high); err != nil {
+		return err
+	}
+	for f, first, places := l.oldest(); f != nil && first <= high; f, first, places = l.oldest() {
+		next := first + uint64(len(places))
+		if high+1 < next {
+			l.forget(high + 1)
+		} else if err := l.release(f, next, 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteFrom deletes the last entries.
+func (l *Log) deleteFrom(low uint64) error {
+	for n := len(l.places); n > 0 && l.next() > low; n = len(l.places) {
+		f := l.places[n-1].file
+		kept := slices.IndexFunc(l.places, func(p place) bool { return p.file == f })
+		l.active = nil
+		if low > l.first+uint64(kept) {
+			f.cut, kept = low, int(low-l.first)
+		} else {
+			f.finished, l.spare = true, append(l.spare, f)
+		}
+		if l.unwritten = f.saveHeader(); l.unwritten != nil {
+			return l.unwritten
+		}
+		l.keep(kept)
+	}
+	return l.deleteStored(low, math.MaxUint64)
+}
+
+// deleteStored deletes entries of the log store.
+func (l *Log) deleteStored(low, high uint64) error {
+	first, err1 := l.store.FirstIndex()
+	last, err2 := l.store.LastIndex()
+	if err := errors.Join(err1, err2); err != nil || last == 0 || high < first || low > last {
+		return err
+	}
+	for _, f := range l.files {
+		if f.last > 0 && f.last <= high {
+			if err := f.finish(0); err != nil {
+				return err
+			}
+		}
+	}
+	return l.store.DeleteRange(max(low, first), min(high, last))
+}
+
+// remember adds entries that are on the disk, from the one with the index first on.  entries is nil
+// for those of an earlier process.
+func (l *Log) remember(first uint64, places []place, entries []*raft.Log) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.places) == 0 {
+		l.first = first
+	}
+	l.places, l.recent = append(l.places, places...), append(l.recent, entries...)
+	for _, e := range entries {
+		l.recentBytes += size(e)
+	}
+	l.trimLocked()
+}
+
+// forget drops the entries before the one with the index next.
+func (l *Log) forget(next uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.first, l.places = next, l.places[next-l.first:]
+	l.trimLocked()
+}
+
+// keep drops all but the first n entries.
+func (l *Log) keep(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.places, l.recent, l.recentBytes = l.places[:n], nil, 0
+}
+
+// trimLocked drops entries from memory that are too many, or not in the journal any more.
+func (l *Log) trimLocked() {
+	for len(l.recent) > len(l.places) || l.recentBytes > l.limits.fileBytes {
+		l.recentBytes -= size(l.recent[0])
+		l.recent[0], l.recent = nil, l.recent[1:]
+	}
+}
+
+// next returns the index after that of the journal's last entry.  The caller has mu, or is the only
+// one who changes the places.
+func (l *Log) next() uint64 { return l.first + uint64(len(l.places)) }
+
+// follows reports whether an entry with that index leaves no gap after those of the journal.
+func (l *Log) follows(index uint64) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return len(l.places) == 0 || index == l.next()
+}
+
+// bounds returns the indexes of the first and the last entry of the journal, or zeros.
+func (l *Log) bounds() (first, last uint64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if len(l.places) == 0 {
+		return 0, 0
+	}
+	return l.first, l.next() - 1
+}
+
+// FirstIndex implements [raft.LogStore].
+func (l *Log) FirstIndex() (uint64, error) {
+	own, _ := l.bounds() // read first, since entries may move meanwhile
+	stored, err := l.store.FirstIndex()
+	if own == 0 || stored == 0 {
+		return max(own, stored), err
+	}
+	return min(own, stored), err
+}
+
+// LastIndex implements [raft.LogStore].
+func (l *Log) LastIndex() (uint64, error) {
+	_, own := l.bounds() // read first, since entries may move meanwhile
+	stored, err := l.store.LastIndex()
+	return max(own, stored), err
+}
+
+// GetLog implements [raft.LogStore].  The error is [ErrDamaged] if a file of the journal has
+// something else than what was written.
+func (l *Log) GetLog(index uint64, entry *raft.Log) error {
+	for {
+		known, p := l.find(index)
+		if known != nil {
+			*entry = *known
+			return nil
+		}
+		if p.file == nil {
+			return l.store.GetLog(index, entry)
+		}
+		read, err := p.file.read(p)
+		if err == nil {
+			*entry = *read[0]
+			return nil
+		}
+		if _, now := l.find(index); now == p { // else the file has other entries by now
+			return err
+		}
+	}
+}
+
+// find returns an entry if it is in memory, and its place if it is in the journal.
+func (l *Log) find(index uint64) (*raft.Log, place) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if index < l.first || index >= l.next() {
+		return nil, place{}
+	}
+	p := l.places[index-l.first]
+	if fromEnd := l.next() - index; fromEnd <= uint64(len(l.recent)) {
+		return l.recent[uint64(len(l.recent))-fromEnd], p
+	}
+	return nil, p
+}
+
+// Close moves all entries to the log store and closes it.
+func (l *Log) Close() error {
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	var err error
+	if l.guard != nil { // else nothing may change
+		if err = l.empty(); err == nil {
+			err = l.shrink()
+		}
+	}
+	return errors.Join(err, l.closeFiles(), l.store.Close())
+}
+
+// shrink removes the files that an empty journal does not need.
+func (l *Log) shrink() error {
+	if len(l.files) == leastFiles {
+		return nil
+	}
+	last, err := l.store.LastIndex()
+	if err != nil {
+		return err
+	}
+	l.files[0].count = leastFiles
+	if err := l.files[0].finish(last); err != nil {
+		return err
+	}
+	for _, f := range l.files[leastFiles:] {
+		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
+	}
+	l.files = l.files[:leastFiles]
+	return err
+}
+
+func (l *Log) closeFiles() (err error) {
+	for _, f := range l.files {
+		err = errors.Join(err, f.Close())
+	}
+	return err
+}
