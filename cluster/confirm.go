@@ -145,7 +145,7 @@ func (c *confirmer) extendLease(began time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.suspended == 0 && began.After(c.settled) {
-		c.leaseEnd = began.Add(c.timing.pledge() * 9 / 10)
+		c.leaseEnd = began.Add(c.timing.leaderLease() * 9 / 10)
 	}
 }
 
@@ -344,7 +344,7 @@ func (c *confirmer) send(v *voter) {
 	question := binary.BigEndian.AppendUint32(nil, maxWaitMs)
 	if c.leasing > v.known && c.suspended == 0 {
 		question = binary.AppendUvarint(question, c.number)
-		question = binary.AppendUvarint(question, uint64(c.timing.pledge().Milliseconds()))
+		question = binary.AppendUvarint(question, uint64(c.timing.leaderLease().Milliseconds()))
 	}
 	c.mu.Unlock()
 	if v.question, v.sent = number, time.Now(); v.line == nil || v.line.Send(byte(requestTerm), question) != nil {
@@ -377,7 +377,7 @@ func (c *confirmer) receive(v *voter, until time.Time) bool {
 	}
 	if pledged {
 		v.pledged = max(v.pledged, v.question)
-		c.pledged = time.Now().Add(c.timing.pledge())
+		c.pledged = time.Now().Add(c.timing.leaderLease())
 	}
 	c.mu.Unlock()
 	v.question = 0

@@ -15,10 +15,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 // detector has a new leader elected as soon as the present one is gone, long before raft's own
@@ -39,7 +40,7 @@ import (
 type detector struct {
 	self      string // id of this node
 	raft      *raft.Raft
-	transport *namedTransport
+	transport *raftext.Transport
 	members   *members
 	watch     *leaderWatch
 	timing    *timing
@@ -159,7 +160,7 @@ func (d *detector) silent() time.Duration {
 	if heard.IsZero() || d.raft.State() == raft.Leader {
 		return 0 // this node has no leader to miss
 	}
-	if heard.Sub(epoch)-time.Duration(d.transport.gotEntries.Load()) > pipeline.IdleAfter/2 {
+	if heard.Sub(d.transport.LastEntries()) > raftext.IdleAfter/2 {
 		heard = heard.Add(max(d.timing.heartbeat()-2*commitTimeout, 0))
 	}
 	return min(time.Since(heard), time.Since(epoch)-time.Duration(d.awake.Load()))
@@ -212,7 +213,7 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	} else {
 		d.log.Warn("cluster: the leader is gone, so this node stands for election", "leader", leader.ID, "why", why)
 	}
-	if err := d.transport.standForElection(ctx, raft.ServerID(leader.ID)); err != nil && ctx.Err() == nil {
+	if err := d.transport.StandForElection(ctx, raft.ServerID(leader.ID)); err != nil && ctx.Err() == nil {
 		d.log.Warn("cluster: stand for election", "err", err)
 	}
 }

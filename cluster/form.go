@@ -15,10 +15,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 // former makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
@@ -31,7 +32,7 @@ type former struct {
 	promises *promises
 	members  *members
 	fail     func(error) // stops the node
-	warned   *raftlog.Warnings
+	warned   *raftext.Warnings
 
 	// failure is the error of the last attempt to form or join a cluster; nil if that went well.
 	failure atomic.Pointer[string]

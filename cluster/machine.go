@@ -237,7 +237,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 
 func (m *machine) restore(r io.Reader) (index uint64, err error) {
 	buffered := bufio.NewReader(r)
-	// Readers rely on the state never going back.  namedTransport.skip keeps such snapshots away.
+	// Readers rely on the state never going back.  raftext.Transport.skip keeps such snapshots away.
 	if index, ok := storage.PeekIndex(buffered); ok && index < m.index() {
 		return 0, fmt.Errorf("%w: snapshot up to entry %d, but entry %d is applied", ErrDiverged, index, m.index())
 	}

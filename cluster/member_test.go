@@ -150,14 +150,12 @@ func TestRemovedCandidateIsTold(t *testing.T) {
 	w := &wires[slices.Index(nodes, gone)]
 	setElection(t, time.Hour, gone) // a candidate for long
 	w.cut(gone)
-	if err := gone.transport.standForElection(t.Context(), raft.ServerID(leader.ID())); err != nil {
+	if err := gone.transport.StandForElection(t.Context(), raft.ServerID(leader.ID())); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "a candidate that names a leader", func() error {
-		answer := make(chan raft.RPCResponse, 1)
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.ID()), Addr: []byte(leader.Address())}
-		gone.transport.rpcs <- raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: header, Term: gone.raft.CurrentTerm()}, RespChan: answer}
-		<-answer
+		must(t, gone.transport.Inject(t.Context(), &raft.AppendEntriesRequest{RPCHeader: header, Term: gone.raft.CurrentTerm()}))
 		if _, id := gone.raft.LeaderWithID(); id == "" || gone.raft.State() != raft.Candidate {
 			return fmt.Errorf("got %v with leader %q", gone.raft.State(), id)
 		}

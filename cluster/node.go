@@ -14,17 +14,14 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/seqno"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 // Node is a running node.  Its methods are safe for concurrent use.
@@ -43,7 +40,7 @@ type Node struct {
 	links     *links // for requests of the cluster itself
 	messages  *links // for Send
 	copies    *links // for events that this node lacks
-	transport *namedTransport
+	transport *raftext.Transport
 	raft      *raft.Raft
 	compactor *storage.Compactor
 
@@ -150,7 +147,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 func openDisk(opts *Options) (*storage.Disk, error) {
 	d, err := storage.Open(storage.Config{
 		Path: opts.DataDir, Kind: storage.Kind(opts.LogStore), Wrap: opts.disk, Logger: opts.Logger,
-		RaftLogger: func(l *slog.Logger) hclog.Logger { return raftlog.New(l, opts.stopping) },
+		RaftLogger: func(l *slog.Logger) hclog.Logger { return raftext.NewLogger(l, opts.stopping) },
 		LogWritten: opts.Observer.LogWritten, SnapshotWritten: opts.Observer.Snapshot,
 	})
 	if err == nil {
@@ -171,38 +168,30 @@ func (n *Node) startRaft() (err error) {
 		return err
 	}
 	n.leadership = &leadership{dir: n.disk.Dir}
-	end := new(pipeline.End)
-	n.transport = &namedTransport{
-		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: n.stream, MaxPool: maxPool, Timeout: n.opts.timing.request,
-			Logger: raftlog.New(n.opts.Logger, n.opts.stopping), MsgpackUseNewTimeFormat: true,
-		}),
-		current:    n.members.currentAddress,
-		configured: n.members.addressOf,
-		overlooked: n.members.overlooked,
-		patient:    n.leadership.leads,
-		wait:       func() bool { return deadline.Sleep(n.ctx, 50*time.Millisecond) },
-		ctx:        n.ctx,
-		pledge:     pledge.New(n.opts.timing.pledge()),
-		election:   n.opts.timing.election,
-		leader: pipeline.Leader{
-			Commit: n.members.commit, End: end, Stop: n.ctx.Done(), IdlePeriod: time.Second,
-		},
-		heartbeatTimeout: n.opts.timing.heartbeat(),
-		written:          &n.disk.Log.Background,
-		snapshot:         n.disk.Snapshots.End,
-		covers:           n.disk.Snapshots.Covers,
-		holds:            n.arbiter.roster.hold,
-		rpcs:             make(chan raft.RPC),
-		ballots:          ballot.New(n.disk.Log),
-		news:             make(chan raft.RPC),
-	}
-	n.stream.wg.Go(func() { n.transport.pump(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
-	n.disk.Snapshots.Fail, n.disk.Log.Stored = n.fail, end.Set
+	n.transport = raftext.New(n.ctx, raftext.Config{
+		Stream: n.stream, Stable: n.disk.Log, Writes: &n.disk.Log.Background,
+		Logger: raftext.NewLogger(n.opts.Logger, n.opts.stopping),
+
+		RequestTimeout:   n.opts.timing.request,
+		ElectionTimeout:  n.opts.timing.election,
+		HeartbeatTimeout: n.opts.timing.heartbeat(),
+		LeaderLease:      n.opts.timing.leaderLease(),
+
+		CurrentAddress:    n.members.currentAddress,
+		ConfiguredAddress: n.members.addressOf,
+		MaybePromoted:     n.members.overlooked,
+		Leads:             n.leadership.leads,
+		Commit:            n.members.commit,
+		Snapshot:          n.disk.Snapshots.EndEntry,
+		Covers:            n.disk.Snapshots.Covers,
+		Durable:           n.arbiter.roster.hold,
+	})
+	n.stream.wg.Go(func() { n.transport.Serve(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
+	n.disk.Snapshots.Fail, n.disk.Log.Stored = n.fail, n.transport.End.Set
 	n.disk.Log.Overlaps = n.members.leadsVoters
 	led := make(chan bool, 16) // raft waits for room in it
 	n.raft, err = raft.NewRaft(n.opts.newRaftConfig(n.self.ID, led),
-		n.machine, n.disk.Log, n.transport.ballots, n.disk.Snapshots, n.transport)
+		n.machine, n.disk.Log, n.transport.Stable, n.disk.Snapshots, n.transport)
 	if cause := context.Cause(n.ctx); errors.Is(cause, ErrNewerVersion) {
 		err = cause // raft has tried older snapshots, or says only that it found none
 	} else if err == nil {
@@ -218,7 +207,7 @@ func (n *Node) startRaft() (err error) {
 		return storage.LatestSnapshot{Index: n.disk.Snapshots.End().Index, StateBytes: n.machine.stateBytes.Load(), EventBytes: n.machine.eventBytes()}
 	}, n.opts.Logger)
 	n.wg.Go(func() { n.compactor.Run(n.ctx) })
-	n.wg.Go(func() { n.leadership.run(n.ctx, led, end.Stir) })
+	n.wg.Go(func() { n.leadership.run(n.ctx, led, n.transport.End.Stir) })
 	n.wg.Go(func() { n.leadership.watchFirstEntry(n.ctx) })
 	n.wg.Go(func() { n.watch.follow(n.ctx, n.raft) })
 	n.wg.Go(func() { n.detector.run(n.ctx) })
@@ -264,7 +253,7 @@ func (n *Node) handlers() map[requestKind]requestHandler {
 	e := n.explainer()
 	return map[requestKind]requestHandler{
 		requestTerm: func(_ context.Context, _ *preamble, body []byte) ([]byte, error) {
-			return handleTerm(n.transport.pledge, n.raft, body)
+			return handleTerm(n.transport.Lease, n.raft, body)
 		},
 		requestStatus: func(context.Context, *preamble, []byte) ([]byte, error) { return n.status(), nil },
 		requestAnnounce: func(_ context.Context, from *preamble, body []byte) ([]byte, error) {

@@ -14,10 +14,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 // Profile is a set of time-outs.
@@ -174,7 +175,7 @@ type timing struct {
 // A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
 // packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
 // repeat at once what was lost.  An idle leader sends less, and is allowed more, see
-// [detector.silent] and [pipeline.End.Heartbeat].
+// [detector.silent] and [raftext.LogEnd.Heartbeat].
 func (t *timing) silence() time.Duration {
 	return min(max(t.election/2, 200*time.Millisecond), t.election*4/5)
 }
@@ -183,9 +184,9 @@ func (t *timing) silence() time.Duration {
 // fifth of the election timeout, and leaders of older versions after a quarter.
 func (t *timing) heartbeat() time.Duration { return t.election / 4 }
 
-// pledge returns how long voters stay with a leader that asks for it.  Even with reads by lease, a
+// leaderLease returns how long voters stay with a leader that asks for it.  Even with reads by lease, a
 // crash of the leader costs no more than this on top.
-func (t *timing) pledge() time.Duration { return t.election / 5 }
+func (t *timing) leaderLease() time.Duration { return t.election / 5 }
 
 func (p Profile) timing() (timing, error) {
 	switch p {
@@ -322,7 +323,7 @@ func (o *Options) newRaftConfig(id string, led chan<- bool) *raft.Config {
 	c.SnapshotInterval = 30 * time.Second
 	c.NotifyCh = led
 	c.NoLegacyTelemetry = true
-	c.Logger = raftlog.New(o.Logger, o.stopping)
+	c.Logger = raftext.NewLogger(o.Logger, o.stopping)
 	if o.raftConfig != nil {
 		o.raftConfig(c)
 	}

@@ -7,16 +7,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 )
 
 // With the write-ahead log a leader sends an entry while its own disk writes it, and commits it only
@@ -83,34 +79,5 @@ func TestLeadersOnlyWriteFails(t *testing.T) {
 			t.Errorf("the leader stopped with %v, want %v", err, syscall.ENOSPC)
 		}
 		mustSee(t, rest[1], "meanwhile")
-	})
-}
-
-// A node that has led until just now may still write an entry that the next leader sends it, too.
-// Raft finds the entry in the log, and would say at once that it has it.
-func TestFormerLeaderAnswersFromDisk(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		transport := &namedTransport{
-			pledge: pledge.New(0), rpcs: make(chan raft.RPC), written: new(wal.Overlap),
-			snapshot: func() storage.Position { return storage.Position{} },
-		}
-		disk := make(chan error)
-		entries := []*raft.Log{{Index: 1}}
-		if err := transport.written.Begin(entries, func([]*raft.Log) error { return <-disk }); err != nil {
-			t.Fatal(err)
-		}
-		requests, answer := make(chan raft.RPC), make(chan raft.RPCResponse, 1)
-		go transport.pump(t.Context(), requests)
-		requests <- raft.RPC{Command: &raft.AppendEntriesRequest{Entries: entries}, RespChan: answer}
-		rpc := <-transport.rpcs
-		rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil)
-		if synctest.Wait(); len(answer) > 0 {
-			t.Fatal("it has answered before the write ended")
-		}
-		disk <- errors.New("disk full")
-		if got := (<-answer).Response.(*raft.AppendEntriesResponse); got.Success {
-			t.Errorf("after a write that failed: got %+v, want a refusal", got)
-		}
 	})
 }

@@ -106,7 +106,7 @@ func TestLeaseHistory(t *testing.T) {
 		work(2*i+2, func(ctx context.Context, _ int) { h.read(ctx, t, 2*i+2, n) })
 	}
 	hurry := func(from *Node, to *Node) { // errors are no matter: raft elects somebody in the end
-		to.transport.standForElection(t.Context(), raft.ServerID(from.ID()))
+		to.transport.StandForElection(t.Context(), raft.ServerID(from.ID()))
 	}
 	for range 2 {
 		leader := leaderOf(t, nodes...)

@@ -7,8 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 // stall returns an error if a write to this node's log, or the application of one entry, has taken
@@ -31,7 +32,7 @@ func (c *termConfig) applyStall() error {
 
 // watchDisk hands leadership over while this node is stalled.
 func (t *term) watchDisk() {
-	var warned raftlog.Warnings
+	var warned raftext.Warnings
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		if err := t.stall(); err != nil {
 			t.abdicate(err, &warned)
@@ -42,7 +43,7 @@ func (t *term) watchDisk() {
 // watchFirstEntry is watchDisk for a node that raft has made the leader, and that has no [term]
 // because it stalls before its first entry is applied.  It runs until ctx ends.
 func (l *leadership) watchFirstEntry(ctx context.Context) {
-	var warned raftlog.Warnings
+	var warned raftext.Warnings
 	for deadline.WaitTick(ctx, l.config.opts.timing.election/2) {
 		err := l.config.stall()
 		if err == nil || l.config.raft.State() != raft.Leader || l.isLeader() {
@@ -57,7 +58,7 @@ func (l *leadership) watchFirstEntry(ctx context.Context) {
 }
 
 // abdicate makes one attempt to hand leadership over because of a stall.
-func (t *term) abdicate(stall error, warned *raftlog.Warnings) {
+func (t *term) abdicate(stall error, warned *raftext.Warnings) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.request)
 	defer cancel()
 	// Leadership is confirmed first: while raft hangs it does not notice that another node leads.

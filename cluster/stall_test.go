@@ -114,7 +114,7 @@ func TestHungFollowerDoesNotKeepLeadership(t *testing.T) {
 			// It can win only with the whole log.
 			for _, n := range others(nodes, hung) {
 				if n.IsLeader() && hung.raft.State() == raft.Follower && hung.raft.LastIndex() == n.raft.LastIndex() {
-					return errors.Join(errors.New("told to stand"), hung.transport.standForElection(t.Context(), ""))
+					return errors.Join(errors.New("told to stand"), hung.transport.StandForElection(t.Context(), ""))
 				}
 			}
 			return errors.New("not yet")

@@ -20,12 +20,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 func smallLogs(c *raft.Config) {
@@ -481,35 +481,6 @@ func registration(t *testing.T, name string) []byte {
 	return entry
 }
 
-// A follower takes requests that begin at its snapshot's end or before it, though its log does not
-// have the entries there.
-func TestPreviousEntryIsInSnapshot(t *testing.T) {
-	t.Parallel()
-	transport := &namedTransport{snapshot: func() storage.Position { return storage.Position{Index: 56, Term: 2} }, holds: func(string, uint64) {}}
-	for _, test := range []struct {
-		index, term, want uint64 // of the entry before the new ones
-		first             uint64 // the first that is left of three new entries, or 0
-		commit            uint64 // what raft may commit; the leader has committed 70
-	}{
-		{56, 2, 0, 57, 59}, {56, 3, 56, 57, 59}, {57, 2, 57, 58, 60}, {0, 0, 0, 1, 56},
-		{55, 2, 0, 57, 58}, {54, 1, 0, 57, 57}, {53, 1, 0, 0, 56}, {9, 1, 0, 0, 56},
-	} {
-		r := &raft.AppendEntriesRequest{PrevLogEntry: test.index, PrevLogTerm: test.term, LeaderCommitIndex: 70}
-		for i := range uint64(3) {
-			r.Entries = append(r.Entries, &raft.Log{Index: test.index + 1 + i})
-		}
-		transport.fit(&raft.RPC{Command: r})
-		first := uint64(0)
-		if len(r.Entries) > 0 {
-			first = r.Entries[0].Index
-		}
-		if r.PrevLogEntry != test.want || first != test.first || r.LeaderCommitIndex != test.commit {
-			t.Errorf("previous entry %d of term %d: got %d, entries from %d, commit %d; want %d, %d, %d", test.index, test.term,
-				r.PrevLogEntry, first, r.LeaderCommitIndex, test.want, test.first, test.commit)
-		}
-	}
-}
-
 // A deposed leader's snapshot arrives while a request of the next leader waits.  The next leader
 // has an older snapshot.  The follower ends with that leader's log, and commits nothing of its own
 // wrong tail.
@@ -575,7 +546,7 @@ func TestTermNeverFalls(t *testing.T) {
 	vote := f.call("vote", &raft.RequestVoteRequest{RPCHeader: leaderHeader, Term: 3}, nil)
 	<-disk.writing
 	heartbeat := make(chan raft.RPCResponse, 1)
-	go f.transport.heartbeat(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 2}, RespChan: heartbeat})
+	go f.transport.Heartbeat(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 2}, RespChan: heartbeat})
 	close(disk.done)
 	if r := (<-vote.answer).Response.(*raft.RequestVoteResponse); !r.Granted {
 		t.Errorf("vote: got %+v, want that it is granted", r)
@@ -608,7 +579,7 @@ type follower struct {
 	t         *testing.T
 	machine   *machine
 	requests  chan raft.RPC
-	transport *namedTransport
+	transport *raftext.Transport
 	snapshots *storage.Snapshots
 	dir       *storage.Dir
 	raft      *raft.Raft
@@ -629,12 +600,11 @@ func newFollower(t *testing.T, change ...func(*Options)) *follower {
 		t.Fatal(err)
 	}
 	t.Cleanup(d.Close)
-	transport := &namedTransport{
-		NetworkTransport: raft.NewNetworkTransport(deafStream{make(chan struct{})}, 1, time.Hour, io.Discard),
-		snapshot:         d.Snapshots.End, covers: d.Snapshots.Covers, holds: func(string, uint64) {}, rpcs: make(chan raft.RPC),
-		overlooked: func(raft.ServerID, uint64) bool { return false }, pledge: pledge.New(0),
-		ctx: t.Context(), ballots: ballot.New(d.Log), news: make(chan raft.RPC),
-	}
+	transport := raftext.New(t.Context(), raftext.Config{
+		Stream: deafStream{make(chan struct{})}, Stable: d.Log, Writes: &d.Log.Background, Logger: raftext.NewLogger(o.Logger, nil),
+		RequestTimeout: time.Hour, Snapshot: d.Snapshots.EndEntry, Covers: d.Snapshots.Covers, Durable: func(string, uint64) {},
+		MaybePromoted: func(raft.ServerID, uint64) bool { return false },
+	})
 	f := &follower{
 		t: t, machine: newMachine(func(err error) { t.Error(err) }, func(*fsm.View) {}),
 		requests: make(chan raft.RPC), transport: transport, snapshots: d.Snapshots, dir: d.Dir,
@@ -642,14 +612,13 @@ func newFollower(t *testing.T, change ...func(*Options)) *follower {
 	t.Cleanup(func() { transport.NetworkTransport.Close() })
 	f.machine.keep(d.Events)
 	d.Snapshots.Fail = f.machine.fail
-	r, err := raft.NewRaft(o.newRaftConfig("follower", make(chan bool, 16)), f.machine, d.Log, transport.ballots, d.Snapshots, transport)
+	r, err := raft.NewRaft(o.newRaftConfig("follower", make(chan bool, 16)), f.machine, d.Log, transport.Stable, d.Snapshots, transport)
 	if err != nil {
 		t.Fatal(err)
 	}
 	f.raft = r
 	t.Cleanup(func() { r.Shutdown().Error() })
-	transport.written = &d.Log.Background
-	go transport.pump(t.Context(), f.requests)
+	go transport.Serve(t.Context(), f.requests)
 	return f
 }
 

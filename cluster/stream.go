@@ -19,10 +19,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 // Bounds of the port that nodes share.
@@ -55,7 +56,7 @@ type stream struct {
 	raft   chan net.Conn
 	wg     sync.WaitGroup
 
-	warned raftlog.Warnings
+	warned raftext.Warnings
 
 	mu     sync.Mutex
 	conns  map[net.Conn]bool // all open *trackedConn; true means admitted without TLS
@@ -350,7 +351,7 @@ func (s *stream) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial implements raft.StreamLayer.  The address is one of namedTransport, "id@host:port".
+// Dial implements raft.StreamLayer.  The address is one of raftext.Transport, "id@host:port".
 func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
@@ -363,7 +364,7 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 	case err == nil:
 		return idle.Client(conn, snapshotIdle*timeout), nil
 	case reply == nil:
-		return nil, &unreachableError{err}
+		return nil, &raftext.UnreachableError{Err: err}
 	}
 	return nil, err
 }
@@ -372,11 +373,6 @@ func (s *stream) Dial(address raft.ServerAddress, timeout time.Duration) (net.Co
 // Raft allows one timeout for each 256 KiB of the whole snapshot, which is 20 minutes for 100 MiB.
 // This is its allowance for the 4 MiB that may still be in the socket after the last write.
 const snapshotIdle = 16
-
-// unreachableError is the error of dialling a node that is down or cut off.
-type unreachableError struct{ error }
-
-func (e *unreachableError) Unwrap() error { return e.error }
 
 // Addr implements net.Listener with the advertised name, which need not be resolvable yet.
 func (s *stream) Addr() net.Addr { return nodeAddr(s.advertise) }

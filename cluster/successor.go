@@ -7,13 +7,15 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 // successor is this node's side of a transfer of leadership, when its leader asks it to take over.
 type successor struct {
 	self      string // id of this node
 	raft      *raft.Raft
-	transport *namedTransport
+	transport *raftext.Transport
 	members   *members
 	opened    time.Time // when the node was opened
 }
@@ -41,5 +43,5 @@ func (s *successor) handleLead(ctx context.Context, from *preamble, body []byte)
 	case s.progress().clock > until:
 		return errors.New("cluster: the request to lead came too late")
 	}
-	return s.transport.standForElection(ctx, leader)
+	return s.transport.StandForElection(ctx, leader)
 }

@@ -89,6 +89,12 @@ func (s *Snapshots) End() Position {
 	return end
 }
 
+// EndEntry is [Snapshots.End] as two numbers.
+func (s *Snapshots) EndEntry() (index, term uint64) {
+	end := s.End()
+	return end.Index, end.Term
+}
+
 // Latest returns the end of the newest snapshot and when it was begun.
 func (s *Snapshots) Latest() (Position, time.Time) {
 	s.mu.Lock()
@@ -206,7 +212,7 @@ func (s *Sink) finish(err error) {
 // close deletes what the paper says (figure 13), as far as it may while raft runs.  If the log does
 // not have the snapshot's last entry, nothing in it up to there is known to be right, and must not
 // be sent to others if this node comes to lead.  What follows stays for the leader to overwrite
-// (see namedTransport.fit).
+// (see raftext.Transport.fit).
 func (s *Sink) close() error {
 	if err := s.closeAfterEvents(); err != nil {
 		return err

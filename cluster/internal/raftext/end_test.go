@@ -1,4 +1,4 @@
-package pipeline
+package raftext
 
 import (
 	"errors"
@@ -25,7 +25,7 @@ func TestHeartbeatsStirPipelines(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				end, during := new(End), false
+				end, during := new(LogEnd), false
 				isStirred := func() bool { return end.after(0) == nil }
 				err := end.Heartbeat(period, func() error {
 					time.Sleep(tt.takes) // within the bubble

@@ -1,15 +1,14 @@
-// Package pledge keeps a voter's word to its leader.
-package pledge
+package raftext
 
 import (
 	"sync"
 	"time"
 )
 
-// Pledge is a voter's word not to elect anybody for a while.  A leader that has the word of a
+// LeaderLease is a voter's word not to elect anybody for a while.  A leader that has the word of a
 // majority holds a lease: nobody else can have been elected before it ends.  The DESIGN.md of
 // package cluster has the argument.
-type Pledge struct {
+type LeaderLease struct {
 	longest time.Duration // that this node gives
 
 	mu     sync.Mutex // guards what follows
@@ -17,14 +16,14 @@ type Pledge struct {
 	voting bool // raft is deciding about a vote
 }
 
-// New returns a pledge that holds already, since the last process of this node may have given
+// newLeaderLease returns a pledge that holds already, since the last process of this node may have given
 // one just before it ended.
-func New(longest time.Duration) *Pledge {
-	return &Pledge{longest: longest, until: time.Now().Add(longest)}
+func newLeaderLease(longest time.Duration) *LeaderLease {
+	return &LeaderLease{longest: longest, until: time.Now().Add(longest)}
 }
 
-// Give extends the pledge to d from now.  It reports whether the node has given its word.
-func (p *Pledge) Give(d time.Duration) bool {
+// Grant extends the pledge to d from now.  It reports whether the node has given its word.
+func (p *LeaderLease) Grant(d time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.voting || d > p.longest {
@@ -37,21 +36,21 @@ func (p *Pledge) Give(d time.Duration) bool {
 }
 
 // BeginVote reports whether the node may vote now.  If so, it gives no pledge until EndVote.
-func (p *Pledge) BeginVote() bool {
+func (p *LeaderLease) BeginVote() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.voting = time.Now().After(p.until)
 	return p.voting
 }
 
-func (p *Pledge) EndVote() {
+func (p *LeaderLease) EndVote() {
 	p.mu.Lock()
 	p.voting = false
 	p.mu.Unlock()
 }
 
 // Left returns for how long the pledge still lasts, or 0.
-func (p *Pledge) Left() time.Duration {
+func (p *LeaderLease) Left() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return max(time.Until(p.until)+1, 0) // a moment longer than until

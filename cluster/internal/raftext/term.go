@@ -1,5 +1,4 @@
-// Package ballot keeps a node's term from changing while a heartbeat is handled.
-package ballot
+package raftext
 
 import (
 	"math"
@@ -12,18 +11,18 @@ import (
 // currentTerm is raft's key for its term.
 const currentTerm = "CurrentTerm"
 
-// Store is raft's stable store with a lock around changes of the term.  Raft stores a term before
+// TermGuard is raft's stable store with a lock around changes of the term.  Raft stores a term before
 // it uses it, so the store sees every change first.
-type Store struct {
+type TermGuard struct {
 	raft.StableStore
 
 	changing sync.RWMutex  // held for writing while current changes, and for reading by During
 	current  atomic.Uint64 // raft's term
 }
 
-// New wraps the stable store on disk.
-func New(disk raft.StableStore) *Store {
-	s := &Store{StableStore: disk}
+// newTermGuard wraps the stable store on disk.
+func newTermGuard(disk raft.StableStore) *TermGuard {
+	s := &TermGuard{StableStore: disk}
 	current, err := disk.GetUint64([]byte(currentTerm))
 	if err != nil { // there is none yet, or raft finds the error as well
 		current = math.MaxUint64
@@ -34,7 +33,7 @@ func New(disk raft.StableStore) *Store {
 
 // During runs f if term is the current one, and keeps it current until f returns.  It reports
 // whether it ran f.
-func (s *Store) During(term uint64, f func()) bool {
+func (s *TermGuard) During(term uint64, f func()) bool {
 	s.changing.RLock()
 	defer s.changing.RUnlock()
 	if term != s.current.Load() {
@@ -45,7 +44,7 @@ func (s *Store) During(term uint64, f func()) bool {
 }
 
 // SetUint64 implements [raft.StableStore].
-func (s *Store) SetUint64(key []byte, value uint64) error {
+func (s *TermGuard) SetUint64(key []byte, value uint64) error {
 	if string(key) != currentTerm {
 		return s.StableStore.SetUint64(key, value)
 	}

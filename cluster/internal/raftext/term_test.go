@@ -1,4 +1,4 @@
-package ballot
+package raftext
 
 import (
 	"testing"
@@ -21,7 +21,7 @@ func (c *counting) SetUint64(k []byte, v uint64) error {
 func TestDuring(t *testing.T) {
 	t.Parallel()
 	disk := &counting{StableStore: raft.NewInmemStore()}
-	s := New(disk)
+	s := newTermGuard(disk)
 	set := func(term uint64) {
 		t.Helper()
 		if err := s.SetUint64([]byte(currentTerm), term); err != nil {
@@ -29,7 +29,7 @@ func TestDuring(t *testing.T) {
 		}
 	}
 	set(5)
-	if s = New(disk); s.During(4, func() { t.Error("runs in another term") }) {
+	if s = newTermGuard(disk); s.During(4, func() { t.Error("runs in another term") }) {
 		t.Error("term 4: got true, want false in term 5")
 	}
 	later := make(chan bool)

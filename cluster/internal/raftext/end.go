@@ -1,4 +1,4 @@
-package pipeline
+package raftext
 
 import (
 	"sync"
@@ -7,9 +7,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
-// End is the end of the leader's log, for which idle pipelines wait.  The zero value is that of an
+// LogEnd is the end of the leader's log, for which idle pipelines wait.  The zero value is that of an
 // empty log.  It is safe for concurrent use.
-type End struct {
+type LogEnd struct {
 	mu      sync.Mutex // guards what follows
 	index   uint64
 	moved   notify.Broadcast
@@ -17,7 +17,7 @@ type End struct {
 }
 
 // Set is called with the index of the last entry, each time that raft stores entries.
-func (e *End) Set(index uint64) {
+func (e *LogEnd) Set(index uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.index = index
@@ -26,7 +26,7 @@ func (e *End) Set(index uint64) {
 
 // Stir makes all pipelines behave for [IdleAfter] as if there was a new entry.  That finds a
 // connection that has ended, and a follower that was restarted learns soon what is committed.
-func (e *End) Stir() {
+func (e *LogEnd) Stir() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.stirred = time.Now()
@@ -35,11 +35,26 @@ func (e *End) Stir() {
 
 // after returns a channel that is closed when the log may have entries after index, or is stirred.
 // It returns nil if there is nothing to wait for.
-func (e *End) after(index uint64) <-chan struct{} {
+func (e *LogEnd) after(index uint64) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.index > index || time.Since(e.stirred) < IdleAfter {
 		return nil
 	}
 	return e.moved.Channel()
+}
+
+// Heartbeat calls send, and stirs the pipelines if it fails or takes longer than timeout.
+//
+// Followers of an idle leader hear little but heartbeats, and one lost packet holds up the next
+// heartbeats until TCP retransmits it.  The pipelines have connections of their own, so they keep
+// the follower from suspecting the leader meanwhile.  After an error or a late reply the follower
+// may have restarted, and needs the commit index.
+func (e *LogEnd) Heartbeat(timeout time.Duration, send func() error) error {
+	late := time.AfterFunc(timeout, e.Stir)
+	err := send()
+	if !late.Stop() || err != nil {
+		e.Stir()
+	}
+	return err
 }

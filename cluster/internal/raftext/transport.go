@@ -1,4 +1,4 @@
-package cluster
+package raftext
 
 import (
 	"context"
@@ -10,79 +10,119 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/ballot"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pipeline"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/pledge"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 )
 
-// namedTransport is raft's transport, with seven additions.
-//
-// It puts the id of the node that is meant beside the address, and the preamble carries that id.
-// Else a node that answers at another's former address would count as the other node, and some node
-// even twice.  It uses the addresses that nodes told since the configuration was written.  It
-// keeps this node's pledge to its leader.  It lets no heartbeat change the term beside raft's own
-// goroutine.  It holds answers back until this node has the entries on its own disk (package
-// overlap).  It has an idle leader wake less often (package pipeline).  And it makes up for checks
-// that raft lacks (fit, and install.go).
-type namedTransport struct {
-	*raft.NetworkTransport
-	// current returns the address at which a node is now.
-	current func(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress
-	// configured returns a node's address in the configuration, or "".
-	configured func(id raft.ServerID) string
-	// overlooked reports whether a candidate, whose log ends with the entry last, has got its vote
-	// in an entry that this node does not have yet.
-	overlooked func(candidate raft.ServerID, last uint64) bool
-	// patient reports whether this node leads, and the other one is in its configuration.  wait
-	// waits a little, and returns false when this node stops.
-	patient func(id raft.ServerID) bool
-	wait    func() bool
+// Config is what a [Transport] needs of its node.  The functions are called by several goroutines.
+type Config struct {
+	// Stream dials addresses of the form "id@host:port", and reports a node that is down as an
+	// [*UnreachableError].
+	Stream raft.StreamLayer
+	Stable raft.StableStore // give raft [Transport].Stable in its place
+	Writes Writes
+	Logger hclog.Logger
 
-	ctx    context.Context // ends when this node stops
-	pledge *pledge.Pledge
+	RequestTimeout   time.Duration // of one of raft's requests
+	ElectionTimeout  time.Duration
+	HeartbeatTimeout time.Duration // after which a heartbeat counts as late, see [LogEnd.Heartbeat]
+	LeaderLease      time.Duration // the longest lease that this node grants
 
-	// election is how long an election may take that this node was told to begin.  Until
-	// standsUntil, in nanoseconds after epoch, such an election is under way.
-	election    time.Duration
-	standsUntil atomic.Int64
-
-	gotEntries atomic.Int64 // when a leader last sent some, in nanoseconds after epoch
-
-	leader           pipeline.Leader
-	heartbeatTimeout time.Duration // see [pipeline.End.Heartbeat]
-	written          *wal.Overlap
-	snapshot         func() storage.Position       // the end of this node's newest snapshot
-	covers           func(index, term uint64) bool // see [storage.Snapshots.Covers]
-	rpcs             chan raft.RPC
-	ballots          *ballot.Store
-	handle           func(raft.RPC)                // raft's way to handle heartbeats
-	news             chan raft.RPC                 // heartbeats of a new term
-	holds            func(id string, index uint64) // hears up to which committed entry a node has the log on disk
+	// CurrentAddress returns where a node is now, which it may have announced since the
+	// configuration was written.
+	CurrentAddress func(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress
+	// ConfiguredAddress returns a node's address in the configuration, or "".
+	ConfiguredAddress func(id raft.ServerID) string
+	// MaybePromoted reports whether a candidate, whose log ends with the entry last, may have become
+	// a voter in an entry that this node does not have yet.
+	MaybePromoted func(candidate raft.ServerID, last uint64) bool
+	// Leads reports whether this node leads, and has the other one in its configuration.
+	Leads func(id raft.ServerID) bool
+	// Commit returns raft's commit index, and its term as of a moment after that.
+	Commit func() (index, term uint64)
+	// Snapshot returns the last entry of this node's newest snapshot.
+	Snapshot func() (index, term uint64)
+	// Covers reports whether this node has everything up to an entry, in its snapshot or its log.
+	Covers func(index, term uint64) bool
+	// Durable is told up to which committed entry another node has the log on disk.
+	Durable func(id string, index uint64)
 }
 
+// Writes are the log writes that the node's store has not finished yet; see wal.Overlap.
+type Writes interface {
+	// Await returns nil when the entries up to index are durable, unless giveUp is closed first.
+	Await(index uint64, giveUp <-chan struct{}) error
+	// Err returns the error of a write that has failed, or nil.
+	Err() error
+}
+
+// Transport is raft's network transport with the changes that the package comment lists.
+type Transport struct {
+	*raft.NetworkTransport
+	Stable *TermGuard   // the stable store for raft
+	Lease  *LeaderLease // the lease that this node grants its leader
+	End    *LogEnd      // the log store reports new entries to it
+
+	c      Config
+	ctx    context.Context // ends when this node stops
+	wait   func() bool     // pauses between two dials; false when this node stops
+	leader leaderState
+
+	// Both times are in nanoseconds after epoch.
+	standsUntil atomic.Int64 // end of the election that StandForElection began
+	gotEntries  atomic.Int64 // when a leader last sent entries
+
+	rpcs   chan raft.RPC  // requests for raft's main goroutine
+	handle func(raft.RPC) // raft's fast path for heartbeats
+	news   chan raft.RPC  // heartbeats of another term
+}
+
+// epoch lets a monotonic time fit into an atomic integer.
+var epoch = time.Now()
+
+// New returns a transport that stops waiting when ctx ends.  The caller runs [Transport.Serve].
+func New(ctx context.Context, c Config) *Transport {
+	end := new(LogEnd)
+	return &Transport{
+		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+			Stream: c.Stream, MaxPool: maxPool, Timeout: c.RequestTimeout, Logger: c.Logger,
+			MsgpackUseNewTimeFormat: true,
+		}),
+		Stable: newTermGuard(c.Stable), Lease: newLeaderLease(c.LeaderLease), End: end,
+		c: c, ctx: ctx,
+		wait:   func() bool { return deadline.Sleep(ctx, 50*time.Millisecond) },
+		leader: leaderState{Commit: c.Commit, End: end, Stop: ctx.Done(), IdlePeriod: time.Second},
+		rpcs:   make(chan raft.RPC), news: make(chan raft.RPC),
+	}
+}
+
+// UnreachableError is the error of dialing a node that is down or partitioned away.
+type UnreachableError struct{ Err error }
+
+func (e *UnreachableError) Error() string { return e.Err.Error() }
+func (e *UnreachableError) Unwrap() error { return e.Err }
+
+// LastEntries returns when a leader last sent this node entries.
+func (t *Transport) LastEntries() time.Time { return epoch.Add(time.Duration(t.gotEntries.Load())) }
+
 // Consumer implements raft.Transport.
-func (t *namedTransport) Consumer() <-chan raft.RPC { return t.rpcs }
+func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
 // SetHeartbeatHandler implements raft.Transport.  Heartbeats are handled while raft's own goroutine
 // waits for the disk.  Raft also lets them change the term then.  So it can go back to an earlier
 // term after it has voted in a later one, or write entries of a term in which another node leads,
 // and nodes end with different logs (hashicorp/raft issue 695).  Here a heartbeat of another term
 // waits its turn.
-func (t *namedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
+func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.handle = handle
-	t.NetworkTransport.SetHeartbeatHandler(t.heartbeat)
+	t.NetworkTransport.SetHeartbeatHandler(t.Heartbeat)
 }
 
-func (t *namedTransport) heartbeat(rpc raft.RPC) {
+func (t *Transport) Heartbeat(rpc raft.RPC) {
 	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
-	if ok && t.ballots.During(r.Term, func() { t.handle(rpc) }) {
+	if ok && t.Stable.During(r.Term, func() { t.handle(rpc) }) {
 		return
 	}
 	select {
@@ -92,7 +132,7 @@ func (t *namedTransport) heartbeat(rpc raft.RPC) {
 	}
 }
 
-// pump hands raft what comes from other nodes, until ctx ends.
+// Serve hands raft what comes from other nodes, until ctx ends.
 //
 // Raft takes one request after the other.  pump waits for each answer before it looks at the next
 // request, so that fit and skip know the snapshot and the log that raft has when it takes that
@@ -109,7 +149,7 @@ func (t *namedTransport) heartbeat(rpc raft.RPC) {
 // the leader is lost in the moment in which it has added a voter, the new one may be the only node
 // that can be elected.  So pump lets raft judge such a candidate by its log alone, as in the paper:
 // servers do not consult their configuration when they vote (Raft thesis, section 4.1).
-func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
+func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 	answers := make(chan raft.RPCResponse, 1)
 	held := make(chan raft.RPC) // requests for votes that have waited, and snapshots that have arrived
 	var holding sync.WaitGroup
@@ -144,17 +184,17 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 		}
 		t.fit(&rpc)
 		vote, isVote := rpc.Command.(*raft.RequestVoteRequest)
-		if isVote && t.overlooked(raft.ServerID(vote.ID), vote.LastLogIndex) {
+		if isVote && t.c.MaybePromoted(raft.ServerID(vote.ID), vote.LastLogIndex) {
 			vote.ID = nil // raft does not look then
 		}
 		preVote, isPreVote := rpc.Command.(*raft.RequestPreVoteRequest)
-		if isVote && !t.pledge.BeginVote() {
+		if isVote && !t.Lease.BeginVote() {
 			if hasWaited {
 				rpc.Respond(&raft.RequestVoteResponse{}, nil) // not granted
 				continue
 			}
 			holding.Go(func() {
-				deadline.Sleep(ctx, t.pledge.Left())
+				deadline.Sleep(ctx, t.Lease.Left())
 				requeue(rpc)
 			})
 			continue
@@ -169,14 +209,14 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 		select {
 		case a := <-answers:
 			if isVote {
-				t.pledge.EndVote()
+				t.Lease.EndVote()
 			}
 			if r, ok := a.Response.(*raft.RequestPreVoteResponse); ok && isPreVote {
-				r.Granted = r.Granted || r.Term <= preVote.Term && t.overlooked(raft.ServerID(preVote.ID), preVote.LastLogIndex)
+				r.Granted = r.Granted || r.Term <= preVote.Term && t.c.MaybePromoted(raft.ServerID(preVote.ID), preVote.LastLogIndex)
 				r.Granted = r.Granted && int64(time.Since(epoch)) >= t.standsUntil.Load()
 			}
 			if r, ok := a.Response.(*raft.AppendEntriesResponse); ok && r.Success {
-				r.Success = t.written.Await(math.MaxUint64, ctx.Done()) == nil // it may have led until just now
+				r.Success = t.c.Writes.Await(math.MaxUint64, ctx.Done()) == nil // it may have led until just now
 			}
 			asker <- a // the network transport made room for it
 		case <-ctx.Done():
@@ -202,57 +242,58 @@ func (t *namedTransport) pump(ctx context.Context, requests <-chan raft.RPC) {
 // All entries in a snapshot are committed, and every later leader has them at the same places.  So
 // a request that begins at the snapshot's end, or before it, fits on.  Raft compares the entries
 // that are left with its log, and deletes what contradicts them.
-func (t *namedTransport) fit(rpc *raft.RPC) {
+func (t *Transport) fit(rpc *raft.RPC) {
 	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok {
 		return
 	}
 	if r.PrevLogEntry > 0 {
-		t.holds(string(r.ID), r.LeaderCommitIndex) // a leader commits only what it has on its disk
+		t.c.Durable(string(r.ID), r.LeaderCommitIndex) // a leader commits only what it has on its disk
 	}
-	n, end := uint64(len(r.Entries)), t.snapshot()
+	n := uint64(len(r.Entries))
+	endIndex, endTerm := t.c.Snapshot()
 	if n > 0 {
 		t.gotEntries.Store(int64(time.Since(epoch)))
 	}
-	r.LeaderCommitIndex = min(r.LeaderCommitIndex, max(r.PrevLogEntry+n, end.Index))
-	if r.PrevLogEntry == 0 || r.PrevLogEntry > end.Index || r.PrevLogEntry == end.Index && r.PrevLogTerm != end.Term {
+	r.LeaderCommitIndex = min(r.LeaderCommitIndex, max(r.PrevLogEntry+n, endIndex))
+	if r.PrevLogEntry == 0 || r.PrevLogEntry > endIndex || r.PrevLogEntry == endIndex && r.PrevLogTerm != endTerm {
 		return
 	}
-	r.Entries = r.Entries[min(end.Index-r.PrevLogEntry, n):]
+	r.Entries = r.Entries[min(endIndex-r.PrevLogEntry, n):]
 	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // raft does not look then
 }
 
 var (
-	_ raft.Transport   = (*namedTransport)(nil)
-	_ raft.WithPreVote = (*namedTransport)(nil)
-	_ raft.WithClose   = (*namedTransport)(nil)
+	_ raft.Transport   = (*Transport)(nil)
+	_ raft.WithPreVote = (*Transport)(nil)
+	_ raft.WithClose   = (*Transport)(nil)
 )
 
 // named returns the address that [stream.Dial] takes.
-func (t *namedTransport) named(id raft.ServerID, a raft.ServerAddress) raft.ServerAddress {
-	return raft.ServerAddress(id) + "@" + t.current(id, a)
+func (t *Transport) named(id raft.ServerID, a raft.ServerAddress) raft.ServerAddress {
+	return raft.ServerAddress(id) + "@" + t.c.CurrentAddress(id, a)
 }
 
-// AppendEntriesPipeline implements raft.Transport with a [pipeline.Pipeline].
-func (t *namedTransport) AppendEntriesPipeline(id raft.ServerID,
+// AppendEntriesPipeline implements raft.Transport with a [pipeline].
+func (t *Transport) AppendEntriesPipeline(id raft.ServerID,
 	a raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, t.named(id, a))
 	if err != nil {
 		return nil, err
 	}
-	return pipeline.New(p, t.leader, func(req *raft.AppendEntriesRequest) error { return t.acknowledged(id, req) }), nil
+	return newPipeline(p, t.leader, func(req *raft.AppendEntriesRequest) error { return t.acknowledged(id, req) }), nil
 }
 
 // acknowledged notes which entries a node said that it has on disk.  Only committed ones count,
 // since others may be deleted again.  It returns when this node has them on its disk, too.  After
 // an error raft must not hear of the answer.
-func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest) error {
+func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest) error {
 	last := req.PrevLogEntry + uint64(len(req.Entries))
-	t.holds(string(id), min(last, req.LeaderCommitIndex))
+	t.c.Durable(string(id), min(last, req.LeaderCommitIndex))
 	if len(req.Entries) == 0 {
 		return nil // raft counts nothing by it
 	}
-	return t.written.Await(last, t.ctx.Done())
+	return t.c.Writes.Await(last, t.ctx.Done())
 }
 
 // AppendEntries tries again while a node is down, for as long as this one leads it.  Raft's
@@ -262,17 +303,17 @@ func (t *namedTransport) acknowledged(id raft.ServerID, req *raft.AppendEntriesR
 // An answer does not count if the configuration has changed the node's address meanwhile.  The
 // request goes again, to the new address.  Raft would record the answer while it writes that
 // address, which is a data race (v1.7.3: replication.go, updateLastAppended).
-func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
+func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0 {
-		return t.leader.End.Heartbeat(t.heartbeatTimeout, func() error { return t.appendEntries(id, a, req, resp) })
+		return t.End.Heartbeat(t.c.HeartbeatTimeout, func() error { return t.appendEntries(id, a, req, resp) })
 	}
 	accepted := 0
-	for part := range pipeline.Split(req) {
+	for part := range split(req) {
 		var answer raft.AppendEntriesResponse
 		err := t.appendEntries(id, a, part, &answer)
 		if err != nil || !answer.Success {
-			if accepted == 0 || t.configured(id) != string(a) {
+			if accepted == 0 || t.c.ConfiguredAddress(id) != string(a) {
 				*resp = answer
 				return err
 			}
@@ -284,36 +325,36 @@ func (t *namedTransport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	return nil
 }
 
-func (t *namedTransport) appendEntries(id raft.ServerID, a raft.ServerAddress,
+func (t *Transport) appendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if err := t.written.Err(); err != nil {
+	if err := t.c.Writes.Err(); err != nil {
 		return err // without heartbeats raft stops leading, and the others elect a node that can write
 	}
 	for {
 		err := t.NetworkTransport.AppendEntries(id, t.named(id, a), req, resp)
-		if now := t.configured(id); now != "" && now != string(a) {
+		if now := t.c.ConfiguredAddress(id); now != "" && now != string(a) {
 			return fmt.Errorf("cluster: node %s has moved from %s to %s", id, a, now)
 		}
 		if err == nil && resp.Success {
 			return t.acknowledged(id, req)
 		}
-		if _, down := errors.AsType[*unreachableError](err); !down || !t.patient(id) || !t.wait() {
+		if _, down := errors.AsType[*UnreachableError](err); !down || !t.c.Leads(id) || !t.wait() {
 			return err
 		}
 	}
 }
 
 // RequestVote asks for a vote when this node's own pledge is over.
-func (t *namedTransport) RequestVote(id raft.ServerID, a raft.ServerAddress,
+func (t *Transport) RequestVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	// Raft is in the new term, so that this node gives its old leader no further pledge.
-	if !deadline.Sleep(t.ctx, t.pledge.Left()) {
+	if !deadline.Sleep(t.ctx, t.Lease.Left()) {
 		return context.Cause(t.ctx)
 	}
 	return pastPool(func() error { return t.NetworkTransport.RequestVote(id, t.named(id, a), req, resp) })
 }
 
-func (t *namedTransport) RequestPreVote(id raft.ServerID, a raft.ServerAddress,
+func (t *Transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return pastPool(func() error { return t.NetworkTransport.RequestPreVote(id, t.named(id, a), req, resp) })
 }
@@ -327,30 +368,35 @@ const maxPool = 3
 func pastPool(ask func() error) (err error) {
 	for range maxPool + 1 {
 		err = ask()
-		if _, down := errors.AsType[*unreachableError](err); err == nil || down {
+		if _, down := errors.AsType[*UnreachableError](err); err == nil || down {
 			break
 		}
 	}
 	return err
 }
 
-func (t *namedTransport) TimeoutNow(id raft.ServerID, a raft.ServerAddress,
+func (t *Transport) TimeoutNow(id raft.ServerID, a raft.ServerAddress,
 	req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return t.NetworkTransport.TimeoutNow(id, t.named(id, a), req, resp)
 }
 
-func (t *namedTransport) InstallSnapshot(id raft.ServerID, a raft.ServerAddress,
+func (t *Transport) InstallSnapshot(id raft.ServerID, a raft.ServerAddress,
 	req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, r io.Reader) error {
 	return t.NetworkTransport.InstallSnapshot(id, t.named(id, a), req, resp, r)
 }
 
-// standForElection gives raft the message by which a leader makes a follower a candidate.
-func (t *namedTransport) standForElection(ctx context.Context, leader raft.ServerID) error {
-	t.standsUntil.Store(int64(time.Since(epoch) + t.election))
-	answer := make(chan raft.RPCResponse, 1)
+// StandForElection gives raft the message by which a leader makes a follower a candidate.
+func (t *Transport) StandForElection(ctx context.Context, leader raft.ServerID) error {
+	t.standsUntil.Store(int64(time.Since(epoch) + t.c.ElectionTimeout))
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader)}
+	return t.Inject(ctx, &raft.TimeoutNowRequest{RPCHeader: header})
+}
+
+// Inject hands raft a request as if another node had sent it, and returns when raft has handled it.
+func (t *Transport) Inject(ctx context.Context, request any) error {
+	answer := make(chan raft.RPCResponse, 1)
 	select {
-	case t.rpcs <- raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}, RespChan: answer}:
+	case t.rpcs <- raft.RPC{Command: request, RespChan: answer}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

@@ -1,4 +1,4 @@
-package cluster
+package raftext
 
 import (
 	"bytes"
@@ -34,9 +34,9 @@ func receiveSnapshot(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
 // it.  Such a snapshot arrives when the leader has given up on it and the network delivers it late,
 // when the leader sends it again because this node's disk is slower than its timeout, and when a
 // new leader has an older one than the deposed leader had.
-func (t *namedTransport) skip(rpc *raft.RPC) bool {
+func (t *Transport) skip(rpc *raft.RPC) bool {
 	r, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || !t.covers(r.LastLogIndex, r.LastLogTerm) {
+	if !ok || !t.c.Covers(r.LastLogIndex, r.LastLogTerm) {
 		return false
 	}
 	rpc.Respond(&raft.InstallSnapshotResponse{Term: r.Term, Success: true}, nil)

@@ -1,4 +1,4 @@
-package pledge
+package raftext
 
 import (
 	"testing"
@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-func TestPledge(t *testing.T) {
+func TestLeaderLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := New(time.Second)
+		p := newLeaderLease(time.Second)
 		vote := func(want bool, when string) {
 			t.Helper()
 			if got := p.BeginVote(); got != want {
 				t.Errorf("vote %s: got %t, want %t", when, got, want)
 			} else if got {
-				if p.Give(time.Millisecond) {
+				if p.Grant(time.Millisecond) {
 					t.Errorf("vote %s: a pledge was given while raft decides", when)
 				}
 				p.EndVote()
@@ -24,7 +24,7 @@ func TestPledge(t *testing.T) {
 		vote(false, "just after the start")
 		time.Sleep(time.Second + 1)
 		vote(true, "later")
-		if !p.Give(time.Second) || !p.Give(time.Millisecond) || p.Give(2*time.Second) {
+		if !p.Grant(time.Second) || !p.Grant(time.Millisecond) || p.Grant(2*time.Second) {
 			t.Error("want pledges for a second and less, and none for longer")
 		}
 		vote(false, "after a pledge")

@@ -1,4 +1,4 @@
-package raftlog
+package raftext
 
 import (
 	"fmt"
@@ -18,7 +18,7 @@ func TestRaftLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var text strings.Builder
 		stopping := false
-		log := New(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{
+		log := NewLogger(slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{
 			ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 				if a.Key == slog.TimeKey {
 					return slog.Attr{}

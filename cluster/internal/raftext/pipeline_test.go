@@ -1,4 +1,4 @@
-package pipeline
+package raftext
 
 import (
 	"errors"
@@ -16,8 +16,8 @@ import (
 
 const idlePeriod = 250 * time.Millisecond
 
-func leader(commit func() (index, term uint64)) Leader {
-	return Leader{Commit: commit, End: new(End), IdlePeriod: idlePeriod}
+func leader(commit func() (index, term uint64)) leaderState {
+	return leaderState{Commit: commit, End: new(LogEnd), IdlePeriod: idlePeriod}
 }
 
 // TestPipelineEndsWhenRefused sends as raft does after it has stopped taking answers because a
@@ -53,7 +53,7 @@ func TestPipelineEndsWhenRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := New(inner, leader(nil), func(*raft.AppendEntriesRequest) error { return nil })
+	p := newPipeline(inner, leader(nil), func(*raft.AppendEntriesRequest) error { return nil })
 	defer p.Close()
 	send := func() error {
 		_, err := p.AppendEntries(&raft.AppendEntriesRequest{}, &raft.AppendEntriesResponse{})
@@ -98,7 +98,7 @@ func (brokenPipeline) Close() error                       { return nil }
 // refusal takes its place.
 func TestPipelineUnsent(t *testing.T) {
 	t.Parallel()
-	p := New(brokenPipeline{}, leader(nil), func(*raft.AppendEntriesRequest) error { t.Error("counts as accepted"); return nil })
+	p := newPipeline(brokenPipeline{}, leader(nil), func(*raft.AppendEntriesRequest) error { t.Error("counts as accepted"); return nil })
 	defer p.Close()
 	req := &raft.AppendEntriesRequest{Term: 7}
 	for range 3 {
@@ -128,7 +128,7 @@ func TestLargeRequestIsSentInParts(t *testing.T) {
 			req.Entries = append(req.Entries, &raft.Log{Index: uint64(8 + i), Term: uint64(8 + i), Data: make([]byte, n)})
 		}
 		follower := &willingPipeline{}
-		p := New(follower, leader(nil), nil)
+		p := newPipeline(follower, leader(nil), nil)
 		p.AppendEntries(&req, new(raft.AppendEntriesResponse))
 		p.Close()
 		var got []int
@@ -171,7 +171,7 @@ func (w *willingPipeline) Close() error                       { return nil }
 func TestAcceptanceThatDoesNotCount(t *testing.T) {
 	t.Parallel()
 	follower, full := &willingPipeline{answers: make(chan raft.AppendFuture)}, errors.New("disk full")
-	p := New(follower, leader(nil), func(*raft.AppendEntriesRequest) error { return full })
+	p := newPipeline(follower, leader(nil), func(*raft.AppendEntriesRequest) error { return full })
 	defer p.Close()
 	sent, _ := p.AppendEntries(&raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 1}}}, nil)
 	follower.answers <- sent
@@ -185,7 +185,7 @@ func TestAnswersAreHeld(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		follower, disk := &willingPipeline{answers: make(chan raft.AppendFuture)}, make(chan error)
-		p := New(follower, leader(nil), func(*raft.AppendEntriesRequest) error { return <-disk })
+		p := newPipeline(follower, leader(nil), func(*raft.AppendEntriesRequest) error { return <-disk })
 		defer p.Close()
 		var sent []raft.AppendFuture
 		for range maxHeld {
@@ -207,7 +207,7 @@ func TestFollowerIsToldOfCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var index, term atomic.Uint64
 		follower := &willingPipeline{answers: make(chan raft.AppendFuture)}
-		p := New(follower, leader(func() (uint64, uint64) { return index.Load(), term.Load() }), func(*raft.AppendEntriesRequest) error { return nil })
+		p := newPipeline(follower, leader(func() (uint64, uint64) { return index.Load(), term.Load() }), func(*raft.AppendEntriesRequest) error { return nil })
 		defer p.Close()
 		send := func(entry uint64) raft.AppendFuture {
 			f, _ := p.AppendEntries(&raft.AppendEntriesRequest{
@@ -255,7 +255,7 @@ func TestIdleFollowerGetsLess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const every = 25 * time.Millisecond
 		follower := &willingPipeline{}
-		p := New(follower, leader(nil), nil)
+		p := newPipeline(follower, leader(nil), nil)
 		defer p.Close()
 		for _, step := range []struct {
 			name    string
@@ -289,13 +289,13 @@ func TestRestEndsAtOnce(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		before bool // it happens before raft's request comes
-		happen func(p *Pipeline, stop chan struct{})
+		happen func(p *pipeline, stop chan struct{})
 	}{
-		{"an entry", false, func(p *Pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
-		{"an entry that raft has not seen yet", true, func(p *Pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
-		{"it is stirred", false, func(p *Pipeline, _ chan struct{}) { p.leader.End.Stir() }},
-		{"the node stops", false, func(_ *Pipeline, stop chan struct{}) { close(stop) }},
-		{"the pipeline is closed", false, func(p *Pipeline, _ chan struct{}) { p.Close() }},
+		{"an entry", false, func(p *pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
+		{"an entry that raft has not seen yet", true, func(p *pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
+		{"it is stirred", false, func(p *pipeline, _ chan struct{}) { p.leader.End.Stir() }},
+		{"the node stops", false, func(_ *pipeline, stop chan struct{}) { close(stop) }},
+		{"the pipeline is closed", false, func(p *pipeline, _ chan struct{}) { p.Close() }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -303,7 +303,7 @@ func TestRestEndsAtOnce(t *testing.T) {
 				follower, l, stop := &willingPipeline{}, leader(nil), make(chan struct{})
 				l.Stop = stop
 				l.End.Set(7)
-				p := New(follower, l, nil)
+				p := newPipeline(follower, l, nil)
 				defer p.Close()
 				req := &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: 7, LeaderCommitIndex: 7}
 				p.AppendEntries(req, nil)

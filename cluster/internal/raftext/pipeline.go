@@ -1,5 +1,4 @@
-// Package pipeline sends log entries to a follower.
-package pipeline
+package raftext
 
 import (
 	"math"
@@ -12,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// Pipeline is raft's pipeline for log entries, changed in four places (raft v1.7.3: replication.go,
+// pipeline is raft's pipeline for log entries, changed in four places (raft v1.7.3: replication.go,
 // pipelineReplicate; net_transport.go, netPipeline).
 //
 // It closes when a follower refuses an entry or does not answer.  Raft then takes no more answers
@@ -31,7 +30,7 @@ import (
 // Raft sends a request each time that CommitTimeout is over, also when it has nothing to say.  That
 // would be most of the work of an idle cluster, so after [IdleAfter] the pipeline has each of them
 // wait until its period is over, or there is a new entry.
-type Pipeline struct {
+type pipeline struct {
 	raft.AppendPipeline
 	success func(*raft.AppendEntriesRequest) error
 	answers chan raft.AppendFuture
@@ -39,7 +38,7 @@ type Pipeline struct {
 	closed  chan struct{}
 	close   func()
 
-	leader Leader
+	leader leaderState
 	idle   *time.Timer // runs tell
 
 	sending sync.Mutex // held while a request is sent; guards the next two
@@ -50,11 +49,11 @@ type Pipeline struct {
 	accepted atomic.Uint64 // the last entry that the follower has accepted
 }
 
-// Leader is what a pipeline knows of its node.
-type Leader struct {
+// leaderState is what a pipeline knows of its node.
+type leaderState struct {
 	// Commit returns raft's commit index, and its term as of a moment after that.
 	Commit func() (index, term uint64)
-	End    *End
+	End    *LogEnd
 	Stop   <-chan struct{} // closed when the node stops
 	// IdlePeriod is between two requests to an idle follower.  They find a connection that has
 	// ended, and tell a follower that was restarted what is committed.
@@ -72,12 +71,12 @@ const IdleAfter = time.Second
 // the follower goes on hearing from a leader whose disk is slow: for 5 to 10 s.
 const maxHeld = 256
 
-// New takes over p, and calls success for each request that the follower accepted.  Raft gets the
+// newPipeline takes over p, and calls success for each request that the follower accepted.  Raft gets the
 // answer when success has returned, and a refusal if that was with an error.  Raft closes every
 // pipeline, which ends the goroutines.
-func New(p raft.AppendPipeline, leader Leader, success func(*raft.AppendEntriesRequest) error) *Pipeline {
+func newPipeline(p raft.AppendPipeline, leader leaderState, success func(*raft.AppendEntriesRequest) error) *pipeline {
 	closed := make(chan struct{})
-	w := &Pipeline{
+	w := &pipeline{
 		AppendPipeline: p, success: success, leader: leader, news: time.Now(),
 		answers: make(chan raft.AppendFuture), unsent: make(chan raft.AppendFuture, 1),
 		closed: closed, close: sync.OnceFunc(func() { close(closed) }),
@@ -90,7 +89,7 @@ func New(p raft.AppendPipeline, leader Leader, success func(*raft.AppendEntriesR
 }
 
 // AppendEntries implements raft.AppendPipeline.  It never returns an error; see Pipeline.
-func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
+func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.isIdle(req) && !p.rest(req) {
 		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
@@ -98,7 +97,7 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	var f raft.AppendFuture
-	for part := range Split(req) { // raft takes the answer to each part from Consumer
+	for part := range split(req) { // raft takes the answer to each part from Consumer
 		if part != req {
 			resp = new(raft.AppendEntriesResponse)
 		}
@@ -112,7 +111,7 @@ func (p *Pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 
 // isIdle reports whether neither req nor any request of the last [IdleAfter] has told the follower
 // something, or was sent while an entry waited for its commit.
-func (p *Pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
+func (p *pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.next.LeaderCommitIndex || req.LeaderCommitIndex < req.PrevLogEntry {
@@ -123,8 +122,8 @@ func (p *Pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
 
 // rest waits until the idle period is over, and reports whether req is to be sent then.  The wait
 // ends early if raft has something better to do: to send a new entry, or to stop.  So the node
-// calls [End.Stir] when it leads no more.
-func (p *Pipeline) rest(req *raft.AppendEntriesRequest) bool {
+// calls [LogEnd.Stir] when it leads no more.
+func (p *pipeline) rest(req *raft.AppendEntriesRequest) bool {
 	moved := p.leader.End.after(req.PrevLogEntry)
 	if moved == nil {
 		return true
@@ -139,7 +138,7 @@ func (p *Pipeline) rest(req *raft.AppendEntriesRequest) bool {
 	return false
 }
 
-func (p *Pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) raft.AppendFuture {
+func (p *pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) raft.AppendFuture {
 	p.next = *req
 	if n := len(req.Entries); n > 0 {
 		p.next.PrevLogEntry, p.next.PrevLogTerm, p.next.Entries = req.Entries[n-1].Index, req.Entries[n-1].Term, nil
@@ -158,7 +157,7 @@ func (p *Pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendE
 
 // tell sends what raft would when its CommitTimeout is over, if the follower learns something by
 // it.
-func (p *Pipeline) tell() {
+func (p *pipeline) tell() {
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	select {
@@ -182,7 +181,7 @@ func (p *Pipeline) tell() {
 
 // collect takes answers until the pipeline is closed.  Raft's own pipeline sends nothing while an
 // answer waits.
-func (p *Pipeline) collect(held chan<- raft.AppendFuture) {
+func (p *pipeline) collect(held chan<- raft.AppendFuture) {
 	for {
 		select {
 		case f := <-p.AppendPipeline.Consumer():
@@ -198,7 +197,7 @@ func (p *Pipeline) collect(held chan<- raft.AppendFuture) {
 }
 
 // forward passes answers on until one is a refusal, or the pipeline is closed.
-func (p *Pipeline) forward(held <-chan raft.AppendFuture) {
+func (p *pipeline) forward(held <-chan raft.AppendFuture) {
 	for {
 		var f raft.AppendFuture
 		select {
@@ -229,10 +228,10 @@ func (p *Pipeline) forward(held <-chan raft.AppendFuture) {
 }
 
 // Consumer implements raft.AppendPipeline.
-func (p *Pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
 
 // Close implements raft.AppendPipeline.
-func (p *Pipeline) Close() error {
+func (p *pipeline) Close() error {
 	p.close()
 	p.idle.Stop()
 	return p.AppendPipeline.Close()

@@ -1,4 +1,4 @@
-package pipeline
+package raftext
 
 import (
 	"iter"
@@ -11,10 +11,10 @@ import (
 // take longer than a request may.
 const maxAppendBytes = 2 << 20
 
-// Split yields the requests in which req is sent, in order.  That is req itself if it is small
+// split yields the requests in which req is sent, in order.  That is req itself if it is small
 // enough.  All of them are to be sent: raft has read the entries from disk, and would read again
 // what is left over.
-func Split(req *raft.AppendEntriesRequest) iter.Seq[*raft.AppendEntriesRequest] {
+func split(req *raft.AppendEntriesRequest) iter.Seq[*raft.AppendEntriesRequest] {
 	return func(yield func(*raft.AppendEntriesRequest) bool) {
 		if fitting(req.Entries) == len(req.Entries) {
 			yield(req)

@@ -1,5 +1,4 @@
-// Package raftlog lets hashicorp/raft write to a slog.Logger.
-package raftlog
+package raftext
 
 import (
 	"context"
@@ -28,7 +27,7 @@ type raftLogger struct {
 
 var _ hclog.Logger = (*raftLogger)(nil)
 
-func New(l *slog.Logger, stopping func() bool) hclog.Logger {
+func NewLogger(l *slog.Logger, stopping func() bool) hclog.Logger {
 	return &raftLogger{l: l, stopping: stopping, said: &Warnings{}, name: "raft"}
 }
 
