@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Members returns the nodes of the cluster.  Errors are those of [Node.View].
@@ -73,7 +75,7 @@ func (n *Node) Health(ctx context.Context) []Health {
 // would answer.  Other errors are [ErrUnknownNode] and those of [Node.Apply].
 func (n *Node) RemoveMember(ctx context.Context, id string) error {
 	remove := func(ctx context.Context, t *term) error { return t.remove(ctx, id) }
-	return n.forward.request(ctx, requestRemove, appendString(nil, id), remove)
+	return n.forward.request(ctx, requestRemove, transport.AppendString(nil, id), remove)
 }
 
 // TransferLeadership hands leadership to the node with that id, or to the most up-to-date voter if
@@ -111,7 +113,7 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 			return nil
 		}
 		transfer := func(ctx context.Context, t *term) ([]byte, error) { return nil, t.transfer(ctx, id) }
-		_, err := n.forward.onLeader(ctx, requestTransfer, appendString(nil, id), transfer)
+		_, err := n.forward.onLeader(ctx, requestTransfer, transport.AppendString(nil, id), transfer)
 		return err
 	})
 	if err != nil {

@@ -6,6 +6,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // admission is this node's side of the handshake between nodes: it says who this node is, and
@@ -13,54 +15,54 @@ import (
 type admission struct {
 	self    peer
 	dir     *storage.Dir
-	stream  *stream
+	stream  *transport.Port
 	view    func() *fsm.View
 	members *members
 	arbiter *arbiter
 	former  *former
 }
 
-// preamble returns what this node says of itself when it dials.
-func (a *admission) preamble(kind connKind) preamble {
+// hello returns what this node says of itself when it dials.
+func (a *admission) hello(kind transport.ConnKind) transport.Hello {
 	id := a.dir.Identity()
 	self := a.arbiter.process()
-	p := preamble{
-		kind: kind, group: registryGroup, cluster: id.Cluster, id: self.id, address: self.address,
-		lineage: self.lineage, last: self.last, begins: self.begins,
+	p := transport.Hello{
+		Kind: kind, Group: transport.RegistryGroup, Cluster: id.Cluster, ID: self.id, Address: self.address,
+		History: self.lineage, Last: self.last, Starting: self.begins,
 	}
-	if p.cluster == "" && id.Promise != nil && id.Promise.Bound {
-		p.cluster = id.Promise.Cluster
+	if p.Cluster == "" && id.Promise != nil && id.Promise.Bound {
+		p.Cluster = id.Promise.Cluster
 	}
 	return p
 }
 
 // admit judges the preamble of another node.
-func (a *admission) admit(p *preamble) handshakeReply {
+func (a *admission) admit(p *transport.Hello) transport.Reply {
 	id := a.dir.Identity()
-	reply := handshakeReply{cluster: id.Cluster, id: a.self.ID, lineage: id.Incarnations, last: a.arbiter.last}
-	other, known := a.view().Node(p.id)
+	reply := transport.Reply{Cluster: id.Cluster, ID: a.self.ID, History: id.Incarnations, Last: a.arbiter.last}
+	other, known := a.view().Node(p.ID)
 	switch {
-	case p.group != registryGroup || p.kind < kindRaft || p.kind > kindProbe:
-		reply.status, reply.text = statusRefused, fmt.Sprintf("no group %q, or kind %d", p.group, p.kind)
-	case p.target != "" && p.target != a.self.ID:
-		reply.status, reply.text = statusRefused, "not node "+p.target
-	case p.cluster != "" && id.Cluster != "" && p.cluster != id.Cluster:
-		reply.status, reply.text = statusWrongCluster, fmt.Sprintf("cluster %s, not %s", id.Cluster, p.cluster)
+	case p.Group != transport.RegistryGroup || p.Kind < transport.KindRaft || p.Kind > transport.KindProbe:
+		reply.Status, reply.Text = transport.StatusRefused, fmt.Sprintf("no group %q, or kind %d", p.Group, p.Kind)
+	case p.Target != "" && p.Target != a.self.ID:
+		reply.Status, reply.Text = transport.StatusRefused, "not node "+p.Target
+	case p.Cluster != "" && id.Cluster != "" && p.Cluster != id.Cluster:
+		reply.Status, reply.Text = transport.StatusWrongCluster, fmt.Sprintf("cluster %s, not %s", id.Cluster, p.Cluster)
 	case known && other.Removed:
-		reply.status, reply.text = statusRemoved, "node "+p.id+" was removed"
-	case p.kind != kindProbe:
-		reply.status, reply.text = a.arbiter.recognize(p.process())
+		reply.Status, reply.Text = transport.StatusRemoved, "node "+p.ID+" was removed"
+	case p.Kind != transport.KindProbe:
+		reply.Status, reply.Text = a.arbiter.recognize(processOf(p))
 	}
 	switch {
-	case reply.status != statusOK:
-	case p.kind == kindRaft && !a.members.awaitRaft(a.stream.ctx):
-		reply.status, reply.text = statusRefused, ErrStopped.Error()
-	case p.kind == kindRaft:
-		if err := a.former.bind(p.cluster); err != nil {
-			reply.status, reply.text = statusRefused, err.Error()
+	case reply.Status != transport.StatusOK:
+	case p.Kind == transport.KindRaft && !a.members.awaitRaft(a.stream.Context()):
+		reply.Status, reply.Text = transport.StatusRefused, ErrStopped.Error()
+	case p.Kind == transport.KindRaft:
+		if err := a.former.bind(p.Cluster); err != nil {
+			reply.Status, reply.Text = transport.StatusRefused, err.Error()
 		}
-	case p.cluster == "" && id.Cluster == "":
-		a.former.see(peer{p.id, p.address})
+	case p.Cluster == "" && id.Cluster == "":
+		a.former.see(peer{p.ID, p.Address})
 	}
 	return reply
 }

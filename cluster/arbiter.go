@@ -13,6 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // roster remembers which process runs each of the other nodes.
@@ -62,7 +64,7 @@ type arbiter struct {
 	last   uint64 // index of the last log entry when the node was opened
 	opts   *Options
 	dir    *storage.Dir
-	stream *stream
+	stream *transport.Port
 	view   func() *fsm.View
 	fail   func(error) // stops the node
 
@@ -81,7 +83,7 @@ func (a *arbiter) process() process {
 
 // recognize judges a process that says it runs a node.  It asks the process that ran the node
 // before whether it still does.  That takes an election time-out if nobody answers there.
-func (a *arbiter) recognize(p process) (handshakeStatus, string) {
+func (a *arbiter) recognize(p process) (transport.Status, string) {
 	if p.id == a.self.ID {
 		return a.confront(p)
 	}
@@ -90,9 +92,9 @@ func (a *arbiter) recognize(p process) (handshakeStatus, string) {
 	before := a.roster.get(p.id)
 	switch {
 	case !p.lineage.Follows(logged):
-		return statusDuplicate, "another process has run node " + p.id + " since"
+		return transport.StatusDuplicate, "another process has run node " + p.id + " since"
 	case latest == before.lineage.Latest():
-		return statusOK, ""
+		return transport.StatusOK, ""
 	case before.id == "":
 		node, _ := view.Node(p.id)
 		before.process = process{id: p.id, address: node.RaftAddress, lineage: storage.History{logged}}
@@ -101,18 +103,23 @@ func (a *arbiter) recognize(p process) (handshakeStatus, string) {
 	old := before.lineage.Latest()
 	settled := old == latest || p.lineage.Outdates(old) || !before.lineage.Follows(logged)
 	if !settled && a.lives(before.process, latest) {
-		return statusDuplicate, fmt.Sprintf("node %s runs at %s", p.id, before.address)
+		return transport.StatusDuplicate, fmt.Sprintf("node %s runs at %s", p.id, before.address)
 	}
 	m := met{process: p}
 	if p.lineage.Follows(old) {
 		if m.holds = before.holds; p.last < m.holds {
-			return statusRolledBack, fmt.Sprintf("ends with entry %d, after node %s had acknowledged entry %d",
+			return transport.StatusRolledBack, fmt.Sprintf("ends with entry %d, after node %s had acknowledged entry %d",
 				p.last, p.id, m.holds)
 		}
 	}
 	a.roster.put(m)
-	a.stream.sever(p.id, func(l storage.History) bool { return l.Latest() == latest })
-	return statusOK, ""
+	a.stream.Sever(p.id, func(h []uint64) bool { return storage.History(h).Latest() == latest })
+	return transport.StatusOK, ""
+}
+
+// verify is recognize for the process that accepted a connection at address.
+func (a *arbiter) verify(address string, r *transport.Reply) (transport.Status, string) {
+	return a.recognize(process{id: r.ID, address: address, lineage: r.History, last: r.Last})
 }
 
 // lives reports whether a process runs the node at p's address that is not the one of incarnation
@@ -121,31 +128,31 @@ func (a *arbiter) lives(p process, but uint64) bool {
 	if p.address == "" || p.lineage.Latest() == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(a.stream.ctx, a.opts.timing.election)
+	ctx, cancel := context.WithTimeout(a.stream.Context(), a.opts.timing.election)
 	defer cancel()
-	conn, reply, _ := a.stream.connect(ctx, kindProbe, p.address, p.id)
+	conn, reply, _ := a.stream.Connect(ctx, transport.KindProbe, p.address, p.id)
 	if conn != nil {
 		conn.Close()
 	}
-	return reply != nil && reply.id == p.id && reply.lineage.Latest() != but
+	return reply != nil && reply.ID == p.id && storage.History(reply.History).Latest() != but
 }
 
 // confront judges a process that says it runs this very node.  A process that runs already objects
 // to one that begins.  If both begin, the older one objects.  If both run, the log decides, since
 // this one may have been away while the others let the next one in.  So one of them stays.
-func (a *arbiter) confront(p process) (handshakeStatus, string) {
+func (a *arbiter) confront(p process) (transport.Status, string) {
 	own := a.process()
 	theirs, ours := p.lineage.Latest(), own.lineage.Latest()
 	if theirs == ours || !p.begins || own.begins && theirs < ours {
-		return statusOK, ""
+		return transport.StatusOK, ""
 	}
-	return statusDuplicate, fmt.Sprintf("node %s runs at %s", a.self.ID, own.address)
+	return transport.StatusDuplicate, fmt.Sprintf("node %s runs at %s", a.self.ID, own.address)
 }
 
 // introduce tells the other members that this process begins to run the node, before raft hears or
 // says anything.  One of them may object, or the process that runs the node already.  If nobody
 // answers, as when all were restarted, the node goes on.
-func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, links *links) error {
+func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, links *transport.Pool) error {
 	if len(a.process().lineage) == 1 {
 		return nil // this process made the directory, so that there is no copy yet
 	}
@@ -168,14 +175,14 @@ func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, lin
 		}
 	}
 	await.Each(targets, func(p peer) {
-		l, err := links.get(asking, p.Address, p.ID)
+		l, err := links.Get(asking, p.Address, p.ID)
 		if err != nil {
 			return
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		if silent[l.peer.id] {
-			if delete(silent, l.peer.id); len(silent) == 0 {
+		if silent[l.Peer.ID] {
+			if delete(silent, l.Peer.ID); len(silent) == 0 {
 				cancel() // all have answered, though perhaps elsewhere than where they were
 			}
 		}
@@ -184,15 +191,15 @@ func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, lin
 }
 
 // turnedAway hears why another node refused a connection of this one.
-func (a *arbiter) turnedAway(kind connKind, r *handshakeReply, err error) {
+func (a *arbiter) turnedAway(kind transport.ConnKind, r *transport.Reply, err error) {
 	switch {
-	case r.status == statusDuplicate:
-		a.fail(a.duplicate(r.text))
-	case r.status == statusRolledBack:
-		a.fail(storage.Damaged(a.dir.Path, r.text))
-	case r.status == statusRemoved && kind == kindRaft:
+	case r.Status == transport.StatusDuplicate:
+		a.fail(a.duplicate(r.Text))
+	case r.Status == transport.StatusRolledBack:
+		a.fail(storage.Damaged(a.dir.Path, r.Text))
+	case r.Status == transport.StatusRemoved && kind == transport.KindRaft:
 		a.fail(err)
-	case errors.Is(err, ErrWrongCluster) && kind == kindRaft:
+	case errors.Is(err, ErrWrongCluster) && kind == transport.KindRaft:
 		a.opts.Logger.Warn("cluster: another cluster at the address of a member", "err", err)
 	}
 }
@@ -221,7 +228,7 @@ func (a *arbiter) observe(changes []fsm.Change) {
 func (a *arbiter) overrule(id string) {
 	logged := a.view().Incarnation(id)
 	if id != a.self.ID {
-		a.stream.sever(id, func(l storage.History) bool { return l.Follows(logged) })
+		a.stream.Sever(id, func(h []uint64) bool { return storage.History(h).Follows(logged) })
 	} else if !a.process().lineage.Follows(logged) {
 		a.fail(a.duplicate("another process has run node " + id + " since"))
 	}

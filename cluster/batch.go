@@ -12,10 +12,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Bounds of what the leader takes.
@@ -30,7 +31,7 @@ const (
 )
 
 // The largest command fits into a request to the leader.
-const _ = uint(frames.MaxBytes - maxEventsBytes - 4<<10)
+const _ = uint(transport.MaxFrameBytes - maxEventsBytes - 4<<10)
 
 // proposal is a command on its way into the log.
 type proposal struct {

@@ -8,9 +8,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dead"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // A nonvoter gets its vote when it was seen promoteAfter times in a row within promoteWithin
@@ -60,7 +61,7 @@ func (t *term) tend(s raft.Server, ready map[string]int) error {
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
-	st, err := t.members.links.status(ctx, peer{id, string(s.Address)})
+	st, err := t.members.status(ctx, peer{id, string(s.Address)})
 	// A node that has applied nothing may still wait for a snapshot, however short the log is.
 	if err != nil || st.applied == 0 || st.applied+promoteWithin < t.raft.CommitIndex() || t.wantsEvents(ctx, s) {
 		ready[id] = 0
@@ -90,7 +91,7 @@ func (t *term) move(s raft.Server, to raft.ServerAddress) error {
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
 	if string(s.ID) != t.id {
-		if _, err := t.members.links.status(ctx, peer{string(s.ID), string(to)}); err != nil {
+		if _, err := t.members.status(ctx, peer{string(s.ID), string(to)}); err != nil {
 			return err
 		}
 	}
@@ -174,7 +175,7 @@ func (t *term) checkQuorumWithout(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
-	if answer += len(t.members.links.statuses(ctx, others)); answer <= voters/2 {
+	if answer += len(t.members.statuses(ctx, others)); answer <= voters/2 {
 		return fmt.Errorf("cluster: without node %s only %d of %d voters answer: no majority",
 			id, answer, voters)
 	}
@@ -187,7 +188,7 @@ func (t *term) join(ctx context.Context, p peer) error {
 	if v, ok := t.view().Node(p.ID); ok && v.Removed {
 		return fmt.Errorf("%w: %s", ErrRemoved, p.ID)
 	}
-	if _, err := dialer.CheckAddress(p.Address); err != nil || p.ID == "" {
+	if _, err := transport.CheckAddress(p.Address); err != nil || p.ID == "" {
 		return fmt.Errorf("cluster: join of node %q: %w", p.ID, err)
 	}
 	// No lock is held while other nodes are asked.  If two nodes join with one address at the same
@@ -216,7 +217,7 @@ func (t *term) join(ctx context.Context, p peer) error {
 func (t *term) replace(ctx context.Context, old raft.Server, p peer) error {
 	ask, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
-	st, err := t.members.links.status(ask, peer{"", p.Address})
+	st, err := t.members.status(ask, peer{"", p.Address})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %s has the address of %s, and does not answer there: %w",

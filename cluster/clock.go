@@ -11,6 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // newTimekeeper returns what keeps the clock of the term's batcher close to that of a quorum.
@@ -44,7 +46,7 @@ func (t *term) readClock(ctx context.Context, id string) (time.Time, error) {
 }
 
 // handleClock answers a requestClock.
-func (n *Node) handleClock(context.Context, *preamble, []byte) ([]byte, error) {
+func (n *Node) handleClock(context.Context, *transport.Hello, []byte) ([]byte, error) {
 	return binary.AppendUvarint(nil, uint64(n.opts.wall().UnixNano())), nil
 }
 

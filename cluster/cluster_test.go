@@ -454,10 +454,8 @@ type wire struct{ down atomic.Bool }
 
 func (w *wire) cut(n *Node) {
 	w.down.Store(true)
-	n.stream.mu.Lock()
-	defer n.stream.mu.Unlock()
-	for c := range n.stream.conns {
-		c.(*trackedConn).Conn.Close()
+	for c := range n.stream.Conns() {
+		c.Close()
 	}
 }
 

@@ -13,8 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // confirmer makes sure that this node still leads, as a read index needs it (Raft thesis, section
@@ -62,10 +63,10 @@ type voter struct {
 
 	// A round that gets turn at once asks the voter itself.  Else poll does, and it also takes over
 	// when the answer is late.
-	turn     sync.Mutex   // guards the next three
-	line     *frames.Line // nil if there is no connection
-	question uint64       // the round that the question under way is for; 0 if there is none
-	sent     time.Time    // when that question was
+	turn     sync.Mutex      // guards the next three
+	line     *transport.Line // nil if there is no connection
+	question uint64          // the round that the question under way is for; 0 if there is none
+	sent     time.Time       // when that question was
 
 	// confirmer.mu guards the rest.
 	known   uint64        // the last round that this voter has confirmed
@@ -341,7 +342,7 @@ func (c *confirmer) send(v *voter) {
 	c.mu.Lock()
 	number := c.asked // read before the question is sent: rounds that begin later need another one
 	v.took = c.timing.request
-	question := binary.BigEndian.AppendUint32(nil, maxWaitMs)
+	question := binary.BigEndian.AppendUint32(nil, transport.MaxWaitMillis)
 	if c.leasing > v.known && c.suspended == 0 {
 		question = binary.AppendUvarint(question, c.number)
 		question = binary.AppendUvarint(question, uint64(c.timing.leaderLease().Milliseconds()))
@@ -358,10 +359,10 @@ func (c *confirmer) receive(v *voter, until time.Time) bool {
 		return false
 	}
 	kind, body, err := v.line.Receive(until)
-	if err == frames.ErrNotYet {
+	if err == transport.ErrNotYet {
 		return false
 	}
-	f := newReader(body)
+	f := transport.NewReader(body)
 	theirs := f.Uint()
 	pledged := f.More() && f.Bool() // an older version gives no pledges
 	if err != nil || code(kind) != codeOK || f.End() != nil {

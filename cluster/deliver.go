@@ -10,6 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // MaxMessage bounds the bytes of a message of [Node.Send] and of its answer.
@@ -20,7 +22,7 @@ type messenger struct {
 	dir     *storage.Dir
 	view    func() *fsm.View
 	members *members
-	links   *links // of its own, so that messages do not delay what the cluster itself sends
+	links   *transport.Pool // of its own, so that messages do not delay what the cluster itself sends
 	// receive is [Options].Message; nil refuses messages.
 	receive func(ctx context.Context, from string, body []byte) ([]byte, error)
 }
@@ -40,7 +42,7 @@ func (m *messenger) send(ctx context.Context, node string, body []byte) ([]byte,
 	if address == "" || to.Removed {
 		return nil, fmt.Errorf("%w: %s", ErrUnknownNode, node)
 	}
-	answer, err := m.links.call(ctx, string(address), node, requestMessage, body, nil)
+	answer, err := m.links.Call(ctx, string(address), node, requestMessage, body, nil)
 	if errors.Is(err, errLost) {
 		return nil, fmt.Errorf("%w: message to node %s: %w", ErrUnknownOutcome, node, err)
 	}
@@ -48,16 +50,16 @@ func (m *messenger) send(ctx context.Context, node string, body []byte) ([]byte,
 }
 
 // handle passes a message of another node of this cluster to the program.
-func (m *messenger) handle(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
+func (m *messenger) handle(ctx context.Context, from *transport.Hello, body []byte) ([]byte, error) {
 	own := m.dir.Identity().Cluster
-	if own == "" || from.cluster != own {
+	if own == "" || from.Cluster != own {
 		return nil, fmt.Errorf("cluster: message of node %s, which is not of this node's cluster, "+
-			"or this node is not part of one yet", from.id)
+			"or this node is not part of one yet", from.ID)
 	}
 	if m.receive == nil {
 		return nil, errors.New("cluster: this node takes no messages")
 	}
-	answer, err := m.receive(ctx, from.id, body)
+	answer, err := m.receive(ctx, from.ID, body)
 	if err == nil && len(answer) > MaxMessage {
 		err = fmt.Errorf("cluster: answer of %d bytes: want at most %d", len(answer), MaxMessage)
 	}

@@ -20,6 +20,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // detector has a new leader elected as soon as the present one is gone, long before raft's own
@@ -197,7 +199,7 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	}
 	asking, cancel := context.WithTimeout(ctx, d.timing.silence()/2)
 	defer cancel()
-	question := binary.AppendUvarint(appendString(nil, leader.ID), term)
+	question := binary.AppendUvarint(transport.AppendString(nil, leader.ID), term)
 	agree, own := 1, d.claim()
 	for _, c := range await.Gather(others, func(p peer) (claim, error) { return d.ask(asking, p, question) }) {
 		if c.beats(own) {
@@ -233,8 +235,8 @@ func (d *detector) ask(ctx context.Context, p peer, question []byte) (claim, err
 
 // handleMissing answers another voter that misses the leader of a term.
 func (d *detector) handleMissing(ctx context.Context, body []byte) ([]byte, error) {
-	f := newReader(body)
-	id, term := f.Text(maxString), f.Uint()
+	f := transport.NewReader(body)
+	id, term := f.Text(transport.MaxString), f.Uint()
 	if err := f.End(); err != nil {
 		return nil, err
 	}
@@ -305,7 +307,7 @@ func (c *claim) append(b []byte) []byte {
 }
 
 func (c *claim) parse(b []byte) error {
-	f := newReader(b)
+	f := transport.NewReader(b)
 	c.term, c.index = f.Uint(), f.Uint()
 	return f.End()
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // setElection changes for how long raft itself waits for a leader.
@@ -78,7 +80,7 @@ func TestLeaderMissedByOne(t *testing.T) {
 func TestFirstLeaderStays(t *testing.T) {
 	t.Parallel()
 	for _, n := range newQuietCluster(t, 3) {
-		answer, err := n.detector.handleMissing(t.Context(), binary.AppendUvarint(appendString(nil, ""), 1))
+		answer, err := n.detector.handleMissing(t.Context(), binary.AppendUvarint(transport.AppendString(nil, ""), 1))
 		var c claim
 		if err == nil {
 			err = c.parse(answer)

@@ -36,14 +36,14 @@ func TestElectionWithoutNames(t *testing.T) {
 	nodes := make([]*Node, 3)
 	for i, a := range addresses {
 		o := testOptions(t, a, 3, join)
-		o.Advertise, o.Insecure, o.dial = join[i], true, dial
+		o.Advertise, o.Insecure, o.network.Dial = join[i], true, dial
 		nodes[i] = open(t, o)
 	}
 	waitServing(t, nodes...)
 	for _, from := range nodes { // each has reached each: so do the messages of event servers
 		for _, to := range nodes {
 			if from != to {
-				eventually(t, "connection", func() error { _, err := from.links.status(t.Context(), peer{to.ID(), to.Address()}); return err })
+				eventually(t, "connection", func() error { _, err := from.members.status(t.Context(), peer{to.ID(), to.Address()}); return err })
 			}
 		}
 	}

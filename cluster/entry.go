@@ -17,6 +17,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // How long a node waits without progress before it says why it has no leader, and the longest pause
@@ -32,7 +34,7 @@ type explainer struct {
 	self    peer
 	opts    *Options
 	dir     *storage.Dir
-	stream  *stream
+	stream  *transport.Port
 	members *members
 	watch   *leaderWatch
 	// failure returns the error of the last attempt to form or join a cluster; nil if there is
@@ -132,9 +134,9 @@ func (e *explainer) obstacles() []string {
 func (e *explainer) explainAlone() string {
 	ctx, cancel := context.WithTimeout(e.ctx, e.opts.timing.request)
 	defer cancel()
-	if l, err := e.members.links.get(ctx, e.self.Address, ""); err == nil && l.peer.id != e.self.ID {
+	if l, err := e.members.links.Get(ctx, e.self.Address, ""); err == nil && l.Peer.ID != e.self.ID {
 		return fmt.Sprintf("this node advertises %s, where node %s answers: check --raft-advertise",
-			e.self.Address, l.peer.id)
+			e.self.Address, l.Peer.ID)
 	}
 	return "--join names no node but this one: name the others with their --raft-port"
 }
@@ -148,7 +150,7 @@ func (e *explainer) mismatches(others []peer) []string {
 	defer cancel()
 	var reasons []string
 	fresh := 1
-	for _, st := range e.members.links.statuses(ctx, others) {
+	for _, st := range e.members.statuses(ctx, others) {
 		switch {
 		case st.ID == e.self.ID || !st.fresh:
 		case st.expect != uint64(e.opts.Expect):
@@ -183,9 +185,9 @@ func (e *explainer) unreachableFor(others []peer) []string {
 	var looks sync.WaitGroup
 	for i, p := range others {
 		looks.Go(func() {
-			l, err := e.members.links.get(ctx, p.Address, p.ID)
+			l, err := e.members.links.Get(ctx, p.Address, p.ID)
 			if err != nil {
-				v, otherVersion := errors.AsType[versionError](err)
+				v, otherVersion := errors.AsType[transport.VersionError](err)
 				switch {
 				case otherVersion:
 					reasons[i] = fmt.Sprintf("%s: %v", p.Address, v)
@@ -200,13 +202,13 @@ func (e *explainer) unreachableFor(others []peer) []string {
 				}
 				return
 			}
-			if l.peer.id == e.self.ID {
+			if l.Peer.ID == e.self.ID {
 				return
 			}
-			body, err := l.call(ctx, requestReach, nil, nil)
+			body, err := l.Call(ctx, requestReach, nil, nil)
 			if err == nil && len(body) > 0 {
 				reasons[i] = fmt.Sprintf("node %s cannot reach this one at %s: %s: check --raft-advertise, or --host",
-					l.peer.id, e.self.Address, body)
+					l.Peer.ID, e.self.Address, body)
 			}
 		})
 	}
@@ -221,13 +223,13 @@ func (e *explainer) unreachableFor(others []peer) []string {
 }
 
 // handleReach dials the node that asks.
-func (e *explainer) handleReach(ctx context.Context, from *preamble) []byte {
+func (e *explainer) handleReach(ctx context.Context, from *transport.Hello) []byte {
 	ctx, cancel := context.WithTimeout(ctx, e.opts.timing.request/2)
 	defer cancel()
-	conn, _, err := e.stream.connect(ctx, kindProbe, from.address, from.id)
+	conn, _, err := e.stream.Connect(ctx, transport.KindProbe, from.Address, from.ID)
 	if err != nil {
 		text := explain(err)
-		return []byte(text[:min(len(text), maxString)])
+		return []byte(text[:min(len(text), transport.MaxString)])
 	}
 	conn.Close()
 	return nil
@@ -241,7 +243,7 @@ func (e *explainer) explainDialled(address string, err error) string {
 	// A node answers a preamble at once.  Most other services wait for more bytes.
 	ctx, cancel := context.WithTimeout(e.ctx, readyTimeout)
 	defer cancel()
-	conn, err := e.opts.dial(ctx, "tcp", address)
+	conn, err := e.stream.DialTCP(ctx, address)
 	if err != nil {
 		return explain(err)
 	}
@@ -253,10 +255,10 @@ const textOtherService = "another service answers there"
 
 // explain says in plain words why a node cannot be reached.
 func explain(err error) string {
-	if e, ok := errors.AsType[*insecureError](err); ok {
+	if e, ok := errors.AsType[*transport.InsecureError](err); ok {
 		return e.Error() // says what to do
 	}
-	if v, ok := errors.AsType[versionError](err); ok {
+	if v, ok := errors.AsType[transport.VersionError](err); ok {
 		return v.Error()
 	}
 	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
@@ -270,7 +272,7 @@ func explain(err error) string {
 		return "nobody listens there"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return "the machine is down, the node hangs, or a firewall is in between"
-	case notTLS, errors.Is(err, errProtocol), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+	case notTLS, errors.Is(err, transport.ErrProtocol), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		return textOtherService
 	}
 	return strings.TrimPrefix(err.Error(), errNotRun.Error()+": ")

@@ -9,6 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Errors of a node.  After ErrNoLeader and ErrStopped the command did not run.  After
@@ -16,9 +18,9 @@ import (
 var (
 	ErrNoLeader       = errors.New("cluster: no leader is known, or it does not reach a majority")
 	ErrUnknownOutcome = errors.New("cluster: leadership was lost while the command was under way")
-	ErrStopped        = errors.New("cluster: node is stopped")
-	ErrWrongCluster   = errors.New("cluster: the other node belongs to a different cluster")
-	ErrRemoved        = errors.New("cluster: this node was removed from the cluster")
+	ErrStopped        = transport.ErrStopped
+	ErrWrongCluster   = transport.ErrWrongCluster
+	ErrRemoved        = transport.ErrRemoved
 	ErrDamaged        = storage.ErrDamaged
 	ErrInUse          = storage.ErrInUse
 	ErrDuplicate      = errors.New("cluster: another process runs this node")
@@ -34,8 +36,9 @@ var (
 	ErrDiverged = errors.New("cluster: the log does not fit the leader's, the next start repairs it")
 )
 
-// errNotRun means that a request surely had no effect, and may be sent again.
-var errNotRun = errors.New("cluster: not the leader")
+// A request that failed with errNotRun certainly had no effect, and may be sent again.  After errLost
+// it may have run.
+var errNotRun, errLost = transport.ErrNotRun, transport.ErrLost
 
 // explainUnknown says why the state machine does not know a log entry whose checksum is right.
 func explainUnknown(err error) error {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,12 +13,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // former makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
@@ -44,7 +44,7 @@ type former struct {
 
 // see remembers a fresh node that connected to this one.
 func (f *former) see(p peer) {
-	if _, err := dialer.CheckAddress(p.Address); err != nil || p.ID == "" || p.ID == f.self.ID {
+	if _, err := transport.CheckAddress(p.Address); err != nil || p.ID == "" || p.ID == f.self.ID {
 		return
 	}
 	f.mu.Lock()
@@ -112,7 +112,7 @@ func (f *former) step() error {
 func (f *former) discover(ctx context.Context) []status {
 	targets := map[peer]bool{}
 	for _, a := range f.opts.Join {
-		for _, each := range resolve(ctx, a) {
+		for _, each := range f.members.port.Resolve(ctx, a) {
 			targets[peer{"", each}] = true
 		}
 	}
@@ -134,7 +134,7 @@ func (f *former) discover(ctx context.Context) []status {
 	}
 	// One node may answer at several addresses.
 	byID := map[string]status{}
-	for _, st := range f.members.links.statuses(ctx, peers) {
+	for _, st := range f.members.statuses(ctx, peers) {
 		if st.ID != f.self.ID {
 			byID[st.ID] = st
 		}
@@ -147,24 +147,6 @@ func (f *former) discover(ctx context.Context) []status {
 	return others
 }
 
-// resolve returns all addresses that a name stands for.  The name of a headless service stands for
-// all of its nodes.
-func resolve(ctx context.Context, address string) []string {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil
-	}
-	ips, err := net.DefaultResolver.LookupHost(ctx, host)
-	if err != nil || len(ips) < 2 {
-		return []string{address} // dialling it tells what is wrong
-	}
-	all := make([]string, len(ips))
-	for i, ip := range ips {
-		all[i] = net.JoinHostPort(ip, port)
-	}
-	return all
-}
-
 // joinBy asks a member of a cluster to let this node in.
 func (f *former) joinBy(ctx context.Context, via status) error {
 	err := f.promises.follow(via)
@@ -174,7 +156,7 @@ func (f *former) joinBy(ctx context.Context, via status) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.members.links.call(ctx, via.Address, via.ID, requestJoin, f.self.append(nil), nil)
+	_, err = f.members.links.Call(ctx, via.Address, via.ID, requestJoin, f.self.append(nil), nil)
 	if errors.Is(err, ErrRemoved) {
 		f.fail(err)
 	}
@@ -202,7 +184,7 @@ func (f *former) coordinate(ctx context.Context, others []status, round uint64) 
 	}
 	for _, m := range members[1:] {
 		req := promiseRequest{promise: p, expect: uint64(f.opts.Expect), round: rounds[m.ID]}
-		_, err := f.members.links.call(ctx, m.Address, m.ID, requestPromise, req.append(nil), nil)
+		_, err := f.members.links.Call(ctx, m.Address, m.ID, requestPromise, req.append(nil), nil)
 		if err != nil {
 			return errors.Join(fmt.Errorf("node %s: %w", m.ID, err), f.promises.release(p.Cluster))
 		}
@@ -256,7 +238,7 @@ func (f *former) await(call func() error) error {
 // watch looks whether the coordinator of a promise has given up, or is gone.
 func (f *former) watch(ctx context.Context, p *storage.Promise) error {
 	coordinator, _ := p.Member(p.Coordinator)
-	if st, err := f.members.links.status(ctx, peer(coordinator)); err == nil {
+	if st, err := f.members.status(ctx, peer(coordinator)); err == nil {
 		f.heard = time.Now()
 		if st.promise != p.Cluster && st.cluster != p.Cluster {
 			// The coordinator promised to itself before it asked anybody, and only it can begin the
@@ -283,8 +265,8 @@ func (f *former) poll(ctx context.Context, p *storage.Promise) error {
 		if m.ID == f.self.ID {
 			continue
 		}
-		question := appendString(nil, p.Cluster)
-		body, err := f.members.links.call(ctx, m.Address, m.ID, requestRefuse, question, nil)
+		question := transport.AppendString(nil, p.Cluster)
+		body, err := f.members.links.Call(ctx, m.Address, m.ID, requestRefuse, question, nil)
 		if err != nil || len(body) != 1 {
 			continue
 		}

@@ -10,6 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // directoryWith makes a data directory of a fresh node with a promise, and returns the node's id.
@@ -167,7 +169,7 @@ func TestPromiseIsGivenOnce(t *testing.T) {
 		return n.promises.handlePromise(r.append(nil))
 	}
 	refuse := func(cluster string) stance {
-		b, err := n.promises.handleRefuse(appendString(nil, cluster))
+		b, err := n.promises.handleRefuse(transport.AppendString(nil, cluster))
 		if err != nil {
 			t.Fatal(err)
 		}

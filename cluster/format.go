@@ -25,7 +25,7 @@ func (t *term) raiseFormat() bool {
 			others = append(others, peer{string(s.ID), string(s.Address)})
 		}
 	}
-	formats := await.Gather(others, func(p peer) (uint8, error) { return t.members.links.format(ctx, p) })
+	formats := await.Gather(others, func(p peer) (uint8, error) { return t.members.format(ctx, p) })
 	if len(formats) < len(others) {
 		return false
 	}
@@ -47,7 +47,7 @@ func (t *term) checkFormat(ctx context.Context, p peer) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
-	format, err := t.members.links.format(ctx, p)
+	format, err := t.members.format(ctx, p)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: format of node %s: %w", errNotRun, p.ID, err)
@@ -58,8 +58,8 @@ func (t *term) checkFormat(ctx context.Context, p peer) error {
 }
 
 // format asks a node for the highest format that it can read.
-func (p *links) format(ctx context.Context, to peer) (uint8, error) {
-	body, err := p.call(ctx, to.Address, to.ID, requestFormat, nil, nil)
+func (m *members) format(ctx context.Context, to peer) (uint8, error) {
+	body, err := m.links.Call(ctx, to.Address, to.ID, requestFormat, nil, nil)
 	if errors.Is(err, errAnswer) {
 		return 0, nil // an earlier version does not know the question
 	}

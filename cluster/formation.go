@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Formation is how far the nodes of [Options].Join are from being one cluster.
@@ -55,8 +57,8 @@ func (n *Node) foreign(ctx context.Context, members []raft.Server) (found []stri
 	}
 	var mu sync.Mutex // guards found
 	await.Each(targets, func(name string) {
-		for _, address := range resolve(ctx, name) {
-			conn, _, err := n.stream.connect(ctx, kindProbe, address, "")
+		for _, address := range n.stream.Resolve(ctx, name) {
+			conn, _, err := n.stream.Connect(ctx, transport.KindProbe, address, "")
 			if err == nil {
 				conn.Close()
 			} else if errors.Is(err, ErrWrongCluster) {

@@ -9,6 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // defaultTimeout bounds operations whose context has no deadline.
@@ -84,7 +86,7 @@ func gaveUp(ctx context.Context, unknown bool, last error) error {
 
 // onLeader runs a request once.  If this node leads it calls local; else it sends kind and body to
 // the leader and returns the answer.
-func (f *forwarder) onLeader(ctx context.Context, kind requestKind, body []byte,
+func (f *forwarder) onLeader(ctx context.Context, kind transport.RequestKind, body []byte,
 	local func(context.Context, *term) ([]byte, error)) ([]byte, error) {
 	if t, err := f.leadership.term(); err == nil {
 		return local(ctx, t)
@@ -131,7 +133,7 @@ func (f *forwarder) apply(ctx context.Context, c *fsm.Command, p *proposal) (res
 }
 
 // request runs a request without an answer on the leader, until it works or ctx ends.
-func (f *forwarder) request(ctx context.Context, kind requestKind, body []byte,
+func (f *forwarder) request(ctx context.Context, kind transport.RequestKind, body []byte,
 	local func(context.Context, *term) error) error {
 	ctx, cancel := f.bounded(ctx)
 	defer cancel()
@@ -146,12 +148,12 @@ func (f *forwarder) request(ctx context.Context, kind requestKind, body []byte,
 // handleJoin lets a node in that asked this one.  A fresh node does not know the leader, so this is
 // the one request that a node sends on.  It does so only for a node that asks for itself: a request
 // that was sent on already is not sent again.
-func (f *forwarder) handleJoin(ctx context.Context, from *preamble, body []byte) error {
+func (f *forwarder) handleJoin(ctx context.Context, from *transport.Hello, body []byte) error {
 	p, err := parsePeer(body)
 	if err != nil {
 		return err
 	}
-	if from.id == p.ID {
+	if from.ID == p.ID {
 		join := func(ctx context.Context, t *term) error { return t.join(ctx, p) }
 		return f.request(ctx, requestJoin, body, join)
 	}

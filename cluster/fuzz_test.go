@@ -13,8 +13,6 @@ import (
 // was read.
 func FuzzMessages(f *testing.F) {
 	peers := []peer{{"n-1", "h:1"}, {"n-2", "h:2"}}
-	f.Add((&preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", storage.History{1, 300}, 5, true}).append(nil))
-	f.Add((&handshakeReply{statusWrongCluster, "c-2", "n-2", "no", storage.History{1}, 6}).append(nil))
 	f.Add((&status{peer: peers[0], cluster: "c", promise: "p", bound: true, round: 1, expect: 3, term: 300, leader: peers[1]}).append(nil))
 	f.Add((&promiseRequest{promise: storage.Promise{Cluster: "c", Coordinator: "n-1", Members: promised(peers)}, expect: 2, round: 7}).append(nil))
 	f.Add(appendResult(nil, fsm.Result{Code: 1, Count: -2, Revision: 300, Text: "t"}))
@@ -26,8 +24,6 @@ func FuzzMessages(f *testing.F) {
 			parse([]byte) error
 		}
 		for _, fresh := range []func() message{
-			func() message { return &preamble{} },
-			func() message { return &handshakeReply{} },
 			func() message { return &status{} },
 			func() message { return &promiseRequest{} },
 		} {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 const (
@@ -53,10 +55,10 @@ func (c *checkup) look(ctx context.Context, h *Health) {
 			return
 		}
 	}
-	f := newReader(body)
-	h.Ready, h.Reason, h.Follows, h.Applied = f.Bool(), f.Text(maxString), f.Text(maxString), f.Uint()
+	f := transport.NewReader(body)
+	h.Ready, h.Reason, h.Follows, h.Applied = f.Bool(), f.Text(transport.MaxString), f.Text(transport.MaxString), f.Uint()
 	if f.More() {
-		h.LogStore = LogStore(f.Text(maxString))
+		h.LogStore = LogStore(f.Text(transport.MaxString))
 	}
 	h.Alive = f.End() == nil
 }
@@ -74,10 +76,10 @@ func (c *checkup) handleHealth(ctx context.Context, request []byte) []byte {
 	if err != nil {
 		reason = err.Error()
 	}
-	b := appendString(appendString(varint.AppendBool(nil, err == nil), reason), c.watch.current().ID)
+	b := transport.AppendString(transport.AppendString(varint.AppendBool(nil, err == nil), reason), c.watch.current().ID)
 	b = binary.AppendUvarint(b, c.machine.index())
 	if len(request) > 0 {
-		b = appendString(b, string(c.store))
+		b = transport.AppendString(b, string(c.store))
 	}
 	return b
 }

@@ -4,6 +4,8 @@ import (
 	"io"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // A peer that hangs in the midst of a request loses its connection.
@@ -11,15 +13,15 @@ func TestStalledRequestEndsConnection(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 2)
 	for name, test := range map[string]struct {
-		kind  connKind
+		kind  transport.ConnKind
 		start []byte
 	}{
-		"raft":    {kindRaft, []byte{2}}, // the type of InstallSnapshot
-		"request": {kindRequest, []byte{0, 0}},
+		"raft":    {transport.KindRaft, []byte{2}}, // the type of InstallSnapshot
+		"request": {transport.KindRequest, []byte{0, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			conn, _, err := nodes[0].stream.connect(t.Context(), test.kind, nodes[1].Address(), nodes[1].ID())
+			conn, _, err := nodes[0].stream.Connect(t.Context(), test.kind, nodes[1].Address(), nodes[1].ID())
 			if err != nil {
 				t.Fatal(err)
 			}

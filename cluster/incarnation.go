@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // process is an operating system process that runs a node, as it describes itself.
@@ -12,3 +14,11 @@ type process struct {
 	last    uint64 // index of the last log entry that it had on disk when it started
 	begins  bool   // it introduces itself, or is no member of a cluster yet
 }
+
+// processOf returns the process that a hello describes.
+func processOf(h *transport.Hello) process {
+	return process{h.ID, h.Address, h.History, h.Last, h.Starting}
+}
+
+// A handshake carries the longest history.
+const _ = uint(transport.MaxHistory - storage.MaxHistory)

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // renew renews leases, and then confirms that this node still leads.  So whoever leads next begins
@@ -73,7 +75,7 @@ func (n *Node) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 	var answer []byte
 	err := n.forward.retry(ctx, func(ctx context.Context) (err error) {
 		local := func(ctx context.Context, t *term) ([]byte, error) { return t.timeLeft(ctx, id) }
-		answer, err = n.forward.onLeader(ctx, requestTimeLeft, appendString(nil, id), local)
+		answer, err = n.forward.onLeader(ctx, requestTimeLeft, transport.AppendString(nil, id), local)
 		return err
 	})
 	if errors.Is(err, errAnswer) {

@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // ended waits until a node has stopped by itself.
@@ -133,7 +135,7 @@ func TestRemovedNodeIsToldOnOldConnection(t *testing.T) {
 	if _, err := leader.Apply(ctx, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: "n-other"}}); err != nil {
 		t.Fatal(err)
 	}
-	from := &preamble{cluster: leader.LocalView().ClusterID(), id: "n-other"}
+	from := &transport.Hello{Cluster: leader.LocalView().ClusterID(), ID: "n-other"}
 	if _, err := leader.responder.handle(ctx, from, requestAnnounce, (&peer{"n-other", "h:1"}).append(nil)); !errors.Is(err, ErrRemoved) {
 		t.Errorf("request of a removed node on its old connection: got %v, want %v", err, ErrRemoved)
 	}

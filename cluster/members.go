@@ -8,9 +8,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Member is a node in raft's configuration.
@@ -26,7 +27,8 @@ type Member struct {
 // one.  It then tells all others where it is, and members uses that address until the leader has
 // written it into the configuration.
 type members struct {
-	links *links
+	port  *transport.Port
+	links *transport.Pool
 
 	running chan struct{} // closed when raft is set: raft dials before [raft.NewRaft] has returned
 	raft    *raft.Raft
@@ -39,8 +41,8 @@ type members struct {
 // change of the configuration is newer, so told counts only as long as configured is still there.
 type toldAddress struct{ told, configured string }
 
-func newMembers(l *links) *members {
-	return &members{links: l, running: make(chan struct{}), told: map[string]toldAddress{}}
+func newMembers(port *transport.Port, l *transport.Pool) *members {
+	return &members{port: port, links: l, running: make(chan struct{}), told: map[string]toldAddress{}}
 }
 
 // run says that raft runs.
@@ -139,7 +141,7 @@ func (m *members) currentAddress(id raft.ServerID, known raft.ServerAddress) raf
 // learn takes a member's word for its own address.
 func (m *members) learn(p peer) {
 	s, ok := m.server(p.ID)
-	if _, err := dialer.CheckAddress(p.Address); !ok || err != nil {
+	if _, err := transport.CheckAddress(p.Address); !ok || err != nil {
 		return
 	}
 	m.mu.Lock()
@@ -152,24 +154,18 @@ func (m *members) learn(p peer) {
 }
 
 // link returns the connection for requests to a node.
-func (m *members) link(ctx context.Context, p peer) (*link, error) {
-	return m.links.get(ctx, m.whereIs(p), p.ID)
+func (m *members) link(ctx context.Context, p peer) (*transport.Link, error) {
+	return m.links.Get(ctx, m.whereIs(p), p.ID)
 }
 
 // line connects to a node for one request at a time, until ctx ends.
-func (m *members) line(ctx context.Context, p peer) (*frames.Line, error) {
-	connecting, cancel := context.WithTimeout(ctx, m.links.timeout)
-	defer cancel()
-	conn, _, err := m.links.stream.connect(connecting, kindRequest, m.whereIs(p), p.ID)
-	if err != nil {
-		return nil, err
-	}
-	return frames.NewLine(ctx, conn), nil
+func (m *members) line(ctx context.Context, p peer) (*transport.Line, error) {
+	return m.links.Line(ctx, m.whereIs(p), p.ID)
 }
 
 // dial connects to a node's port, and says nothing.
 func (m *members) dial(ctx context.Context, p peer) (net.Conn, error) {
-	return m.links.stream.dialer.Connect(ctx, m.whereIs(p))
+	return m.port.DialTCP(ctx, m.whereIs(p))
 }
 
 func (m *members) whereIs(p peer) string {
@@ -178,7 +174,22 @@ func (m *members) whereIs(p peer) string {
 
 // call sends a request to a node at its current address, and returns the answer.  It gives up early
 // when giveUp is closed.
-func (m *members) call(ctx context.Context, p peer, kind requestKind, body []byte,
+func (m *members) call(ctx context.Context, p peer, kind transport.RequestKind, body []byte,
 	giveUp <-chan struct{}) ([]byte, error) {
-	return m.links.call(ctx, m.whereIs(p), p.ID, kind, body, giveUp)
+	return m.links.Call(ctx, m.whereIs(p), p.ID, kind, body, giveUp)
+}
+
+// status asks a node for its status.  If to has no id, any node at the address may answer.
+func (m *members) status(ctx context.Context, to peer) (status, error) {
+	var st status
+	body, err := m.links.Call(ctx, to.Address, to.ID, requestStatus, nil, nil)
+	if err == nil {
+		err = st.parse(body)
+	}
+	return st, err
+}
+
+// statuses asks several nodes at once, and returns the answers that come before ctx ends.
+func (m *members) statuses(ctx context.Context, peers []peer) []status {
+	return await.Gather(peers, func(to peer) (status, error) { return m.status(ctx, to) })
 }

@@ -2,24 +2,13 @@ package cluster
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
-
-// maxString is the longest string in a message between nodes, in bytes.
-const maxString = 512
-
-var errMalformed = errors.New("malformed message")
-
-func newReader(message []byte) *varint.Reader { return varint.NewReader(message, errMalformed) }
-
-// appendString appends s, truncated to maxString bytes.
-func appendString(b []byte, s string) []byte {
-	return varint.AppendBytes(b, s[:min(len(s), maxString)])
-}
 
 // peer is another node, by id and advertised address.
 type peer struct {
@@ -44,7 +33,7 @@ type status struct {
 
 func (s *status) append(b []byte) []byte {
 	for _, v := range []string{s.ID, s.Address, s.cluster, s.promise, s.leader.ID, s.leader.Address} {
-		b = appendString(b, v)
+		b = transport.AppendString(b, v)
 	}
 	b = varint.AppendBool(varint.AppendBool(b, s.bound), s.fresh)
 	for _, v := range []uint64{s.round, s.expect, s.term, s.lastIndex, s.applied} {
@@ -54,9 +43,9 @@ func (s *status) append(b []byte) []byte {
 }
 
 func (s *status) parse(b []byte) error {
-	f := newReader(b)
+	f := transport.NewReader(b)
 	for _, v := range []*string{&s.ID, &s.Address, &s.cluster, &s.promise, &s.leader.ID, &s.leader.Address} {
-		*v = f.Text(maxString)
+		*v = f.Text(transport.MaxString)
 	}
 	s.bound, s.fresh = f.Bool(), f.Bool()
 	for _, v := range []*uint64{&s.round, &s.expect, &s.term, &s.lastIndex, &s.applied} {
@@ -66,26 +55,26 @@ func (s *status) parse(b []byte) error {
 }
 
 func (p *peer) append(b []byte) []byte {
-	return appendString(appendString(b, p.ID), p.Address)
+	return transport.AppendString(transport.AppendString(b, p.ID), p.Address)
 }
 
 // parsePeer parses a message that is a peer and nothing else.
 func parsePeer(b []byte) (peer, error) {
-	f := newReader(b)
-	p := peer{f.Text(maxString), f.Text(maxString)}
+	f := transport.NewReader(b)
+	p := peer{f.Text(transport.MaxString), f.Text(transport.MaxString)}
 	return p, f.End()
 }
 
 // parseString parses a message that is a string and nothing else.
 func parseString(b []byte) (string, error) {
-	f := newReader(b)
-	s := f.Text(maxString)
+	f := transport.NewReader(b)
+	s := f.Text(transport.MaxString)
 	return s, f.End()
 }
 
 // parseUint parses a message that is a number and nothing else.
 func parseUint(b []byte) (uint64, error) {
-	f := newReader(b)
+	f := transport.NewReader(b)
 	v := f.Uint()
 	return v, f.End()
 }
@@ -101,7 +90,7 @@ func (p *progress) append(b []byte) []byte {
 }
 
 func (p *progress) parse(b []byte) error {
-	f := newReader(b)
+	f := transport.NewReader(b)
 	p.lastIndex, p.clock = f.Uint(), f.Uint()
 	return f.End()
 }
@@ -113,18 +102,18 @@ func appendStrings(b []byte, list []string) []byte {
 	}
 	b = binary.AppendUvarint(slices.Grow(b, size), uint64(len(list)))
 	for _, s := range list {
-		b = appendString(b, s)
+		b = transport.AppendString(b, s)
 	}
 	return b
 }
 
 // parseStrings parses a message that is a list of strings and nothing else.
 func parseStrings(b []byte) ([]string, error) {
-	f := newReader(b)
+	f := transport.NewReader(b)
 	n := f.Uint()
 	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // room for n, unless n is a lie
 	for ; n > 0 && f.Err() == nil; n-- {
-		list = append(list, f.Text(maxString))
+		list = append(list, f.Text(transport.MaxString))
 	}
 	return list, f.End()
 }
@@ -148,7 +137,7 @@ func appendResult(b []byte, r fsm.Result) []byte {
 }
 
 func parseResult(b []byte) (fsm.Result, error) {
-	f := newReader(b)
+	f := transport.NewReader(b)
 	code := f.Byte()
 	r := fsm.Result{Code: fsm.Code(code &^ withNumber), Count: int(f.Int()), Revision: f.Uint()}
 	if code&withNumber != 0 {

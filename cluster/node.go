@@ -22,6 +22,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Node is a running node.  Its methods are safe for concurrent use.
@@ -36,10 +38,10 @@ type Node struct {
 	disk      *storage.Disk
 	data      storage.DirSize
 	machine   *machine
-	stream    *stream
-	links     *links // for requests of the cluster itself
-	messages  *links // for Send
-	copies    *links // for events that this node lacks
+	stream    *transport.Port
+	links     *transport.Pool // for requests of the cluster itself
+	messages  *transport.Pool // for Send
+	copies    *transport.Pool // for events that this node lacks
 	transport *raftext.Transport
 	raft      *raft.Raft
 	compactor *storage.Compactor
@@ -97,18 +99,21 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if n.disk, err = openDisk(&n.opts); err != nil {
 		return err
 	}
-	if n.stream, err = listen(ctx, &n.opts); err != nil {
+	if n.stream, err = transport.Listen(ctx, transport.Config{
+		Listen: n.opts.Listen, Advertise: n.opts.Advertise, TLS: n.opts.tls(), Timeout: n.opts.timing.request,
+		Logger: n.opts.Logger, Network: n.opts.network, Cut: n.opts.cut,
+	}); err != nil {
 		return err
 	}
 	dir := n.disk.Dir
-	n.self = peer{dir.Identity().ID, n.stream.advertise}
+	n.self = peer{dir.Identity().ID, n.stream.Advertise}
 	n.machine = newMachine(n.fail, n.applied)
 	n.machine.keep(n.disk.Events)
-	n.links = newLinks(n.stream, n.opts.timing.request)
-	n.links.patience = n.opts.timing.election
-	n.messages = newLinks(n.stream, n.opts.timing.request)
-	n.copies = newLinks(n.stream, n.opts.timing.request)
-	n.members = newMembers(n.links)
+	n.links = transport.NewPool(n.stream, n.opts.timing.request, errorOf)
+	n.links.PingAfter = n.opts.timing.election
+	n.messages = transport.NewPool(n.stream, n.opts.timing.request, errorOf)
+	n.copies = transport.NewPool(n.stream, n.opts.timing.request, errorOf)
+	n.members = newMembers(n.stream, n.links)
 	n.watch = &leaderWatch{}
 	n.arbiter = &arbiter{
 		self: n.self, last: n.disk.Last, opts: &n.opts, dir: dir, stream: n.stream,
@@ -117,22 +122,22 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.promises = &promises{dir: dir, id: n.self.ID, expect: n.opts.Expect, refused: map[string]bool{}}
 	n.former = &former{
 		ctx: n.ctx, self: n.self, opts: &n.opts, dir: dir, promises: n.promises, members: n.members,
-		fail: n.fail, warned: &n.stream.warned, seen: map[string]string{},
+		fail: n.fail, warned: &n.stream.Warned, seen: map[string]string{},
 	}
 	n.responder = &responder{opts: &n.opts, view: n.LocalView, members: n.members}
 	a := &admission{
 		self: n.self, dir: dir, stream: n.stream, view: n.LocalView,
 		members: n.members, arbiter: n.arbiter, former: n.former,
 	}
-	n.stream.admit, n.stream.own, n.stream.serve = a.admit, a.preamble, n.responder.serve
-	n.stream.recognize, n.stream.refused = n.arbiter.recognize, n.arbiter.turnedAway
 	n.machine.state.Observe(func(changes []fsm.Change) {
 		n.arbiter.observe(changes)
 		if n.opts.Changes != nil {
 			n.opts.Changes(changes)
 		}
 	})
-	n.stream.start()
+	n.stream.Start(transport.Handler{
+		Hello: a.hello, Admit: a.admit, Verify: n.arbiter.verify, Refused: n.arbiter.turnedAway, Serve: n.responder.serve,
+	})
 	if err := n.arbiter.introduce(n.ctx, n.disk.Configuration(), n.links); err != nil {
 		return err
 	}
@@ -186,7 +191,7 @@ func (n *Node) startRaft() (err error) {
 		Covers:            n.disk.Snapshots.Covers,
 		Durable:           n.arbiter.roster.hold,
 	})
-	n.stream.wg.Go(func() { n.transport.Serve(n.stream.ctx, n.transport.NetworkTransport.Consumer()) })
+	n.stream.Go(func() { n.transport.Serve(n.stream.Context(), n.transport.NetworkTransport.Consumer()) })
 	n.disk.Snapshots.Fail, n.disk.Log.Stored = n.fail, n.transport.End.Set
 	n.disk.Log.Overlaps = n.members.leadsVoters
 	led := make(chan bool, 16) // raft waits for room in it
@@ -249,73 +254,73 @@ func (n *Node) connect() {
 
 // handlers returns what this node does for others.  Requests for the leader are refused by a node
 // that does not lead: the node that asks finds the leader itself.
-func (n *Node) handlers() map[requestKind]requestHandler {
+func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 	e := n.explainer()
-	return map[requestKind]requestHandler{
-		requestTerm: func(_ context.Context, _ *preamble, body []byte) ([]byte, error) {
+	return map[transport.RequestKind]requestHandler{
+		requestTerm: func(_ context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return handleTerm(n.transport.Lease, n.raft, body)
 		},
-		requestStatus: func(context.Context, *preamble, []byte) ([]byte, error) { return n.status(), nil },
-		requestAnnounce: func(_ context.Context, from *preamble, body []byte) ([]byte, error) {
+		requestStatus: func(context.Context, *transport.Hello, []byte) ([]byte, error) { return n.status(), nil },
+		requestAnnounce: func(_ context.Context, from *transport.Hello, body []byte) ([]byte, error) {
 			p, err := parsePeer(body)
-			isMember := from.cluster != "" && from.cluster == n.disk.Dir.Identity().Cluster
-			if err == nil && isMember && p.ID == from.id {
+			isMember := from.Cluster != "" && from.Cluster == n.disk.Dir.Identity().Cluster
+			if err == nil && isMember && p.ID == from.ID {
 				n.members.learn(p)
 			}
 			return n.status(), err
 		},
-		requestHealth: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestHealth: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return n.checkup.handleHealth(ctx, body), nil
 		},
-		requestReach: func(ctx context.Context, from *preamble, _ []byte) ([]byte, error) {
+		requestReach: func(ctx context.Context, from *transport.Hello, _ []byte) ([]byte, error) {
 			return e.handleReach(ctx, from), nil
 		},
 		requestMessage: n.messenger.handle,
 		requestEvents:  n.handleEvents,
 		requestWanted:  n.handleWanted,
 		requestClock:   n.handleClock,
-		requestFormat: func(context.Context, *preamble, []byte) ([]byte, error) {
+		requestFormat: func(context.Context, *transport.Hello, []byte) ([]byte, error) {
 			return binary.AppendUvarint(nil, uint64(*n.opts.format)), nil
 		},
 
-		requestPromise: func(_ context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestPromise: func(_ context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return nil, n.promises.handlePromise(body)
 		},
-		requestRefuse: func(_ context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestRefuse: func(_ context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return n.promises.handleRefuse(body)
 		},
-		requestJoin: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
+		requestJoin: func(ctx context.Context, from *transport.Hello, body []byte) ([]byte, error) {
 			return nil, n.forward.handleJoin(ctx, from, body)
 		},
 
-		requestApply: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestApply: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return n.leadership.handleApply(ctx, body)
 		},
-		requestReadIndex: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestReadIndex: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return n.leadership.handleReadIndex(ctx, voucher{}, body)
 		},
-		requestRenew: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestRenew: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return n.leadership.handleRenew(ctx, voucher{}, body)
 		},
-		requestTimeLeft: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestTimeLeft: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return n.leadership.handleTimeLeft(ctx, body)
 		},
-		requestVouched: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
+		requestVouched: func(ctx context.Context, from *transport.Hello, body []byte) ([]byte, error) {
 			return n.leadership.handleVouched(ctx, from, body)
 		},
-		requestRemove: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestRemove: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return nil, n.leadership.handleNamed(ctx, body, (*term).remove)
 		},
-		requestTransfer: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestTransfer: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return nil, n.leadership.handleNamed(ctx, body, (*term).transfer)
 		},
-		requestProgress: func(context.Context, *preamble, []byte) ([]byte, error) {
+		requestProgress: func(context.Context, *transport.Hello, []byte) ([]byte, error) {
 			return n.successor.progress().append(nil), n.leadership.config.stall() // a stalled node is no successor
 		},
-		requestLead: func(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
+		requestLead: func(ctx context.Context, from *transport.Hello, body []byte) ([]byte, error) {
 			return nil, n.successor.handleLead(ctx, from, body)
 		},
-		requestMissing: func(ctx context.Context, _ *preamble, body []byte) ([]byte, error) {
+		requestMissing: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return n.detector.handleMissing(ctx, body)
 		},
 	}
@@ -414,10 +419,10 @@ func (n *Node) releaseAll() {
 	}
 	if n.stream != nil {
 		n.stream.Close()
-		n.links.close()
-		n.messages.close()
-		n.copies.close()
-		n.stream.wait()
+		n.links.Close()
+		n.messages.Close()
+		n.copies.Close()
+		n.stream.Wait()
 	}
 	if n.raft != nil {
 		if err := n.raft.Shutdown().Error(); err != nil {

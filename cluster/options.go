@@ -13,12 +13,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dialer"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Profile is a set of time-outs.
@@ -139,7 +140,7 @@ type Options struct {
 	raftConfig func(*raft.Config)
 	cut        func() bool
 	disk       func(storage.Backend) storage.Backend
-	dial       dialer.Func
+	network    transport.Network
 	format     *uint8 // the highest that the node says it can read
 	space      func(path string) (size, free int64, err error)
 	wall       func() time.Time
@@ -212,12 +213,6 @@ func (o *Options) check() error {
 		}
 		o.timing = &t
 	}
-	if o.cut == nil {
-		o.cut = func() bool { return false }
-	}
-	if o.dial == nil {
-		o.dial = new(net.Dialer).DialContext
-	}
 	if o.wall == nil {
 		o.wall = time.Now
 	}
@@ -243,23 +238,23 @@ func (o *Options) check() error {
 	if err != nil {
 		return fmt.Errorf("cluster: listen address %q: want host:port: %w", o.Listen, err)
 	}
-	if o.Advertise == "" && dialer.IsUnspecified(listenHost) {
+	if o.Advertise == "" && transport.IsUnspecified(listenHost) {
 		return fmt.Errorf("cluster: listening on %q needs an address to advertise that other nodes can reach",
 			o.Listen)
 	}
 	advertiseHost := listenHost
 	if o.Advertise != "" {
-		if advertiseHost, err = dialer.CheckAddress(o.Advertise); err != nil {
+		if advertiseHost, err = transport.CheckAddress(o.Advertise); err != nil {
 			return fmt.Errorf("cluster: advertised %w", err)
 		}
 	}
-	if dialer.IsUnspecified(advertiseHost) {
+	if transport.IsUnspecified(advertiseHost) {
 		return fmt.Errorf("cluster: advertised address %q: other nodes cannot reach it", o.Advertise)
 	}
 	if err := o.checkTLS(); err != nil {
 		return err
 	}
-	if o.mayBePlain() && !o.Insecure && !(dialer.IsLoopback(listenHost) && dialer.IsLoopback(advertiseHost)) {
+	if o.tls().MayBePlain() && !o.Insecure && !(transport.IsLoopback(listenHost) && transport.IsLoopback(advertiseHost)) {
 		return fmt.Errorf("cluster: node-to-node traffic at %s would be plain TCP: give certificates, or allow it explicitly (insecure)",
 			net.JoinHostPort(listenHost, "…"))
 	}
@@ -287,7 +282,7 @@ var (
 func (o *Options) checkJoin() error {
 	distinct := map[string]bool{}
 	for _, a := range o.Join {
-		if _, err := dialer.CheckAddress(a); err != nil {
+		if _, err := transport.CheckAddress(a); err != nil {
 			return fmt.Errorf("cluster: join %w", err)
 		}
 		distinct[a] = true
@@ -298,8 +293,6 @@ func (o *Options) checkJoin() error {
 	}
 	return nil
 }
-
-func (o *Options) secured() bool { return o.TLS != nil || o.TLSSource != nil }
 
 // A busy leader sends something every one to two times commitTimeout, see [timing.silence].
 const commitTimeout = 20 * time.Millisecond

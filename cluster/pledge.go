@@ -9,6 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // handleTerm answers a leader with raft's term on this node, and whether the leader has its pledge.
@@ -18,12 +20,12 @@ func handleTerm(p *raftext.LeaderLease, r *raft.Raft, body []byte) ([]byte, erro
 	if len(body) == 0 {
 		return binary.AppendUvarint(nil, r.CurrentTerm()), nil
 	}
-	f := newReader(body)
+	f := transport.NewReader(body)
 	term, ms := f.Uint(), f.Uint()
 	if err := f.End(); err != nil {
 		return nil, err
 	}
-	given := r.CurrentTerm() == term && ms <= maxWaitMs && p.Grant(time.Duration(ms)*time.Millisecond)
+	given := r.CurrentTerm() == term && ms <= transport.MaxWaitMillis && p.Grant(time.Duration(ms)*time.Millisecond)
 	// The term is read after the pledge was given.  If raft begins an election of its own just now,
 	// either the answer has the new term, or the election waits for the end of the pledge.
 	return varint.AppendBool(binary.AppendUvarint(nil, r.CurrentTerm()), given), nil

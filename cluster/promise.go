@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // promiseRequest asks a fresh node to take part in forming a cluster.  The round is the one that
@@ -20,7 +22,7 @@ type promiseRequest struct {
 const maxExpect = 64
 
 func (r *promiseRequest) append(b []byte) []byte {
-	b = appendString(appendString(b, r.promise.Cluster), r.promise.Coordinator)
+	b = transport.AppendString(transport.AppendString(b, r.promise.Cluster), r.promise.Coordinator)
 	b = binary.AppendUvarint(binary.AppendUvarint(b, r.expect), r.round)
 	for _, m := range r.promise.Members {
 		b = (*peer)(&m).append(b)
@@ -29,11 +31,11 @@ func (r *promiseRequest) append(b []byte) []byte {
 }
 
 func (r *promiseRequest) parse(b []byte) error {
-	f := newReader(b)
-	r.promise.Cluster, r.promise.Coordinator = f.Text(maxString), f.Text(maxString)
+	f := transport.NewReader(b)
+	r.promise.Cluster, r.promise.Coordinator = f.Text(transport.MaxString), f.Text(transport.MaxString)
 	r.expect, r.round = f.Uint(), f.Uint()
 	for f.More() && len(r.promise.Members) < maxExpect {
-		r.promise.Members = append(r.promise.Members, storage.Peer{ID: f.Text(maxString), Address: f.Text(maxString)})
+		r.promise.Members = append(r.promise.Members, storage.Peer{ID: f.Text(transport.MaxString), Address: f.Text(transport.MaxString)})
 	}
 	return f.End()
 }

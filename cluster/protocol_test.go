@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // peerOfVersion answers each preamble as a node with another version of the protocol does.
@@ -20,8 +22,8 @@ func peerOfVersion(t *testing.T, version byte) (address string) {
 			if err != nil {
 				return
 			}
-			if _, _, err := readHello(conn); err == nil {
-				conn.Write(append([]byte(preambleMagic), version, 0, 4, byte(statusVersion), 0, 0, 0))
+			if _, _, err := transport.ReadHandshake(conn); err == nil {
+				conn.Write(append([]byte(transport.Magic), version, 0, 4, byte(transport.StatusVersion), 0, 0, 0))
 			}
 			conn.Close()
 		}
@@ -32,7 +34,7 @@ func peerOfVersion(t *testing.T, version byte) (address string) {
 func TestPeerOfOtherProtocol(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1)[0]
-	for version, want := range map[byte]string{protocolVersion - 1: versions.OlderProtocol, protocolVersion + 1: versions.NewerProtocol} {
+	for version, want := range map[byte]string{transport.ProtocolVersion - 1: versions.OlderProtocol, transport.ProtocolVersion + 1: versions.NewerProtocol} {
 		address := peerOfVersion(t, version)
 		var h Health
 		h.ID, h.RaftAddress = "n-other", address

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // newRepairer makes the part that gets events from other nodes which this one lacks.  It has
@@ -30,21 +32,21 @@ func newRepairer(n *Node) *segments.Repairer {
 			}
 			ctx, cancel := context.WithTimeout(ctx, n.opts.timing.request)
 			defer cancel()
-			return n.copies.call(ctx, n.members.whereIs(peer{ID: node}), node, requestEvents, request, nil)
+			return n.copies.Call(ctx, n.members.whereIs(peer{ID: node}), node, requestEvents, request, nil)
 		},
 	}
 }
 
 // handleEvents gives another node of this cluster events that it lacks.
-func (n *Node) handleEvents(_ context.Context, from *preamble, request []byte) ([]byte, error) {
-	if own := n.disk.Dir.Identity().Cluster; own == "" || from.cluster != own {
-		return nil, fmt.Errorf("cluster: node %s is not of this node's cluster, and gets no events", from.id)
+func (n *Node) handleEvents(_ context.Context, from *transport.Hello, request []byte) ([]byte, error) {
+	if own := n.disk.Dir.Identity().Cluster; own == "" || from.Cluster != own {
+		return nil, fmt.Errorf("cluster: node %s is not of this node's cluster, and gets no events", from.ID)
 	}
 	return n.repairer.Answer(request)
 }
 
 // handleWanted says how many segments this node still has to get.
-func (n *Node) handleWanted(context.Context, *preamble, []byte) ([]byte, error) {
+func (n *Node) handleWanted(context.Context, *transport.Hello, []byte) ([]byte, error) {
 	wanted, _ := n.repairer.Missing()
 	return binary.AppendUvarint(nil, uint64(wanted)), nil
 }

@@ -18,7 +18,7 @@ func (t *term) replaceDead(d *dead.Voters) error {
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
 	answers := map[string]bool{t.id: true}
-	for _, s := range t.members.links.statuses(ctx, t.otherVoters("")) {
+	for _, s := range t.members.statuses(ctx, t.otherVoters("")) {
 		answers[s.ID] = true
 	}
 	var voters []raft.Server

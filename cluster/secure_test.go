@@ -11,22 +11,22 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // refusal returns the text with which a node refuses a connection for reasons of TLS, empty if it
 // does something else.
 func refusal(t testing.TB, c net.Conn) string {
 	t.Helper()
-	_, body, err := readHello(c)
-	var r handshakeReply
-	if err := errors.Join(err, r.parse(body)); err != nil || r.status != statusInsecure {
-		t.Errorf("got %+v, %v, want status %d", r, err, statusInsecure)
+	_, body, err := transport.ReadHandshake(c)
+	var r transport.Reply
+	if err := errors.Join(err, r.Parse(body)); err != nil || r.Status != transport.StatusInsecure {
+		t.Errorf("got %+v, %v, want status %d", r, err, transport.StatusInsecure)
 	}
-	if r.id != "" || r.cluster != "" {
-		t.Errorf("a stranger learns node %q and cluster %q", r.id, r.cluster)
+	if r.ID != "" || r.Cluster != "" {
+		t.Errorf("a stranger learns node %q and cluster %q", r.ID, r.Cluster)
 	}
-	return r.text
+	return r.Text
 }
 
 // logged is a log that tests can read.
@@ -58,7 +58,7 @@ func TestOnlyNodesAreNodes(t *testing.T) {
 		o.NodeURI, o.TLS = uri, ours.configWith(t, o.Listen, DefaultNodeURI, uri) // one of several will do
 		o.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	})[0]
-	hello := preamble{kind: kindRequest, group: registryGroup}
+	hello := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
 	for name, row := range map[string]struct {
 		uris []string
 		want string
@@ -71,13 +71,13 @@ func TestOnlyNodesAreNodes(t *testing.T) {
 		config := ours.configWith(t, node.Address(), row.uris...)
 		config.ServerName, _, _ = net.SplitHostPort(node.Address())
 		c := tls.Client(dialRaw(t, node), config)
-		if err := writeHello(c, hello.append(nil)); err != nil {
+		if err := transport.WriteHandshake(c, hello.Append(nil)); err != nil {
 			t.Fatal(err)
 		}
 		if row.want == "" {
-			_, body, err := readHello(c)
-			var r handshakeReply
-			if err := errors.Join(err, r.parse(body)); err != nil || r.status != statusOK {
+			_, body, err := transport.ReadHandshake(c)
+			var r transport.Reply
+			if err := errors.Join(err, r.Parse(body)); err != nil || r.Status != transport.StatusOK {
 				t.Errorf("%s: got %+v, %v, want to be let in", name, r, err)
 			}
 			continue
@@ -102,7 +102,7 @@ func TestOnlyNodesAreNodes(t *testing.T) {
 			}
 			told <- err
 		}()
-		if _, _, err := node.stream.connect(t.Context(), kindRequest, fake.Addr().String(), ""); err == nil || !strings.Contains(err.Error(), row.want) {
+		if _, _, err := node.stream.Connect(t.Context(), transport.KindRequest, fake.Addr().String(), ""); err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s as server: got %v, want %q", name, err, row.want)
 		}
 		if err := <-told; err == nil {
@@ -123,37 +123,6 @@ func TestOnlyNodesAreNodes(t *testing.T) {
 	}
 }
 
-// TestSilentStrangers fills the port between nodes with connections that say nothing.  A node still
-// finds room, until all of them are those of nodes.
-func TestSilentStrangers(t *testing.T) {
-	t.Parallel()
-	s := &stream{opts: &Options{cut: func() bool { return false }}, conns: map[net.Conn]bool{}}
-	connect := func() (*trackedConn, bool) {
-		near, far := net.Pipe()
-		t.Cleanup(func() { far.Close() })
-		return s.track(near)
-	}
-	for range maxConns {
-		if _, ok := connect(); !ok {
-			t.Fatalf("a connection is refused when there are %d", len(s.conns))
-		}
-	}
-	nodes := 0
-	for ; nodes <= maxConns; nodes++ {
-		c, ok := connect()
-		if !ok {
-			break
-		}
-		s.name(c, "n", storage.History{})
-	}
-	if nodes != maxConns || len(s.conns) != maxConns {
-		t.Errorf("%d nodes are admitted among strangers, and there are %d connections, want %d of both", nodes, len(s.conns), maxConns)
-	}
-	for conn := range s.conns {
-		conn.Close()
-	}
-}
-
 // TestTLSOptional has nodes of each kind dial nodes of each kind.
 func TestTLSOptional(t *testing.T) {
 	t.Parallel()
@@ -168,11 +137,11 @@ func TestTLSOptional(t *testing.T) {
 	for _, row := range []struct{ from, to, want string }{
 		{"plain", "plain", "plain"},
 		{"plain", "optional", "plain"},
-		{"plain", "required", errNeedsTLS.Error()},
+		{"plain", "required", transport.ErrNeedsTLS.Error()},
 		{"optional", "plain", "plain"},
 		{"optional", "optional", "TLS"},
 		{"optional", "required", "TLS"},
-		{"required", "plain", errPlainNode.Error()},
+		{"required", "plain", "it takes no TLS"},
 		{"required", "optional", "TLS"},
 		{"required", "required", "TLS"},
 		// Certificates that are refused are no reason to do without.
@@ -187,7 +156,7 @@ func TestTLSOptional(t *testing.T) {
 				kinds[kind](&o)
 				nodes = append(nodes, open(t, o))
 			}
-			conn, _, err := nodes[0].stream.connect(t.Context(), kindRequest, nodes[1].Address(), nodes[1].ID())
+			conn, _, err := nodes[0].stream.Connect(t.Context(), transport.KindRequest, nodes[1].Address(), nodes[1].ID())
 			got := "plain"
 			if err != nil {
 				got = err.Error()
@@ -203,9 +172,7 @@ func TestTLSOptional(t *testing.T) {
 			// The nodes may have connections of their own by now.  This one has two ends.
 			ends := func() (open, plain int) {
 				for i, addresses := range [][2]string{{conn.LocalAddr().String(), conn.RemoteAddr().String()}, {conn.RemoteAddr().String(), conn.LocalAddr().String()}} {
-					s := nodes[i].stream
-					s.mu.Lock()
-					for c, isPlain := range s.conns {
+					for c, isPlain := range nodes[i].stream.Conns() {
 						if c.LocalAddr().String() == addresses[0] && c.RemoteAddr().String() == addresses[1] {
 							open++
 							if isPlain {
@@ -213,7 +180,6 @@ func TestTLSOptional(t *testing.T) {
 							}
 						}
 					}
-					s.mu.Unlock()
 				}
 				return open, plain
 			}

@@ -73,7 +73,11 @@ func (n *Node) Stats() Stats {
 			s.Nonvoters++
 		}
 	}
-	s.PlainConns = n.stream.plainConns()
+	for _, plain := range n.stream.Conns() {
+		if plain {
+			s.PlainConns++
+		}
+	}
 	end, at := n.disk.Snapshots.Latest()
 	s.SnapshotIndex, s.SnapshotTime = end.Index, at
 	if info, err := os.Stat(n.disk.Log.Path); err == nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // successor is this node's side of a transfer of leadership, when its leader asks it to take over.
@@ -30,16 +32,16 @@ func (s *successor) progress() *progress {
 // The request names a time on this node's clock after which it is refused.  A node that was stopped
 // finds the request in its socket later.  An election would then only cost the others the leader
 // that they have.
-func (s *successor) handleLead(ctx context.Context, from *preamble, body []byte) error {
-	f := newReader(body)
+func (s *successor) handleLead(ctx context.Context, from *transport.Hello, body []byte) error {
+	f := transport.NewReader(body)
 	term, until := f.Uint(), f.Uint()
 	if err := f.End(); err != nil {
 		return err
 	}
 	_, leader := s.raft.LeaderWithID()
 	switch {
-	case string(leader) != from.id || s.raft.CurrentTerm() != term:
-		return fmt.Errorf("cluster: node %s does not lead this node in term %d", from.id, term)
+	case string(leader) != from.ID || s.raft.CurrentTerm() != term:
+		return fmt.Errorf("cluster: node %s does not lead this node in term %d", from.ID, term)
 	case s.progress().clock > until:
 		return errors.New("cluster: the request to lead came too late")
 	}

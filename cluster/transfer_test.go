@@ -10,15 +10,15 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // calm are time-outs with which a busy machine elects nobody by itself.
@@ -66,7 +66,7 @@ func newFrozenCluster(t *testing.T, n int, change ...func(int, *Options)) ([]*No
 		if i == 0 { // no node runs yet
 			f.addresses = o.Join
 		}
-		o.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		o.network.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err != nil {
 				return nil, err
@@ -86,7 +86,7 @@ type frozenConn struct {
 
 func (c *frozenConn) Write(b []byte) (int, error) {
 	to := c.ends[1]
-	if at := c.frost.at.Load(); at != 0 && len(b) > frames.HeaderBytes && int(binary.BigEndian.Uint32(b)) == len(b)-4 && int32(b[12]) == at {
+	if at := c.frost.at.Load(); at != 0 && len(b) > transport.FrameHeaderBytes && int(binary.BigEndian.Uint32(b)) == len(b)-4 && int32(b[12]) == at {
 		c.frost.frozen[to].Store(true)
 	}
 	if c.frost.frozen[c.ends[0]].Load() || c.frost.frozen[to].Load() {
@@ -185,9 +185,9 @@ func TestLateRequestToLead(t *testing.T) {
 	nodes := newQuietCluster(t, 3)
 	leader := leaderOf(t, nodes...)
 	follower := others(nodes, leader)[0]
-	from := &preamble{id: leader.ID()}
+	from := &transport.Hello{ID: leader.ID()}
 	term := leader.raft.CurrentTerm()
-	ask := func(from *preamble, term, until uint64) error {
+	ask := func(from *transport.Hello, term, until uint64) error {
 		return follower.successor.handleLead(t.Context(), from, binary.AppendUvarint(binary.AppendUvarint(nil, term), until))
 	}
 	in := uint64(limit.Milliseconds())
@@ -197,7 +197,7 @@ func TestLateRequestToLead(t *testing.T) {
 	}{
 		{"late", ask(from, term, 0)},
 		{"of another term", ask(from, term-1, follower.successor.progress().clock+in)},
-		{"of another node", ask(&preamble{id: "n-other"}, term, follower.successor.progress().clock+in)},
+		{"of another node", ask(&transport.Hello{ID: "n-other"}, term, follower.successor.progress().clock+in)},
 	} {
 		if test.err == nil {
 			t.Errorf("request to lead, %s: got nil, want a refusal", test.name)
@@ -314,35 +314,6 @@ func TestReadyWithoutWrites(t *testing.T) {
 	}
 	free()
 	eventually(t, "the leader is ready again", func() error { return leader.Ready(t.Context()) })
-}
-
-// TestForgottenLink: a connection between nodes that the network has forgotten takes requests and
-// never answers.  The calls under way end early enough to be sent again; a call that takes long
-// over a living connection does not.
-func TestForgottenLink(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		for _, forgotten := range []bool{true, false} {
-			here, there := net.Pipe()
-			l := newLink(here, &handshakeReply{}, time.Second, time.Second)
-			go l.Run()
-			go requestServer(time.Second, func(ctx context.Context, kind requestKind, _ []byte) ([]byte, error) {
-				if forgotten || kind != requestTerm {
-					<-ctx.Done()
-				}
-				return nil, ctx.Err()
-			}).Serve(t.Context(), there)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			start := time.Now()
-			_, err := l.call(ctx, requestApply, nil, nil)
-			if took := time.Since(start); !errors.Is(err, errLost) && forgotten || (took < 10*time.Second) != forgotten {
-				t.Errorf("call, forgotten %t: got %v after %v", forgotten, err, took)
-			}
-			cancel()
-			here.Close()
-			<-l.Done()
-		}
-	})
 }
 
 // A node that has got its vote a moment ago can lead, though one that was cut off meanwhile has not

@@ -13,8 +13,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // A client that has written at one node reads its write at any other, if it names the revision.
@@ -118,12 +119,12 @@ func TestLateAnswerConfirmsItsOwnRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		answer := make(chan struct{})
-		go requestServer(time.Minute, func(context.Context, requestKind, []byte) ([]byte, error) {
+		go requestServer(time.Minute, func(context.Context, transport.RequestKind, []byte) ([]byte, error) {
 			<-answer
 			return binary.AppendUvarint(nil, 7), nil
 		}).Serve(t.Context(), there)
 		c := &confirmer{ctx: t.Context(), number: 7, timing: &calm, signal: make(chan struct{}, 1), asked: 1}
-		v := &voter{line: frames.NewLine(t.Context(), here)}
+		v := &voter{line: transport.NewLine(t.Context(), here)}
 		defer v.hangUp()
 		c.send(v)
 		if c.receive(v, time.Now().Add(hurryAfter)) {

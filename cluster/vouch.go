@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // voucher is the word of a follower that it had not gone beyond a term when it sent a request.
@@ -20,7 +22,7 @@ type voucher struct {
 
 // vouching is onLeader with this node's voucher.  All callers whom the request serves must have
 // come before.
-func (f *forwarder) vouching(ctx context.Context, kind requestKind, body []byte,
+func (f *forwarder) vouching(ctx context.Context, kind transport.RequestKind, body []byte,
 	local func(context.Context, *term) ([]byte, error)) ([]byte, error) {
 	head := append(binary.AppendUvarint(nil, f.members.raft.CurrentTerm()), byte(kind))
 	answer, err := f.onLeader(ctx, requestVouched, append(head, body...), local)
@@ -31,9 +33,9 @@ func (f *forwarder) vouching(ctx context.Context, kind requestKind, body []byte,
 }
 
 // handleVouched answers a request that comes with a voucher.
-func (l *leadership) handleVouched(ctx context.Context, from *preamble, body []byte) ([]byte, error) {
-	f := newReader(body)
-	v, kind, body := voucher{from.id, f.Uint()}, requestKind(f.Byte()), f.Rest()
+func (l *leadership) handleVouched(ctx context.Context, from *transport.Hello, body []byte) ([]byte, error) {
+	f := transport.NewReader(body)
+	v, kind, body := voucher{from.ID, f.Uint()}, transport.RequestKind(f.Byte()), f.Rest()
 	switch kind {
 	case requestReadIndex:
 		return l.handleReadIndex(ctx, v, body)

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/tls"
@@ -18,11 +17,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/frames"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/authority"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 func TestOptions(t *testing.T) {
@@ -75,8 +75,6 @@ func TestOptions(t *testing.T) {
 // The bytes of version 2: nodes of different versions meet in one cluster.
 func TestWireVectors(t *testing.T) {
 	t.Parallel()
-	p := &preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", storage.History{1, 300}, 5, true}
-	r := &handshakeReply{statusWrongCluster, "c-2", "n-2", "no", storage.History{1}, 6}
 	s := &status{peer: peer{"n-1", "h:1"}, cluster: "c", promise: "p", bound: true, round: 1, expect: 3, term: 300, lastIndex: 5, applied: 4, leader: peer{"n-2", "h:2"}}
 	q := &promiseRequest{promise: storage.Promise{Cluster: "c", Coordinator: "n-1", Members: promised([]peer{{"n-1", "h:1"}, {"n-2", "h:2"}})}, expect: 2, round: 7}
 	for _, test := range []struct {
@@ -86,10 +84,6 @@ func TestWireVectors(t *testing.T) {
 		back func([]byte) (any, error)
 		from any
 	}{
-		{"preamble", p.append(nil), "01087265676973747279" + "03632d31" + "036e2d31" + "03683a31" + "036e2d32" + "0201ac02" + "05" + "01",
-			func(b []byte) (any, error) { v := &preamble{}; return v, v.parse(b) }, p},
-		{"reply", r.append(nil), "01" + "03632d32" + "036e2d32" + "026e6f" + "0101" + "06",
-			func(b []byte) (any, error) { v := &handshakeReply{}; return v, v.parse(b) }, r},
 		{"status", s.append(nil), "036e2d3103683a3101630170036e2d3203683a32" + "0100" + "0103ac020504",
 			func(b []byte) (any, error) { v := &status{}; return v, v.parse(b) }, s},
 		{"promise", q.append(nil), "0163036e2d310207" + "036e2d3103683a31" + "036e2d3203683a32",
@@ -122,7 +116,7 @@ func TestWireVectors(t *testing.T) {
 func TestErrorsOnTheWire(t *testing.T) {
 	t.Parallel()
 	for _, c := range codes {
-		back := errorOf(codeOf(c.err), "text")
+		back := errorOf(byte(codeOf(c.err)), "text")
 		if !errors.Is(back, c.err) || back.Error() != "text" {
 			t.Errorf("%v: got %v back", c.err, back)
 		}
@@ -153,32 +147,32 @@ func TestPortRefusesStrangers(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1)[0]
 	cluster := n.LocalView().ClusterID()
-	hello := func(p preamble) []byte {
+	hello := func(p transport.Hello) []byte {
 		var b bytes.Buffer
-		if err := writeHello(&b, p.append(nil)); err != nil {
+		if err := transport.WriteHandshake(&b, p.Append(nil)); err != nil {
 			t.Fatal(err)
 		}
 		return b.Bytes()
 	}
-	newer := hello(preamble{kind: kindRaft, group: registryGroup})
-	newer[4] = protocolVersion + 1
+	newer := hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup})
+	newer[4] = transport.ProtocolVersion + 1
 	for _, test := range []struct {
 		name   string
 		send   []byte
-		status handshakeStatus
+		status transport.Status
 		closed bool // without an answer
 	}{
 		{"HTTP", []byte("GET / HTTP/1.1\r\n\r\n"), 0, true},
 		{"length too large", []byte("PCLN\x01\xff\xff"), 0, true},
-		{"other version", newer, statusVersion, false},
-		{"malformed", []byte("PCLN\x02\x00\x02\x01\xff"), statusRefused, false},
-		{"other cluster", hello(preamble{kind: kindRequest, group: registryGroup, cluster: "c-other"}), statusWrongCluster, false},
-		{"raft of another cluster", hello(preamble{kind: kindRaft, group: registryGroup, cluster: "c-other"}), statusWrongCluster, false},
-		{"raft without a cluster", hello(preamble{kind: kindRaft, group: registryGroup}), statusRefused, false},
-		{"another node is meant", hello(preamble{kind: kindRaft, group: registryGroup, cluster: cluster, target: "n-other"}), statusRefused, false},
-		{"other group", hello(preamble{kind: kindRequest, group: "other"}), statusRefused, false},
-		{"other kind", hello(preamble{kind: 9, group: registryGroup}), statusRefused, false},
-		{"fine", hello(preamble{kind: kindRequest, group: registryGroup, cluster: cluster, target: n.ID()}), statusOK, false},
+		{"other version", newer, transport.StatusVersion, false},
+		{"malformed", []byte("PCLN\x02\x00\x02\x01\xff"), transport.StatusRefused, false},
+		{"other cluster", hello(transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup, Cluster: "c-other"}), transport.StatusWrongCluster, false},
+		{"raft of another cluster", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup, Cluster: "c-other"}), transport.StatusWrongCluster, false},
+		{"raft without a cluster", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup}), transport.StatusRefused, false},
+		{"another node is meant", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup, Cluster: cluster, Target: "n-other"}), transport.StatusRefused, false},
+		{"other group", hello(transport.Hello{Kind: transport.KindRequest, Group: "other"}), transport.StatusRefused, false},
+		{"other kind", hello(transport.Hello{Kind: 9, Group: transport.RegistryGroup}), transport.StatusRefused, false},
+		{"fine", hello(transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup, Cluster: cluster, Target: n.ID()}), transport.StatusOK, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -186,15 +180,15 @@ func TestPortRefusesStrangers(t *testing.T) {
 			if _, err := c.Write(test.send); err != nil {
 				t.Fatal(err)
 			}
-			_, body, err := readHello(c)
+			_, body, err := transport.ReadHandshake(c)
 			if test.closed {
 				if err == nil {
 					t.Errorf("got answer % x, want none", body)
 				}
 				return
 			}
-			var r handshakeReply
-			if err := errors.Join(err, r.parse(body)); err != nil || r.status != test.status || r.id != n.ID() && test.status != statusVersion && test.name != "malformed" {
+			var r transport.Reply
+			if err := errors.Join(err, r.Parse(body)); err != nil || r.Status != test.status || r.ID != n.ID() && test.status != transport.StatusVersion && test.name != "malformed" {
 				t.Errorf("got %+v, %v, want status %d", r, err, test.status)
 			}
 		})
@@ -206,14 +200,14 @@ func TestPortRefusesStrangers(t *testing.T) {
 func TestPortRefusesBadFrames(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, 1)[0]
-	tooLong := string(binary.BigEndian.AppendUint32(nil, frames.MaxBytes+1))
+	tooLong := string(binary.BigEndian.AppendUint32(nil, transport.MaxFrameBytes+1))
 	for _, frame := range []string{tooLong + "01234567890123", "\x00\x00\x00\x01012345678", "\x00\x00\x00\x0912345678\x01"} {
 		c := dialRaw(t, n)
-		p := preamble{kind: kindRequest, group: registryGroup}
-		if err := writeHello(c, p.append(nil)); err != nil {
+		p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
+		if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := readHello(c); err != nil {
+		if _, _, err := transport.ReadHandshake(c); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := io.WriteString(c, frame); err != nil {
@@ -227,13 +221,13 @@ func TestPortRefusesBadFrames(t *testing.T) {
 	defer cancel()
 	for kind := range 30 {
 		for _, body := range [][]byte{nil, {0xff}, bytes.Repeat([]byte{0x91}, 1000)} {
-			switch requestKind(kind) {
+			switch transport.RequestKind(kind) {
 			case requestTerm, requestStatus, requestReadIndex, requestTransfer, requestProgress:
 				continue // have no body, or one that may be empty
 			case requestHealth, requestReach, requestFormat, requestWanted, requestClock:
 				continue // nor have these
 			}
-			if _, err := n.links.call(ctx, n.Address(), n.ID(), requestKind(kind), body, nil); err == nil {
+			if _, err := n.links.Call(ctx, n.Address(), n.ID(), transport.RequestKind(kind), body, nil); err == nil {
 				t.Errorf("request %d with body % x: got nil, want an error", kind, body)
 			}
 		}
@@ -242,10 +236,9 @@ func TestPortRefusesBadFrames(t *testing.T) {
 }
 
 func FuzzWire(f *testing.F) {
-	p := &preamble{kindRaft, registryGroup, "c-1", "n-1", "h:1", "n-2", storage.History{1, 300}, 5, true}
 	s := &status{peer: peer{"n-1", "h:1"}, cluster: "c"}
 	q := &promiseRequest{promise: storage.Promise{Cluster: "c", Coordinator: "n-1", Members: promised([]peer{{"n-1", "h:1"}})}, expect: 1}
-	for _, seed := range [][]byte{p.append(nil), s.append(nil), q.append(nil), appendResult(nil, fsm.Result{Count: 1}), {0xff, 0xff, 0xff, 0xff, 0x0f}} {
+	for _, seed := range [][]byte{s.append(nil), q.append(nil), appendResult(nil, fsm.Result{Count: 1}), {0xff, 0xff, 0xff, 0xff, 0x0f}} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -259,10 +252,6 @@ func FuzzWire(f *testing.F) {
 				t.Errorf("%s % x: got % x, %v after a round trip of % x", name, b, appendTo(nil), err, once)
 			}
 		}
-		var p preamble
-		same("preamble", p.parse, p.append)
-		var r handshakeReply
-		same("reply", r.parse, r.append)
 		var s status
 		same("status", s.parse, s.append)
 		var q promiseRequest
@@ -270,10 +259,6 @@ func FuzzWire(f *testing.F) {
 			t.Errorf("promise % x: %d members", b, len(q.promise.Members))
 		}
 		_, _ = parseResult(b)
-		fr, err := frames.Read(bufio.NewReader(bytes.NewReader(b)))
-		if err == nil && len(fr.Body) > len(b) {
-			t.Errorf("frame % x: body of %d bytes", b, len(fr.Body))
-		}
 	})
 }
 
@@ -328,12 +313,12 @@ func TestTLS(t *testing.T) {
 	mustSee(t, nodes[2], "secret")
 
 	plain := dialRaw(t, nodes[0])
-	p := preamble{kind: kindRequest, group: registryGroup}
-	if err := writeHello(plain, p.append(nil)); err != nil {
+	p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
+	if err := transport.WriteHandshake(plain, p.Append(nil)); err != nil {
 		t.Fatal(err)
 	}
-	if got := refusal(t, plain); got != errNeedsTLS.Error() {
-		t.Errorf("plain connection: got %q, want %q", got, errNeedsTLS)
+	if got := refusal(t, plain); got != transport.ErrNeedsTLS.Error() {
+		t.Errorf("plain connection: got %q, want %q", got, transport.ErrNeedsTLS)
 	}
 	for name, config := range map[string]*tls.Config{
 		"without a certificate":       {RootCAs: ours.pool},
@@ -342,10 +327,10 @@ func TestTLS(t *testing.T) {
 	} {
 		config.ServerName, _, _ = net.SplitHostPort(nodes[0].Address())
 		c := tls.Client(dialRaw(t, nodes[0]), config)
-		if err := writeHello(c, p.append(nil)); err != nil {
+		if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
 			continue
 		}
-		if _, _, err := readHello(c); err == nil {
+		if _, _, err := transport.ReadHandshake(c); err == nil {
 			t.Errorf("%s: got an answer, want none", name)
 		}
 	}
@@ -367,11 +352,11 @@ func TestTLSSource(t *testing.T) {
 		config := a.config(t, nodes[0].Address())
 		config.ServerName, _, _ = net.SplitHostPort(nodes[0].Address())
 		c := tls.Client(dialRaw(t, nodes[0]), config)
-		p := preamble{kind: kindRequest, group: registryGroup}
-		if err := writeHello(c, p.append(nil)); err != nil {
+		p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
+		if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
 			return false
 		}
-		_, _, err := readHello(c)
+		_, _, err := transport.ReadHandshake(c)
 		return err == nil
 	}
 	if !lets(first) || lets(second) {
@@ -380,9 +365,5 @@ func TestTLSSource(t *testing.T) {
 	current.Store(second)
 	if lets(first) || !lets(second) {
 		t.Errorf("after: the first authority's %v, the second's %v, want false, true", lets(first), lets(second))
-	}
-	o := Options{TLSSource: func() *tls.Config { return &tls.Config{} }}
-	if got := o.clientTLS("h"); got.ServerName != "h" || got.MinVersion != tls.VersionTLS13 {
-		t.Errorf("client: got name %q, version %x", got.ServerName, got.MinVersion)
 	}
 }

@@ -1,4 +1,4 @@
-package idle
+package transport
 
 import (
 	"errors"
@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestServer(t *testing.T) {
+func TestIdleServer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -29,7 +29,7 @@ func TestServer(t *testing.T) {
 			_, err := far.Write([]byte{1})
 			late <- err
 		}()
-		conn, request := Server(near, time.Second), make([]byte, 10)
+		conn, request := idleServer(near, time.Second), make([]byte, 10)
 		for range 2 {
 			if _, err := io.ReadFull(conn, request); err != nil {
 				t.Fatalf("slow request: %v", err)
@@ -45,7 +45,7 @@ func TestServer(t *testing.T) {
 	})
 }
 
-func TestClient(t *testing.T) {
+func TestIdleClient(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name           string
@@ -67,7 +67,7 @@ func TestClient(t *testing.T) {
 							far.Read(make([]byte, 1))
 						}
 					}()
-					conn, start := Client(near, time.Minute), time.Now()
+					conn, start := idleClient(near, time.Minute), time.Now()
 					conn.SetDeadline(start.Add(test.deadline))
 					for range test.taken {
 						if _, err := conn.Write([]byte{1}); err != nil {

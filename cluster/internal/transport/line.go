@@ -1,4 +1,4 @@
-package frames
+package transport
 
 import (
 	"bufio"
@@ -55,10 +55,10 @@ func (l *Line) Receive(until time.Time) (kind byte, body []byte, err error) {
 		return 0, nil, err
 	}
 	defer l.conn.SetReadDeadline(time.Time{}) // its timer would wake the process for nothing
-	b, err := l.r.Peek(HeaderBytes)
+	b, err := l.r.Peek(FrameHeaderBytes)
 	if err == nil {
 		n := binary.BigEndian.Uint32(b)
-		if n < HeaderBytes-4 || n > maxAnswer-4 {
+		if n < FrameHeaderBytes-4 || n > maxAnswer-4 {
 			return 0, nil, fmt.Errorf("%w: answer of %d bytes", ErrProtocol, n)
 		}
 		b, err = l.r.Peek(4 + int(n))
@@ -70,5 +70,5 @@ func (l *Line) Receive(until time.Time) (kind byte, body []byte, err error) {
 		return 0, nil, err
 	}
 	l.r.Discard(len(b))
-	return b[HeaderBytes-1], b[HeaderBytes:], nil
+	return b[FrameHeaderBytes-1], b[FrameHeaderBytes:], nil
 }

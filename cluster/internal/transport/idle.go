@@ -1,7 +1,4 @@
-// Package idle adds idle deadlines to connections between nodes, so that a peer that hangs in the
-// midst of a message holds nothing for long.  An idle deadline bounds the time without progress: a
-// large message on a slow link may take as long as it needs.
-package idle
+package transport
 
 import (
 	"errors"
@@ -10,10 +7,10 @@ import (
 	"time"
 )
 
-// Reader reads from a connection, under an idle deadline while a message is incomplete.  A wait for
+// idleReader reads from a connection, under an idle deadline while a message is incomplete.  A wait for
 // the next message has no deadline: nothing depends on it, and TCP keepalive ends it if the peer is
 // gone.  A message that arrives in one read sets no timer.
-type Reader struct {
+type idleReader struct {
 	Conn    net.Conn
 	Timeout time.Duration
 	// InMessage is set by the caller while the rest of a message is due.
@@ -22,7 +19,7 @@ type Reader struct {
 
 // Read closes the connection when the deadline passes.  Otherwise the rest of the message, should
 // it still arrive, would be taken for the next one.
-func (r *Reader) Read(b []byte) (int, error) {
+func (r *idleReader) Read(b []byte) (int, error) {
 	if !r.InMessage {
 		return r.Conn.Read(b)
 	}
@@ -37,62 +34,62 @@ func (r *Reader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Server wraps the accepting end of a connection on which one goroutine reads a request, writes the
+// idleServer wraps the accepting end of a connection on which one goroutine reads a request, writes the
 // response, and reads the next request.  A request is incomplete from its first byte until the
 // response.
-func Server(conn net.Conn, timeout time.Duration) net.Conn {
-	return &server{conn, Reader{Conn: conn, Timeout: timeout}}
+func idleServer(conn net.Conn, timeout time.Duration) net.Conn {
+	return &idleServerConn{conn, idleReader{Conn: conn, Timeout: timeout}}
 }
 
-type server struct {
+type idleServerConn struct {
 	net.Conn
-	in Reader
+	in idleReader
 }
 
-func (s *server) Read(b []byte) (int, error) {
+func (s *idleServerConn) Read(b []byte) (int, error) {
 	n, err := s.in.Read(b)
 	s.in.InMessage = true
 	return n, err
 }
 
-func (s *server) Write(b []byte) (int, error) {
+func (s *idleServerConn) Write(b []byte) (int, error) {
 	s.in.InMessage = false
 	return s.Conn.Write(b)
 }
 
-// Client wraps the dialing end of a connection.  A deadline that SetDeadline puts further ahead
+// idleClient wraps the dialing end of a connection.  A deadline that SetDeadline puts further ahead
 // than timeout is replaced by an idle deadline: each read and each write gets timeout.  SetDeadline
 // must not be called during a read or a write.
-func Client(conn net.Conn, timeout time.Duration) net.Conn {
-	return &client{Conn: conn, timeout: timeout}
+func idleClient(conn net.Conn, timeout time.Duration) net.Conn {
+	return &idleClientConn{Conn: conn, timeout: timeout}
 }
 
-type client struct {
+type idleClientConn struct {
 	net.Conn
 	timeout time.Duration
 	idle    bool // the idle deadline is in force
 }
 
-func (c *client) SetDeadline(t time.Time) error {
+func (c *idleClientConn) SetDeadline(t time.Time) error {
 	c.idle = time.Until(t) > c.timeout
 	return c.Conn.SetDeadline(t)
 }
 
-func (c *client) Read(b []byte) (int, error) {
+func (c *idleClientConn) Read(b []byte) (int, error) {
 	if err := c.extend(); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(b)
 }
 
-func (c *client) Write(b []byte) (int, error) {
+func (c *idleClientConn) Write(b []byte) (int, error) {
 	if err := c.extend(); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(b)
 }
 
-func (c *client) extend() error {
+func (c *idleClientConn) extend() error {
 	if !c.idle {
 		return nil
 	}

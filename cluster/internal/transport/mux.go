@@ -1,4 +1,4 @@
-package frames
+package transport
 
 import (
 	"bufio"
@@ -11,47 +11,47 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// Link is a connection on which many requests can be under way at once.  It is safe for concurrent
+// mux is a connection on which many requests can be under way at once.  It is safe for concurrent
 // use.
-type Link struct {
-	conn     net.Conn
-	w        Writer
-	ping     Frame
-	patience time.Duration
-	done     chan struct{}
+type mux struct {
+	conn      net.Conn
+	w         frameWriter
+	ping      frame
+	pingAfter time.Duration
+	done      chan struct{}
 
 	mu      sync.Mutex // guards what follows
 	number  uint64
-	pending map[uint64]chan Frame
+	pending map[uint64]chan frame
 	heard   uint64 // answers so far
 	closed  bool
 }
 
-// NewLink returns a link over conn, on which a write may take timeout.  Run must follow.
+// newMux returns a link over conn, on which a write may take timeout.  Run must follow.
 //
 // If patience is positive, the link finds out when the network has forgotten the connection.  It
 // looks once in each such period.  When answers are due and none has come for a period, it sends
 // ping, which the other side must answer at once.  When nothing has come for two more periods, it
 // closes the connection.  Calls that are under way then fail.
-func NewLink(conn net.Conn, timeout, patience time.Duration, ping Frame) *Link {
-	return &Link{
-		conn: conn, w: Writer{Conn: conn, Timeout: timeout}, ping: ping, patience: patience,
-		done: make(chan struct{}), pending: map[uint64]chan Frame{},
+func newMux(conn net.Conn, timeout, patience time.Duration, ping frame) *mux {
+	return &mux{
+		conn: conn, w: frameWriter{Conn: conn, Timeout: timeout}, ping: ping, pingAfter: patience,
+		done: make(chan struct{}), pending: map[uint64]chan frame{},
 	}
 }
 
 // Run hands out answers until the connection ends.
-func (l *Link) Run() {
+func (l *mux) Run() {
 	var watching sync.WaitGroup
 	defer watching.Wait()
-	if l.patience > 0 {
+	if l.pingAfter > 0 {
 		watching.Go(l.watch)
 	}
 	defer close(l.done)
 	defer l.conn.Close()
 	r := bufio.NewReader(l.conn)
 	for {
-		f, err := Read(r)
+		f, err := readFrame(r)
 		l.mu.Lock()
 		if err != nil {
 			l.closed = true
@@ -73,78 +73,78 @@ func (l *Link) Run() {
 }
 
 // Done returns a channel that is closed when the connection has ended.
-func (l *Link) Done() <-chan struct{} { return l.done }
+func (l *mux) Done() <-chan struct{} { return l.done }
 
 // IsAlive reports whether the link takes requests.
-func (l *Link) IsAlive() bool {
+func (l *mux) IsAlive() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return !l.closed
 }
 
-// ErrNotSent is the error of a call on a link that had ended before.  After any other error the
+// errNotSent is the error of a call on a link that had ended before.  After any other error the
 // request may have been handled.
-var ErrNotSent = errors.New("connection closed")
+var errNotSent = errors.New("connection closed")
 
-// Call sends a request whose body consists of the parts, and waits for its answer.  It gives up
+// roundTrip sends a request whose body consists of the parts, and waits for its answer.  It gives up
 // when ctx ends or giveUp is closed.
-func (l *Link) Call(ctx context.Context, giveUp <-chan struct{}, kind byte, parts ...[]byte) (Frame, error) {
+func (l *mux) roundTrip(ctx context.Context, giveUp <-chan struct{}, kind byte, parts ...[]byte) (frame, error) {
 	number, heard, answer := l.expect()
 	if answer == nil {
-		return Frame{}, ErrNotSent
+		return frame{}, errNotSent
 	}
 	if err := l.w.Write(number, kind, parts...); err != nil {
 		l.forget(number)
 		l.conn.Close()
-		return Frame{}, err
+		return frame{}, err
 	}
 	select {
 	case f, ok := <-answer:
 		if !ok {
-			return Frame{}, errors.New("connection closed")
+			return frame{}, errors.New("connection closed")
 		}
 		return f, nil
 	case <-giveUp:
 		l.forget(number)
-		return Frame{}, errors.New("given up")
+		return frame{}, errors.New("given up")
 	case <-ctx.Done():
 		// If no answer has come since the request was sent, the connection may be dead.  Or the
 		// caller is impatient, and the other node merely busy: to close the connection would fail
 		// the requests of all others.  So the answer stays due, which has watch look whether the
 		// connection lives.
-		if l.patience <= 0 && l.forget(number) == heard && ctx.Err() == context.DeadlineExceeded {
+		if l.pingAfter <= 0 && l.forget(number) == heard && ctx.Err() == context.DeadlineExceeded {
 			l.conn.Close()
 		}
-		return Frame{}, context.Cause(ctx)
+		return frame{}, context.Cause(ctx)
 	}
 }
 
 // expect numbers a request.  It also returns how many answers the link has had, and where that to
 // this request will come.  The channel is nil if the link has ended.
-func (l *Link) expect() (number, heard uint64, answer chan Frame) {
+func (l *mux) expect() (number, heard uint64, answer chan frame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.number++; !l.closed {
-		answer = make(chan Frame, 1)
+		answer = make(chan frame, 1)
 		l.pending[l.number] = answer
 	}
 	return l.number, l.heard, answer
 }
 
 // forget gives a request up, and returns how many answers the link has had.
-func (l *Link) forget(number uint64) (heard uint64) {
+func (l *mux) forget(number uint64) (heard uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.pending, number)
 	return l.heard
 }
 
-// watch closes a connection that the network has forgotten, see [NewLink].
-func (l *Link) watch() {
+// watch closes a connection that the network has forgotten, see [newMux].
+func (l *mux) watch() {
 	seen := uint64(0)
 	for silent := 0; ; {
 		select {
-		case <-deadline.Tick(l.patience):
+		case <-deadline.Tick(l.pingAfter):
 		case <-l.done:
 			return
 		}
@@ -163,7 +163,7 @@ func (l *Link) watch() {
 }
 
 // sendPing reports whether ping was written.  Nobody waits for its answer.
-func (l *Link) sendPing() bool {
+func (l *mux) sendPing() bool {
 	number, _, _ := l.expect()
 	return l.w.Write(number, l.ping.Kind, l.ping.Body) == nil
 }

@@ -1,11 +1,4 @@
-// Package frames reads and writes the requests between nodes, and their answers.  A frame, big
-// endian:
-//
-//	4 bytes  length of the rest
-//	8 bytes  number of the request, which its answer repeats
-//	1 byte   kind
-//	         body
-package frames
+package transport
 
 import (
 	"bufio"
@@ -18,45 +11,53 @@ import (
 	"time"
 )
 
+// PKGDOC frames reads and writes the requests between nodes, and their answers.  A frame, big
+// endian:
+//
+//	4 bytes  length of the rest
+//	8 bytes  number of the request, which its answer repeats
+//	1 byte   kind
+//	         body
+
 const (
-	HeaderBytes = 4 + 8 + 1
-	MaxBytes    = 1<<20 + 132<<10 // without the length: the largest command, and what goes with it
+	FrameHeaderBytes = 4 + 8 + 1
+	MaxFrameBytes    = 1<<20 + 132<<10 // without the length: the largest command, and what goes with it
 )
 
 // ErrProtocol means that the other side is no node, or one that this version cannot talk to.
 var ErrProtocol = errors.New("not the node protocol")
 
-// Frame is a request or an answer.
-type Frame struct {
+// frame is a request or an answer.
+type frame struct {
 	Number uint64
 	Kind   byte
 	Body   []byte
 }
 
-// Read reads a frame.
-func Read(r *bufio.Reader) (Frame, error) {
-	var h [HeaderBytes]byte
+// readFrame reads a frame.
+func readFrame(r *bufio.Reader) (frame, error) {
+	var h [FrameHeaderBytes]byte
 	if _, err := io.ReadFull(r, h[:]); err != nil {
-		return Frame{}, err
+		return frame{}, err
 	}
 	n := binary.BigEndian.Uint32(h[:])
-	if n < HeaderBytes-4 || n > MaxBytes {
-		return Frame{}, fmt.Errorf("%w: frame of %d bytes, want %d to %d",
-			ErrProtocol, n, HeaderBytes-4, MaxBytes)
+	if n < FrameHeaderBytes-4 || n > MaxFrameBytes {
+		return frame{}, fmt.Errorf("%w: frame of %d bytes, want %d to %d",
+			ErrProtocol, n, FrameHeaderBytes-4, MaxFrameBytes)
 	}
-	f := Frame{Number: binary.BigEndian.Uint64(h[4:]), Kind: h[12], Body: make([]byte, n-(HeaderBytes-4))}
+	f := frame{Number: binary.BigEndian.Uint64(h[4:]), Kind: h[12], Body: make([]byte, n-(FrameHeaderBytes-4))}
 	_, err := io.ReadFull(r, f.Body)
 	return f, err
 }
 
 // appendHeader appends the header of a frame whose body has n bytes.
 func appendHeader(b []byte, n int, number uint64, kind byte) []byte {
-	b = binary.BigEndian.AppendUint32(b, uint32(HeaderBytes-4+n))
+	b = binary.BigEndian.AppendUint32(b, uint32(FrameHeaderBytes-4+n))
 	return append(binary.BigEndian.AppendUint64(b, number), kind)
 }
 
-// Writer writes the frames of several goroutines.
-type Writer struct {
+// frameWriter writes the frames of several goroutines.
+type frameWriter struct {
 	Conn    net.Conn
 	Timeout time.Duration
 
@@ -65,15 +66,15 @@ type Writer struct {
 }
 
 // Write sends one frame.  After an error some of its bytes may have reached the other side.
-func (w *Writer) Write(number uint64, kind byte, parts ...[]byte) error {
+func (w *frameWriter) Write(number uint64, kind byte, parts ...[]byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := 0
 	for _, p := range parts {
 		n += len(p)
 	}
-	if HeaderBytes-4+n > MaxBytes {
-		return fmt.Errorf("cluster: message of %d bytes: want at most %d", n, MaxBytes)
+	if FrameHeaderBytes-4+n > MaxFrameBytes {
+		return fmt.Errorf("cluster: message of %d bytes: want at most %d", n, MaxFrameBytes)
 	}
 	b := appendHeader(w.buf[:0], n, number, kind)
 	for _, p := range parts {

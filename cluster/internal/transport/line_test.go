@@ -1,4 +1,4 @@
-package frames
+package transport
 
 import (
 	"bufio"
@@ -18,7 +18,7 @@ func TestLineReceivesAgain(t *testing.T) {
 		l := NewLine(t.Context(), here)
 		defer l.Close()
 		go l.Send(7, []byte("question"))
-		if f, err := Read(bufio.NewReader(there)); err != nil || f.Kind != 7 || string(f.Body) != "question" {
+		if f, err := readFrame(bufio.NewReader(there)); err != nil || f.Kind != 7 || string(f.Body) != "question" {
 			t.Fatalf("the request: got %+v, %v", f, err)
 		}
 		answer := append(appendHeader(nil, 3, 0, 9), "yes"...)

@@ -1,4 +1,4 @@
-package dialer
+package transport
 
 import (
 	"context"
@@ -44,21 +44,21 @@ func TestDialer(t *testing.T) {
 		{"nothing known", false, answer{50 * time.Millisecond, nil}, answer{}, 50 * time.Millisecond, nil, 0},
 		{"nothing known, no name", false, answer{50 * time.Millisecond, unresolved}, answer{}, 50 * time.Millisecond, unresolved, 0},
 		{"quick name", true, answer{50 * time.Millisecond, nil}, answer{0, nil}, 50 * time.Millisecond, nil, 0},
-		{"slow name", true, answer{never, nil}, answer{time.Millisecond, nil}, namePatience + time.Millisecond, nil, 0},
+		{"slow name", true, answer{never, nil}, answer{time.Millisecond, nil}, resolveTimeout + time.Millisecond, nil, 0},
 		{"name in the end", true, answer{time.Second, nil}, answer{never, nil}, time.Second, nil, 0},
 		{"no name", true, answer{time.Millisecond, unresolved}, answer{time.Millisecond, nil}, 2 * time.Millisecond, nil, 0},
-		{"no name after a while", true, answer{time.Second, unresolved}, answer{time.Minute, nil}, namePatience + time.Minute, nil, 0},
+		{"no name after a while", true, answer{time.Second, unresolved}, answer{time.Minute, nil}, resolveTimeout + time.Minute, nil, 0},
 		{"refused", true, answer{time.Millisecond, refused}, answer{0, nil}, time.Millisecond, refused, 0},
 		{"refused after a while", true, answer{time.Second, refused}, answer{never, nil}, time.Second, refused, 0},
 		{"neither", true, answer{time.Millisecond, unresolved}, answer{time.Millisecond, refused}, 2 * time.Millisecond, unresolved, 0},
 		{"old address refuses, name in the end", true, answer{time.Second, nil}, answer{0, refused}, time.Second, nil, 0},
-		{"both at once", true, answer{namePatience + time.Millisecond, nil}, answer{time.Millisecond, nil}, namePatience + time.Millisecond, nil, 1},
+		{"both at once", true, answer{resolveTimeout + time.Millisecond, nil}, answer{time.Millisecond, nil}, resolveTimeout + time.Millisecond, nil, 1},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var closed atomic.Int32
-				d := New(func(ctx context.Context, _, address string) (net.Conn, error) {
+				d := newDialer(func(ctx context.Context, _, address string) (net.Conn, error) {
 					a := tc.byName
 					if address == ip {
 						a = tc.old
@@ -92,7 +92,7 @@ func TestDialer(t *testing.T) {
 
 // Only names are remembered, and only as long as they led to the right one.
 func TestDialerRemembers(t *testing.T) {
-	d := New(nil)
+	d := newDialer(nil)
 	at := func(address string) net.Conn { return addressedConn{address: address} }
 	d.Remember("192.0.2.1:9092", at("192.0.2.1:9092"))
 	d.Remember("[2001:db8::1]:9092", at("[2001:db8::1]:9092"))

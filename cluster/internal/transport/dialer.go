@@ -1,5 +1,4 @@
-// Package dialer connects to nodes by name, also while names cannot be resolved.
-package dialer
+package transport
 
 import (
 	"context"
@@ -10,31 +9,31 @@ import (
 	"time"
 )
 
-// namePatience is how long the resolving of a name may take before the dialer tries the node's last
+// resolveTimeout is how long the resolving of a name may take before the dialer tries the node's last
 // address as well.  Names that can be resolved take much less.
-const namePatience = 100 * time.Millisecond
+const resolveTimeout = 100 * time.Millisecond
 
-// Func is [net.Dialer.DialContext], or takes its place in tests.
-type Func func(ctx context.Context, network, address string) (net.Conn, error)
+// DialFunc is [net.Dialer.DialContext], or takes its place in tests.
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Dialer connects to nodes by name, and remembers the addresses that the names led to.  The machine
+// dialer connects to nodes by name, and remembers the addresses that the names led to.  The machine
 // that is lost with the leader may have been the one that resolved names, and without names the
 // others could not elect a new leader.
 //
 // An address that is not the node's any more does no harm: the handshake finds out, and then the
 // dialer forgets the address.
-type Dialer struct {
-	dial Func
+type dialer struct {
+	dial DialFunc
 
 	mu  sync.Mutex
 	led map[string]string // IP address and port that each address with a name led to
 }
 
-// New returns a dialer that connects with dial.
-func New(dial Func) Dialer { return Dialer{dial: dial, led: map[string]string{}} }
+// newDialer returns a dialer that connects with dial.
+func newDialer(dial DialFunc) dialer { return dialer{dial: dial, led: map[string]string{}} }
 
 // Remember notes that an address led to the node that was meant.
-func (d *Dialer) Remember(address string, conn net.Conn) {
+func (d *dialer) Remember(address string, conn net.Conn) {
 	if _, err := netip.ParseAddrPort(address); err == nil {
 		return // needs no resolving
 	}
@@ -44,7 +43,7 @@ func (d *Dialer) Remember(address string, conn net.Conn) {
 }
 
 // Forget takes back what Remember noted, since another node answered there.
-func (d *Dialer) Forget(address string, conn net.Conn) {
+func (d *dialer) Forget(address string, conn net.Conn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.led[address] == conn.RemoteAddr().String() {
@@ -54,7 +53,7 @@ func (d *Dialer) Forget(address string, conn net.Conn) {
 
 // Connect dials an address.  If its name cannot be resolved, or takes long to resolve, Connect also
 // dials where the name led last, and returns the connection that comes first.
-func (d *Dialer) Connect(ctx context.Context, address string) (net.Conn, error) {
+func (d *dialer) Connect(ctx context.Context, address string) (net.Conn, error) {
 	d.mu.Lock()
 	last := d.led[address]
 	d.mu.Unlock()
@@ -87,7 +86,7 @@ func (d *Dialer) Connect(ctx context.Context, address string) (net.Conn, error) 
 		}()
 	}()
 	try(address, true)
-	late := time.NewTimer(namePatience)
+	late := time.NewTimer(resolveTimeout)
 	defer late.Stop()
 	var unresolved error
 	for {

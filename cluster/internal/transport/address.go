@@ -1,4 +1,4 @@
-package dialer
+package transport
 
 import (
 	"fmt"
@@ -6,9 +6,6 @@ import (
 	"net/netip"
 	"strings"
 )
-
-// maxAddressBytes is as much as the handshake between nodes takes (maxString in package cluster).
-const maxAddressBytes = 512
 
 // CheckAddress returns the host of a host:port address.  It refuses addresses that cannot be
 // dialled.
@@ -19,8 +16,8 @@ func CheckAddress(a string) (host string, err error) {
 		return "", fmt.Errorf("address %q: want host:port: %w", a, err)
 	case host == "" || port == "" || port == "0":
 		return "", fmt.Errorf("address %q: want host:port", a)
-	case len(a) > maxAddressBytes:
-		return "", fmt.Errorf("address of %d bytes: want at most %d", len(a), maxAddressBytes)
+	case len(a) > MaxString:
+		return "", fmt.Errorf("address of %d bytes: want at most %d", len(a), MaxString)
 	}
 	return host, nil
 }

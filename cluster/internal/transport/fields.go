@@ -1,0 +1,19 @@
+package transport
+
+import (
+	"errors"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+)
+
+// MaxString is the longest string in a message between nodes, in bytes.
+const MaxString = 512
+
+var errMalformed = errors.New("malformed message")
+
+func NewReader(message []byte) *varint.Reader { return varint.NewReader(message, errMalformed) }
+
+// AppendString appends s, truncated to MaxString bytes.
+func AppendString(b []byte, s string) []byte {
+	return varint.AppendBytes(b, s[:min(len(s), MaxString)])
+}

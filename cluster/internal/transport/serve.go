@@ -1,0 +1,93 @@
+package transport
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const (
+	maxRequests = 512 // of one connection that are handled at a time
+	// largeRequest is how many bytes of a request count as one more, so that large ones do not fill
+	// the memory.
+	largeRequest = 64 << 10
+)
+
+// Server answers the requests of a connection.
+type Server struct {
+	// Handle returns the response to a request.  Its context ends with the request's timeout, or with
+	// the connection.
+	Handle func(ctx context.Context, kind RequestKind, body []byte) ([]byte, error)
+	// Code returns the code, not 0, by which the caller's [ErrorDecoder] knows an error of Handle.
+	Code func(error) byte
+	// Quick reports whether requests of a kind never block.  The reading goroutine handles those
+	// itself, and each other request gets a goroutine.
+	Quick   func(RequestKind) bool
+	Timeout time.Duration // of writing a response, and the idle deadline in the midst of a request
+}
+
+// maxErrorBytes bounds the text of an error in a response.
+const maxErrorBytes = 4 << 10
+
+func (s Server) respond(ctx context.Context, f frame) (code byte, body []byte) {
+	ctx, cancel := deadline.After(ctx, time.Duration(binary.BigEndian.Uint32(f.Body))*time.Millisecond)
+	defer cancel()
+	body, err := s.Handle(ctx, RequestKind(f.Kind), f.Body[4:])
+	if err != nil {
+		body = []byte(err.Error())
+		return s.Code(err), body[:min(len(body), maxErrorBytes)]
+	}
+	return 0, body
+}
+
+// Serve answers the requests of a connection until that ends, and returns when all handlers have.
+// The end of ctx only ends the contexts of the handlers: close conn, too.
+func (s Server) Serve(ctx context.Context, conn net.Conn) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	in := &idleReader{Conn: conn, Timeout: s.Timeout}
+	r, w := bufio.NewReader(in), &frameWriter{Conn: conn, Timeout: s.Timeout}
+	room := make(chan struct{}, maxRequests)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel(errors.New("cluster: connection closed"))
+	answer := func(f frame) {
+		if kind, body := s.respond(ctx, f); w.Write(f.Number, kind, body) != nil {
+			conn.Close()
+		}
+	}
+	for {
+		in.InMessage = false
+		if _, err := r.Peek(1); err != nil {
+			return
+		}
+		in.InMessage = true
+		f, err := readFrame(r)
+		if err != nil || len(f.Body) < 4 {
+			return
+		}
+		if s.Quick(RequestKind(f.Kind)) {
+			answer(f)
+			continue
+		}
+		places := 1 + len(f.Body)/largeRequest
+		for range places {
+			select {
+			case room <- struct{}{}:
+			case <-ctx.Done():
+				return
+			}
+		}
+		wg.Go(func() {
+			answer(f)
+			for range places {
+				<-room
+			}
+		})
+	}
+}
