@@ -9,8 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
@@ -124,7 +122,7 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 		if handedOver() {
 			return nil
 		}
-		if !await.Sleep(ctx, 100*time.Millisecond, changed) {
+		if !sleepJittered(ctx, 100*time.Millisecond, changed) {
 			return gaveUp(ctx, false, nil)
 		}
 	}

@@ -9,11 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // announcer tells the other nodes where this one is: at once by a request to each, and for good by
@@ -47,7 +45,7 @@ func (a *announcer) stayKnown(ctx context.Context) {
 		default: // also if this node was removed, since the others then tell it so
 			a.announce(ctx)
 		}
-		if !await.Sleep(ctx, retry.Next(), changed) {
+		if !sleepJittered(ctx, retry.Next(), changed) {
 			return
 		}
 	}
@@ -70,7 +68,7 @@ func (a *announcer) announce(ctx context.Context) {
 	}
 	var elsewhere atomic.Pointer[error] // set if a node of Join belongs to another cluster
 	var found atomic.Bool               // set if another node of this cluster answered
-	await.Each(targets, func(p peer) {
+	forEach(targets, func(p peer) {
 		answer, err := a.members.call(ctx, p, requestAnnounce, body, nil)
 		var st status
 		switch {
@@ -101,7 +99,7 @@ func (a *announcer) publish(ctx context.Context) {
 		if member && a.watch.current().ID != "" && a.publishOnce(ctx) {
 			return
 		}
-		if !await.Sleep(ctx, retry.Next(), changed) {
+		if !sleepJittered(ctx, retry.Next(), changed) {
 			return
 		}
 	}

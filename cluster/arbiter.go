@@ -9,12 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // roster remembers which process runs each of the other nodes.
@@ -174,7 +171,7 @@ func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, lin
 			silent[m.ID] = true
 		}
 	}
-	await.Each(targets, func(p peer) {
+	forEach(targets, func(p peer) {
 		l, err := links.Get(asking, p.Address, p.ID)
 		if err != nil {
 			return

@@ -11,12 +11,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // Bounds of what the leader takes.
@@ -82,7 +79,7 @@ type batcher struct {
 	view    func() *fsm.View
 	prepare func(*fsm.View, fsm.Command) (fsm.Command, error)
 	now     func() time.Time // reads the wall clock, which may be wrong
-	clock   *clock.Clock
+	clock   *termClock
 	observe func(took time.Duration, commands int) // hears of entries that landed; may be nil
 
 	queue   chan *proposal
@@ -103,7 +100,7 @@ type batcher struct {
 func newBatcher(r *raft.Raft, view func() *fsm.View,
 	prepare func(*fsm.View, fsm.Command) (fsm.Command, error)) *batcher {
 	return &batcher{
-		raft: r, view: view, prepare: prepare, now: time.Now, clock: clock.New(view().Time()),
+		raft: r, view: view, prepare: prepare, now: time.Now, clock: newTermClock(view().Time()),
 		queue: make(chan *proposal, maxQueued), pauses: make(chan chan struct{}),
 		enough: make(chan struct{}, 1), ended: make(chan struct{}), room: make(chan struct{}, maxInFlight),
 	}

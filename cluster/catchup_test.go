@@ -8,10 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // readMeter counts the bytes of entries that are read from a log.

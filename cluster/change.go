@@ -7,11 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dead"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // A nonvoter gets its vote when it was seen promoteAfter times in a row within promoteWithin
@@ -24,7 +22,7 @@ const (
 // maintain keeps the configuration in order until the term ends.
 func (t *term) maintain() {
 	ready := map[string]int{} // how often in a row each nonvoter was close to the leader
-	voters := dead.New(t.opts.ReplaceDead)
+	voters := newDeadVoters(t.opts.ReplaceDead)
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		for _, s := range t.members.servers() {
 			if err := t.tend(s, ready); err != nil && t.ctx.Err() == nil {

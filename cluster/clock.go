@@ -9,15 +9,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // newTimekeeper returns what keeps the clock of the term's batcher close to that of a quorum.
-func (t *term) newTimekeeper() *clock.Keeper {
-	return &clock.Keeper{
+func (t *term) newTimekeeper() *timekeeper {
+	return &timekeeper{
 		Clock: t.batcher.clock, Self: t.id, Timeout: t.opts.timing.election, Log: t.opts.Logger,
 		Read: t.readClock, Step: t.stepClock,
 		Others: func() (ids []string) {

@@ -10,8 +10,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-const year = 365 * 24 * time.Hour
-
 // wallClock is the wall clock of a node, which is wrong by what the test stores.
 type wallClock struct{ atomic.Int64 }
 

@@ -13,10 +13,9 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // Few entries with much in them are a reason for a snapshot, too, and fewer if no more follow.

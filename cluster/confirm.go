@@ -12,10 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // confirmer makes sure that this node still leads, as a read index needs it (Raft thesis, section
@@ -297,7 +295,7 @@ func (c *confirmer) poll(v *voter) {
 		c.mu.Unlock()
 		for tries := 0; c.awaits(v, number); tries++ {
 			// No pause after the first try: its connection may lead to a process that has ended.
-			if !c.askVoter(v) && tries > 0 && !await.Sleep(c.ctx, 10*time.Millisecond, nil) {
+			if !c.askVoter(v) && tries > 0 && !sleepJittered(c.ctx, 10*time.Millisecond, nil) {
 				return
 			}
 		}

@@ -7,11 +7,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // MaxMessage bounds the bytes of a message of [Node.Send] and of its answer.

@@ -14,14 +14,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // detector has a new leader elected as soon as the present one is gone, long before raft's own
@@ -201,7 +198,7 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	defer cancel()
 	question := binary.AppendUvarint(transport.AppendString(nil, leader.ID), term)
 	agree, own := 1, d.claim()
-	for _, c := range await.Gather(others, func(p peer) (claim, error) { return d.ask(asking, p, question) }) {
+	for _, c := range gather(others, func(p peer) (claim, error) { return d.ask(asking, p, question) }) {
 		if c.beats(own) {
 			return
 		}

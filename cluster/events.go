@@ -8,7 +8,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -43,7 +42,7 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 		if errors.Is(err, ErrEventsLost) {
 			return nil, err
 		}
-		if !await.Sleep(ctx, 50*time.Millisecond, nil) {
+		if !sleepJittered(ctx, 50*time.Millisecond, nil) {
 			return nil, fmt.Errorf("cluster: read topic %q: %w: %w", topic, context.Cause(ctx), cmp.Or(err, error(damage)))
 		}
 	}

@@ -14,10 +14,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 func apply(t testing.TB, n *Node, c fsm.Command) fsm.Result {

@@ -12,14 +12,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
-
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
 // former makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
@@ -63,7 +59,7 @@ func (f *former) run() {
 			return
 		}
 		f.note(f.step())
-		if !await.Sleep(f.ctx, retry.Next(), nil) {
+		if !sleepJittered(f.ctx, retry.Next(), nil) {
 			return
 		}
 	}

@@ -7,10 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
@@ -52,7 +49,7 @@ func TestOverlappingSetsFormOneCluster(t *testing.T) {
 			}
 			seen := map[string]bool{}
 			for range 12 {
-				await.Sleep(t.Context(), time.Duration(1+rand.N(120))*time.Millisecond, nil)
+				sleepJittered(t.Context(), time.Duration(1+rand.N(120))*time.Millisecond, nil)
 				i := rand.N(len(nodes))
 				nodes[i].Close()
 				nodes[i] = reopen(t, nodes[i])

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -25,7 +24,7 @@ func (t *term) raiseFormat() bool {
 			others = append(others, peer{string(s.ID), string(s.Address)})
 		}
 	}
-	formats := await.Gather(others, func(p peer) (uint8, error) { return t.members.format(ctx, p) })
+	formats := gather(others, func(p peer) (uint8, error) { return t.members.format(ctx, p) })
 	if len(formats) < len(others) {
 		return false
 	}

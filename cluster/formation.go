@@ -8,8 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
@@ -56,7 +54,7 @@ func (n *Node) foreign(ctx context.Context, members []raft.Server) (found []stri
 		}
 	}
 	var mu sync.Mutex // guards found
-	await.Each(targets, func(name string) {
+	forEach(targets, func(name string) {
 		for _, address := range n.stream.Resolve(ctx, name) {
 			conn, _, err := n.stream.Connect(ctx, transport.KindProbe, address, "")
 			if err == nil {

@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // defaultTimeout bounds operations whose context has no deadline.
@@ -62,7 +60,7 @@ func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) 
 			return err
 		}
 		last = err
-		if !await.Sleep(ctx, delays.Next(), changed) {
+		if !sleepJittered(ctx, delays.Next(), changed) {
 			return gaveUp(ctx, unknown, last)
 		}
 	}

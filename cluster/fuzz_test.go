@@ -4,9 +4,8 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // FuzzMessages: what other nodes send is parsed or refused, and what was parsed is written as it

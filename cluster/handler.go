@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // requestHandler answers requests of one kind.  From is the preamble of the node that asks.

@@ -6,9 +6,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 const (

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 

@@ -11,10 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // leadership runs a term each time that raft makes this node the leader, and does for other nodes
@@ -41,7 +39,7 @@ func (l *leadership) awaitTerm(ctx context.Context) (*term, error) {
 	for {
 		changed := l.config.watch.changes.Channel()
 		t, err := l.term()
-		if err == nil || l.config.raft.State() != raft.Leader || !await.Sleep(ctx, 50*time.Millisecond, changed) {
+		if err == nil || l.config.raft.State() != raft.Leader || !sleepJittered(ctx, 50*time.Millisecond, changed) {
 			return t, err
 		}
 	}
@@ -135,7 +133,7 @@ func (l *leadership) firstEntry(ctx context.Context) (uint64, error) {
 		if !errors.Is(err, errNotRun) || l.config.raft.State() != raft.Leader {
 			return 0, err
 		}
-		await.Sleep(ctx, 10*time.Millisecond, nil) // raft was busy
+		sleepJittered(ctx, 10*time.Millisecond, nil) // raft was busy
 	}
 	return 0, context.Cause(ctx)
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 // machine is the state machine as raft sees it.

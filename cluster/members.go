@@ -8,10 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // Member is a node in raft's configuration.
@@ -191,5 +189,5 @@ func (m *members) status(ctx context.Context, to peer) (status, error) {
 
 // statuses asks several nodes at once, and returns the answers that come before ctx ends.
 func (m *members) statuses(ctx context.Context, peers []peer) []status {
-	return await.Gather(peers, func(to peer) (status, error) { return m.status(ctx, to) })
+	return gather(peers, func(to peer) (status, error) { return m.status(ctx, to) })
 }

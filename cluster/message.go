@@ -4,10 +4,9 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // peer is another node, by id and advertised address.

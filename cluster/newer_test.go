@@ -17,10 +17,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -14,16 +14,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/seqno"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 // Node is a running node.  Its methods are safe for concurrent use.
@@ -373,7 +369,7 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.repairer.Sweep(n.ctx) })
 	disk := func() (int64, int64, error) { return n.opts.space(n.opts.DataDir) }
 	n.wg.Go(func() { storage.WatchSpace(n.ctx, n.opts.Logger, disk) })
-	r := retention.Room{
+	r := diskAlarm{
 		ID: n.self.ID, View: n.LocalView, Apply: n.Apply, Space: disk, Grown: n.disk.Events.Grown, Log: n.opts.Logger,
 	}
 	n.wg.Go(func() { r.Run(n.ctx) })

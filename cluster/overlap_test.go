@@ -10,9 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // With the write-ahead log a leader sends an entry while its own disk writes it, and commits it only

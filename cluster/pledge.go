@@ -6,11 +6,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // handleTerm answers a leader with raft's term on this node, and whether the leader has its pledge.

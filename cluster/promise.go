@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 

@@ -5,9 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // peerOfVersion answers each preamble as a node with another version of the protocol does.

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
 )
 
 // reader makes linearizable reads possible on this node (Raft thesis, section 6.4): it learns from
@@ -16,7 +14,7 @@ type reader struct {
 	machine *machine
 	// asks are the questions to the leader while this node follows, and leaseAsks those that the
 	// leader may answer by its lease.  A leader uses [term.reads] and [term.leaseReads].
-	asks, leaseAsks *rounds.Group
+	asks, leaseAsks *coalescer
 	// complete is the latest time, in nanoseconds after epoch, as of which this node's state is
 	// known to be complete: it has all that was committed before.  0 means never.
 	complete atomic.Int64
@@ -24,10 +22,10 @@ type reader struct {
 
 func newReadPath(ctx context.Context, f *forwarder, m *machine) *reader {
 	r := &reader{forward: f, machine: m}
-	r.asks = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: func(ctx context.Context) (uint64, error) {
+	r.asks = &coalescer{Context: ctx, Run: func(ctx context.Context) (uint64, error) {
 		return r.askIndex(ctx, nil)
 	}}
-	r.leaseAsks = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: func(ctx context.Context) (uint64, error) {
+	r.leaseAsks = &coalescer{Context: ctx, Run: func(ctx context.Context) (uint64, error) {
 		return r.askIndex(ctx, []byte{1})
 	}}
 	return r
@@ -50,7 +48,7 @@ func (r *reader) catchUpByLease(ctx context.Context) error {
 }
 
 // reach returns when this node has applied the read index that reads finds.
-func (r *reader) reach(ctx context.Context, reads *rounds.Group) error {
+func (r *reader) reach(ctx context.Context, reads *coalescer) error {
 	began := int64(time.Since(epoch))
 	index, err := reads.Do(ctx)
 	if err != nil {

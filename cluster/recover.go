@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 

@@ -5,12 +5,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dead"
 )
 
 // replaceDead asks the voters how they are, and removes one that was replaced.
-func (t *term) replaceDead(d *dead.Voters) error {
+func (t *term) replaceDead(d *deadVoters) error {
 	if !d.Due() {
 		return nil
 	}

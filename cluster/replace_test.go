@@ -11,7 +11,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/dead"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -84,7 +83,7 @@ func TestDeadNodeStaysInDryRun(t *testing.T) {
 	})
 	term, err := leader.leadership.term()
 	if err == nil {
-		voters := dead.New(time.Nanosecond)
+		voters := newDeadVoters(time.Nanosecond)
 		err = errors.Join(term.replaceDead(voters), term.replaceDead(voters))
 	}
 	if _, ok := leader.members.server(gone.ID()); !ok || err != nil {

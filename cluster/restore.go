@@ -7,9 +7,8 @@ import (
 	"os"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // WriteState writes a state in the format of the snapshots that nodes keep.

@@ -20,12 +20,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 )
 
 func smallLogs(c *raft.Config) {

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 

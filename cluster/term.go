@@ -7,13 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/clock"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/lessor"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/retention"
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // termConfig is what every term of this node works with.
@@ -38,10 +33,10 @@ type term struct {
 	ctx        context.Context
 	batcher    *batcher
 	confirm    *confirmer
-	reads      *rounds.Group // read indices
-	leaseReads *rounds.Group // the same, by this leader's lease
-	leases     *lessor.Lessor
-	timekeeper *clock.Keeper
+	reads      *coalescer // read indices
+	leaseReads *coalescer // the same, by this leader's lease
+	leases     *lessor
+	timekeeper *timekeeper
 	wg         sync.WaitGroup
 
 	// changing is held for reading while the configuration is changed, and for writing while
@@ -60,9 +55,9 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 		timing: c.opts.timing, leads: t.leads,
 		signal: make(chan struct{}, 1), voters: map[raft.ServerID]*voter{},
 	}
-	t.reads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.round, Try: t.confirm.try}
-	t.leaseReads = &rounds.Group{Context: ctx, NotRun: errNotRun, Run: t.confirm.lease}
-	t.leases = lessor.New(c.view, t.apply)
+	t.reads = &coalescer{Context: ctx, Run: t.confirm.round, Try: t.confirm.try}
+	t.leaseReads = &coalescer{Context: ctx, Run: t.confirm.lease}
+	t.leases = newLessor(c.view, t.apply)
 	t.timekeeper = t.newTimekeeper()
 	return t
 }
@@ -74,7 +69,7 @@ func (t *term) start() {
 	t.timekeeper.Begin(t.ctx, t.view().Time() > 0) // before any command gets a timestamp
 	t.wg.Go(func() { t.timekeeper.Run(t.ctx) })
 	t.wg.Go(func() { t.leases.Run(t.ctx) })
-	t.wg.Go(func() { retention.Expire(t.ctx, t.batcher.clock.Now, t.view, t.apply) })
+	t.wg.Go(func() { expireEvents(t.ctx, t.batcher.clock.Now, t.view, t.apply) })
 }
 
 // wait returns when all goroutines of the term have ended; its context must have.

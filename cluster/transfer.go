@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/await"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -42,7 +41,7 @@ func (t *term) transfer(ctx context.Context, id string) error {
 // transferToBest tries one voter after the other, that with the longest log first.  The best one
 // may fall silent after it was asked, so one attempt is not enough.
 func (t *term) transferToBest(ctx context.Context) error {
-	candidates := await.Gather(t.otherVoters(""), func(p peer) (candidate, error) {
+	candidates := gather(t.otherVoters(""), func(p peer) (candidate, error) {
 		return t.progressOf(ctx, p)
 	})
 	slices.SortFunc(candidates, func(a, b candidate) int {
@@ -142,7 +141,7 @@ const eagerQuestions = 16
 // says that it leads.
 func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	for asked := 0; t.logMayGrow() || to.lastIndex < t.raft.LastIndex(); asked++ {
-		if asked >= eagerQuestions && !await.Sleep(ctx, time.Millisecond, nil) {
+		if asked >= eagerQuestions && !sleepJittered(ctx, time.Millisecond, nil) {
 			return errors.New("it did not get the end of the log in time")
 		}
 		if to, err = t.progressOf(ctx, to.peer); err != nil {
@@ -154,7 +153,7 @@ func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	if _, err := t.members.call(ctx, to.peer, requestLead, body, nil); err != nil {
 		return err
 	}
-	for await.Sleep(ctx, 5*time.Millisecond, t.ctx.Done()) {
+	for sleepJittered(ctx, 5*time.Millisecond, t.ctx.Done()) {
 		// Raft here does not notice that it was deposed while it hangs in a write to its disk.
 		if t.ctx.Err() != nil || t.leadsBeyond(ctx, to.peer) {
 			return nil
@@ -184,7 +183,7 @@ func (t *term) awaitNext(ctx context.Context) error {
 		if now := t.watch.current().ID; now != "" && now != t.id {
 			return nil
 		}
-		if !await.Sleep(ctx, 100*time.Millisecond, changed) {
+		if !sleepJittered(ctx, 100*time.Millisecond, changed) {
 			return fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))
 		}
 	}

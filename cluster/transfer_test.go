@@ -14,11 +14,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // calm are time-outs with which a busy machine elects nobody by itself.

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/rounds"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
@@ -47,7 +45,7 @@ func (l *leadership) handleVouched(ctx context.Context, from *transport.Hello, b
 
 // readIndex returns what [confirmer.round] does: at once if v makes a majority with this node, and
 // else by reads.
-func (t *term) readIndex(ctx context.Context, v voucher, reads *rounds.Group) (uint64, error) {
+func (t *term) readIndex(ctx context.Context, v voucher, reads *coalescer) (uint64, error) {
 	index := t.raft.CommitIndex()
 	vouches := func(other *voter) bool { return string(other.id) == v.id && v.term <= t.number }
 	if v.id != "" && t.confirm.majority(t.members.servers(), vouches) && !t.confirm.lost() && t.leads() {

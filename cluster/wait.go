@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"context"
+	"math/rand/v2"
+	"sync"
 	"time"
 )
 
@@ -14,3 +17,44 @@ func wakeUp(c chan struct{}) {
 
 // epoch makes times of the monotonic clock fit into an integer.
 var epoch = time.Now()
+
+// sleepJittered waits for a random time between d/2 and 3d/2, or until wake is closed.  It returns false if
+// ctx has ended.  The time is random so that nodes that started together do not act together.
+func sleepJittered(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	t := time.NewTimer(d/2 + rand.N(d))
+	defer t.Stop()
+	select {
+	case <-t.C:
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// gather calls f for all items at once, and once for equal ones.  When all calls have returned it
+// returns the results of those without an error.
+func gather[K comparable, T any](items []K, f func(K) (T, error)) []T {
+	var mu sync.Mutex
+	var results []T
+	set := map[K]bool{}
+	for _, item := range items {
+		set[item] = true
+	}
+	forEach(set, func(item K) {
+		if r, err := f(item); err == nil {
+			mu.Lock()
+			results = append(results, r)
+			mu.Unlock()
+		}
+	})
+	return results
+}
+
+// forEach calls f for all items at once, and returns when all calls have returned.
+func forEach[K comparable](items map[K]bool, f func(K)) {
+	var wg sync.WaitGroup
+	for item := range items {
+		wg.Go(func() { f(item) })
+	}
+	wg.Wait()
+}

@@ -17,12 +17,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/authority"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
 func TestOptions(t *testing.T) {

@@ -12,9 +12,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // Span is a part of a segment: the bytes from From on, before To.

@@ -20,9 +20,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // Files are the segments of a node.  One goroutine calls Write and Compare, that of the state

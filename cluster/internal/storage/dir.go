@@ -14,10 +14,9 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/flock"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 )
 
 // What a data directory holds.

@@ -12,12 +12,10 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 )
 
 // openLogStore opens the log of a data directory after checking it for damage, and migrates it to

@@ -10,9 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 )
 
 // Snapshots is raft's file store with two things that it lacks.  The file store writes to a

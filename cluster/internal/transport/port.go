@@ -15,11 +15,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/socket"
-
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
 // Bounds of the port that nodes share.

@@ -1,4 +1,4 @@
-package dead
+package cluster
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 )
 
 // Dead voters leave only when that costs no safety.
-func TestReplaced(t *testing.T) {
+func TestDeadVoterIsReplaced(t *testing.T) {
 	t.Parallel()
 	const after = time.Hour
 	for _, row := range []struct {
@@ -27,7 +27,7 @@ func TestReplaced(t *testing.T) {
 		{7, map[int]time.Duration{1: 2 * after, 2: 3 * after}, ""},  // the second one needs its own
 		{2, map[int]time.Duration{1: 2 * after}, ""},                // no majority
 	} {
-		v := New(after)
+		v := newDeadVoters(after)
 		start := time.Now()
 		var voters []raft.Server
 		for i := range row.voters {
@@ -57,7 +57,7 @@ func TestReplaced(t *testing.T) {
 // Voters are asked twenty times before one leaves, and each death is news once.
 func TestDueAndNews(t *testing.T) {
 	t.Parallel()
-	v, now := New(20*time.Second), time.Now()
+	v, now := newDeadVoters(20*time.Second), time.Now()
 	v.now = func() time.Time { return now }
 	for i, step := range []struct{ answers, news bool }{{false, true}, {false, false}, {true, false}, {false, true}} {
 		if !v.Due() {
@@ -71,7 +71,7 @@ func TestDueAndNews(t *testing.T) {
 		}
 		now = now.Add(time.Second)
 	}
-	if New(0).Due() {
+	if newDeadVoters(0).Due() {
 		t.Error("due although dead voters stay")
 	}
 }

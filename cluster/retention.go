@@ -1,27 +1,25 @@
-// Package retention drops events that are too old, and keeps events from filling the disks.
-package retention
+package cluster
 
 import (
 	"context"
 	"log/slog"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-
-	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
 const (
 	// expireTick is how late events may go that are too old.  To look at 10,000 topics takes the
 	// leader about a millisecond.
-	expireTick = time.Second
-	roomTick   = time.Second // how often a node looks at its disk; see also [Room].Grown
+	expireTick    = time.Second
+	diskAlarmTick = time.Second // how often a node looks at its disk; see also [diskAlarm].Grown
 )
 
-// Expire has events dropped that are too old, until ctx ends.  Only the leader does so.  clock
+// expireEvents has events dropped that are too old, until ctx ends.  Only the leader does so.  clock
 // returns the cluster's time.
-func Expire(ctx context.Context, clock func() int64, view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) {
+func expireEvents(ctx context.Context, clock func() int64, view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) {
 	for deadline.WaitTick(ctx, expireTick) {
 		now := clock()
 		for t := range view().Topics("") {
@@ -33,9 +31,9 @@ func Expire(ctx context.Context, clock func() int64, view func() *fsm.View, appl
 	}
 }
 
-// Room tells the cluster when this node's disk is too full for more events, and when it has room
+// diskAlarm tells the cluster when this node's disk is too full for more events, and when it has room
 // again.  No node can take events that another one cannot keep.
-type Room struct {
+type diskAlarm struct {
 	ID    string // of this node
 	View  func() *fsm.View
 	Apply func(context.Context, fsm.Command) (fsm.Result, error)
@@ -45,10 +43,10 @@ type Room struct {
 }
 
 // Run looks at the disk until ctx ends.
-func (r *Room) Run(ctx context.Context) {
+func (r *diskAlarm) Run(ctx context.Context) {
 	for {
 		select {
-		case <-deadline.Tick(roomTick):
+		case <-deadline.Tick(diskAlarmTick):
 		case <-r.Grown:
 		case <-ctx.Done():
 			return
@@ -61,7 +59,7 @@ func (r *Room) Run(ctx context.Context) {
 
 // tell tells the cluster if the disk has become full, or has room again.  If that fails, the next
 // look tries again.
-func (r *Room) tell(ctx context.Context, size, free int64) {
+func (r *diskAlarm) tell(ctx context.Context, size, free int64) {
 	v := r.View()
 	was := v.IsFull(r.ID)
 	is := isFull(was, size, free)

@@ -1,4 +1,4 @@
-package clock
+package cluster
 
 import (
 	"context"
@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// pollPeriod is how often the leader reads the clocks of the voters.
-	pollPeriod = 10 * time.Second
-	// hold is how long a quorum must agree on another time before the cluster's time follows.
-	hold = 5 * time.Minute
-	// maxGap is the longest gap between two terms that counts as elapsed time.  A longer one is more
+	// clockPollPeriod is how often the leader reads the clocks of the voters.
+	clockPollPeriod = 10 * time.Second
+	// stepAfter is how long a quorum must agree on another time before the cluster's time follows.
+	stepAfter = 5 * time.Minute
+	// maxTermGap is the longest gap between two terms that counts as elapsed time.  A longer one is more
 	// likely a wrong clock than downtime, and to keep events for too long is the smaller harm.
-	maxGap = 7 * 24 * time.Hour
+	maxTermGap = 7 * 24 * time.Hour
 	// beginAttempts bounds the polls at the start of a term.  A quorum has just committed an entry, so
 	// it nearly always answers the first one.
 	beginAttempts = 10
 )
 
-// Keeper keeps the [Clock] of a term close to the wall clocks of a quorum.  Set its fields, call
+// timekeeper keeps the [termClock] of a term close to the wall clocks of a quorum.  Set its fields, call
 // Begin, and then Run.
-type Keeper struct {
-	Clock  *Clock          // starts at the time of the last command in the state
+type timekeeper struct {
+	Clock  *termClock      // starts at the time of the last command in the state
 	Self   string          // id of this node
 	Others func() []string // ids of the other voters
 	// Read returns the wall clock of a voter, also that of this node.  The error is
@@ -44,8 +44,8 @@ type Keeper struct {
 	wrong map[string]time.Duration // see Wrong
 }
 
-// reading is how far the wall clock of a voter is ahead of the cluster's time.
-type reading struct {
+// clockReading is how far the wall clock of a voter is ahead of the cluster's time.
+type clockReading struct {
 	id     string
 	offset time.Duration
 	err    error
@@ -54,15 +54,15 @@ type reading struct {
 // Begin advances the clock over the gap since the last command.  Only wall clocks can measure that
 // gap, so it counts as elapsed time only if a quorum agrees on it.  hasCommands is false for a new
 // cluster, whose time starts at zero.
-func (k *Keeper) Begin(ctx context.Context, hasCommands bool) {
+func (k *timekeeper) Begin(ctx context.Context, hasCommands bool) {
 	own := k.read(ctx, k.Self)
 	gap, confirmed := own.offset, true
-	if !agree(gap, 0) { // else the last command confirms this node's clock, and a failover waits for nobody
+	if !clocksAgree(gap, 0) { // else the last command confirms this node's clock, and a failover waits for nobody
 		readings, quorum := k.poll(ctx, true)
 		for attempt := 1; attempt < beginAttempts && len(readings) < quorum; attempt++ {
 			readings, quorum = k.poll(ctx, true)
 		}
-		if gap, confirmed = agreed(readings, quorum); !confirmed {
+		if gap, confirmed = quorumOffset(readings, quorum); !confirmed {
 			gap = leastGap(readings)
 		}
 	}
@@ -70,34 +70,34 @@ func (k *Keeper) Begin(ctx context.Context, hasCommands bool) {
 		return // if the state is ahead, Run moves it back
 	}
 	// The step fails while a node runs an earlier version.  The gap then counts, as it does there.
-	if doubtful := hasCommands && (!confirmed || gap > maxGap); !doubtful || k.step(ctx, gap) != nil {
+	if doubtful := hasCommands && (!confirmed || gap > maxTermGap); !doubtful || k.step(ctx, gap) != nil {
 		k.Clock.Add(gap)
 	}
 }
 
 // Run follows the clocks of the voters until ctx ends.
-func (k *Keeper) Run(ctx context.Context) {
+func (k *timekeeper) Run(ctx context.Context) {
 	var pending time.Duration // offset on which a quorum agrees
 	var since time.Time       // when it began to; zero if no step is pending
-	for deadline.WaitTick(ctx, pollPeriod) {
+	for deadline.WaitTick(ctx, clockPollPeriod) {
 		readings, quorum := k.poll(ctx, false)
-		offset, ok := agreed(readings, quorum)
+		offset, ok := quorumOffset(readings, quorum)
 		k.report(readings)
 		switch {
-		case ok && agree(offset, 0):
+		case ok && clocksAgree(offset, 0):
 			k.Clock.Add(offset) // drift
 			since = time.Time{}
 		case !ok || k.Clock.Now()+int64(offset) < fsm.Epoch:
 			since = time.Time{}
-		case since.IsZero() || !agree(offset, pending):
+		case since.IsZero() || !clocksAgree(offset, pending):
 			pending, since = offset, time.Now()
-		case time.Since(since) >= hold && k.step(ctx, offset) == nil: // after an error the next poll tries again
+		case time.Since(since) >= stepAfter && k.step(ctx, offset) == nil: // after an error the next poll tries again
 			since = time.Time{}
 		}
 	}
 }
 
-func (k *Keeper) step(ctx context.Context, by time.Duration) error {
+func (k *timekeeper) step(ctx context.Context, by time.Duration) error {
 	err := k.Step(ctx, by)
 	if err == nil {
 		k.Log.Warn("cluster: the cluster's time was stepped to follow the clocks of the nodes; the step does not count for retention",
@@ -108,17 +108,17 @@ func (k *Keeper) step(ctx context.Context, by time.Duration) error {
 
 // Wrong returns the voters whose clocks disagreed with the cluster's time at the latest poll, and by
 // how much each was ahead.
-func (k *Keeper) Wrong() map[string]time.Duration {
+func (k *timekeeper) Wrong() map[string]time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return maps.Clone(k.wrong)
 }
 
 // report updates what Wrong returns, and logs the clocks that have gone wrong.
-func (k *Keeper) report(readings []reading) {
+func (k *timekeeper) report(readings []clockReading) {
 	before, wrong := k.Wrong(), map[string]time.Duration{}
 	for _, r := range readings {
-		if agree(r.offset, 0) {
+		if clocksAgree(r.offset, 0) {
 			continue
 		}
 		wrong[r.id] = r.offset
@@ -132,31 +132,31 @@ func (k *Keeper) report(readings []reading) {
 	k.wrong = wrong
 }
 
-var errLate = errors.New("clock: the answer came too late to tell the time")
+var errLateReading = errors.New("clock: the answer came too late to tell the time")
 
-func (k *Keeper) read(ctx context.Context, id string) reading {
+func (k *timekeeper) read(ctx context.Context, id string) clockReading {
 	before := k.Clock.Now()
 	wall, err := k.Read(ctx, id)
 	now := k.Clock.Now()
-	if err == nil && id != k.Self && time.Duration(now-before) > Tolerance/2 {
-		err = errLate // this process stood still
+	if err == nil && id != k.Self && time.Duration(now-before) > clockTolerance/2 {
+		err = errLateReading // this process stood still
 	}
-	return reading{id, wall.Sub(time.Unix(0, now)), err}
+	return clockReading{id, wall.Sub(time.Unix(0, now)), err}
 }
 
 // poll returns the clocks of the voters that answer, this node's first, and how many make a quorum.
 // Voters of an earlier version do not count.  With hurry it returns as soon as a quorum agrees.
-func (k *Keeper) poll(ctx context.Context, hurry bool) (readings []reading, quorum int) {
+func (k *timekeeper) poll(ctx context.Context, hurry bool) (readings []clockReading, quorum int) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithTimeout(ctx, k.Timeout)
 	defer cancel()
 	others := k.Others()
-	answers := make(chan reading, len(others)) // so that no goroutine blocks
+	answers := make(chan clockReading, len(others)) // so that no goroutine blocks
 	for _, id := range others {
 		wg.Go(func() { answers <- k.read(ctx, id) })
 	}
-	readings = []reading{k.read(ctx, k.Self)}
+	readings = []clockReading{k.read(ctx, k.Self)}
 	voters := 1 + len(others)
 	for range others {
 		switch r := <-answers; {
@@ -165,19 +165,19 @@ func (k *Keeper) poll(ctx context.Context, hurry bool) (readings []reading, quor
 		case errors.Is(r.err, errors.ErrUnsupported):
 			voters--
 		}
-		if _, ok := agreed(readings, voters/2+1); ok && hurry {
+		if _, ok := quorumOffset(readings, voters/2+1); ok && hurry {
 			break
 		}
 	}
 	return readings, voters/2 + 1
 }
 
-// agreed returns the first offset with which a quorum of the readings agrees.
-func agreed(readings []reading, quorum int) (offset time.Duration, ok bool) {
+// quorumOffset returns the first offset with which a quorum of the readings agrees.
+func quorumOffset(readings []clockReading, quorum int) (offset time.Duration, ok bool) {
 	for _, r := range readings {
 		votes := 0
 		for _, other := range readings {
-			if agree(r.offset, other.offset) {
+			if clocksAgree(r.offset, other.offset) {
 				votes++
 			}
 		}
@@ -189,10 +189,10 @@ func agreed(readings []reading, quorum int) (offset time.Duration, ok bool) {
 }
 
 // leastGap returns the offset of the earliest clock that is not behind the last command, or 0.
-func leastGap(readings []reading) time.Duration {
+func leastGap(readings []clockReading) time.Duration {
 	var gaps []time.Duration
 	for _, r := range readings {
-		if r.offset >= -Tolerance {
+		if r.offset >= -clockTolerance {
 			gaps = append(gaps, r.offset)
 		}
 	}

@@ -1,5 +1,4 @@
-// Package lessor ends the leases of the registry that nobody renewed.
-package lessor
+package cluster
 
 import (
 	"context"
@@ -13,49 +12,49 @@ import (
 )
 
 const (
-	tick         = 250 * time.Millisecond // how late a lease may end
+	leaseTick    = 250 * time.Millisecond // how late a lease may end
 	maxEndLeases = 500                    // in one command
 )
 
-// Lessor counts the time of leases while this node leads, and ends those that nobody renewed.
+// lessor counts the time of leases while this node leads, and ends those that nobody renewed.
 //
 // Only the leader knows when a lease was renewed.  So a new leader counts each lease from the
 // moment at which it first sees the lease in its own term.  Every renewal that an earlier leader
 // has answered was sent before that.  So no lease ends too early, though it may end late.
-type Lessor struct {
+type lessor struct {
 	view  func() *fsm.View
 	apply func(context.Context, fsm.Command) (fsm.Result, error)
 	now   func() time.Time // with a monotonic clock, so that a change of the time of day does nothing
 
-	mu      sync.Mutex         // guards what follows
-	stalled time.Duration      // how long this process did not run; that time counts for no lease
-	tenures map[string]*tenure // by lease
-	ending  map[string]bool    // leases that are being ended
-	seen    *fsm.View          // whose leases the tenures are; nil if there is no such view
-	due     time.Time          // no tenure ends before it
+	mu      sync.Mutex            // guards what follows
+	stalled time.Duration         // how long this process did not run; that time counts for no lease
+	terms   map[string]*leaseTerm // by lease
+	ending  map[string]bool       // leases that are being ended
+	seen    *fsm.View             // whose leases the tenures are; nil if there is no such view
+	due     time.Time             // no tenure ends before it
 }
 
-// tenure is the time that a lease has left.
-type tenure struct {
+// leaseTerm is the time that a lease has left.
+type leaseTerm struct {
 	granted   uint64        // tells the lease from an earlier one with its id
 	ttl       time.Duration // with which the end was reckoned
-	end       time.Time     // on a clock without Lessor.stalled
+	end       time.Time     // on a clock without lessor.stalled
 	renewable bool
 }
 
-func newTenure(lease *fsm.Lease, now time.Time) *tenure {
-	return &tenure{lease.Granted, lease.TTL, now.Add(lease.TTL), lease.Renewable()}
+func newLeaseTerm(lease *fsm.Lease, now time.Time) *leaseTerm {
+	return &leaseTerm{lease.Granted, lease.TTL, now.Add(lease.TTL), lease.Renewable()}
 }
 
-// New returns a Lessor that has just begun to lead.  It runs commands with apply.
-func New(view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) *Lessor {
-	return &Lessor{view: view, apply: apply, now: time.Now,
-		tenures: map[string]*tenure{}, ending: map[string]bool{}}
+// newLessor returns a Lessor that has just begun to lead.  It runs commands with apply.
+func newLessor(view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) *lessor {
+	return &lessor{view: view, apply: apply, now: time.Now,
+		terms: map[string]*leaseTerm{}, ending: map[string]bool{}}
 }
 
 // Run ends leases until ctx ends.
-func (l *Lessor) Run(ctx context.Context) {
-	for last := l.now(); deadline.WaitTick(ctx, tick); last = l.now() {
+func (l *lessor) Run(ctx context.Context) {
+	for last := l.now(); deadline.WaitTick(ctx, leaseTick); last = l.now() {
 		l.wake(l.now().Sub(last))
 		if ended := l.overdue(); len(ended) > 0 {
 			c := fsm.Command{Kind: fsm.KindEndLeases, Names: ended, Reason: "nobody renewed the lease"}
@@ -67,8 +66,8 @@ func (l *Lessor) Run(ctx context.Context) {
 
 // wake learns how long a tick took.  When the process or its machine stood still, renewals may wait
 // in its sockets.
-func (l *Lessor) wake(took time.Duration) {
-	if late := took - tick; late > tick {
+func (l *lessor) wake(took time.Duration) {
+	if late := took - leaseTick; late > leaseTick {
 		l.mu.Lock()
 		l.stalled += late
 		l.mu.Unlock()
@@ -76,7 +75,7 @@ func (l *Lessor) wake(took time.Duration) {
 }
 
 // overdue returns leases that are to end, and refuses to renew them from then on.
-func (l *Lessor) overdue() []string {
+func (l *lessor) overdue() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.now().Add(-l.stalled)
@@ -87,7 +86,7 @@ func (l *Lessor) overdue() []string {
 	}
 	var ids []string
 	l.due = now.Add(time.Hour)
-	for id, t := range l.tenures {
+	for id, t := range l.terms {
 		if t.end.Before(l.due) {
 			l.due = t.end
 		}
@@ -101,24 +100,24 @@ func (l *Lessor) overdue() []string {
 }
 
 // knows reports whether the tenures are those of the leases in v.
-func (l *Lessor) knows(v *fsm.View) bool { return l.seen != nil && v.SameLeases(l.seen) }
+func (l *lessor) knows(v *fsm.View) bool { return l.seen != nil && v.SameLeases(l.seen) }
 
 // learn makes the tenures those of the leases in v.
-func (l *Lessor) learn(v *fsm.View, now time.Time) {
+func (l *lessor) learn(v *fsm.View, now time.Time) {
 	count := 0
 	for lease := range v.Leases() {
 		count++
-		if t := l.tenures[lease.ID]; t == nil || t.granted != lease.Granted || t.ttl != lease.TTL { // granted since the last look, or in an earlier term
-			l.tenures[lease.ID] = newTenure(&lease, now)
+		if t := l.terms[lease.ID]; t == nil || t.granted != lease.Granted || t.ttl != lease.TTL { // granted since the last look, or in an earlier term
+			l.terms[lease.ID] = newLeaseTerm(&lease, now)
 		}
 	}
-	if l.seen = v; count != len(l.tenures) { // leases may also end by the will of their owners
-		maps.DeleteFunc(l.tenures, func(id string, _ *tenure) bool { _, ok := v.Lease(id); return !ok })
+	if l.seen = v; count != len(l.terms) { // leases may also end by the will of their owners
+		maps.DeleteFunc(l.terms, func(id string, _ *leaseTerm) bool { _, ok := v.Lease(id); return !ok })
 	}
 }
 
 // forget lets leases be renewed again that could not be ended.
-func (l *Lessor) forget(ids []string) {
+func (l *lessor) forget(ids []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range ids {
@@ -128,18 +127,18 @@ func (l *Lessor) forget(ids []string) {
 
 // Renew begins the time of leases anew, and returns those that have ended.  A lease that is not
 // renewable counts as ended for its owner, and keeps its locks and names until its time is over.
-func (l *Lessor) Renew(ids []string) (gone []string) {
+func (l *lessor) Renew(ids []string) (gone []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v, now := l.view(), l.now().Add(-l.stalled)
 	known := l.knows(v) // then no lease is searched for, which would be most of the work
 	for _, id := range ids {
-		var t *tenure
+		var t *leaseTerm
 		if known {
-			t = l.tenures[id]
+			t = l.terms[id]
 		} else if lease, ok := v.Lease(id); ok && lease.Renewable() && !l.ending[id] {
-			t = newTenure(&lease, now)
-			l.tenures[lease.ID], l.seen = t, nil // the tenures are those of no view now
+			t = newLeaseTerm(&lease, now)
+			l.terms[lease.ID], l.seen = t, nil // the tenures are those of no view now
 		}
 		if t == nil || !t.renewable || l.ending[id] {
 			gone = append(gone, id)
@@ -152,14 +151,14 @@ func (l *Lessor) Renew(ids []string) (gone []string) {
 
 // Left returns how long a lease lasts if nobody renews it.  It returns 0 only if the lease has
 // ended or never was: a lease whose time is just over can be renewed until the next tick.
-func (l *Lessor) Left(id string) time.Duration {
+func (l *lessor) Left(id string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	lease, ok := l.view().Lease(id)
 	if !ok || l.ending[id] {
 		return 0
 	}
-	t := l.tenures[id]
+	t := l.terms[id]
 	if t == nil || t.granted != lease.Granted || t.ttl != lease.TTL {
 		return lease.TTL // its time begins with the next tick
 	}

@@ -1,4 +1,4 @@
-package retention
+package cluster
 
 import (
 	"context"
@@ -13,21 +13,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// alone is a state machine without a log.
-type alone struct {
+// soleNode is a state machine without a log.
+type soleNode struct {
 	t     *testing.T
 	state *fsm.State
 	index uint64
 	count [256]atomic.Int32 // of commands, by kind
 }
 
-func newAlone(t *testing.T) *alone {
-	a := &alone{t: t, state: fsm.New()}
+func newSoleNode(t *testing.T) *soleNode {
+	a := &soleNode{t: t, state: fsm.New()}
 	a.apply(t.Context(), fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format})
 	return a
 }
 
-func (a *alone) apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
+func (a *soleNode) apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
 	c.Time = time.Now().UnixNano()
 	entry, err := fsm.EncodeEntry([]fsm.Command{c})
 	if err != nil {
@@ -45,13 +45,13 @@ func (a *alone) apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
 func TestOldEventsGo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := newAlone(t)
+		a := newSoleNode(t)
 		for name, age := range map[string]time.Duration{"short": time.Minute, "long": time.Hour, "all": 0} {
 			a.apply(t.Context(), fsm.Command{Kind: fsm.KindPutTopic, Name: name, Limits: fsm.Limits{Age: age}})
 			a.apply(t.Context(), fsm.Command{Kind: fsm.KindAppend, Name: name, Events: []fsm.NewEvent{{}}})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		go Expire(ctx, func() int64 { return time.Now().UnixNano() }, a.state.View, a.apply)
+		go expireEvents(ctx, func() int64 { return time.Now().UnixNano() }, a.state.View, a.apply)
 		for _, step := range []struct {
 			after   time.Duration
 			want    string
@@ -80,10 +80,10 @@ func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	const size = 1000
 	synctest.Test(t, func(t *testing.T) {
-		a := newAlone(t)
+		a := newSoleNode(t)
 		var free atomic.Int64
 		grown := make(chan struct{}, 1)
-		r := &Room{ID: "n1", View: a.state.View, Apply: a.apply, Grown: grown, Log: slog.New(slog.DiscardHandler),
+		r := &diskAlarm{ID: "n1", View: a.state.View, Apply: a.apply, Grown: grown, Log: slog.New(slog.DiscardHandler),
 			Space: func() (int64, int64, error) {
 				if free.Load() < 0 {
 					return 0, 0, errors.New("no answer")
@@ -110,7 +110,7 @@ func TestFullDisk(t *testing.T) {
 		look(150, false)
 		look(100, false)
 		free.Store(0)
-		time.Sleep(2 * roomTick) // the clock of the test
+		time.Sleep(2 * diskAlarmTick) // the clock of the test
 		synctest.Wait()
 		if !a.state.View().IsFull("n1") || a.count[fsm.KindDiskFull].Load() != 2 {
 			t.Errorf("after a tick: got full %t with %d commands, want true with 2", a.state.View().IsFull("n1"), a.count[fsm.KindDiskFull].Load())

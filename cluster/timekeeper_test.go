@@ -1,4 +1,4 @@
-package clock
+package cluster
 
 import (
 	"context"
@@ -21,9 +21,9 @@ const (
 	old  time.Duration = -2 // it runs an earlier version
 )
 
-// voters is a leader "a" and its followers, in simulated time.
-type voters struct {
-	*Keeper
+// fakeVoters is a leader "a" and its followers, in simulated time.
+type fakeVoters struct {
+	*timekeeper
 	mu      sync.Mutex
 	errs    []time.Duration // of the clocks of a, b, c
 	stepped time.Duration   // sum of the steps
@@ -33,11 +33,11 @@ type voters struct {
 // rightTime is later than fsm.Epoch, which the start of simulated time is not.
 func rightTime() time.Time { return time.Now().Add(30 * year) }
 
-// lead begins a term whose last command was stamped idle ago.
-func lead(t *testing.T, idle time.Duration, errs ...time.Duration) *voters {
-	v := &voters{errs: errs}
-	v.Keeper = &Keeper{
-		Clock: New(rightTime().Add(-idle).UnixNano()), Self: "a", Timeout: time.Second, Log: slog.New(slog.DiscardHandler),
+// leadWithClocks begins a term whose last command was stamped idle ago.
+func leadWithClocks(t *testing.T, idle time.Duration, errs ...time.Duration) *fakeVoters {
+	v := &fakeVoters{errs: errs}
+	v.timekeeper = &timekeeper{
+		Clock: newTermClock(rightTime().Add(-idle).UnixNano()), Self: "a", Timeout: time.Second, Log: slog.New(slog.DiscardHandler),
 		Others: func() []string { return []string{"b", "c"}[:len(errs)-1] },
 		Read:   v.wall,
 		Step: func(_ context.Context, by time.Duration) error {
@@ -56,7 +56,7 @@ func lead(t *testing.T, idle time.Duration, errs ...time.Duration) *voters {
 	return v
 }
 
-func (v *voters) wall(ctx context.Context, id string) (time.Time, error) {
+func (v *fakeVoters) wall(ctx context.Context, id string) (time.Time, error) {
 	v.mu.Lock()
 	err := v.errs[id[0]-'a']
 	v.mu.Unlock()
@@ -71,7 +71,7 @@ func (v *voters) wall(ctx context.Context, id string) (time.Time, error) {
 }
 
 // pass lets time pass with these errors of the clocks.
-func (v *voters) pass(d time.Duration, errs ...time.Duration) {
+func (v *fakeVoters) pass(d time.Duration, errs ...time.Duration) {
 	v.mu.Lock()
 	v.errs = errs
 	v.mu.Unlock()
@@ -80,7 +80,7 @@ func (v *voters) pass(d time.Duration, errs ...time.Duration) {
 }
 
 // check compares the error of a timestamp, and the sum of the steps so far.
-func (v *voters) check(t *testing.T, when string, wantErr, wantStepped time.Duration) {
+func (v *fakeVoters) check(t *testing.T, when string, wantErr, wantStepped time.Duration) {
 	t.Helper()
 	wall, _ := v.wall(t.Context(), "a")
 	got := time.Unix(0, v.Clock.Stamp(wall)).Sub(rightTime())
@@ -91,7 +91,7 @@ func (v *voters) check(t *testing.T, when string, wantErr, wantStepped time.Dura
 	}
 }
 
-func TestBegin(t *testing.T) {
+func TestTimekeeperBegins(t *testing.T) {
 	t.Parallel()
 	type errs = []time.Duration
 	for name, tt := range map[string]struct {
@@ -116,7 +116,7 @@ func TestBegin(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				start := time.Now()
-				lead(t, tt.idle, tt.errs...).check(t, "at the start", tt.off, tt.stepped)
+				leadWithClocks(t, tt.idle, tt.errs...).check(t, "at the start", tt.off, tt.stepped)
 				if got := time.Since(start); got != tt.waited {
 					t.Errorf("waited for %v, want %v", got, tt.waited)
 				}
@@ -128,15 +128,15 @@ func TestBegin(t *testing.T) {
 func TestMinorityNeverMovesTheClock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		v := lead(t, 0, 0, 0, 0)
-		v.pass(2*hold, year, 0, 0)
+		v := leadWithClocks(t, 0, 0, 0, 0)
+		v.pass(2*stepAfter, year, 0, 0)
 		v.check(t, "leader ahead", 0, 0)
 		if got := v.Wrong(); !maps.Equal(got, map[string]time.Duration{"a": year}) {
 			t.Errorf("wrong clocks: got %v, want that of a", got)
 		}
-		v.pass(2*hold, year, 0, hung)
+		v.pass(2*stepAfter, year, 0, hung)
 		v.check(t, "no quorum agrees", 0, 0)
-		v.pass(2*pollPeriod, 0, 0, 0)
+		v.pass(2*clockPollPeriod, 0, 0, 0)
 		if got := slices.Collect(maps.Keys(v.Wrong())); len(got) > 0 {
 			t.Errorf("wrong clocks after the correction: got %v", got)
 		}
@@ -146,20 +146,20 @@ func TestMinorityNeverMovesTheClock(t *testing.T) {
 func TestQuorumMovesTheClockAfterTheHold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		v := lead(t, 0, 0)
+		v := leadWithClocks(t, 0, 0)
 		for range 3 { // the time of separate jumps does not add up
-			v.pass(hold/2, year)
+			v.pass(stepAfter/2, year)
 			v.check(t, "short jump", 0, 0)
-			v.pass(2*pollPeriod, 0)
+			v.pass(2*clockPollPeriod, 0)
 		}
-		v.pass(2*hold, year)
+		v.pass(2*stepAfter, year)
 		v.check(t, "long jump", year, year)
-		v.pass(2*hold, 0)
+		v.pass(2*stepAfter, 0)
 		v.check(t, "corrected", 0, 0)
-		v.pass(2*hold, -25*year)
+		v.pass(2*stepAfter, -25*year)
 		v.check(t, "clock that is not set", 0, 0)
 		for drift := time.Second; drift <= time.Minute; drift += time.Second {
-			v.pass(pollPeriod, drift)
+			v.pass(clockPollPeriod, drift)
 		}
 		v.check(t, "drift", time.Minute, 0)
 	})
@@ -169,17 +169,17 @@ func TestQuorumMovesTheClockAfterTheHold(t *testing.T) {
 func TestStateAheadIsMovedBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		v := lead(t, -year, 0, 0, old)
+		v := leadWithClocks(t, -year, 0, 0, old)
 		refuse := func(r bool) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.refuses = r
 		}
 		refuse(true)
-		v.pass(2*hold, 0, 0, old)
+		v.pass(2*stepAfter, 0, 0, old)
 		v.check(t, "during the upgrade", year, 0)
 		refuse(false)
-		v.pass(2*pollPeriod, 0, 0, 0)
+		v.pass(2*clockPollPeriod, 0, 0, 0)
 		v.check(t, "after the upgrade", 0, -year)
 	})
 }

@@ -1,5 +1,4 @@
-// Package rounds runs a question to others once for all who want to know the answer.
-package rounds
+package cluster
 
 import (
 	"context"
@@ -9,24 +8,23 @@ import (
 	"time"
 )
 
-// Group runs something for many callers at once.  Callers that come while a run is under way share
+// coalescer runs something for many callers at once.  Callers that come while a run is under way share
 // the next one, which begins after they asked.
-type Group struct {
+type coalescer struct {
 	Context context.Context // of the runs
 	Run     func(context.Context) (uint64, error)
 	// Try, if not nil, is a run that gives up after a moment.  A caller that finds no run under way
 	// calls it itself, which spares it the wait for another goroutine.
-	Try    func() (result uint64, ok bool)
-	NotRun error // what Do returns when the caller has no result of a run
-	wg     sync.WaitGroup
+	Try func() (result uint64, ok bool)
+	wg  sync.WaitGroup
 
 	mu      sync.Mutex // guards what follows
-	next    *round
+	next    *coalescedRun
 	running bool
 	ended   bool
 }
 
-type round struct {
+type coalescedRun struct {
 	done  chan struct{}
 	soon  chan struct{} // closed after done, or when the round is as old as patience
 	timer *time.Timer   // closes soon
@@ -34,25 +32,25 @@ type round struct {
 	err   error
 }
 
-// patience is how long callers wait before they look at their contexts.  The end of a context costs
+// contextCheckAfter is how long callers wait before they look at their contexts.  The end of a context costs
 // timers and locks as soon as somebody waits for it, and hardly any round takes so long.
-const patience = 20 * time.Millisecond
+const contextCheckAfter = 20 * time.Millisecond
 
-func newRound() *round {
-	r := &round{done: make(chan struct{}), soon: make(chan struct{})}
-	r.timer = time.AfterFunc(patience, func() { close(r.soon) })
+func newCoalescedRun() *coalescedRun {
+	r := &coalescedRun{done: make(chan struct{}), soon: make(chan struct{})}
+	r.timer = time.AfterFunc(contextCheckAfter, func() { close(r.soon) })
 	return r
 }
 
 // Do returns the result of a run that began after the call.  It may notice the end of ctx some
 // milliseconds late.
-func (r *Group) Do(ctx context.Context) (uint64, error) {
+func (r *coalescer) Do(ctx context.Context) (uint64, error) {
 	if index, ok := r.try(); ok {
 		return index, nil
 	}
 	mine := r.join()
 	if mine == nil {
-		return 0, r.NotRun
+		return 0, errNotRun
 	}
 	<-mine.soon
 	select {
@@ -64,12 +62,12 @@ func (r *Group) Do(ctx context.Context) (uint64, error) {
 	case <-mine.done:
 		return mine.index, mine.err
 	case <-ctx.Done():
-		return 0, fmt.Errorf("%w: %w", r.NotRun, context.Cause(ctx))
+		return 0, fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))
 	}
 }
 
 // try calls Try, unless a run is under way.
-func (r *Group) try() (uint64, bool) {
+func (r *coalescer) try() (uint64, bool) {
 	r.mu.Lock()
 	if r.Try == nil || r.running || r.ended {
 		r.mu.Unlock()
@@ -90,14 +88,14 @@ func (r *Group) try() (uint64, bool) {
 }
 
 // join returns the next round, and sees to it that it runs.  It returns nil after Wait.
-func (r *Group) join() *round {
+func (r *coalescer) join() *coalescedRun {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ended {
 		return nil
 	}
 	if r.next == nil {
-		r.next = newRound()
+		r.next = newCoalescedRun()
 	}
 	if !r.running {
 		r.running = true
@@ -106,7 +104,7 @@ func (r *Group) join() *round {
 	return r.next
 }
 
-func (r *Group) loop() {
+func (r *coalescer) loop() {
 	for {
 		runtime.Gosched() // callers that can run join first: a run costs as much as several of them
 		r.mu.Lock()
@@ -128,7 +126,7 @@ func (r *Group) loop() {
 
 // Wait refuses further calls of Do, and returns when the last run has ended.  The context of its
 // runs must have ended.
-func (r *Group) Wait() {
+func (r *coalescer) Wait() {
 	r.mu.Lock()
 	r.ended = true
 	r.mu.Unlock()

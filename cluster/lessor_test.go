@@ -1,4 +1,4 @@
-package lessor
+package cluster
 
 import (
 	"context"
@@ -34,8 +34,8 @@ func (s *stateOnly) apply(_ context.Context, c fsm.Command) (fsm.Result, error) 
 	return results[0], nil
 }
 
-// leases grants leases of 10 s with these ids.
-func leases(t *testing.T, ids ...string) *stateOnly {
+// grantLeases grants leases of 10 s with these ids.
+func grantLeases(t *testing.T, ids ...string) *stateOnly {
 	t.Helper()
 	s := &stateOnly{State: fsm.New()}
 	commands := []fsm.Command{{Kind: fsm.KindSetFormat, Format: 1}}
@@ -58,8 +58,8 @@ func (s *stateOnly) ids() string {
 	return strings.Join(ids, " ")
 }
 
-// running runs l until the test ends.
-func running(t *testing.T, l *Lessor) {
+// runningLessor runs l until the test ends.
+func runningLessor(t *testing.T, l *lessor) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); l.Run(ctx) }()
@@ -69,9 +69,9 @@ func running(t *testing.T, l *Lessor) {
 func TestLeasesEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := leases(t, "a", "b", "c")
-		l := New(s.View, s.apply)
-		running(t, l)
+		s := grantLeases(t, "a", "b", "c")
+		l := newLessor(s.View, s.apply)
+		runningLessor(t, l)
 		time.Sleep(6 * time.Second)
 		if gone := l.Renew([]string{"b", "x"}); !slices.Equal(gone, []string{"x"}) {
 			t.Errorf("renewed: got %q gone, want x", gone)
@@ -103,8 +103,8 @@ func TestLeasesEnd(t *testing.T) {
 func TestLeaseGrantedLate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := leases(t)
-		running(t, New(s.View, s.apply))
+		s := grantLeases(t)
+		runningLessor(t, newLessor(s.View, s.apply))
 		time.Sleep(time.Hour)
 		grant := func(id string, ttl time.Duration) {
 			if _, err := s.apply(t.Context(), fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: id, TTL: ttl}}); err != nil {
@@ -133,10 +133,10 @@ func TestLeaseGrantedLate(t *testing.T) {
 func TestLeaseNotEnded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := leases(t, "a")
-		l := New(s.View, s.apply)
+		s := grantLeases(t, "a")
+		l := newLessor(s.View, s.apply)
 		s.refuses = true
-		running(t, l)
+		runningLessor(t, l)
 		time.Sleep(11 * time.Second)
 		synctest.Wait()
 		if gone := l.Renew([]string{"a"}); len(gone) > 0 {
@@ -149,11 +149,11 @@ func TestLeaseNotEnded(t *testing.T) {
 func TestLeaseOutlivesPause(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := leases(t, "a", "b")
-		l := New(s.View, s.apply)
+		s := grantLeases(t, "a", "b")
+		l := newLessor(s.View, s.apply)
 		var paused atomic.Int64
 		l.now = func() time.Time { return time.Now().Add(time.Duration(paused.Load())) }
-		running(t, l)
+		runningLessor(t, l)
 		time.Sleep(5 * time.Second)
 		paused.Store(int64(time.Minute))
 		time.Sleep(time.Second)
@@ -171,15 +171,15 @@ func TestLeaseOutlivesPause(t *testing.T) {
 // A short lease ends in time although it was granted when no other one was about to end.
 func TestShortLeaseAmongLongOnes(t *testing.T) {
 	t.Parallel()
-	s, now := leases(t, "long"), time.Now()
-	l := New(s.View, s.apply)
+	s, now := grantLeases(t, "long"), time.Now()
+	l := newLessor(s.View, s.apply)
 	l.now = func() time.Time { return now }
 	l.overdue()
 	if _, err := s.apply(t.Context(), fsm.Command{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: "short", TTL: 2 * time.Second}}); err != nil {
 		t.Fatal(err)
 	}
 	l.overdue()
-	now = now.Add(2*time.Second + tick)
+	now = now.Add(2*time.Second + leaseTick)
 	if got := l.overdue(); !slices.Equal(got, []string{"short"}) {
 		t.Errorf("got %q, want the short lease", got)
 	}
@@ -189,8 +189,8 @@ func TestShortLeaseAmongLongOnes(t *testing.T) {
 // looks.
 func TestLeaseGrantedAgain(t *testing.T) {
 	t.Parallel()
-	s, now := leases(t), time.Now()
-	l := New(s.View, s.apply)
+	s, now := grantLeases(t), time.Now()
+	l := newLessor(s.View, s.apply)
 	l.now = func() time.Time { return now }
 	run := func(c fsm.Command) {
 		if _, err := s.apply(t.Context(), c); err != nil {
@@ -209,11 +209,11 @@ func TestLeaseGrantedAgain(t *testing.T) {
 	}
 }
 
-func TestLeft(t *testing.T) {
+func TestLeaseTimeLeft(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := leases(t, "a", "b")
-		l := New(s.View, s.apply)
+		s := grantLeases(t, "a", "b")
+		l := newLessor(s.View, s.apply)
 		check := func(when, id string, want time.Duration) {
 			t.Helper()
 			if got := l.Left(id); got != want {
@@ -228,7 +228,7 @@ func TestLeft(t *testing.T) {
 		check("after 6 s", "a", 4*time.Second)
 		check("renewed", "b", 10*time.Second)
 		time.Sleep(3 * time.Second)
-		l.wake(tick + 2*time.Second)
+		l.wake(leaseTick + 2*time.Second)
 		check("after 9 s, in 2 of which the process stood still", "a", 3*time.Second)
 		time.Sleep(4 * time.Second)
 		check("before the tick that ends it", "a", time.Millisecond)

@@ -1,5 +1,4 @@
-// Package dead decides which dead voters may leave a cluster.
-package dead
+package cluster
 
 import (
 	"time"
@@ -7,12 +6,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Voters finds those that have been dead for long, once a live node has taken their place.
+// deadVoters finds those that have been dead for long, once a live node has taken their place.
 //
 // One may leave only when the number of voters is even: without one of them, the others need one
 // node less for a majority, and can lose as many as before.  So three nodes of which one is dead
 // stay three.  When a new node gets its vote they are four, and the dead one leaves.
-type Voters struct {
+type deadVoters struct {
 	after time.Duration // zero or less keeps dead voters
 	now   func() time.Time
 	heard time.Time                   // when Hear was called last
@@ -20,20 +19,20 @@ type Voters struct {
 	told  map[raft.ServerID]time.Time // since, as of the latest call of IsNews for a voter
 }
 
-// New returns Voters of whom none is known to be dead.  They leave when they have been dead for the
+// newDeadVoters returns Voters of whom none is known to be dead.  They leave when they have been dead for the
 // time after; zero or less keeps them.
-func New(after time.Duration) *Voters {
-	return &Voters{after: after, now: time.Now, told: map[raft.ServerID]time.Time{}}
+func newDeadVoters(after time.Duration) *deadVoters {
+	return &deadVoters{after: after, now: time.Now, told: map[raft.ServerID]time.Time{}}
 }
 
 // Due reports whether it is time to ask the voters again: twenty times within the time after which
 // they leave, and at least every five seconds.  That is never if they stay.
-func (v *Voters) Due() bool {
+func (v *deadVoters) Due() bool {
 	return v.after > 0 && v.now().Sub(v.heard) >= min(v.after/20, 5*time.Second)
 }
 
 // Hear learns which voters answer.
-func (v *Voters) Hear(voters []raft.Server, answers map[string]bool) {
+func (v *deadVoters) Hear(voters []raft.Server, answers map[string]bool) {
 	missing := map[raft.ServerID]time.Time{}
 	for _, s := range voters {
 		if answers[string(s.ID)] {
@@ -47,17 +46,17 @@ func (v *Voters) Hear(voters []raft.Server, answers map[string]bool) {
 }
 
 // For returns for how long a voter has been dead.
-func (v *Voters) For(id raft.ServerID) time.Duration { return v.now().Sub(v.since[id]) }
+func (v *deadVoters) For(id raft.ServerID) time.Duration { return v.now().Sub(v.since[id]) }
 
 // IsNews reports whether this is the first such call for a voter since it was missed.
-func (v *Voters) IsNews(id raft.ServerID) bool {
+func (v *deadVoters) IsNews(id raft.ServerID) bool {
 	before := v.told[id]
 	v.told[id] = v.since[id]
 	return !before.Equal(v.since[id])
 }
 
 // Replaced returns the voter that is to leave, if there is one.
-func (v *Voters) Replaced(voters []raft.Server) (id raft.ServerID, ok bool) {
+func (v *deadVoters) Replaced(voters []raft.Server) (id raft.ServerID, ok bool) {
 	live := len(voters) - len(v.since)
 	if v.after <= 0 || len(voters)%2 == 1 || live <= len(voters)/2 {
 		return "", false
