@@ -60,7 +60,7 @@ func (n *Node) Health(ctx context.Context) []Health {
 	}
 	var looks sync.WaitGroup
 	for i := range all {
-		looks.Go(func() { n.checkup.look(ctx, &all[i]) })
+		looks.Go(func() { n.health.check(ctx, &all[i]) })
 	}
 	looks.Wait()
 	return all

@@ -22,7 +22,7 @@ type announcer struct {
 	dir      *storage.Dir
 	members  *members
 	watch    *leaderWatch
-	arbiter  *arbiter
+	guard    *incarnationGuard
 	registry registry
 	fail     func(error) // stops the node
 }
@@ -108,7 +108,7 @@ func (a *announcer) publish(ctx context.Context) {
 // publishOnce reports whether the log has this node's addresses now.
 func (a *announcer) publishOnce(ctx context.Context) bool {
 	v, err := a.registry.View(ctx)
-	if err != nil || !a.arbiter.tellStart(ctx, v, a.registry) {
+	if err != nil || !a.guard.logStart(ctx, v, a.registry) {
 		return false
 	}
 	if known, ok := v.Node(a.self.ID); ok && known == a.self {

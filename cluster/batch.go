@@ -23,7 +23,7 @@ const (
 	maxEntryBytes   = 512 << 10       // a log entry, but for one larger command alone in its entry
 	maxQueued       = 4096            // commands that wait for the next entry
 	maxInFlight     = 2               // entries; more only make each one smaller
-	crowd           = 8               // commands in an entry that make the next one wait for more, see gather
+	largeBatch      = 8               // commands in an entry that make the next one wait for more, see gather
 	enqueueTimeout  = time.Second
 )
 
@@ -43,17 +43,17 @@ func (b *batcher) newProposal(c *fsm.Command, size int) *proposal {
 	return &proposal{command: c, size: size, done: make(chan outcome, 1), ended: b.ended}
 }
 
-// draft is the memory that [Node.Apply] needs for a command.  It is more than all else that a write
+// pooledProposal is the memory that [Node.Apply] needs for a command.  It is more than all else that a write
 // allocates, so it is used again when the command was answered in time.
-type draft struct {
+type pooledProposal struct {
 	commands [1]fsm.Command
 	proposal
 }
 
-func newDraft() any { return &draft{proposal: proposal{done: make(chan outcome, 1)}} }
+func newPooledProposal() any { return &pooledProposal{proposal: proposal{done: make(chan outcome, 1)}} }
 
 // free gives back a draft that nobody else refers to.
-func (d *draft) free(pool *sync.Pool) {
+func (d *pooledProposal) free(pool *sync.Pool) {
 	clear(d.commands[:])
 	pool.Put(d)
 }
@@ -87,10 +87,10 @@ type batcher struct {
 	ended   chan struct{}                 // closed when run has ended; commands in the queue then never run
 	overdue atomic.Pointer[chan struct{}] // what late returns at present, or nil
 
-	flying atomic.Int32      // entries in flight
-	wanted atomic.Int64      // commands that run waits for; 0 if it does not
-	enough chan struct{}     // gets a token when the queue has wanted commands, or when an entry has landed
-	stall  storage.Stopwatch // runs while an entry is waited for, until one is committed
+	inflight atomic.Int32      // entries in flight
+	wanted   atomic.Int64      // commands that run waits for; 0 if it does not
+	enough   chan struct{}     // gets a token when the queue has wanted commands, or when an entry has landed
+	stall    storage.Stopwatch // runs while an entry is waited for, until one is committed
 
 	room     chan struct{} // has a token for each entry in flight
 	commands []fsm.Command // empty; room for those of an entry
@@ -127,8 +127,8 @@ func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Resu
 // registrations take no view here, which makes them cheaper to apply (see [fsm.State]).
 func (b *batcher) isTooNew(k fsm.Kind) bool { return k.Format() > 0 && k.Format() > b.view().Format() }
 
-// soon is how long nearly all commands take at most.
-const soon = 50 * time.Millisecond
+// fastPathTimeout is how long nearly all commands take at most.
+const fastPathTimeout = 50 * time.Millisecond
 
 // begin puts a command into the queue, and waits for its result until soon.  It does not look at
 // the caller's context: the end of a context costs timers and locks as soon as somebody waits for
@@ -136,7 +136,7 @@ const soon = 50 * time.Millisecond
 //
 // If there is no result yet, or an error, the caller goes on with [proposal.wait].  If the queue is
 // full, begin returns no proposal, and has done nothing.
-func (b *batcher) begin(d *draft, size int) (_ fsm.Result, done bool, p *proposal) {
+func (b *batcher) begin(d *pooledProposal, size int) (_ fsm.Result, done bool, p *proposal) {
 	if b.isTooNew(d.commands[0].Kind) {
 		return fsm.Result{Code: fsm.FormatNeeded}, true, nil
 	}
@@ -170,8 +170,8 @@ func (b *batcher) late() <-chan struct{} {
 		}
 		c := make(chan struct{})
 		if b.overdue.CompareAndSwap(nil, &c) {
-			time.AfterFunc(soon/2, func() { b.overdue.Store(nil) })
-			time.AfterFunc(soon*3/2, func() { close(c) })
+			time.AfterFunc(fastPathTimeout/2, func() { b.overdue.Store(nil) })
+			time.AfterFunc(fastPathTimeout*3/2, func() { close(c) })
 		}
 	}
 }
@@ -198,21 +198,21 @@ func (p *proposal) wait(ctx context.Context) (fsm.Result, error) {
 // run packs and proposes until ctx ends, and returns when all entries in flight are answered.
 func (b *batcher) run(ctx context.Context) {
 	defer close(b.ended)
-	var flights sync.WaitGroup
-	defer flights.Wait()
-	inOrder := make(chan flight, maxInFlight)
+	var completer sync.WaitGroup
+	defer completer.Wait()
+	inOrder := make(chan inflight, maxInFlight)
 	defer close(inOrder)
-	flights.Go(func() {
+	completer.Go(func() {
 		for f := range inOrder {
 			b.stall.Begin()
-			landed := f.land()
-			if landed || f.err != nil {
+			applied := f.complete()
+			if applied || f.err != nil {
 				b.stall.End()
 			}
-			if landed && b.observe != nil {
+			if applied && b.observe != nil {
 				b.observe(time.Since(f.start), len(f.batch))
 			}
-			b.flying.Add(-1)
+			b.inflight.Add(-1)
 			<-b.room
 			b.signal()
 		}
@@ -227,26 +227,26 @@ func (b *batcher) run(ctx context.Context) {
 			<-b.room
 			continue
 		}
-		b.gather(previous)
-		b.flying.Add(1)
+		b.awaitBatch(previous)
+		b.inflight.Add(1)
 		batch := b.pack(first)
 		previous = len(batch)
 		inOrder <- b.propose(batch)
 	}
 }
 
-// gather lets the next entry wait until as many commands are in the queue as the previous entry
+// awaitBatch lets the next entry wait until as many commands are in the queue as the previous entry
 // had, or none is in flight.
 //
 // When the processors are busy, the commands of most callers are still on their way while there is
 // room for an entry, and an entry costs the three nodes as much as several commands.  Few callers
 // never wait here, and neither do many whose commands come faster than an entry lands.
-func (b *batcher) gather(previous int) {
-	if previous < crowd {
+func (b *batcher) awaitBatch(previous int) {
+	if previous < largeBatch {
 		return
 	}
 	b.wanted.Store(int64(previous - 1)) // the first was taken from the queue
-	for b.flying.Load() > 0 && len(b.queue) < previous-1 {
+	for b.inflight.Load() > 0 && len(b.queue) < previous-1 {
 		<-b.enough
 	}
 	b.wanted.Store(0)
@@ -371,15 +371,15 @@ func (b *batcher) pack(first *proposal) []*proposal {
 	}
 }
 
-// flight is an entry that was proposed.
-type flight struct {
+// inflight is an entry that was proposed.
+type inflight struct {
 	batch  []*proposal
 	start  time.Time
 	future raft.ApplyFuture
 	err    error
 }
 
-func (b *batcher) propose(batch []*proposal) flight {
+func (b *batcher) propose(batch []*proposal) inflight {
 	stamp := b.clock.Stamp(b.now())
 	b.commands = slices.Grow(b.commands, len(batch))
 	commands := b.commands[:len(batch)]
@@ -390,14 +390,14 @@ func (b *batcher) propose(batch []*proposal) flight {
 	}
 	entry, err := fsm.EncodeEntry(commands)
 	if err != nil {
-		return flight{batch: batch, err: err}
+		return inflight{batch: batch, err: err}
 	}
 	start := time.Now()
-	return flight{batch: batch, start: start, future: b.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)}
+	return inflight{batch: batch, start: start, future: b.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)}
 }
 
-// land waits for the entry and answers its commands.  It reports whether they ran.
-func (f *flight) land() bool {
+// complete waits for the entry and answers its commands.  It reports whether they ran.
+func (f *inflight) complete() bool {
 	results, err := f.wait()
 	if err == nil && len(results) != len(f.batch) {
 		err = fmt.Errorf("%w: %d results for %d commands", ErrUnknownOutcome, len(results), len(f.batch))
@@ -412,18 +412,18 @@ func (f *flight) land() bool {
 	return err == nil
 }
 
-func (f *flight) wait() ([]fsm.Result, error) {
+func (f *inflight) wait() ([]fsm.Result, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	a, err := landed(f.future)
+	a, err := awaitApplied(f.future)
 	return a.results, err
 }
 
-// landed returns what is known of a proposed entry.  An entry that was refused before it was in the
+// awaitApplied returns what is known of a proposed entry.  An entry that was refused before it was in the
 // leader's own log can never be committed.  Any other entry may be, whatever raft answers: a disk
 // that reported an error may have it, and a new leader may have got it.
-func landed(f raft.ApplyFuture) (applied, error) {
+func awaitApplied(f raft.ApplyFuture) (applied, error) {
 	err := f.Error()
 	switch err {
 	case nil:

@@ -113,7 +113,7 @@ func TestBeginThenWait(t *testing.T) {
 			done  bool
 		}{{0, nil, true}, {time.Second, nil, false}, {0, broken, false}, {time.Second, broken, false}} {
 			time.AfterFunc(test.after, func() { (<-log.entries).landed <- test.err })
-			d := newDraft().(*draft)
+			d := newPooledProposal().(*pooledProposal)
 			d.commands[0].Kind = fsm.KindNoop
 			_, done, p := b.begin(d, 1)
 			if done != test.done {

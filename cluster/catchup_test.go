@@ -43,7 +43,7 @@ func TestCatchUpReadsEntriesOnce(t *testing.T) {
 	}
 	meter := &read[slices.Index(nodes, leader)]
 	meter.Store(0)
-	late.opts.timing = &timing{election: calm.election, lease: calm.lease, request: limit, patience: limit}
+	late.opts.timing = &timing{election: calm.election, lease: calm.lease, request: limit, promiseTimeout: limit}
 	waitServing(t, reopen(t, late))
 	// A request that times out on a busy machine is read again.  Reading again what did not fit
 	// takes 10 times as much.

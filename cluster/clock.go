@@ -64,7 +64,7 @@ func (t *term) stepClock(ctx context.Context, by time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if _, err := landed(t.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)); err != nil {
+	if _, err := awaitApplied(t.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)); err != nil {
 		return err
 	}
 	t.batcher.clock.Add(by)

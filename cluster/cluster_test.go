@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const limit = 30 * time.Second
 
 // quick are time-outs for tests: short, but not so short that a busy machine elects all the time.
-var quick = timing{election: 250 * time.Millisecond, lease: 200 * time.Millisecond, request: time.Second, patience: time.Second}
+var quick = timing{election: 250 * time.Millisecond, lease: 200 * time.Millisecond, request: time.Second, promiseTimeout: time.Second}
 
 // freeAddresses returns loopback addresses whose ports were free a moment ago.  Each has a host of
 // its own where all of 127/8 is loopback, so that nobody takes the port while a node restarts.
@@ -454,7 +454,7 @@ type wire struct{ down atomic.Bool }
 
 func (w *wire) cut(n *Node) {
 	w.down.Store(true)
-	for c := range n.stream.Conns() {
+	for c := range n.port.Conns() {
 		c.Close()
 	}
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
-// detector has a new leader elected as soon as the present one is gone, long before raft's own
+// faultDetector has a new leader elected as soon as the present one is gone, long before raft's own
 // time-outs.  A follower misses its leader
 //
 //   - when the connection to the leader has ended, and the leader's port refuses a new one: the
@@ -36,7 +36,7 @@ import (
 //
 // Nothing here is needed for safety or for progress: raft decides who is elected, and its own
 // time-outs go on.
-type detector struct {
+type faultDetector struct {
 	self      string // id of this node
 	raft      *raft.Raft
 	transport *raftext.Transport
@@ -54,7 +54,7 @@ type detector struct {
 }
 
 // run watches each leader that this node follows, until ctx ends.
-func (d *detector) run(ctx context.Context) {
+func (d *faultDetector) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { d.watchSilence(ctx) })
@@ -75,7 +75,7 @@ func (d *detector) run(ctx context.Context) {
 }
 
 // findFirst returns when this node has heard of a leader since it was opened, and has one elected.
-func (d *detector) findFirst(ctx context.Context) {
+func (d *faultDetector) findFirst(ctx context.Context) {
 	retry := backoff.New(10*time.Millisecond, d.timing.election)
 	for d.watch.seen.Load() == 0 && retry.Wait(ctx) {
 		d.replace(ctx, peer{}, "nobody has led since it was started")
@@ -83,7 +83,7 @@ func (d *detector) findFirst(ctx context.Context) {
 }
 
 // watchProcess looks for the end of the leader's process, until ctx ends.
-func (d *detector) watchProcess(ctx context.Context, leader peer) {
+func (d *faultDetector) watchProcess(ctx context.Context, leader peer) {
 	retry := backoff.New(10*time.Millisecond, d.timing.election)
 	for {
 		if l, err := d.members.link(ctx, leader); err == nil {
@@ -102,7 +102,7 @@ func (d *detector) watchProcess(ctx context.Context, leader peer) {
 }
 
 // refuses reports whether nobody listens at a node's port.
-func (d *detector) refuses(ctx context.Context, p peer) bool {
+func (d *faultDetector) refuses(ctx context.Context, p peer) bool {
 	ctx, cancel := context.WithTimeout(ctx, d.timing.silence()/4)
 	defer cancel()
 	conn, err := d.members.dial(ctx, p)
@@ -116,7 +116,7 @@ func (d *detector) refuses(ctx context.Context, p peer) bool {
 // that is allowed may be over, and from then on every eighth of that time.  When it comes late
 // itself, this node stood still or is starved: messages of the leader may lie in its sockets, and
 // the time begins anew.
-func (d *detector) watchSilence(ctx context.Context) {
+func (d *faultDetector) watchSilence(ctx context.Context) {
 	defer socket.Timed()()
 	period := d.timing.silence() / 8
 	timer := time.NewTimer(period)
@@ -154,7 +154,7 @@ func (d *detector) watchSilence(ctx context.Context) {
 // silent returns for how long this node has listened to its leader in vain.  Raft's leader sends
 // something every 20 to 40 ms.  When it is idle only heartbeats are sure to come, and the longer
 // wait for those does not count.
-func (d *detector) silent() time.Duration {
+func (d *faultDetector) silent() time.Duration {
 	heard := d.raft.LastContact()
 	if heard.IsZero() || d.raft.State() == raft.Leader {
 		return 0 // this node has no leader to miss
@@ -167,7 +167,7 @@ func (d *detector) silent() time.Duration {
 
 // replace makes this node stand for election if a majority misses the leader, and none of it is a
 // better candidate.  The zero peer stands for the first leader of nodes that are new.
-func (d *detector) replace(ctx context.Context, leader peer, why string) {
+func (d *faultDetector) replace(ctx context.Context, leader peer, why string) {
 	if !d.replacing.TryLock() {
 		return
 	}
@@ -217,11 +217,11 @@ func (d *detector) replace(ctx context.Context, leader peer, why string) {
 	}
 }
 
-// errContent is the answer of a node that does not miss the leader.
-var errContent = errors.New("cluster: this node does not miss the leader")
+// errLeaderAlive is the answer of a node that does not miss the leader.
+var errLeaderAlive = errors.New("cluster: this node does not miss the leader")
 
 // ask returns the claim of a voter that misses the leader, too.
-func (d *detector) ask(ctx context.Context, p peer, question []byte) (claim, error) {
+func (d *faultDetector) ask(ctx context.Context, p peer, question []byte) (claim, error) {
 	c := claim{id: p.ID}
 	body, err := d.members.call(ctx, p, requestMissing, question, nil)
 	if err == nil {
@@ -231,7 +231,7 @@ func (d *detector) ask(ctx context.Context, p peer, question []byte) (claim, err
 }
 
 // handleMissing answers another voter that misses the leader of a term.
-func (d *detector) handleMissing(ctx context.Context, body []byte) ([]byte, error) {
+func (d *faultDetector) handleMissing(ctx context.Context, body []byte) ([]byte, error) {
 	f := transport.NewReader(body)
 	id, term := f.Text(transport.MaxString), f.Uint()
 	if err := f.End(); err != nil {
@@ -244,7 +244,7 @@ func (d *detector) handleMissing(ctx context.Context, body []byte) ([]byte, erro
 		// that.
 		return (&claim{term: math.MaxUint64}).append(nil), nil
 	case !missed:
-		return nil, errContent
+		return nil, errLeaderAlive
 	}
 	select {
 	case d.missed <- leader: // this node may be the one to stand for election
@@ -257,7 +257,7 @@ func (d *detector) handleMissing(ctx context.Context, body []byte) ([]byte, erro
 // misses looks at once whether the leader of a term is gone.  Half of the silence is enough here,
 // since the other node has waited for all of it, and the two did not hear of the leader at the same
 // time.  An empty id asks whether this node has had no leader since it was opened.
-func (d *detector) misses(ctx context.Context, id string, term uint64) (leader peer, missed bool) {
+func (d *faultDetector) misses(ctx context.Context, id string, term uint64) (leader peer, missed bool) {
 	if id == "" {
 		return leader, d.watch.seen.Load() == 0 && d.raft.State() == raft.Follower
 	}
@@ -278,7 +278,7 @@ type claim struct {
 
 // claim returns that of this node.  A stalled node yields to all others, since it would have to
 // hand leadership over at once.
-func (d *detector) claim() claim {
+func (d *faultDetector) claim() claim {
 	if d.stall() != nil {
 		return claim{id: d.self}
 	}

@@ -295,7 +295,7 @@ func TestVoteNeedsEvents(t *testing.T) {
 	ready := map[string]int{}
 	for range 2 * promoteAfter {
 		s, _ := n.members.server(joined.ID())
-		if err := term.tend(s, ready); err != nil {
+		if err := term.reconcile(s, ready); err != nil {
 			t.Fatal(err)
 		}
 	}

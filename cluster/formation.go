@@ -32,7 +32,7 @@ func (n *Node) Formation(ctx context.Context) Formation {
 		return Formation{Foreign: n.foreign(ctx, servers)}
 	}
 	f := Formation{Forming: true, Found: 1, Expected: n.opts.Expect}
-	for _, other := range n.former.discover(ctx) {
+	for _, other := range n.bootstrapper.discover(ctx) {
 		if other.cluster != "" {
 			f.Expected = 0
 		} else if other.expect == uint64(n.opts.Expect) {
@@ -55,8 +55,8 @@ func (n *Node) foreign(ctx context.Context, members []raft.Server) (found []stri
 	}
 	var mu sync.Mutex // guards found
 	forEach(targets, func(name string) {
-		for _, address := range n.stream.Resolve(ctx, name) {
-			conn, _, err := n.stream.Connect(ctx, transport.KindProbe, address, "")
+		for _, address := range n.port.Resolve(ctx, name) {
+			conn, _, err := n.port.Connect(ctx, transport.KindProbe, address, "")
 			if err == nil {
 				conn.Close()
 			} else if errors.Is(err, ErrWrongCluster) {

@@ -30,8 +30,8 @@ type Health struct {
 	LogStore LogStore
 }
 
-// checkup finds out how nodes are.
-type checkup struct {
+// healthChecker finds out how nodes are.
+type healthChecker struct {
 	id      string // of this node
 	store   LogStore
 	ready   func(ctx context.Context) error
@@ -40,8 +40,8 @@ type checkup struct {
 	members *members
 }
 
-// look completes h with what the node says.
-func (c *checkup) look(ctx context.Context, h *Health) {
+// check completes h with what the node says.
+func (c *healthChecker) check(ctx context.Context, h *Health) {
 	body := []byte(nil)
 	if h.ID == c.id {
 		body = c.handleHealth(ctx, withLogStore)
@@ -67,7 +67,7 @@ func (c *checkup) look(ctx context.Context, h *Health) {
 var withLogStore = []byte{1}
 
 // handleHealth reports this node's health.
-func (c *checkup) handleHealth(ctx context.Context, request []byte) []byte {
+func (c *healthChecker) handleHealth(ctx context.Context, request []byte) []byte {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	err := c.ready(ctx)

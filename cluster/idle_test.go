@@ -21,7 +21,7 @@ func TestStalledRequestEndsConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			conn, _, err := nodes[0].stream.Connect(t.Context(), test.kind, nodes[1].Address(), nodes[1].ID())
+			conn, _, err := nodes[0].port.Connect(t.Context(), test.kind, nodes[1].Address(), nodes[1].ID())
 			if err != nil {
 				t.Fatal(err)
 			}

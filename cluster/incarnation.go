@@ -7,11 +7,11 @@ import (
 
 // process is an operating system process that runs a node, as it describes itself.
 type process struct {
-	id      string // of the node
-	address string // where other nodes reach it
-	lineage storage.History
-	last    uint64 // index of the last log entry that it had on disk when it started
-	begins  bool   // it introduces itself, or is no member of a cluster yet
+	id       string // of the node
+	address  string // where other nodes reach it
+	history  storage.History
+	last     uint64 // index of the last log entry that it had on disk when it started
+	starting bool   // it introduces itself, or is no member of a cluster yet
 }
 
 // processOf returns the process that a hello describes.

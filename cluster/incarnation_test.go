@@ -42,7 +42,7 @@ func mustBeDuplicate(t testing.TB, o Options) {
 func started(t testing.TB, at, n *Node) {
 	t.Helper()
 	eventually(t, "the log has the node's start", func() error {
-		if got, want := at.LocalView().Incarnation(n.ID()), n.arbiter.process().lineage.Latest(); got != want {
+		if got, want := at.LocalView().Incarnation(n.ID()), n.guard.process().history.Latest(); got != want {
 			return fmt.Errorf("incarnation %x, want %x", got, want)
 		}
 		return nil
@@ -217,7 +217,7 @@ func TestRestartIsNoDuplicate(t *testing.T) {
 		waitServing(t, nodes...)
 		for _, n := range nodes {
 			started(t, nodes[0], n)
-			eventually(t, "the directory forgets starts that are settled", func() error { return atLeast(1, len(n.arbiter.process().lineage)) })
+			eventually(t, "the directory forgets starts that are settled", func() error { return atLeast(1, len(n.guard.process().history)) })
 		}
 	})
 	t.Run("all, without a majority for long", func(t *testing.T) {
@@ -313,7 +313,7 @@ func TestSupersededByTheLog(t *testing.T) {
 	started(t, n, n)
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	next := n.arbiter.process().lineage.Next()
+	next := n.guard.process().history.Next()
 	if _, err := n.Apply(ctx, fsm.Command{Kind: fsm.KindStartNode, Node: fsm.Node{ID: n.ID()}, Incarnations: next}); err != nil && !errors.Is(err, ErrStopped) {
 		t.Error(err)
 	}

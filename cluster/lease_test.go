@@ -114,7 +114,7 @@ func TestFormatWaitsForAllNodes(t *testing.T) {
 	late.format = new(uint8)
 	n := open(t, late)
 	eventually(t, "a node of an earlier version is refused", func() error {
-		if text := n.former.failure.Load(); text != nil && strings.Contains(*text, "update it") {
+		if text := n.bootstrapper.failure.Load(); text != nil && strings.Contains(*text, "update it") {
 			return nil
 		}
 		return errors.New("not yet")

@@ -30,7 +30,7 @@ type lessor struct {
 	stalled time.Duration         // how long this process did not run; that time counts for no lease
 	terms   map[string]*leaseTerm // by lease
 	ending  map[string]bool       // leases that are being ended
-	seen    *fsm.View             // whose leases the tenures are; nil if there is no such view
+	seen    *fsm.View             // whose leases the terms are; nil if there is no such view
 	due     time.Time             // no tenure ends before it
 }
 
@@ -99,10 +99,10 @@ func (l *lessor) overdue() []string {
 	return ids
 }
 
-// knows reports whether the tenures are those of the leases in v.
+// knows reports whether the terms are those of the leases in v.
 func (l *lessor) knows(v *fsm.View) bool { return l.seen != nil && v.SameLeases(l.seen) }
 
-// learn makes the tenures those of the leases in v.
+// learn makes the terms those of the leases in v.
 func (l *lessor) learn(v *fsm.View, now time.Time) {
 	count := 0
 	for lease := range v.Leases() {
@@ -138,7 +138,7 @@ func (l *lessor) Renew(ids []string) (gone []string) {
 			t = l.terms[id]
 		} else if lease, ok := v.Lease(id); ok && lease.Renewable() && !l.ending[id] {
 			t = newLeaseTerm(&lease, now)
-			l.terms[lease.ID], l.seen = t, nil // the tenures are those of no view now
+			l.terms[lease.ID], l.seen = t, nil // the terms are those of no view now
 		}
 		if t == nil || !t.renewable || l.ending[id] {
 			gone = append(gone, id)

@@ -51,8 +51,8 @@ func newMachine(fail func(error), changed func(*fsm.View)) *machine {
 	return &machine{state: fsm.New(), fail: fail, changed: changed}
 }
 
-// keep has the events of topics written to files, before anybody can see the state that has them.
-func (m *machine) keep(events *segments.Files) {
+// storeEvents has the events of topics written to files, before anybody can see the state that has them.
+func (m *machine) storeEvents(events *segments.Files) {
 	m.events = events
 	m.state.Store(func(writes []fsm.Write) { m.stored = events.Write(writes) })
 }

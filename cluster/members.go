@@ -106,9 +106,9 @@ func (m *members) server(id string) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// overlooked reports whether a candidate has got its vote in an entry that this node does not have
+// maybePromoted reports whether a candidate has got its vote in an entry that this node does not have
 // yet. Its log goes further then, and this node has no leader who could send the entry.
-func (m *members) overlooked(candidate raft.ServerID, last uint64) bool {
+func (m *members) maybePromoted(candidate raft.ServerID, last uint64) bool {
 	if !m.runs() {
 		return false // raft is about to run, and the candidate asks again
 	}

@@ -34,7 +34,7 @@ type Node struct {
 	disk      *storage.Disk
 	data      storage.DirSize
 	machine   *machine
-	stream    *transport.Port
+	port      *transport.Port
 	links     *transport.Pool // for requests of the cluster itself
 	messages  *transport.Pool // for Send
 	copies    *transport.Pool // for events that this node lacks
@@ -42,22 +42,22 @@ type Node struct {
 	raft      *raft.Raft
 	compactor *storage.Compactor
 
-	arbiter    *arbiter
-	members    *members
-	promises   *promises
-	former     *former
-	watch      *leaderWatch
-	leadership *leadership
-	successor  *successor
-	detector   *detector
-	forward    *forwarder
-	reads      *reader
-	numbers    seqno.Source[string] // for commands that come without a session
-	messenger  *messenger
-	checkup    *checkup
-	repairer   *segments.Repairer
-	responder  *responder
-	drafts     sync.Pool // of *draft
+	guard        *incarnationGuard
+	members      *members
+	promises     *promises
+	bootstrapper *bootstrapper
+	watch        *leaderWatch
+	leadership   *leadership
+	successor    *successor
+	detector     *faultDetector
+	forward      *forwarder
+	reads        *reader
+	numbers      seqno.Source[string] // for commands that come without a session
+	messenger    *messenger
+	health       *healthChecker
+	repairer     *segments.Repairer
+	responder    *responder
+	proposals    sync.Pool // of *draft
 
 	leaving   atomic.Bool     // set when Shutdown has begun
 	ctx       context.Context // ends when the node stops; its cause is why
@@ -78,7 +78,7 @@ func Open(ctx context.Context, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{opts: opts, data: storage.DirSize{Path: opts.DataDir}, done: make(chan struct{}), opened: time.Now()}
-	n.drafts.New = newDraft
+	n.proposals.New = newPooledProposal
 	n.ctx, n.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	n.opts.stopping = func() bool { return n.leaving.Load() || n.ctx.Err() != nil }
 	if err := n.open(ctx); err != nil {
@@ -95,46 +95,46 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if n.disk, err = openDisk(&n.opts); err != nil {
 		return err
 	}
-	if n.stream, err = transport.Listen(ctx, transport.Config{
+	if n.port, err = transport.Listen(ctx, transport.Config{
 		Listen: n.opts.Listen, Advertise: n.opts.Advertise, TLS: n.opts.tls(), Timeout: n.opts.timing.request,
 		Logger: n.opts.Logger, Network: n.opts.network, Cut: n.opts.cut,
 	}); err != nil {
 		return err
 	}
 	dir := n.disk.Dir
-	n.self = peer{dir.Identity().ID, n.stream.Advertise}
+	n.self = peer{dir.Identity().ID, n.port.Advertise}
 	n.machine = newMachine(n.fail, n.applied)
-	n.machine.keep(n.disk.Events)
-	n.links = transport.NewPool(n.stream, n.opts.timing.request, errorOf)
+	n.machine.storeEvents(n.disk.Events)
+	n.links = transport.NewPool(n.port, n.opts.timing.request, errorOf)
 	n.links.PingAfter = n.opts.timing.election
-	n.messages = transport.NewPool(n.stream, n.opts.timing.request, errorOf)
-	n.copies = transport.NewPool(n.stream, n.opts.timing.request, errorOf)
-	n.members = newMembers(n.stream, n.links)
+	n.messages = transport.NewPool(n.port, n.opts.timing.request, errorOf)
+	n.copies = transport.NewPool(n.port, n.opts.timing.request, errorOf)
+	n.members = newMembers(n.port, n.links)
 	n.watch = &leaderWatch{}
-	n.arbiter = &arbiter{
-		self: n.self, last: n.disk.Last, opts: &n.opts, dir: dir, stream: n.stream,
+	n.guard = &incarnationGuard{
+		self: n.self, last: n.disk.Last, opts: &n.opts, dir: dir, port: n.port,
 		view: n.LocalView, fail: n.fail,
 	}
 	n.promises = &promises{dir: dir, id: n.self.ID, expect: n.opts.Expect, refused: map[string]bool{}}
-	n.former = &former{
+	n.bootstrapper = &bootstrapper{
 		ctx: n.ctx, self: n.self, opts: &n.opts, dir: dir, promises: n.promises, members: n.members,
-		fail: n.fail, warned: &n.stream.Warned, seen: map[string]string{},
+		fail: n.fail, warned: &n.port.Warned, seen: map[string]string{},
 	}
 	n.responder = &responder{opts: &n.opts, view: n.LocalView, members: n.members}
 	a := &admission{
-		self: n.self, dir: dir, stream: n.stream, view: n.LocalView,
-		members: n.members, arbiter: n.arbiter, former: n.former,
+		self: n.self, dir: dir, port: n.port, view: n.LocalView,
+		members: n.members, guard: n.guard, bootstrapper: n.bootstrapper,
 	}
 	n.machine.state.Observe(func(changes []fsm.Change) {
-		n.arbiter.observe(changes)
+		n.guard.observe(changes)
 		if n.opts.Changes != nil {
 			n.opts.Changes(changes)
 		}
 	})
-	n.stream.Start(transport.Handler{
-		Hello: a.hello, Admit: a.admit, Verify: n.arbiter.verify, Refused: n.arbiter.turnedAway, Serve: n.responder.serve,
+	n.port.Start(transport.Handler{
+		Hello: a.hello, Admit: a.admit, Verify: n.guard.verify, Refused: n.guard.refused, Serve: n.responder.serve,
 	})
-	if err := n.arbiter.introduce(n.ctx, n.disk.Configuration(), n.links); err != nil {
+	if err := n.guard.introduce(n.ctx, n.disk.Configuration(), n.links); err != nil {
 		return err
 	}
 	if err := n.startRaft(); err != nil {
@@ -170,7 +170,7 @@ func (n *Node) startRaft() (err error) {
 	}
 	n.leadership = &leadership{dir: n.disk.Dir}
 	n.transport = raftext.New(n.ctx, raftext.Config{
-		Stream: n.stream, Stable: n.disk.Log, Writes: &n.disk.Log.Background,
+		Stream: n.port, Stable: n.disk.Log, Writes: &n.disk.Log.Background,
 		Logger: raftext.NewLogger(n.opts.Logger, n.opts.stopping),
 
 		RequestTimeout:   n.opts.timing.request,
@@ -180,14 +180,14 @@ func (n *Node) startRaft() (err error) {
 
 		CurrentAddress:    n.members.currentAddress,
 		ConfiguredAddress: n.members.addressOf,
-		MaybePromoted:     n.members.overlooked,
+		MaybePromoted:     n.members.maybePromoted,
 		Leads:             n.leadership.leads,
 		Commit:            n.members.commit,
 		Snapshot:          n.disk.Snapshots.EndEntry,
 		Covers:            n.disk.Snapshots.Covers,
-		Durable:           n.arbiter.roster.hold,
+		Durable:           n.guard.roster.noteDurable,
 	})
-	n.stream.Go(func() { n.transport.Serve(n.stream.Context(), n.transport.NetworkTransport.Consumer()) })
+	n.port.Go(func() { n.transport.Serve(n.port.Context(), n.transport.NetworkTransport.Consumer()) })
 	n.disk.Snapshots.Fail, n.disk.Log.Stored = n.fail, n.transport.End.Set
 	n.disk.Log.Overlaps = n.members.leadsVoters
 	led := make(chan bool, 16) // raft waits for room in it
@@ -208,7 +208,7 @@ func (n *Node) startRaft() (err error) {
 		return storage.LatestSnapshot{Index: n.disk.Snapshots.End().Index, StateBytes: n.machine.stateBytes.Load(), EventBytes: n.machine.eventBytes()}
 	}, n.opts.Logger)
 	n.wg.Go(func() { n.compactor.Run(n.ctx) })
-	n.wg.Go(func() { n.leadership.run(n.ctx, led, n.transport.End.Stir) })
+	n.wg.Go(func() { n.leadership.run(n.ctx, led, n.transport.End.Wake) })
 	n.wg.Go(func() { n.leadership.watchFirstEntry(n.ctx) })
 	n.wg.Go(func() { n.watch.follow(n.ctx, n.raft) })
 	n.wg.Go(func() { n.detector.run(n.ctx) })
@@ -225,7 +225,7 @@ func (n *Node) connect() {
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
 		opened: n.opened,
 	}
-	n.detector = &detector{
+	n.detector = &faultDetector{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members, watch: n.watch,
 		timing: n.opts.timing, log: n.opts.Logger, missed: make(chan peer, 1), stall: n.leadership.config.stall,
 	}
@@ -233,16 +233,16 @@ func (n *Node) connect() {
 		ctx: n.ctx, self: n.self.ID, timing: n.opts.timing, members: n.members,
 		watch: n.watch, leadership: n.leadership,
 	}
-	n.reads = newReadPath(n.ctx, n.forward, n.machine)
+	n.reads = newReader(n.ctx, n.forward, n.machine)
 	n.messenger = &messenger{
 		dir: n.disk.Dir, view: n.LocalView, members: n.members,
 		links: n.messages, receive: n.opts.Message,
 	}
-	n.checkup = &checkup{
+	n.health = &healthChecker{
 		id: n.self.ID, store: LogStore(n.disk.Log.Kind), ready: n.opts.Ready, watch: n.watch, machine: n.machine, members: n.members,
 	}
-	if n.checkup.ready == nil {
-		n.checkup.ready = n.Ready
+	if n.health.ready == nil {
+		n.health.ready = n.Ready
 	}
 	n.repairer = newRepairer(n)
 	n.responder.handlers = n.handlers()
@@ -251,7 +251,7 @@ func (n *Node) connect() {
 // handlers returns what this node does for others.  Requests for the leader are refused by a node
 // that does not lead: the node that asks finds the leader itself.
 func (n *Node) handlers() map[transport.RequestKind]requestHandler {
-	e := n.explainer()
+	e := n.joinDiagnostics()
 	return map[transport.RequestKind]requestHandler{
 		requestTerm: func(_ context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return handleTerm(n.transport.Lease, n.raft, body)
@@ -266,7 +266,7 @@ func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 			return n.status(), err
 		},
 		requestHealth: func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
-			return n.checkup.handleHealth(ctx, body), nil
+			return n.health.handleHealth(ctx, body), nil
 		},
 		requestReach: func(ctx context.Context, from *transport.Hello, _ []byte) ([]byte, error) {
 			return e.handleReach(ctx, from), nil
@@ -322,10 +322,10 @@ func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 	}
 }
 
-func (n *Node) explainer() *explainer {
-	return &explainer{
-		ctx: n.ctx, self: n.self, opts: &n.opts, dir: n.disk.Dir, stream: n.stream,
-		members: n.members, watch: n.watch, failure: n.former.failure.Load,
+func (n *Node) joinDiagnostics() *joinDiagnostics {
+	return &joinDiagnostics{
+		ctx: n.ctx, self: n.self, opts: &n.opts, dir: n.disk.Dir, port: n.port,
+		members: n.members, watch: n.watch, failure: n.bootstrapper.failure.Load,
 	}
 }
 
@@ -352,7 +352,7 @@ func (n *Node) start() {
 				"cluster", id.Cluster)
 		}
 	} else {
-		n.wg.Go(n.former.run)
+		n.wg.Go(n.bootstrapper.run)
 	}
 	a := &announcer{
 		self: fsm.Node{
@@ -360,11 +360,11 @@ func (n *Node) start() {
 			RaftAddress: n.self.Address, HTTPAddress: n.opts.HTTPAddress,
 		},
 		opts: &n.opts, dir: n.disk.Dir, members: n.members, watch: n.watch,
-		arbiter: n.arbiter, registry: n, fail: n.fail,
+		guard: n.guard, registry: n, fail: n.fail,
 	}
 	n.wg.Go(func() { a.stayKnown(n.ctx) })
 	n.wg.Go(func() { a.publish(n.ctx) })
-	n.wg.Go(n.explainer().run)
+	n.wg.Go(n.joinDiagnostics().run)
 	n.wg.Go(func() { n.repairer.Run(n.ctx) })
 	n.wg.Go(func() { n.repairer.Sweep(n.ctx) })
 	disk := func() (int64, int64, error) { return n.opts.space(n.opts.DataDir) }
@@ -394,7 +394,7 @@ func (n *Node) supervise() {
 		n.releaseAll()
 	}()
 	if n.abandoned = n.leadership.config.awaitRelease(released); n.abandoned != nil {
-		n.stream.Close()
+		n.port.Close()
 	}
 	if err := context.Cause(n.ctx); err != errClosed {
 		n.err = err
@@ -413,12 +413,12 @@ func (n *Node) releaseAll() {
 		n.reads.asks.Wait()
 		n.reads.leaseAsks.Wait()
 	}
-	if n.stream != nil {
-		n.stream.Close()
+	if n.port != nil {
+		n.port.Close()
 		n.links.Close()
 		n.messages.Close()
 		n.copies.Close()
-		n.stream.Wait()
+		n.port.Wait()
 	}
 	if n.raft != nil {
 		if err := n.raft.Shutdown().Error(); err != nil {
@@ -524,7 +524,7 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 		c.Session, c.Sequence, c.Floor, end = n.numbers.Next(n.newSession)
 		defer end()
 	}
-	d := n.drafts.Get().(*draft)
+	d := n.proposals.Get().(*pooledProposal)
 	d.commands[0] = c // is large, and from here on not copied
 	command := d.commands[:]
 	size, err := fsm.EntrySize(command)
@@ -543,12 +543,12 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	}
 	leading, err := n.leadership.term()
 	if err != nil {
-		d.free(&n.drafts)
+		d.free(&n.proposals)
 		return n.forward.apply(ctx, new(c), nil)
 	}
 	result, done, p := leading.batcher.begin(d, size)
 	if done {
-		d.free(&n.drafts)
+		d.free(&n.proposals)
 		return result, nil
 	}
 	return n.forward.apply(ctx, &command[0], p)

@@ -161,10 +161,10 @@ type Observer struct {
 
 // timing is what a profile means.
 type timing struct {
-	election time.Duration // heartbeat and election time-out
-	lease    time.Duration // at most election
-	request  time.Duration // of a raft message, and of one try of a node-to-node request
-	patience time.Duration // how long a coordinator may be silent before its promise is given up
+	election       time.Duration // heartbeat and election time-out
+	lease          time.Duration // at most election
+	request        time.Duration // of a raft message, and of one try of a node-to-node request
+	promiseTimeout time.Duration // how long a coordinator may be silent before its promise is given up
 }
 
 // silence returns how long a leader may be silent before the others replace it.  It is shorter than
@@ -173,7 +173,7 @@ type timing struct {
 // A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
 // packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
 // repeat at once what was lost.  An idle leader sends less, and is allowed more, see
-// [detector.silent] and [raftext.LogEnd.Heartbeat].
+// [faultDetector.silent] and [raftext.LogEnd.Heartbeat].
 func (t *timing) silence() time.Duration {
 	return min(max(t.election/2, 200*time.Millisecond), t.election*4/5)
 }

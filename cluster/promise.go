@@ -39,13 +39,13 @@ func (r *promiseRequest) parse(b []byte) error {
 	return f.End()
 }
 
-// stance is a node's answer when another one asks it to refuse a promise.
-type stance byte
+// vote is a node's answer when another one asks it to refuse a promise.
+type vote byte
 
 const (
-	stanceHolds   stance = 0 // the node is promised, and may yet be bound
-	stanceBound   stance = 1 // the node is bound, for good
-	stanceRefuses stance = 2 // the node will never be bound
+	voteHolds   vote = 0 // the node is promised, and may yet be bound
+	voteBound   vote = 1 // the node is bound, for good
+	voteRefuses vote = 2 // the node will never be bound
 )
 
 // errStale refuses a promise, or a change of one, that came too late.
@@ -194,14 +194,14 @@ func (p *promises) handleRefuse(body []byte) ([]byte, error) {
 	p.mu.Lock()
 	before := p.refused[cluster]
 	p.mu.Unlock()
-	answer := stanceRefuses
+	answer := voteRefuses
 	err = p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		held := id.Promise
 		switch {
 		case id.Cluster == cluster || held != nil && held.Cluster == cluster && held.Bound:
-			answer = stanceBound
+			answer = voteBound
 		case held != nil && held.Cluster == cluster && !held.Abandoned:
-			answer = stanceHolds
+			answer = voteHolds
 		case held == nil && id.Cluster == "" && !before:
 			id.Round++
 			return true, nil
@@ -211,7 +211,7 @@ func (p *promises) handleRefuse(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if answer == stanceRefuses {
+	if answer == voteRefuses {
 		// Remembered, so that refusing again needs no write.
 		p.mu.Lock()
 		if len(p.refused) < 1<<10 {

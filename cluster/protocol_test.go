@@ -37,10 +37,10 @@ func TestPeerOfOtherProtocol(t *testing.T) {
 		address := peerOfVersion(t, version)
 		var h Health
 		h.ID, h.RaftAddress = "n-other", address
-		if n.checkup.look(t.Context(), &h); h.Alive || h.Reason != want {
+		if n.health.check(t.Context(), &h); h.Alive || h.Reason != want {
 			t.Errorf("health of a peer of version %d: got alive %t, %q, want %q", version, h.Alive, h.Reason, want)
 		}
-		e := n.explainer()
+		e := n.joinDiagnostics()
 		e.watch = &leaderWatch{} // as if it had no leader
 		if got := strings.Join(e.unreachableFor([]peer{{"", address}}), "; "); got != address+": "+want {
 			t.Errorf("log about a peer of version %d: got %q, want %q", version, got, want)

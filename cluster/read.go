@@ -20,7 +20,7 @@ type reader struct {
 	complete atomic.Int64
 }
 
-func newReadPath(ctx context.Context, f *forwarder, m *machine) *reader {
+func newReader(ctx context.Context, f *forwarder, m *machine) *reader {
 	r := &reader{forward: f, machine: m}
 	r.asks = &coalescer{Context: ctx, Run: func(ctx context.Context) (uint64, error) {
 		return r.askIndex(ctx, nil)

@@ -102,7 +102,7 @@ func TestOnlyNodesAreNodes(t *testing.T) {
 			}
 			told <- err
 		}()
-		if _, _, err := node.stream.Connect(t.Context(), transport.KindRequest, fake.Addr().String(), ""); err == nil || !strings.Contains(err.Error(), row.want) {
+		if _, _, err := node.port.Connect(t.Context(), transport.KindRequest, fake.Addr().String(), ""); err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s as server: got %v, want %q", name, err, row.want)
 		}
 		if err := <-told; err == nil {
@@ -156,7 +156,7 @@ func TestTLSOptional(t *testing.T) {
 				kinds[kind](&o)
 				nodes = append(nodes, open(t, o))
 			}
-			conn, _, err := nodes[0].stream.Connect(t.Context(), transport.KindRequest, nodes[1].Address(), nodes[1].ID())
+			conn, _, err := nodes[0].port.Connect(t.Context(), transport.KindRequest, nodes[1].Address(), nodes[1].ID())
 			got := "plain"
 			if err != nil {
 				got = err.Error()
@@ -172,7 +172,7 @@ func TestTLSOptional(t *testing.T) {
 			// The nodes may have connections of their own by now.  This one has two ends.
 			ends := func() (open, plain int) {
 				for i, addresses := range [][2]string{{conn.LocalAddr().String(), conn.RemoteAddr().String()}, {conn.RemoteAddr().String(), conn.LocalAddr().String()}} {
-					for c, isPlain := range nodes[i].stream.Conns() {
+					for c, isPlain := range nodes[i].port.Conns() {
 						if c.LocalAddr().String() == addresses[0] && c.RemoteAddr().String() == addresses[1] {
 							open++
 							if isPlain {

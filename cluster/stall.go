@@ -34,7 +34,7 @@ func (t *term) watchDisk() {
 	var warned raftext.Warnings
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		if err := t.stall(); err != nil {
-			t.abdicate(err, &warned)
+			t.stepDown(err, &warned)
 		}
 	}
 }
@@ -50,14 +50,14 @@ func (l *leadership) watchFirstEntry(ctx context.Context) {
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		t := newTerm(ctx, l.config.raft.CurrentTerm(), l.config) // never started: it serves nobody
-		t.abdicate(err, &warned)
+		t.stepDown(err, &warned)
 		cancel()
 		t.wait()
 	}
 }
 
-// abdicate makes one attempt to hand leadership over because of a stall.
-func (t *term) abdicate(stall error, warned *raftext.Warnings) {
+// stepDown makes one attempt to hand leadership over because of a stall.
+func (t *term) stepDown(stall error, warned *raftext.Warnings) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.request)
 	defer cancel()
 	// Leadership is confirmed first: while raft hangs it does not notice that another node leads.

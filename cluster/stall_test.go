@@ -58,7 +58,7 @@ func TestLeaderWithHungStateMachineHandsOver(t *testing.T) {
 func TestTransferBeforeHangIsAStall(t *testing.T) {
 	t.Parallel()
 	nodes, hang := newHangingCluster(t, func(o *Options) {
-		o.timing = &timing{election: calm.election, lease: calm.lease, request: time.Hour, patience: calm.patience}
+		o.timing = &timing{election: calm.election, lease: calm.lease, request: time.Hour, promiseTimeout: calm.promiseTimeout}
 	})
 	old := leaderOf(t, nodes...)
 	next := others(nodes, old)[0]

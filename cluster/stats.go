@@ -73,7 +73,7 @@ func (n *Node) Stats() Stats {
 			s.Nonvoters++
 		}
 	}
-	for _, plain := range n.stream.Conns() {
+	for _, plain := range n.port.Conns() {
 		if plain {
 			s.PlainConns++
 		}

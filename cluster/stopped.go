@@ -88,7 +88,7 @@ func readDir(d *storage.Dir, events *segments.Files) (*Stopped, error) {
 	saved := m.state.View()
 	if events != nil && snapshotErr == nil {
 		snapshotErr = events.Compare(saved)
-		m.keep(events)
+		m.storeEvents(events)
 	}
 	var logErr error
 	if d.Identity().LogCreated || identified != nil {

@@ -608,7 +608,7 @@ func newFollower(t *testing.T, change ...func(*Options)) *follower {
 		requests: make(chan raft.RPC), transport: transport, snapshots: d.Snapshots, dir: d.Dir,
 	}
 	t.Cleanup(func() { transport.NetworkTransport.Close() })
-	f.machine.keep(d.Events)
+	f.machine.storeEvents(d.Events)
 	d.Snapshots.Fail = f.machine.fail
 	r, err := raft.NewRaft(o.newRaftConfig("follower", make(chan bool, 16)), f.machine, d.Log, transport.Stable, d.Snapshots, transport)
 	if err != nil {

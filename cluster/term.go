@@ -29,15 +29,15 @@ type termConfig struct {
 // leadership is lost.
 type term struct {
 	termConfig
-	number     uint64 // raft's term
-	ctx        context.Context
-	batcher    *batcher
-	confirm    *confirmer
-	reads      *coalescer // read indices
-	leaseReads *coalescer // the same, by this leader's lease
-	leases     *lessor
-	timekeeper *timekeeper
-	wg         sync.WaitGroup
+	number      uint64 // raft's term
+	ctx         context.Context
+	batcher     *batcher
+	readIndexer *readIndexer
+	reads       *coalescer // read indices
+	leaseReads  *coalescer // the same, by this leader's lease
+	leases      *lessor
+	timekeeper  *timekeeper
+	wg          sync.WaitGroup
 
 	// changing is held for reading while the configuration is changed, and for writing while
 	// leadership is handed over: the next leader would lack an entry that changes the configuration
@@ -50,13 +50,13 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 	t := &term{termConfig: c, number: number, ctx: ctx}
 	t.batcher = newBatcher(c.raft, c.view, c.opts.Prepare)
 	t.batcher.observe, t.batcher.now = c.opts.Observer.Committed, c.opts.wall
-	t.confirm = &confirmer{
+	t.readIndexer = &readIndexer{
 		ctx: ctx, id: c.id, number: number, raft: c.raft, members: c.members,
 		timing: c.opts.timing, leads: t.leads,
 		signal: make(chan struct{}, 1), voters: map[raft.ServerID]*voter{},
 	}
-	t.reads = &coalescer{Context: ctx, Run: t.confirm.round, Try: t.confirm.try}
-	t.leaseReads = &coalescer{Context: ctx, Run: t.confirm.lease}
+	t.reads = &coalescer{Context: ctx, Run: t.readIndexer.round, Try: t.readIndexer.try}
+	t.leaseReads = &coalescer{Context: ctx, Run: t.readIndexer.lease}
 	t.leases = newLessor(c.view, t.apply)
 	t.timekeeper = t.newTimekeeper()
 	return t
@@ -76,7 +76,7 @@ func (t *term) start() {
 func (t *term) wait() {
 	t.reads.Wait() // these come first, since a round may begin to ask another voter
 	t.leaseReads.Wait()
-	t.confirm.polls.Wait()
+	t.readIndexer.askers.Wait()
 	t.wg.Wait()
 }
 
@@ -96,7 +96,7 @@ func (t *term) change(f func() raft.IndexFuture) error {
 		return fmt.Errorf("%w: leadership is being handed over", errNotRun)
 	}
 	defer t.changing.RUnlock()
-	defer t.confirm.suspendLease()()
+	defer t.readIndexer.suspendLease()()
 	switch err := f().Error(); err {
 	case nil:
 		return nil

@@ -35,7 +35,7 @@ func (t *term) transfer(ctx context.Context, id string) error {
 	if s.Suffrage != raft.Voter {
 		return fmt.Errorf("cluster: node %s has no vote yet", id)
 	}
-	return t.handOver(ctx, peer{id, string(s.Address)})
+	return t.transferTo(ctx, peer{id, string(s.Address)})
 }
 
 // transferToBest tries one voter after the other, that with the longest log first.  The best one
@@ -49,7 +49,7 @@ func (t *term) transferToBest(ctx context.Context) error {
 	})
 	err := errAlone
 	for _, c := range candidates {
-		if err = t.handOver(ctx, c.peer); err == nil || errors.Is(err, errNotRun) || ctx.Err() != nil {
+		if err = t.transferTo(ctx, c.peer); err == nil || errors.Is(err, errNotRun) || ctx.Err() != nil {
 			return err
 		}
 	}
@@ -79,7 +79,7 @@ func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err err
 	return found, err
 }
 
-// handOver makes a voter the leader (Raft thesis, section 3.10).  Writes wait while the voter gets
+// transferTo makes a voter the leader (Raft thesis, section 3.10).  Writes wait while the voter gets
 // the rest of the log and is asked to stand for election.  They wait for one election time-out at
 // most, and not at all if the voter does not answer or lacks much of the log.
 //
@@ -87,10 +87,10 @@ func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err err
 // answered, however long that takes, and that may be for ever (v1.7.3: raft.go,
 // leadershipTransfer).  Here nothing depends on the other side.  Whatever goes wrong is safe, since
 // nodes only move to a later term, and the voter stands for election.
-func (t *term) handOver(ctx context.Context, p peer) error {
+func (t *term) transferTo(ctx context.Context, p peer) error {
 	id := p.ID
-	defer t.confirm.suspendLease()()
-	if !t.confirm.awaitPledges(ctx) {
+	defer t.readIndexer.suspendLease()()
+	if !t.readIndexer.awaitLeaseExpiry(ctx) {
 		return fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))
 	}
 	to, err := t.progressOf(ctx, p)
@@ -166,7 +166,7 @@ func (t *term) elect(ctx context.Context, to candidate) (err error) {
 // successor needs.  An entry never gets there while the log hangs.  And one that waits behind a slow
 // state machine is there already, although it does not land.
 func (t *term) logMayGrow() bool {
-	return t.batcher.flying.Load() > 0 && t.stall() == nil && t.applying.Elapsed() < t.opts.timing.election/4
+	return t.batcher.inflight.Load() > 0 && t.stall() == nil && t.applying.Elapsed() < t.opts.timing.election/4
 }
 
 // leadsBeyond reports whether a node says that it leads in a later term.

@@ -20,12 +20,12 @@ import (
 )
 
 // calm are time-outs with which a busy machine elects nobody by itself.
-var calm = timing{election: 2 * time.Second, lease: 2 * time.Second, request: time.Second, patience: time.Second}
+var calm = timing{election: 2 * time.Second, lease: 2 * time.Second, request: time.Second, promiseTimeout: time.Second}
 
 // patient is for tests that must finish something before a request times out, or before a disk
 // counts as hung.
 func patient(_ int, o *Options) {
-	o.timing = &timing{election: calm.election, lease: calm.lease, request: limit, patience: calm.patience}
+	o.timing = &timing{election: calm.election, lease: calm.lease, request: limit, promiseTimeout: calm.promiseTimeout}
 }
 
 // newQuietCluster returns a calm cluster that has written all that it writes by itself, on every

@@ -35,7 +35,7 @@ func (n *Node) View(ctx context.Context) (*fsm.View, error) {
 // so for a machine that is paused together with its clock, as some hypervisors do.
 func (n *Node) LeaseView(ctx context.Context) (*fsm.View, error) {
 	if t, err := n.leadership.term(); err == nil {
-		if index, ok := t.confirm.leased(); ok && n.machine.index() >= index {
+		if index, ok := t.readIndexer.leased(); ok && n.machine.index() >= index {
 			return n.LocalView(), nil
 		}
 	}

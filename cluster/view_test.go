@@ -82,9 +82,9 @@ func TestLease(t *testing.T) {
 		t.Fatal(err)
 	}
 	rounds := func() uint64 {
-		term.confirm.mu.Lock()
-		defer term.confirm.mu.Unlock()
-		return term.confirm.asked
+		term.readIndexer.mu.Lock()
+		defer term.readIndexer.mu.Unlock()
+		return term.readIndexer.asked
 	}
 	register(t, nodes[0], "before")
 	eventually(t, "a lease that serves several reads", func() error {
@@ -107,7 +107,7 @@ func TestLease(t *testing.T) {
 	if err := leader.TransferLeadership(t.Context(), successor.ID()); err != nil {
 		t.Errorf("transfer while there is a lease: %v", err)
 	}
-	if _, ok := term.confirm.leased(); ok {
+	if _, ok := term.readIndexer.leased(); ok {
 		t.Error("the old leader has a lease after the transfer")
 	}
 }
@@ -122,11 +122,11 @@ func TestLateAnswerConfirmsItsOwnRound(t *testing.T) {
 			<-answer
 			return binary.AppendUvarint(nil, 7), nil
 		}).Serve(t.Context(), there)
-		c := &confirmer{ctx: t.Context(), number: 7, timing: &calm, signal: make(chan struct{}, 1), asked: 1}
+		c := &readIndexer{ctx: t.Context(), number: 7, timing: &calm, signal: make(chan struct{}, 1), asked: 1}
 		v := &voter{line: transport.NewLine(t.Context(), here)}
 		defer v.hangUp()
 		c.send(v)
-		if c.receive(v, time.Now().Add(hurryAfter)) {
+		if c.receive(v, time.Now().Add(hedgeAfter)) {
 			t.Fatal("got an answer that was not given")
 		}
 		c.asked++

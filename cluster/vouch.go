@@ -10,7 +10,7 @@ import (
 )
 
 // voucher is the word of a follower that it had not gone beyond a term when it sent a request.
-// That is what a round would ask it, see [confirmer].  So where the leader and one follower are a
+// That is what a round would ask it, see [readIndexer].  So where the leader and one follower are a
 // majority, as among three nodes, the follower's reads and renewals need no round.  The zero value
 // vouches for nothing.
 type voucher struct {
@@ -43,12 +43,12 @@ func (l *leadership) handleVouched(ctx context.Context, from *transport.Hello, b
 	return nil, fmt.Errorf("cluster: voucher with a request of kind %d", kind)
 }
 
-// readIndex returns what [confirmer.round] does: at once if v makes a majority with this node, and
+// readIndex returns what [readIndexer.round] does: at once if v makes a majority with this node, and
 // else by reads.
 func (t *term) readIndex(ctx context.Context, v voucher, reads *coalescer) (uint64, error) {
 	index := t.raft.CommitIndex()
 	vouches := func(other *voter) bool { return string(other.id) == v.id && v.term <= t.number }
-	if v.id != "" && t.confirm.majority(t.members.servers(), vouches) && !t.confirm.lost() && t.leads() {
+	if v.id != "" && t.readIndexer.quorum(t.members.servers(), vouches) && !t.readIndexer.isDeposed() && t.leads() {
 		return index, nil
 	}
 	return reads.Do(ctx)

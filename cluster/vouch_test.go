@@ -7,9 +7,9 @@ import (
 // roundsOf returns how many rounds a leader makes while f runs.
 func roundsOf(leading *term, f func()) uint64 {
 	count := func() uint64 {
-		leading.confirm.mu.Lock()
-		defer leading.confirm.mu.Unlock()
-		return leading.confirm.asked
+		leading.readIndexer.mu.Lock()
+		defer leading.readIndexer.mu.Unlock()
+		return leading.readIndexer.asked
 	}
 	before := count()
 	f()

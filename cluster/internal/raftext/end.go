@@ -10,10 +10,10 @@ import (
 // LogEnd is the end of the leader's log, for which idle pipelines wait.  The zero value is that of an
 // empty log.  It is safe for concurrent use.
 type LogEnd struct {
-	mu      sync.Mutex // guards what follows
-	index   uint64
-	moved   notify.Broadcast
-	stirred time.Time
+	mu    sync.Mutex // guards what follows
+	index uint64
+	moved notify.Broadcast
+	woken time.Time
 }
 
 // Set is called with the index of the last entry, each time that raft stores entries.
@@ -24,12 +24,12 @@ func (e *LogEnd) Set(index uint64) {
 	e.moved.Wake()
 }
 
-// Stir makes all pipelines behave for [IdleAfter] as if there was a new entry.  That finds a
+// Wake makes all pipelines behave for [IdleAfter] as if there was a new entry.  That finds a
 // connection that has ended, and a follower that was restarted learns soon what is committed.
-func (e *LogEnd) Stir() {
+func (e *LogEnd) Wake() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.stirred = time.Now()
+	e.woken = time.Now()
 	e.moved.Wake()
 }
 
@@ -38,7 +38,7 @@ func (e *LogEnd) Stir() {
 func (e *LogEnd) after(index uint64) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.index > index || time.Since(e.stirred) < IdleAfter {
+	if e.index > index || time.Since(e.woken) < IdleAfter {
 		return nil
 	}
 	return e.moved.Channel()
@@ -51,10 +51,10 @@ func (e *LogEnd) after(index uint64) <-chan struct{} {
 // the follower from suspecting the leader meanwhile.  After an error or a late reply the follower
 // may have restarted, and needs the commit index.
 func (e *LogEnd) Heartbeat(timeout time.Duration, send func() error) error {
-	late := time.AfterFunc(timeout, e.Stir)
+	late := time.AfterFunc(timeout, e.Wake)
 	err := send()
 	if !late.Stop() || err != nil {
-		e.Stir()
+		e.Wake()
 	}
 	return err
 }

@@ -9,7 +9,7 @@ import (
 
 const period = 125 * time.Millisecond
 
-func TestHeartbeatsStirPipelines(t *testing.T) {
+func TestHeartbeatsWakePipelines(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name          string
@@ -26,14 +26,14 @@ func TestHeartbeatsStirPipelines(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				end, during := new(LogEnd), false
-				isStirred := func() bool { return end.after(0) == nil }
+				isWoken := func() bool { return end.after(0) == nil }
 				err := end.Heartbeat(period, func() error {
 					time.Sleep(tt.takes) // within the bubble
-					during = isStirred()
+					during = isWoken()
 					return tt.err
 				})
-				if err != tt.err || during != tt.during || isStirred() != tt.after {
-					t.Errorf("got %v, stirred %v and %v, want %v, %v and %v", err, during, isStirred(), tt.err, tt.during, tt.after)
+				if err != tt.err || during != tt.during || isWoken() != tt.after {
+					t.Errorf("got %v, stirred %v and %v, want %v, %v and %v", err, during, isWoken(), tt.err, tt.during, tt.after)
 				}
 			})
 		})

@@ -27,14 +27,14 @@ func receiveSnapshot(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
 	return true
 }
 
-// skip answers for raft when this node already has all that a leader's snapshot has (Raft paper,
+// skipSnapshot answers for raft when this node already has all that a leader's snapshot has (Raft paper,
 // figure 13, step 6).  The leader then goes on with the entries after its snapshot (see fit).
 //
 // Raft would install any snapshot of a current term, and take the state and the members back to
 // it.  Such a snapshot arrives when the leader has given up on it and the network delivers it late,
 // when the leader sends it again because this node's disk is slower than its timeout, and when a
 // new leader has an older one than the deposed leader had.
-func (t *Transport) skip(rpc *raft.RPC) bool {
+func (t *Transport) skipSnapshot(rpc *raft.RPC) bool {
 	r, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok || !t.c.Covers(r.LastLogIndex, r.LastLogTerm) {
 		return false

@@ -60,8 +60,8 @@ type leaderState struct {
 	IdlePeriod time.Duration
 }
 
-// tellAfter is how long a commit waits for an entry that takes it along.
-const tellAfter = 2 * time.Millisecond
+// sendCommitAfter is how long a commit waits for an entry that takes it along.
+const sendCommitAfter = 2 * time.Millisecond
 
 // IdleAfter is how long after its latest entry a follower still gets each of raft's requests.
 // After that it mostly gets heartbeats.
@@ -81,7 +81,7 @@ func newPipeline(p raft.AppendPipeline, leader leaderState, success func(*raft.A
 		answers: make(chan raft.AppendFuture), unsent: make(chan raft.AppendFuture, 1),
 		closed: closed, close: sync.OnceFunc(func() { close(closed) }),
 	}
-	w.idle = time.AfterFunc(math.MaxInt64, w.tell)
+	w.idle = time.AfterFunc(math.MaxInt64, w.sendCommit)
 	held := make(chan raft.AppendFuture, maxHeld)
 	go w.collect(held)
 	go w.forward(held)
@@ -91,7 +91,7 @@ func newPipeline(p raft.AppendPipeline, leader leaderState, success func(*raft.A
 // AppendEntries implements raft.AppendPipeline.  It never returns an error; see Pipeline.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.isIdle(req) && !p.rest(req) {
+	if p.isIdle(req) && !p.idleWait(req) {
 		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
 	}
 	p.sending.Lock()
@@ -120,10 +120,10 @@ func (p *pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
 	return time.Since(p.news) > IdleAfter
 }
 
-// rest waits until the idle period is over, and reports whether req is to be sent then.  The wait
+// idleWait waits until the idle period is over, and reports whether req is to be sent then.  The wait
 // ends early if raft has something better to do: to send a new entry, or to stop.  So the node
-// calls [LogEnd.Stir] when it leads no more.
-func (p *pipeline) rest(req *raft.AppendEntriesRequest) bool {
+// calls [LogEnd.Wake] when it leads no more.
+func (p *pipeline) idleWait(req *raft.AppendEntriesRequest) bool {
 	moved := p.leader.End.after(req.PrevLogEntry)
 	if moved == nil {
 		return true
@@ -155,9 +155,9 @@ func (p *pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendE
 	return f
 }
 
-// tell sends what raft would when its CommitTimeout is over, if the follower learns something by
+// sendCommit sends what raft would when its CommitTimeout is over, if the follower learns something by
 // it.
-func (p *pipeline) tell() {
+func (p *pipeline) sendCommit() {
 	p.sending.Lock()
 	defer p.sending.Unlock()
 	select {
@@ -171,7 +171,7 @@ func (p *pipeline) tell() {
 		return // a later leader may have committed other entries, or an answer is still to come
 	}
 	if index < req.PrevLogEntry {
-		p.idle.Reset(tellAfter) // other followers are slower
+		p.idle.Reset(sendCommitAfter) // other followers are slower
 	}
 	if index > req.LeaderCommitIndex && req.LeaderCommitIndex < req.PrevLogEntry {
 		req.LeaderCommitIndex = index
@@ -212,7 +212,7 @@ func (p *pipeline) forward(held <-chan raft.AppendFuture) {
 				f, refused = &failedRequest{req: f.Request(), start: f.Start(), err: err}, true
 			} else if entries := f.Request().Entries; len(entries) > 0 {
 				p.accepted.Store(entries[len(entries)-1].Index)
-				p.idle.Reset(tellAfter)
+				p.idle.Reset(sendCommitAfter)
 			}
 		}
 		select {

@@ -219,7 +219,7 @@ func TestFollowerIsToldOfCommit(t *testing.T) {
 		// check compares the requests without entries since the last check.
 		check := func(when string, want ...raft.AppendEntriesRequest) {
 			t.Helper()
-			time.Sleep(10 * tellAfter) // within the bubble
+			time.Sleep(10 * sendCommitAfter) // within the bubble
 			follower.mu.Lock()
 			defer follower.mu.Unlock()
 			got := slices.DeleteFunc(follower.sent, func(r raft.AppendEntriesRequest) bool { return r.Entries != nil })
@@ -293,7 +293,7 @@ func TestRestEndsAtOnce(t *testing.T) {
 	}{
 		{"an entry", false, func(p *pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
 		{"an entry that raft has not seen yet", true, func(p *pipeline, _ chan struct{}) { p.leader.End.Set(8) }},
-		{"it is stirred", false, func(p *pipeline, _ chan struct{}) { p.leader.End.Stir() }},
+		{"it is stirred", false, func(p *pipeline, _ chan struct{}) { p.leader.End.Wake() }},
 		{"the node stops", false, func(_ *pipeline, stop chan struct{}) { close(stop) }},
 		{"the pipeline is closed", false, func(p *pipeline, _ chan struct{}) { p.Close() }},
 	} {

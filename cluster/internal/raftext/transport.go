@@ -74,9 +74,9 @@ type Transport struct {
 	standsUntil atomic.Int64 // end of the election that StandForElection began
 	gotEntries  atomic.Int64 // when a leader last sent entries
 
-	rpcs   chan raft.RPC  // requests for raft's main goroutine
-	handle func(raft.RPC) // raft's fast path for heartbeats
-	news   chan raft.RPC  // heartbeats of another term
+	rpcs      chan raft.RPC  // requests for raft's main goroutine
+	handle    func(raft.RPC) // raft's fast path for heartbeats
+	otherTerm chan raft.RPC  // heartbeats of another term
 }
 
 // epoch lets a monotonic time fit into an atomic integer.
@@ -94,7 +94,7 @@ func New(ctx context.Context, c Config) *Transport {
 		c: c, ctx: ctx,
 		wait:   func() bool { return deadline.Sleep(ctx, 50*time.Millisecond) },
 		leader: leaderState{Commit: c.Commit, End: end, Stop: ctx.Done(), IdlePeriod: time.Second},
-		rpcs:   make(chan raft.RPC), news: make(chan raft.RPC),
+		rpcs:   make(chan raft.RPC), otherTerm: make(chan raft.RPC),
 	}
 }
 
@@ -126,7 +126,7 @@ func (t *Transport) Heartbeat(rpc raft.RPC) {
 		return
 	}
 	select {
-	case t.news <- rpc:
+	case t.otherTerm <- rpc:
 	case <-t.ctx.Done():
 		rpc.Respond(nil, context.Cause(t.ctx))
 	}
@@ -165,7 +165,7 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 		hasWaited := false
 		select {
 		case rpc = <-requests:
-		case rpc = <-t.news:
+		case rpc = <-t.otherTerm:
 		case rpc = <-held:
 			hasWaited = true
 		case <-ctx.Done():
@@ -179,10 +179,10 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 			})
 			continue
 		}
-		if t.skip(&rpc) {
+		if t.skipSnapshot(&rpc) {
 			continue
 		}
-		t.fit(&rpc)
+		t.fitAppend(&rpc)
 		vote, isVote := rpc.Command.(*raft.RequestVoteRequest)
 		if isVote && t.c.MaybePromoted(raft.ServerID(vote.ID), vote.LastLogIndex) {
 			vote.ID = nil // raft does not look then
@@ -225,7 +225,7 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 	}
 }
 
-// fit keeps raft from taking its own log for that of the leader, and removes from a leader's
+// fitAppend keeps raft from taking its own log for that of the leader, and removes from a leader's
 // request what this node's newest snapshot has already.
 //
 // A leader may have committed more than it sends with a request.  Raft would commit all of its log
@@ -242,7 +242,7 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 // All entries in a snapshot are committed, and every later leader has them at the same places.  So
 // a request that begins at the snapshot's end, or before it, fits on.  Raft compares the entries
 // that are left with its log, and deletes what contradicts them.
-func (t *Transport) fit(rpc *raft.RPC) {
+func (t *Transport) fitAppend(rpc *raft.RPC) {
 	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok {
 		return
@@ -351,21 +351,21 @@ func (t *Transport) RequestVote(id raft.ServerID, a raft.ServerAddress,
 	if !deadline.Sleep(t.ctx, t.Lease.Left()) {
 		return context.Cause(t.ctx)
 	}
-	return pastPool(func() error { return t.NetworkTransport.RequestVote(id, t.named(id, a), req, resp) })
+	return retryStale(func() error { return t.NetworkTransport.RequestVote(id, t.named(id, a), req, resp) })
 }
 
 func (t *Transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return pastPool(func() error { return t.NetworkTransport.RequestPreVote(id, t.named(id, a), req, resp) })
+	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.named(id, a), req, resp) })
 }
 
 // maxPool is how many idle connections to each node raft keeps.
 const maxPool = 3
 
-// pastPool asks a node until a new connection was tried.  Raft's idle connections may lead to a
+// retryStale asks a node until a new connection was tried.  Raft's idle connections may lead to a
 // process that has ended since.  Raft would take the error for a refusal, and an election might
 // fail for want of that vote.  To ask twice does no harm.
-func pastPool(ask func() error) (err error) {
+func retryStale(ask func() error) (err error) {
 	for range maxPool + 1 {
 		err = ask()
 		if _, down := errors.AsType[*UnreachableError](err); err == nil || down {

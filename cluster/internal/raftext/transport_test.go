@@ -142,7 +142,7 @@ func TestReplicationRetriesWithoutBackoff(t *testing.T) {
 
 // A node that was told to stand for election has a vote for itself.  If it encouraged another one
 // to stand as well, that one would have its own vote, and nobody a majority.
-func TestCandidateEncouragesNobody(t *testing.T) {
+func TestCandidateGrantsNoPreVote(t *testing.T) {
 	t.Parallel()
 	transport := &Transport{
 		Lease: newLeaderLease(0), rpcs: make(chan raft.RPC),
@@ -214,7 +214,7 @@ func TestPreviousEntryIsInSnapshot(t *testing.T) {
 		for i := range uint64(3) {
 			r.Entries = append(r.Entries, &raft.Log{Index: test.index + 1 + i})
 		}
-		transport.fit(&raft.RPC{Command: r})
+		transport.fitAppend(&raft.RPC{Command: r})
 		first := uint64(0)
 		if len(r.Entries) > 0 {
 			first = r.Entries[0].Index

@@ -30,12 +30,12 @@ const (
 )
 
 // A node that has nothing to write has time for a snapshot, which makes its next start shorter.  So
-// fewer bytes of entries are enough then: calmBytes, and a calmPart of the state.  Bytes of events
+// fewer bytes of entries are enough then: idleBytes, and a idlePart of the state.  Bytes of events
 // do not count for that, since to apply them is only to copy them.
 const (
-	calmAfter = 500 * time.Millisecond // without another entry
-	calmBytes = 1 << 20
-	calmPart  = 8
+	idleAfter = 500 * time.Millisecond // without another entry
+	idleBytes = 1 << 20
+	idlePart  = 8
 )
 
 // LatestSnapshot is what is known of the latest one.
@@ -63,19 +63,19 @@ func NewCompactor(r *raft.Raft, meter *Meter, latest func() LatestSnapshot, logg
 
 // Run works until ctx ends.
 func (c *Compactor) Run(ctx context.Context) {
-	calm := time.NewTimer(calmAfter)
-	defer calm.Stop()
+	idle := time.NewTimer(idleAfter)
+	defer idle.Stop()
 	for written := c.meter.Since(0); ; {
-		isCalm := false
+		isIdle := false
 		select {
 		case <-c.meter.Grown:
-		case <-calm.C:
-			isCalm = c.meter.Since(0) == written
+		case <-idle.C:
+			isIdle = c.meter.Since(0) == written
 		case <-ctx.Done():
 			return
 		}
 		err := c.keep()
-		if err == nil && c.IsDue(isCalm) {
+		if err == nil && c.IsDue(isIdle) {
 			err = c.takeSnapshot(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -85,9 +85,9 @@ func (c *Compactor) Run(ctx context.Context) {
 			case <-ctx.Done():
 			}
 		}
-		if !isCalm {
+		if !isIdle {
 			written = c.meter.Since(0)
-			calm.Reset(calmAfter)
+			idle.Reset(idleAfter)
 		}
 	}
 }
@@ -95,16 +95,16 @@ func (c *Compactor) Run(ctx context.Context) {
 // Wait returns when no snapshot is being taken.  Raft ends one at the latest when it shuts down.
 func (c *Compactor) Wait() { c.snapshot.Wait() }
 
-// IsDue reports whether it is time for a snapshot.  isCalm says that writes have paused.
-func (c *Compactor) IsDue(isCalm bool) bool {
+// IsDue reports whether it is time for a snapshot.  isIdle says that writes have paused.
+func (c *Compactor) IsDue(isIdle bool) bool {
 	latest := c.latest()
-	return latest.isOld(c.meter.Since(latest.Index), isCalm)
+	return latest.isOld(c.meter.Since(latest.Index), isIdle)
 }
 
 // isOld reports whether the next snapshot is due, with so many bytes of entries after this one.
-func (s LatestSnapshot) isOld(entries int64, isCalm bool) bool {
+func (s LatestSnapshot) isOld(entries int64, isIdle bool) bool {
 	return entries >= max(SnapshotBytes, s.StateBytes) ||
-		isCalm && entries-s.EventBytes >= max(calmBytes, s.StateBytes/calmPart)
+		isIdle && entries-s.EventBytes >= max(idleBytes, s.StateBytes/idlePart)
 }
 
 // keep tells raft how many entries to keep before the next snapshot, which it may take by itself.

@@ -7,7 +7,7 @@ func TestIsOld(t *testing.T) {
 	for _, tt := range []struct {
 		name                   string
 		state, entries, events int64
-		busy, calm             bool
+		busy, idle             bool
 	}{
 		{"hardly anything was written", 0, mb / 2, 0, false, false},
 		{"a small state", 0, 2 * mb, 0, false, true},
@@ -19,8 +19,8 @@ func TestIsOld(t *testing.T) {
 		{"many events", 0, 64 * mb, 64 * mb, true, true},
 	} {
 		s := LatestSnapshot{StateBytes: tt.state, EventBytes: tt.events}
-		if busy, calm := s.isOld(tt.entries, false), s.isOld(tt.entries, true); busy != tt.busy || calm != tt.calm {
-			t.Errorf("%s: got %v when busy and %v when calm, want %v and %v", tt.name, busy, calm, tt.busy, tt.calm)
+		if busy, idle := s.isOld(tt.entries, false), s.isOld(tt.entries, true); busy != tt.busy || idle != tt.idle {
+			t.Errorf("%s: got %v when busy and %v when idle, want %v and %v", tt.name, busy, idle, tt.busy, tt.idle)
 		}
 	}
 }

@@ -31,8 +31,8 @@ const (
 	identityFormat = 1
 	// Names of the log stores in node.json.  Releases know both, so they read the log completely or
 	// refuse the directory.
-	plainLog     = "boltdb"
-	journaledLog = "boltdb+journal"
+	boltLogName = "boltdb"
+	walLogName  = "boltdb+journal"
 
 	maxIDBytes       = 512 // as much as the handshake between nodes carries
 	maxIdentityBytes = 1 << 20
@@ -80,15 +80,15 @@ type Identity struct {
 }
 
 func (id Identity) Kind() Kind {
-	if id.Log == journaledLog {
+	if id.Log == walLogName {
 		return WAL
 	}
 	return BoltDB
 }
 
 func (id *Identity) setKind(kind Kind) {
-	if id.Log = plainLog; kind == WAL {
-		id.Log = journaledLog
+	if id.Log = boltLogName; kind == WAL {
+		id.Log = walLogName
 	}
 }
 
@@ -209,8 +209,8 @@ func parseIdentity(b []byte) (Identity, error) {
 		return id, fmt.Errorf("checksum %q, want %q", id.Checksum, want)
 	case id.ID == "" || len(id.ID) > maxIDBytes:
 		return id, errors.New("no node id")
-	case id.Log != plainLog && id.Log != journaledLog:
-		return id, fmt.Errorf("log store %q, want %q or %q", id.Log, plainLog, journaledLog)
+	case id.Log != boltLogName && id.Log != walLogName:
+		return id, fmt.Errorf("log store %q, want %q or %q", id.Log, boltLogName, walLogName)
 	}
 	return id, nil
 }
@@ -248,7 +248,7 @@ func (d *Dir) CheckFresh() error {
 
 func newIdentity() Identity {
 	return Identity{
-		Format: identityFormat, ID: "n-" + randomHex(4), Log: plainLog, Incarnations: History(nil).Next(),
+		Format: identityFormat, ID: "n-" + randomHex(4), Log: boltLogName, Incarnations: History(nil).Next(),
 	}
 }
 

@@ -115,7 +115,7 @@ func TestVerifyFindsGaps(t *testing.T) {
 }
 
 func FuzzParseIdentity(f *testing.F) {
-	id := Identity{Format: identityFormat, ID: "n-1", Log: plainLog, Promise: &Promise{Cluster: "c", Members: []Peer{{"n-1", "h:1"}}}}
+	id := Identity{Format: identityFormat, ID: "n-1", Log: boltLogName, Promise: &Promise{Cluster: "c", Members: []Peer{{"n-1", "h:1"}}}}
 	id.Checksum, _ = id.sum()
 	good, _ := json.Marshal(id)
 	f.Add(good)

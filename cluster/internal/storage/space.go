@@ -14,8 +14,8 @@ const (
 	spaceShort    = 10              // a disk is short of room when less than 1/spaceShort of it is free
 )
 
-// lookShare bounds the scanning of a [DirSize] to 1/lookShare of the time.
-const lookShare = 100
+// scanShare bounds the scanning of a [DirSize] to 1/scanShare of the time.
+const scanShare = 100
 
 // DirSize tells the size of a directory, which may have thousands of files.
 type DirSize struct {
@@ -33,7 +33,7 @@ func (d *DirSize) Size() int64 {
 	defer d.mu.Unlock()
 	if began := time.Now(); !began.Before(d.next) {
 		d.size = sizeOf(d.Path)
-		d.next = time.Now().Add(lookShare * time.Since(began))
+		d.next = time.Now().Add(scanShare * time.Since(began))
 	}
 	return d.size
 }

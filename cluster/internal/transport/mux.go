@@ -29,13 +29,13 @@ type mux struct {
 
 // newMux returns a link over conn, on which a write may take timeout.  Run must follow.
 //
-// If patience is positive, the link finds out when the network has forgotten the connection.  It
+// If pingAfter is positive, the link finds out when the network has forgotten the connection.  It
 // looks once in each such period.  When answers are due and none has come for a period, it sends
 // ping, which the other side must answer at once.  When nothing has come for two more periods, it
 // closes the connection.  Calls that are under way then fail.
-func newMux(conn net.Conn, timeout, patience time.Duration, ping frame) *mux {
+func newMux(conn net.Conn, timeout, pingAfter time.Duration, ping frame) *mux {
 	return &mux{
-		conn: conn, w: frameWriter{Conn: conn, Timeout: timeout}, ping: ping, pingAfter: patience,
+		conn: conn, w: frameWriter{Conn: conn, Timeout: timeout}, ping: ping, pingAfter: pingAfter,
 		done: make(chan struct{}), pending: map[uint64]chan frame{},
 	}
 }

@@ -65,8 +65,8 @@ type file struct {
 	length int64
 }
 
-// place is where an entry is.
-type place struct {
+// location is where an entry is.
+type location struct {
 	file     *file
 	at, size uint32
 	// The checksum of its record up to the entry, and with it.  So an entry can be checked alone.
@@ -75,7 +75,7 @@ type place struct {
 
 // createFile makes a file without entries.
 func createFile(path string) (_ *file, err error) {
-	f := &file{count: leastFiles}
+	f := &file{count: minFiles}
 	if f.File, err = os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (f *file) readHeader() (err error) {
 // scan returns the places of all entries, and the index of the first one.  The write that a crash
 // has interrupted may have left a part of a record.  Nothing was written after that part, so a
 // sound record behind it means damage.
-func (f *file) scan() (first uint64, places []place, err error) {
+func (f *file) scan() (first uint64, places []location, err error) {
 	if f.finished {
 		return 0, nil, nil
 	}
@@ -146,7 +146,7 @@ func (f *file) scan() (first uint64, places []place, err error) {
 			if l == nil || l.Index != first+uint64(len(places)) {
 				return 0, nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), f.end)
 			}
-			p := f.placeOf(body[:size(l)], f.end, sum)
+			p := f.locationOf(body[:size(l)], f.end, sum)
 			places, body, sum = append(places, p), rest, p.after
 			f.end += size(l)
 		}
@@ -170,13 +170,13 @@ func (f *file) scan() (first uint64, places []place, err error) {
 	return first, places, nil
 }
 
-// placeOf returns the place of an encoded entry.  sum is the checksum of its record so far.
-func (f *file) placeOf(entry []byte, at int64, sum uint32) place {
-	return place{f, uint32(at), uint32(len(entry)), sum, crc32.Update(sum, castagnoli, entry)}
+// locationOf returns the place of an encoded entry.  sum is the checksum of its record so far.
+func (f *file) locationOf(entry []byte, at int64, sum uint32) location {
+	return location{f, uint32(at), uint32(len(entry)), sum, crc32.Update(sum, castagnoli, entry)}
 }
 
 // read returns the entries at some places, which follow each other.  It is safe for concurrent use.
-func (f *file) read(places ...place) ([]*raft.Log, error) {
+func (f *file) read(places ...location) ([]*raft.Log, error) {
 	start, last := places[0].at, places[len(places)-1]
 	b := make([]byte, last.at+last.size-start)
 	if _, err := f.ReadAt(b, int64(start)); err != nil && err != io.EOF {
@@ -185,7 +185,7 @@ func (f *file) read(places ...place) ([]*raft.Log, error) {
 	entries := make([]*raft.Log, len(places))
 	for i, p := range places {
 		entry := b[p.at-start:][:p.size]
-		if entries[i], _ = parseEntry(entry); entries[i] == nil || f.placeOf(entry, int64(p.at), p.before) != p {
+		if entries[i], _ = parseEntry(entry); entries[i] == nil || f.locationOf(entry, int64(p.at), p.before) != p {
 			return nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), p.at)
 		}
 	}
@@ -253,14 +253,14 @@ func (f *file) writeHeader() error {
 
 // encode returns the next record of the file, in the memory of room, and the places that its
 // entries will have.
-func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places []place) {
+func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places []location) {
 	b := binary.LittleEndian.AppendUint64(append(room, make([]byte, 8)...), f.generation)
 	sum := crc32.Checksum(b[8:], castagnoli)
-	places = make([]place, len(entries))
+	places = make([]location, len(entries))
 	for i, l := range entries {
 		at := len(b)
 		b = appendEntry(b, l)
-		places[i] = f.placeOf(b[at:], f.end+int64(at), sum)
+		places[i] = f.locationOf(b[at:], f.end+int64(at), sum)
 		sum = places[i].after
 	}
 	binary.LittleEndian.PutUint32(b, uint32(len(b)-recordHeader))

@@ -32,11 +32,11 @@ type limits struct {
 	files     int
 }
 
-// usual has room for what package compact leaves in the log of a node with many events.
-var usual = limits{fileBytes: 4 << 20, files: 32}
+// defaultLimits has room for what package compact leaves in the log of a node with many events.
+var defaultLimits = limits{fileBytes: 4 << 20, files: 32}
 
-// leastFiles is how many files a closed journal has.  Earlier versions refuse one with more.
-const leastFiles = 2
+// minFiles is how many files a closed journal has.  Earlier versions refuse one with more.
+const minFiles = 2
 
 // Log is raft's log, of which the latest entries are in a journal.  Raft's few other values go to
 // the log store directly.
@@ -63,8 +63,8 @@ type Log struct {
 
 	mu sync.RWMutex // guards what follows
 	// places says where the entries are, from the one with the index first on, without a gap.
-	first  uint64
-	places []place
+	first     uint64
+	locations []location
 	// recent are the last entries, for followers that are a little behind, and recentBytes their
 	// size.
 	recent      []*raft.Log
@@ -82,7 +82,7 @@ func pathOf(path string, number int) string { return fmt.Sprint(path, ".journal"
 
 // Paths returns the files that there are of the journal of the log store with that path.
 func Paths(path string) (paths []string) {
-	for number := range usual.files {
+	for number := range defaultLimits.files {
 		if _, err := os.Lstat(pathOf(path, number)); err == nil {
 			paths = append(paths, pathOf(path, number))
 		}
@@ -93,7 +93,7 @@ func Paths(path string) (paths []string) {
 // Create makes an empty journal for the log store with that path.  The caller makes the names of
 // its files durable.
 func Create(path string) error {
-	for number := range leastFiles {
+	for number := range minFiles {
 		f, err := createFile(pathOf(path, number))
 		if err != nil {
 			return err
@@ -108,7 +108,7 @@ func Create(path string) error {
 // Open returns the log of a log store and its journal.  The error is [ErrDamaged] if some entries
 // cannot be read.
 func Open(path string, s Store, guard func(func() error) error) (*Log, error) {
-	l := &Log{StableStore: s, store: s, path: path, limits: usual, guard: guard}
+	l := &Log{StableStore: s, store: s, path: path, limits: defaultLimits, guard: guard}
 	if err := l.open(os.O_RDWR); err != nil {
 		return nil, errors.Join(err, l.closeFiles())
 	}
@@ -206,7 +206,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		bytes += size(e)
 	}
 	if l.active == nil || l.active.end+bytes > l.limits.fileBytes {
-		if err := l.turn(); err != nil {
+		if err := l.rotate(); err != nil {
 			return err
 		}
 	}
@@ -224,10 +224,10 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 // maxKeptRecord is how much room is kept for the next record: enough for an event of 1 MiB.
 const maxKeptRecord = 2 << 20
 
-// turn begins another file.  If the journal can get no further one, the entries of the oldest begin
+// rotate begins another file.  If the journal can get no further one, the entries of the oldest begin
 // to move.
-func (l *Log) turn() (err error) {
-	if err := l.settle(); err != nil {
+func (l *Log) rotate() (err error) {
+	if err := l.awaitMove(); err != nil {
 		return err
 	}
 	l.active = nil
@@ -271,15 +271,15 @@ func (l *Log) addFile() error {
 	return nil
 }
 
-// settle waits until no entries move.
-func (l *Log) settle() error {
+// awaitMove waits until no entries move.
+func (l *Log) awaitMove() error {
 	l.moving.Wait()
 	return l.failed
 }
 
 // empty moves all entries to the log store, and truncates their files.
 func (l *Log) empty() error {
-	if err := l.settle(); err != nil {
+	if err := l.awaitMove(); err != nil {
 		return err
 	}
 	l.active = nil
@@ -296,18 +296,18 @@ func (l *Log) empty() error {
 
 // oldest returns the file that has the first entries, the index of the first one, and where they
 // are.  The file is nil if the journal has none.
-func (l *Log) oldest() (f *file, first uint64, places []place) {
+func (l *Log) oldest() (f *file, first uint64, places []location) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if len(l.places) == 0 {
+	if len(l.locations) == 0 {
 		return nil, 0, nil
 	}
-	f = l.places[0].file
-	n := slices.IndexFunc(l.places, func(p place) bool { return p.file != f })
+	f = l.locations[0].file
+	n := slices.IndexFunc(l.locations, func(p location) bool { return p.file != f })
 	if n < 0 {
-		n = len(l.places)
+		n = len(l.locations)
 	}
-	return f, l.first, l.places[:n]
+	return f, l.first, l.locations[:n]
 }
 
 // moveOldest brings the entries of the oldest file to the log store.
@@ -347,7 +347,7 @@ func (l *Log) DeleteRange(low, high uint64) error {
 	defer l.writing.Unlock()
 	first, err1 := l.FirstIndex()
 	last, err2 := l.LastIndex()
-	switch err := errors.Join(l.settle(), l.unwritten, err1, err2); {
+	switch err := errors.Join(l.awaitMove(), l.unwritten, err1, err2); {
 	case err != nil:
 		return err
 	case high >= last:
@@ -376,9 +376,9 @@ func (l *Log) deleteUpTo(high uint64) error {
 
 // deleteFrom deletes the last entries.
 func (l *Log) deleteFrom(low uint64) error {
-	for n := len(l.places); n > 0 && l.next() > low; n = len(l.places) {
-		f := l.places[n-1].file
-		kept := slices.IndexFunc(l.places, func(p place) bool { return p.file == f })
+	for n := len(l.locations); n > 0 && l.next() > low; n = len(l.locations) {
+		f := l.locations[n-1].file
+		kept := slices.IndexFunc(l.locations, func(p location) bool { return p.file == f })
 		l.active = nil
 		if low > l.first+uint64(kept) {
 			f.cut, kept = low, int(low-l.first)
@@ -412,13 +412,13 @@ func (l *Log) deleteStored(low, high uint64) error {
 
 // remember adds entries that are on the disk, from the one with the index first on.  entries is nil
 // for those of an earlier process.
-func (l *Log) remember(first uint64, places []place, entries []*raft.Log) {
+func (l *Log) remember(first uint64, places []location, entries []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.places) == 0 {
+	if len(l.locations) == 0 {
 		l.first = first
 	}
-	l.places, l.recent = append(l.places, places...), append(l.recent, entries...)
+	l.locations, l.recent = append(l.locations, places...), append(l.recent, entries...)
 	for _, e := range entries {
 		l.recentBytes += size(e)
 	}
@@ -429,7 +429,7 @@ func (l *Log) remember(first uint64, places []place, entries []*raft.Log) {
 func (l *Log) forget(next uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.first, l.places = next, l.places[next-l.first:]
+	l.first, l.locations = next, l.locations[next-l.first:]
 	l.trimLocked()
 }
 
@@ -437,12 +437,12 @@ func (l *Log) forget(next uint64) {
 func (l *Log) keep(n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.places, l.recent, l.recentBytes = l.places[:n], nil, 0
+	l.locations, l.recent, l.recentBytes = l.locations[:n], nil, 0
 }
 
 // trimLocked drops entries from memory that are too many, or not in the journal any more.
 func (l *Log) trimLocked() {
-	for len(l.recent) > len(l.places) || l.recentBytes > l.limits.fileBytes {
+	for len(l.recent) > len(l.locations) || l.recentBytes > l.limits.fileBytes {
 		l.recentBytes -= size(l.recent[0])
 		l.recent[0], l.recent = nil, l.recent[1:]
 	}
@@ -450,20 +450,20 @@ func (l *Log) trimLocked() {
 
 // next returns the index after that of the journal's last entry.  The caller has mu, or is the only
 // one who changes the places.
-func (l *Log) next() uint64 { return l.first + uint64(len(l.places)) }
+func (l *Log) next() uint64 { return l.first + uint64(len(l.locations)) }
 
 // follows reports whether an entry with that index leaves no gap after those of the journal.
 func (l *Log) follows(index uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return len(l.places) == 0 || index == l.next()
+	return len(l.locations) == 0 || index == l.next()
 }
 
 // bounds returns the indexes of the first and the last entry of the journal, or zeros.
 func (l *Log) bounds() (first, last uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if len(l.places) == 0 {
+	if len(l.locations) == 0 {
 		return 0, 0
 	}
 	return l.first, l.next() - 1
@@ -510,13 +510,13 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 }
 
 // find returns an entry if it is in memory, and its place if it is in the journal.
-func (l *Log) find(index uint64) (*raft.Log, place) {
+func (l *Log) find(index uint64) (*raft.Log, location) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if index < l.first || index >= l.next() {
-		return nil, place{}
+		return nil, location{}
 	}
-	p := l.places[index-l.first]
+	p := l.locations[index-l.first]
 	if fromEnd := l.next() - index; fromEnd <= uint64(len(l.recent)) {
 		return l.recent[uint64(len(l.recent))-fromEnd], p
 	}
@@ -538,21 +538,21 @@ func (l *Log) Close() error {
 
 // shrink removes the files that an empty journal does not need.
 func (l *Log) shrink() error {
-	if len(l.files) == leastFiles {
+	if len(l.files) == minFiles {
 		return nil
 	}
 	last, err := l.store.LastIndex()
 	if err != nil {
 		return err
 	}
-	l.files[0].count = leastFiles
+	l.files[0].count = minFiles
 	if err := l.files[0].finish(last); err != nil {
 		return err
 	}
-	for _, f := range l.files[leastFiles:] {
+	for _, f := range l.files[minFiles:] {
 		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}
-	l.files = l.files[:leastFiles]
+	l.files = l.files[:minFiles]
 	return err
 }
 

@@ -220,7 +220,7 @@ func TestEntriesMoveLate(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	check("closed", 19, leastFiles)
+	check("closed", 19, minFiles)
 	for _, name := range Paths(path) {
 		if b, err := os.ReadFile(name); err != nil || !strings.HasPrefix(string(b), "pyrojnl\x01") {
 			t.Errorf("%s: got % x, %v; want a header that earlier versions read", name, b[:min(len(b), 8)], err)
@@ -275,15 +275,15 @@ func TestReadWhileWriting(t *testing.T) {
 // Damage is found in files that have entries before the latest ones, at the start and later.
 func TestDamageOfOlderFiles(t *testing.T) {
 	t.Parallel()
-	flip := func(p place) error {
+	flip := func(p location) error {
 		_, err := p.file.WriteAt([]byte{0xff}, int64(p.at+p.size-1))
 		return err
 	}
-	remove := func(p place) error { return os.Remove(p.file.Name()) }
+	remove := func(p location) error { return os.Remove(p.file.Name()) }
 	for _, test := range []struct {
 		name   string
 		index  uint64
-		damage func(place) error
+		damage func(location) error
 		read   error
 	}{
 		{"first entry of a file", 5, flip, ErrDamaged},

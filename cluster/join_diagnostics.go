@@ -22,17 +22,17 @@ import (
 // How long a node waits without progress before it says why it has no leader, and the longest pause
 // before it says so again.
 const (
-	entryPatience    = 3 * time.Second
-	maxEntryPatience = 10 * time.Minute
+	diagnoseAfter       = 3 * time.Second
+	maxDiagnoseInterval = 10 * time.Minute
 )
 
-// explainer tells the people who run a node why it does not get into a cluster, or finds no leader.
-type explainer struct {
+// joinDiagnostics tells the people who run a node why it does not get into a cluster, or finds no leader.
+type joinDiagnostics struct {
 	ctx     context.Context // ends when the node stops
 	self    peer
 	opts    *Options
 	dir     *storage.Dir
-	stream  *transport.Port
+	port    *transport.Port
 	members *members
 	watch   *leaderWatch
 	// failure returns the error of the last attempt to form or join a cluster; nil if there is
@@ -43,15 +43,15 @@ type explainer struct {
 // run logs why this node does not get in.  It does so once after a while without progress, and then
 // rarely.  A node that did get in checks once whether the others reach it: a leader would not
 // notice otherwise that its followers cannot.
-func (e *explainer) run() {
-	patience, since, checked := entryPatience, time.Now(), false
+func (e *joinDiagnostics) run() {
+	wait, since, checked := diagnoseAfter, time.Now(), false
 	stage := e.stage()
-	for deadline.WaitTick(e.ctx, entryPatience/6) {
+	for deadline.WaitTick(e.ctx, diagnoseAfter/6) {
 		now := e.stage()
 		if now != stage {
-			patience, since, stage = entryPatience, time.Now(), now
+			wait, since, stage = diagnoseAfter, time.Now(), now
 		}
-		if time.Since(since) < patience || stage.in && checked {
+		if time.Since(since) < wait || stage.in && checked {
 			continue
 		}
 		since = time.Now()
@@ -59,7 +59,7 @@ func (e *explainer) run() {
 		if stage.in {
 			reasons, checked = e.unreachableFor(e.otherAddresses()), true
 		} else {
-			reasons, patience = e.obstacles(), min(10*patience, maxEntryPatience)
+			reasons, wait = e.obstacles(), min(10*wait, maxDiagnoseInterval)
 		}
 		if e.stage() != stage || len(reasons) == 0 {
 			continue // solved meanwhile
@@ -75,17 +75,17 @@ func (e *explainer) run() {
 	}
 }
 
-// entryStage says how far a node is on its way into a cluster.  It makes progress while that
+// joinStage says how far a node is on its way into a cluster.  It makes progress while that
 // changes.
-type entryStage struct {
+type joinStage struct {
 	in               bool // it knows a leader
 	cluster, promise string
 	bound            bool
 }
 
-func (e *explainer) stage() entryStage {
+func (e *joinDiagnostics) stage() joinStage {
 	id := e.dir.Identity()
-	s := entryStage{in: e.watch.current().ID != "", cluster: id.Cluster}
+	s := joinStage{in: e.watch.current().ID != "", cluster: id.Cluster}
 	if id.Promise != nil {
 		s.promise, s.bound = id.Promise.Cluster, id.Promise.Bound
 	}
@@ -93,7 +93,7 @@ func (e *explainer) stage() entryStage {
 }
 
 // otherAddresses returns the addresses of other nodes that this one was told or knows.
-func (e *explainer) otherAddresses() []peer {
+func (e *joinDiagnostics) otherAddresses() []peer {
 	var others []peer
 	for _, s := range e.members.servers() {
 		if string(s.ID) != e.self.ID {
@@ -110,7 +110,7 @@ func (e *explainer) otherAddresses() []peer {
 }
 
 // obstacles says what keeps this node from a leader, and what to do about each.
-func (e *explainer) obstacles() []string {
+func (e *joinDiagnostics) obstacles() []string {
 	others := e.otherAddresses()
 	if len(others) == 0 {
 		if e.opts.Expect == 1 || e.dir.Identity().Cluster != "" {
@@ -129,7 +129,7 @@ func (e *explainer) obstacles() []string {
 }
 
 // explainAlone says what is wrong if all addresses of --join are the one that this node advertises.
-func (e *explainer) explainAlone() string {
+func (e *joinDiagnostics) explainAlone() string {
 	ctx, cancel := context.WithTimeout(e.ctx, e.opts.timing.request)
 	defer cancel()
 	if l, err := e.members.links.Get(ctx, e.self.Address, ""); err == nil && l.Peer.ID != e.self.ID {
@@ -140,7 +140,7 @@ func (e *explainer) explainAlone() string {
 }
 
 // mismatches says why nodes that reach each other form no cluster.
-func (e *explainer) mismatches(others []peer) []string {
+func (e *joinDiagnostics) mismatches(others []peer) []string {
 	if e.dir.Identity().Cluster != "" {
 		return nil // they elect, which raft logs
 	}
@@ -174,7 +174,7 @@ func (e *explainer) mismatches(others []peer) []string {
 
 // unreachableFor asks other nodes whether they reach this one.  It names those that do not, and
 // those that do not answer.
-func (e *explainer) unreachableFor(others []peer) []string {
+func (e *joinDiagnostics) unreachableFor(others []peer) []string {
 	ctx, cancel := context.WithTimeout(e.ctx, e.opts.timing.request)
 	defer cancel()
 	leader := e.watch.current().ID
@@ -221,10 +221,10 @@ func (e *explainer) unreachableFor(others []peer) []string {
 }
 
 // handleReach dials the node that asks.
-func (e *explainer) handleReach(ctx context.Context, from *transport.Hello) []byte {
+func (e *joinDiagnostics) handleReach(ctx context.Context, from *transport.Hello) []byte {
 	ctx, cancel := context.WithTimeout(ctx, e.opts.timing.request/2)
 	defer cancel()
-	conn, _, err := e.stream.Connect(ctx, transport.KindProbe, from.Address, from.ID)
+	conn, _, err := e.port.Connect(ctx, transport.KindProbe, from.Address, from.ID)
 	if err != nil {
 		text := explain(err)
 		return []byte(text[:min(len(text), transport.MaxString)])
@@ -234,14 +234,14 @@ func (e *explainer) handleReach(ctx context.Context, from *transport.Hello) []by
 }
 
 // explainDialled says why the connection to another node's address failed.
-func (e *explainer) explainDialled(address string, err error) string {
+func (e *joinDiagnostics) explainDialled(address string, err error) string {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return explain(err)
 	}
 	// A node answers a preamble at once.  Most other services wait for more bytes.
 	ctx, cancel := context.WithTimeout(e.ctx, readyTimeout)
 	defer cancel()
-	conn, err := e.stream.DialTCP(ctx, address)
+	conn, err := e.port.DialTCP(ctx, address)
 	if err != nil {
 		return explain(err)
 	}

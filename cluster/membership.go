@@ -25,7 +25,7 @@ func (t *term) maintain() {
 	voters := newDeadVoters(t.opts.ReplaceDead)
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		for _, s := range t.members.servers() {
-			if err := t.tend(s, ready); err != nil && t.ctx.Err() == nil {
+			if err := t.reconcile(s, ready); err != nil && t.ctx.Err() == nil {
 				t.opts.Logger.Warn("cluster: change of members", "member", s.ID, "err", err)
 			}
 		}
@@ -41,9 +41,9 @@ func (t *term) maintain() {
 	}
 }
 
-// tend does what one member needs: it takes it out of the configuration if it has a tombstone
+// reconcile does what one member needs: it takes it out of the configuration if it has a tombstone
 // (earlier versions write that first), writes a new address there, or gives a nonvoter its vote.
-func (t *term) tend(s raft.Server, ready map[string]int) error {
+func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	id := string(s.ID)
 	if v, ok := t.view().Node(id); ok && v.Removed {
 		if id == t.id {

@@ -11,22 +11,22 @@ import (
 // admission is this node's side of the handshake between nodes: it says who this node is, and
 // decides which other nodes are let in.
 type admission struct {
-	self    peer
-	dir     *storage.Dir
-	stream  *transport.Port
-	view    func() *fsm.View
-	members *members
-	arbiter *arbiter
-	former  *former
+	self         peer
+	dir          *storage.Dir
+	port         *transport.Port
+	view         func() *fsm.View
+	members      *members
+	guard        *incarnationGuard
+	bootstrapper *bootstrapper
 }
 
 // hello returns what this node says of itself when it dials.
 func (a *admission) hello(kind transport.ConnKind) transport.Hello {
 	id := a.dir.Identity()
-	self := a.arbiter.process()
+	self := a.guard.process()
 	p := transport.Hello{
 		Kind: kind, Group: transport.RegistryGroup, Cluster: id.Cluster, ID: self.id, Address: self.address,
-		History: self.lineage, Last: self.last, Starting: self.begins,
+		History: self.history, Last: self.last, Starting: self.starting,
 	}
 	if p.Cluster == "" && id.Promise != nil && id.Promise.Bound {
 		p.Cluster = id.Promise.Cluster
@@ -37,7 +37,7 @@ func (a *admission) hello(kind transport.ConnKind) transport.Hello {
 // admit judges the preamble of another node.
 func (a *admission) admit(p *transport.Hello) transport.Reply {
 	id := a.dir.Identity()
-	reply := transport.Reply{Cluster: id.Cluster, ID: a.self.ID, History: id.Incarnations, Last: a.arbiter.last}
+	reply := transport.Reply{Cluster: id.Cluster, ID: a.self.ID, History: id.Incarnations, Last: a.guard.last}
 	other, known := a.view().Node(p.ID)
 	switch {
 	case p.Group != transport.RegistryGroup || p.Kind < transport.KindRaft || p.Kind > transport.KindProbe:
@@ -49,18 +49,18 @@ func (a *admission) admit(p *transport.Hello) transport.Reply {
 	case known && other.Removed:
 		reply.Status, reply.Text = transport.StatusRemoved, "node "+p.ID+" was removed"
 	case p.Kind != transport.KindProbe:
-		reply.Status, reply.Text = a.arbiter.recognize(processOf(p))
+		reply.Status, reply.Text = a.guard.recognize(processOf(p))
 	}
 	switch {
 	case reply.Status != transport.StatusOK:
-	case p.Kind == transport.KindRaft && !a.members.awaitRaft(a.stream.Context()):
+	case p.Kind == transport.KindRaft && !a.members.awaitRaft(a.port.Context()):
 		reply.Status, reply.Text = transport.StatusRefused, ErrStopped.Error()
 	case p.Kind == transport.KindRaft:
-		if err := a.former.bind(p.Cluster); err != nil {
+		if err := a.bootstrapper.bind(p.Cluster); err != nil {
 			reply.Status, reply.Text = transport.StatusRefused, err.Error()
 		}
 	case p.Cluster == "" && id.Cluster == "":
-		a.former.see(peer{p.ID, p.Address})
+		a.bootstrapper.see(peer{p.ID, p.Address})
 	}
 	return reply
 }

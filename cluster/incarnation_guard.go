@@ -17,130 +17,130 @@ import (
 // roster remembers which process runs each of the other nodes.
 type roster struct {
 	mu    sync.Mutex // guards nodes
-	nodes map[string]met
+	nodes map[string]knownProcess
 }
 
-// met is a process that this node has met.
-type met struct {
+// knownProcess is a process that this node has met.
+type knownProcess struct {
 	process
-	holds uint64 // index of a committed entry that the node has on disk for certain
+	durable uint64 // index of a committed entry that the node has on disk for certain
 }
 
 // maxRoster bounds the roster: anybody who reaches the port can name nodes.
 const maxRoster = 1 << 10
 
-func (r *roster) get(id string) met {
+func (r *roster) get(id string) knownProcess {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.nodes[id]
 }
 
-func (r *roster) put(m met) {
+func (r *roster) put(m knownProcess) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.nodes == nil || len(r.nodes) >= maxRoster {
-		r.nodes = map[string]met{}
+		r.nodes = map[string]knownProcess{}
 	}
 	r.nodes[m.id] = m
 }
 
-// hold notes that a node has all committed entries up to index on disk.
-func (r *roster) hold(id string, index uint64) {
+// noteDurable notes that a node has all committed entries up to index on disk.
+func (r *roster) noteDurable(id string, index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m, ok := r.nodes[id]; ok && index > m.holds {
-		m.holds = index
+	if m, ok := r.nodes[id]; ok && index > m.durable {
+		m.durable = index
 		r.nodes[id] = m
 	}
 }
 
-// arbiter makes sure that one process runs each node.  It judges the processes that say they run
+// incarnationGuard makes sure that one process runs each node.  It judges the processes that say they run
 // one, and ends this process if another one has taken its place.  DESIGN.md has the argument.
-type arbiter struct {
-	self   peer
-	last   uint64 // index of the last log entry when the node was opened
-	opts   *Options
-	dir    *storage.Dir
-	stream *transport.Port
-	view   func() *fsm.View
-	fail   func(error) // stops the node
+type incarnationGuard struct {
+	self peer
+	last uint64 // index of the last log entry when the node was opened
+	opts *Options
+	dir  *storage.Dir
+	port *transport.Port
+	view func() *fsm.View
+	fail func(error) // stops the node
 
 	roster      roster
 	introducing atomic.Bool // set while introduce runs
 }
 
 // process returns what this process says of itself.
-func (a *arbiter) process() process {
+func (a *incarnationGuard) process() process {
 	id := a.dir.Identity()
 	return process{
-		id: a.self.ID, address: a.self.Address, lineage: id.Incarnations, last: a.last,
-		begins: a.introducing.Load() || id.Cluster == "",
+		id: a.self.ID, address: a.self.Address, history: id.Incarnations, last: a.last,
+		starting: a.introducing.Load() || id.Cluster == "",
 	}
 }
 
 // recognize judges a process that says it runs a node.  It asks the process that ran the node
 // before whether it still does.  That takes an election time-out if nobody answers there.
-func (a *arbiter) recognize(p process) (transport.Status, string) {
+func (a *incarnationGuard) recognize(p process) (transport.Status, string) {
 	if p.id == a.self.ID {
-		return a.confront(p)
+		return a.judgeSelf(p)
 	}
-	view, latest := a.view(), p.lineage.Latest()
+	view, latest := a.view(), p.history.Latest()
 	logged := view.Incarnation(p.id)
 	before := a.roster.get(p.id)
 	switch {
-	case !p.lineage.Follows(logged):
+	case !p.history.Follows(logged):
 		return transport.StatusDuplicate, "another process has run node " + p.id + " since"
-	case latest == before.lineage.Latest():
+	case latest == before.history.Latest():
 		return transport.StatusOK, ""
 	case before.id == "":
 		node, _ := view.Node(p.id)
-		before.process = process{id: p.id, address: node.RaftAddress, lineage: storage.History{logged}}
+		before.process = process{id: p.id, address: node.RaftAddress, history: storage.History{logged}}
 	}
 	// The log may have settled already which of the two came first.
-	old := before.lineage.Latest()
-	settled := old == latest || p.lineage.Outdates(old) || !before.lineage.Follows(logged)
-	if !settled && a.lives(before.process, latest) {
+	old := before.history.Latest()
+	settled := old == latest || p.history.Outdates(old) || !before.history.Follows(logged)
+	if !settled && a.isRunning(before.process, latest) {
 		return transport.StatusDuplicate, fmt.Sprintf("node %s runs at %s", p.id, before.address)
 	}
-	m := met{process: p}
-	if p.lineage.Follows(old) {
-		if m.holds = before.holds; p.last < m.holds {
+	m := knownProcess{process: p}
+	if p.history.Follows(old) {
+		if m.durable = before.durable; p.last < m.durable {
 			return transport.StatusRolledBack, fmt.Sprintf("ends with entry %d, after node %s had acknowledged entry %d",
-				p.last, p.id, m.holds)
+				p.last, p.id, m.durable)
 		}
 	}
 	a.roster.put(m)
-	a.stream.Sever(p.id, func(h []uint64) bool { return storage.History(h).Latest() == latest })
+	a.port.Sever(p.id, func(h []uint64) bool { return storage.History(h).Latest() == latest })
 	return transport.StatusOK, ""
 }
 
 // verify is recognize for the process that accepted a connection at address.
-func (a *arbiter) verify(address string, r *transport.Reply) (transport.Status, string) {
-	return a.recognize(process{id: r.ID, address: address, lineage: r.History, last: r.Last})
+func (a *incarnationGuard) verify(address string, r *transport.Reply) (transport.Status, string) {
+	return a.recognize(process{id: r.ID, address: address, history: r.History, last: r.Last})
 }
 
-// lives reports whether a process runs the node at p's address that is not the one of incarnation
+// isRunning reports whether a process runs the node at p's address that is not the one of incarnation
 // but.
-func (a *arbiter) lives(p process, but uint64) bool {
-	if p.address == "" || p.lineage.Latest() == 0 {
+func (a *incarnationGuard) isRunning(p process, but uint64) bool {
+	if p.address == "" || p.history.Latest() == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(a.stream.Context(), a.opts.timing.election)
+	ctx, cancel := context.WithTimeout(a.port.Context(), a.opts.timing.election)
 	defer cancel()
-	conn, reply, _ := a.stream.Connect(ctx, transport.KindProbe, p.address, p.id)
+	conn, reply, _ := a.port.Connect(ctx, transport.KindProbe, p.address, p.id)
 	if conn != nil {
 		conn.Close()
 	}
 	return reply != nil && reply.ID == p.id && storage.History(reply.History).Latest() != but
 }
 
-// confront judges a process that says it runs this very node.  A process that runs already objects
+// judgeSelf judges a process that says it runs this very node.  A process that runs already objects
 // to one that begins.  If both begin, the older one objects.  If both run, the log decides, since
 // this one may have been away while the others let the next one in.  So one of them stays.
-func (a *arbiter) confront(p process) (transport.Status, string) {
+func (a *incarnationGuard) judgeSelf(p process) (transport.Status, string) {
 	own := a.process()
-	theirs, ours := p.lineage.Latest(), own.lineage.Latest()
-	if theirs == ours || !p.begins || own.begins && theirs < ours {
+	theirs, ours := p.history.Latest(), own.history.Latest()
+	if theirs == ours || !p.starting || own.starting && theirs < ours {
 		return transport.StatusOK, ""
 	}
 	return transport.StatusDuplicate, fmt.Sprintf("node %s runs at %s", a.self.ID, own.address)
@@ -149,8 +149,8 @@ func (a *arbiter) confront(p process) (transport.Status, string) {
 // introduce tells the other members that this process begins to run the node, before raft hears or
 // says anything.  One of them may object, or the process that runs the node already.  If nobody
 // answers, as when all were restarted, the node goes on.
-func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, links *transport.Pool) error {
-	if len(a.process().lineage) == 1 {
+func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configuration, links *transport.Pool) error {
+	if len(a.process().history) == 1 {
 		return nil // this process made the directory, so that there is no copy yet
 	}
 	a.introducing.Store(true)
@@ -187,8 +187,8 @@ func (a *arbiter) introduce(ctx context.Context, members raft.Configuration, lin
 	return context.Cause(ctx)
 }
 
-// turnedAway hears why another node refused a connection of this one.
-func (a *arbiter) turnedAway(kind transport.ConnKind, r *transport.Reply, err error) {
+// refused hears why another node refused a connection of this one.
+func (a *incarnationGuard) refused(kind transport.ConnKind, r *transport.Reply, err error) {
 	switch {
 	case r.Status == transport.StatusDuplicate:
 		a.fail(a.duplicate(r.Text))
@@ -201,12 +201,12 @@ func (a *arbiter) turnedAway(kind transport.ConnKind, r *transport.Reply, err er
 	}
 }
 
-func (a *arbiter) duplicate(why string) error {
+func (a *incarnationGuard) duplicate(why string) error {
 	return fmt.Errorf("%w: %s: empty %s and start again, to join as a new node", ErrDuplicate, why, a.dir.Path)
 }
 
 // observe looks at what a log entry changed: the log overrules what this node remembers.
-func (a *arbiter) observe(changes []fsm.Change) {
+func (a *incarnationGuard) observe(changes []fsm.Change) {
 	for _, c := range changes {
 		switch c.Kind {
 		case fsm.ChangeNodeStarted:
@@ -222,11 +222,11 @@ func (a *arbiter) observe(changes []fsm.Change) {
 
 // overrule ends what does not fit the incarnation of a node that the log has: connections with
 // another process, or this process.
-func (a *arbiter) overrule(id string) {
+func (a *incarnationGuard) overrule(id string) {
 	logged := a.view().Incarnation(id)
 	if id != a.self.ID {
-		a.stream.Sever(id, func(h []uint64) bool { return storage.History(h).Follows(logged) })
-	} else if !a.process().lineage.Follows(logged) {
+		a.port.Sever(id, func(h []uint64) bool { return storage.History(h).Follows(logged) })
+	} else if !a.process().history.Follows(logged) {
 		a.fail(a.duplicate("another process has run node " + id + " since"))
 	}
 }
@@ -237,10 +237,10 @@ type registry interface {
 	Apply(ctx context.Context, c fsm.Command) (fsm.Result, error)
 }
 
-// tellStart puts this process into the log as the one that runs the node, unless v shows that it is
+// logStart puts this process into the log as the one that runs the node, unless v shows that it is
 // there already.  It reports whether the cluster knows the process now.
-func (a *arbiter) tellStart(ctx context.Context, v *fsm.View, to registry) bool {
-	l, id := a.process().lineage, a.self.ID
+func (a *incarnationGuard) logStart(ctx context.Context, v *fsm.View, to registry) bool {
+	l, id := a.process().history, a.self.ID
 	if v.Incarnation(id) != l.Latest() {
 		c := fsm.Command{Kind: fsm.KindStartNode, Node: fsm.Node{ID: id}, Incarnations: l, Actor: id}
 		r, err := to.Apply(ctx, c)

@@ -18,9 +18,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
-// former makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
+// bootstrapper makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
 // forms a new one with other fresh nodes.
-type former struct {
+type bootstrapper struct {
 	ctx      context.Context // ends when the node stops
 	self     peer
 	opts     *Options
@@ -39,7 +39,7 @@ type former struct {
 }
 
 // see remembers a fresh node that connected to this one.
-func (f *former) see(p peer) {
+func (f *bootstrapper) see(p peer) {
 	if _, err := transport.CheckAddress(p.Address); err != nil || p.ID == "" || p.ID == f.self.ID {
 		return
 	}
@@ -51,7 +51,7 @@ func (f *former) see(p peer) {
 }
 
 // run works towards membership until this node is in a cluster or stops.
-func (f *former) run() {
+func (f *bootstrapper) run() {
 	f.heard = time.Now()
 	retry := backoff.New(20*time.Millisecond, 500*time.Millisecond)
 	for {
@@ -65,8 +65,8 @@ func (f *former) run() {
 	}
 }
 
-// note keeps the error of a step for [explainer], and logs it unless it did so within a minute.
-func (f *former) note(err error) {
+// note keeps the error of a step for [joinDiagnostics], and logs it unless it did so within a minute.
+func (f *bootstrapper) note(err error) {
 	if err == nil || f.ctx.Err() != nil {
 		f.failure.Store(nil)
 		return
@@ -79,7 +79,7 @@ func (f *former) note(err error) {
 }
 
 // step does one thing towards membership.
-func (f *former) step() error {
+func (f *bootstrapper) step() error {
 	ctx, cancel := context.WithTimeout(f.ctx, f.opts.timing.request)
 	defer cancel()
 	others := f.discover(ctx)
@@ -105,7 +105,7 @@ func (f *former) step() error {
 }
 
 // discover asks all nodes that can be found for their status.
-func (f *former) discover(ctx context.Context) []status {
+func (f *bootstrapper) discover(ctx context.Context) []status {
 	targets := map[peer]bool{}
 	for _, a := range f.opts.Join {
 		for _, each := range f.members.port.Resolve(ctx, a) {
@@ -144,7 +144,7 @@ func (f *former) discover(ctx context.Context) []status {
 }
 
 // joinBy asks a member of a cluster to let this node in.
-func (f *former) joinBy(ctx context.Context, via status) error {
+func (f *bootstrapper) joinBy(ctx context.Context, via status) error {
 	err := f.promises.follow(via)
 	if errors.Is(err, ErrWrongCluster) {
 		f.fail(err)
@@ -160,7 +160,7 @@ func (f *former) joinBy(ctx context.Context, via status) error {
 }
 
 // coordinate forms a cluster if enough fresh nodes are there and this one has the smallest id.
-func (f *former) coordinate(ctx context.Context, others []status, round uint64) error {
+func (f *bootstrapper) coordinate(ctx context.Context, others []status, round uint64) error {
 	members := []storage.Peer{storage.Peer(f.self)}
 	rounds := map[string]uint64{}
 	for _, o := range others {
@@ -190,7 +190,7 @@ func (f *former) coordinate(ctx context.Context, others []status, round uint64) 
 }
 
 // bind lets raft's messages of a cluster in, or says why not.
-func (f *former) bind(cluster string) error {
+func (f *bootstrapper) bind(cluster string) error {
 	p, err := f.promises.bind(cluster)
 	if err != nil || p == nil {
 		return err
@@ -200,7 +200,7 @@ func (f *former) bind(cluster string) error {
 
 // bootstrap writes the configuration into this node's log, if the log is empty.  All members write
 // the same one.
-func (f *former) bootstrap(p *storage.Promise) error {
+func (f *bootstrapper) bootstrap(p *storage.Promise) error {
 	if len(p.Members) == 0 || len(f.members.servers()) > 0 {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (f *former) bootstrap(p *storage.Promise) error {
 
 // await returns what call returns, or [ErrStopped] if the node stops before.  Raft may never answer
 // the call if the disk failed just then; call ends when raft is shut down.
-func (f *former) await(call func() error) error {
+func (f *bootstrapper) await(call func() error) error {
 	c := make(chan error, 1)
 	go func() { c <- call() }()
 	select {
@@ -232,7 +232,7 @@ func (f *former) await(call func() error) error {
 }
 
 // watch looks whether the coordinator of a promise has given up, or is gone.
-func (f *former) watch(ctx context.Context, p *storage.Promise) error {
+func (f *bootstrapper) watch(ctx context.Context, p *storage.Promise) error {
 	coordinator, _ := p.Member(p.Coordinator)
 	if st, err := f.members.status(ctx, peer(coordinator)); err == nil {
 		f.heard = time.Now()
@@ -246,7 +246,7 @@ func (f *former) watch(ctx context.Context, p *storage.Promise) error {
 	switch {
 	case p.Abandoned:
 		return f.poll(ctx, p)
-	case time.Since(f.heard) < f.opts.timing.patience:
+	case time.Since(f.heard) < f.opts.timing.promiseTimeout:
 		return nil
 	}
 	return f.promises.abandon(p.Cluster)
@@ -255,7 +255,7 @@ func (f *former) watch(ctx context.Context, p *storage.Promise) error {
 // poll asks the other members whether the abandoned cluster is dead or alive.  It is dead when so
 // many refuse that the rest is no majority.  It is alive when a majority is bound.  Both are for
 // good, and they exclude each other.
-func (f *former) poll(ctx context.Context, p *storage.Promise) error {
+func (f *bootstrapper) poll(ctx context.Context, p *storage.Promise) error {
 	refuse, bound := 1, 0 // this node refuses
 	for _, m := range p.Members {
 		if m.ID == f.self.ID {
@@ -266,10 +266,10 @@ func (f *former) poll(ctx context.Context, p *storage.Promise) error {
 		if err != nil || len(body) != 1 {
 			continue
 		}
-		switch stance(body[0]) {
-		case stanceRefuses:
+		switch vote(body[0]) {
+		case voteRefuses:
 			refuse++
-		case stanceBound:
+		case voteBound:
 			bound++
 		}
 	}

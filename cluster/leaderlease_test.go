@@ -85,7 +85,7 @@ func TestLeaseHistory(t *testing.T) {
 	nodes := newCluster(t, 3, func(i int, o *Options) {
 		o.cut = wires[i].down.Load
 		// Pledges last 0.4 s, which is longer than an election takes.
-		o.timing = &timing{election: 2 * time.Second, lease: 500 * time.Millisecond, request: time.Second, patience: time.Second}
+		o.timing = &timing{election: 2 * time.Second, lease: 500 * time.Millisecond, request: time.Second, promiseTimeout: time.Second}
 	})
 	h := &cellHistory{start: time.Now(), reads: map[*Node]int{}}
 	ctx, stop := context.WithCancel(t.Context())

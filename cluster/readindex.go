@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// confirmer makes sure that this node still leads, as a read index needs it (Raft thesis, section
+// readIndexer makes sure that this node still leads, as a read index needs it (Raft thesis, section
 // 6.4).  It sends a message of its own to every voter.
 //
 // Raft's VerifyLeader does not do.  It counts any answer to a heartbeat that arrives after the
@@ -29,7 +29,7 @@ import (
 //
 // For reads by lease a round also asks for pledges.  While those of a majority last, no further
 // round is needed.
-type confirmer struct {
+type readIndexer struct {
 	ctx     context.Context // the term's
 	id      string          // of this node
 	number  uint64          // raft's term
@@ -37,21 +37,21 @@ type confirmer struct {
 	members *members
 	timing  *timing
 	leads   func() bool    // reports whether raft still leads in this term
-	polls   sync.WaitGroup // the goroutines that run poll
+	askers  sync.WaitGroup // the goroutines that run poll
 
-	quick  atomic.Bool   // the last round took less than hurryAfter
+	quick  atomic.Bool   // the last round took less than hedgeAfter
 	signal chan struct{} // of size 1; gets a token when something below has changed
 
-	mu     sync.Mutex // guards what follows
-	asked  uint64     // rounds so far
-	voters map[raft.ServerID]*voter
-	beyond bool // some voter has a higher term
+	mu      sync.Mutex // guards what follows
+	asked   uint64     // rounds so far
+	voters  map[raft.ServerID]*voter
+	deposed bool // some voter has a higher term
 
-	leasing   uint64    // the last round that asks for pledges
-	leaseEnd  time.Time // zero without a lease
-	pledged   time.Time // until when voters may refuse to elect another leader
-	suspended int       // how many changes go on during which there must be no lease
-	settled   time.Time // when the last of them ended
+	leasing      uint64    // the last round that asks for pledges
+	leaseEnd     time.Time // zero without a lease
+	grantedUntil time.Time // until when voters may refuse to elect another leader
+	suspended    int       // how many changes go on during which there must be no lease
+	settled      time.Time // when the last of them ended
 }
 
 // voter is another voter, as the confirmer knows it.
@@ -61,24 +61,24 @@ type voter struct {
 
 	// A round that gets turn at once asks the voter itself.  Else poll does, and it also takes over
 	// when the answer is late.
-	turn     sync.Mutex      // guards the next three
-	line     *transport.Line // nil if there is no connection
-	question uint64          // the round that the question under way is for; 0 if there is none
-	sent     time.Time       // when that question was
+	asking  sync.Mutex      // guards the next three
+	line    *transport.Line // nil if there is no connection
+	pending uint64          // the round that the question under way is for; 0 if there is none
+	sent    time.Time       // when that question was
 
-	// confirmer.mu guards the rest.
+	// readIndexer.mu guards the rest.
 	known   uint64        // the last round that this voter has confirmed
-	pledged uint64        // the last round for which it has given its pledge
+	granted uint64        // the last round for which it has given its pledge
 	took    time.Duration // until the last answer came; a long time while a question is under way, or was in vain
 }
 
 // round returns the leader's commit index after it has confirmed that this node leads.  All changes
 // that were acknowledged before the call are at or below that index, and so is every state that
 // anybody has read.
-func (c *confirmer) round(ctx context.Context) (uint64, error) { return c.confirm(ctx, false) }
+func (c *readIndexer) round(ctx context.Context) (uint64, error) { return c.confirm(ctx, false) }
 
 // lease returns what round does.  It makes a round only if this node has no lease.
-func (c *confirmer) lease(ctx context.Context) (uint64, error) {
+func (c *readIndexer) lease(ctx context.Context) (uint64, error) {
 	if index, ok := c.leased(); ok {
 		return index, nil
 	}
@@ -86,7 +86,7 @@ func (c *confirmer) lease(ctx context.Context) (uint64, error) {
 }
 
 // leased returns the leader's commit index if this node has a lease.
-func (c *confirmer) leased() (index uint64, ok bool) {
+func (c *readIndexer) leased() (index uint64, ok bool) {
 	index = c.raft.CommitIndex() // read first: the lease must last until then
 	c.mu.Lock()
 	end := c.leaseEnd
@@ -94,20 +94,20 @@ func (c *confirmer) leased() (index uint64, ok bool) {
 	return index, time.Until(end) > 0 && c.leads()
 }
 
-// try returns what round does, if the voters that are asked first answer within hurryAfter.  Where
+// try returns what round does, if the voters that are asked first answer within hedgeAfter.  Where
 // they mostly do not, it would only delay the round that has to follow, so it does nothing after a
 // slow one.
-func (c *confirmer) try() (index uint64, ok bool) {
+func (c *readIndexer) try() (index uint64, ok bool) {
 	if !c.quick.Load() {
 		return 0, false
 	}
 	index = c.raft.CommitIndex()
 	servers := c.members.servers()
 	number := c.ask(servers, false)
-	return index, c.majority(servers, func(v *voter) bool { return v.known >= number }) && !c.lost() && c.leads()
+	return index, c.quorum(servers, func(v *voter) bool { return v.known >= number }) && !c.isDeposed() && c.leads()
 }
 
-func (c *confirmer) confirm(ctx context.Context, lease bool) (uint64, error) {
+func (c *readIndexer) confirm(ctx context.Context, lease bool) (uint64, error) {
 	began := time.Now()
 	ctx, cancel := deadline.After(ctx, c.timing.request)
 	defer cancel()
@@ -115,12 +115,12 @@ func (c *confirmer) confirm(ctx context.Context, lease bool) (uint64, error) {
 	servers := c.members.servers()
 	number := c.ask(servers, lease)
 	defer wakeUp(c.signal) // another round may wait, too
-	defer func() { c.quick.Store(time.Since(began) < hurryAfter) }()
-	for hurried := false; !c.majority(servers, func(v *voter) bool { return v.known >= number }); hurried = true {
+	defer func() { c.quick.Store(time.Since(began) < hedgeAfter) }()
+	for hurried := false; !c.quorum(servers, func(v *voter) bool { return v.known >= number }); hurried = true {
 		if !hurried {
 			c.askAll(servers)
 		}
-		if c.lost() {
+		if c.isDeposed() {
 			return 0, errNotRun
 		}
 		select {
@@ -129,10 +129,10 @@ func (c *confirmer) confirm(ctx context.Context, lease bool) (uint64, error) {
 			return 0, fmt.Errorf("%w: no majority answers: %w", errNotRun, context.Cause(ctx))
 		}
 	}
-	if c.lost() || !c.leads() {
+	if c.isDeposed() || !c.leads() {
 		return 0, errNotRun
 	}
-	if lease && c.majority(servers, func(v *voter) bool { return v.pledged >= number }) {
+	if lease && c.quorum(servers, func(v *voter) bool { return v.granted >= number }) {
 		c.extendLease(began)
 	}
 	return index, nil
@@ -140,7 +140,7 @@ func (c *confirmer) confirm(ctx context.Context, lease bool) (uint64, error) {
 
 // extendLease notes that a majority has given pledges after began.  A tenth of the time is left for
 // clocks that run at different speeds.
-func (c *confirmer) extendLease(began time.Time) {
+func (c *readIndexer) extendLease(began time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.suspended == 0 && began.After(c.settled) {
@@ -149,9 +149,9 @@ func (c *confirmer) extendLease(began time.Time) {
 }
 
 // suspendLease ends the lease, and keeps this node from getting another one until resume is called.
-// That is needed while the voters change, since a majority of the new ones need not have pledged
+// That is needed while the voters change, since a majority of the new ones need not have granted
 // anything, and while this node hands leadership over.
-func (c *confirmer) suspendLease() (resume func()) {
+func (c *readIndexer) suspendLease() (resume func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.suspended++
@@ -164,12 +164,12 @@ func (c *confirmer) suspendLease() (resume func()) {
 	}
 }
 
-// awaitPledges returns true when the voters are free to elect another leader, and false if ctx ends
+// awaitLeaseExpiry returns true when the voters are free to elect another leader, and false if ctx ends
 // before.  The lease must be suspended.
-func (c *confirmer) awaitPledges(ctx context.Context) bool {
+func (c *readIndexer) awaitLeaseExpiry(ctx context.Context) bool {
 	for {
 		c.mu.Lock()
-		left := time.Until(c.pledged)
+		left := time.Until(c.grantedUntil)
 		c.mu.Unlock()
 		if left <= 0 {
 			return true
@@ -181,31 +181,31 @@ func (c *confirmer) awaitPledges(ctx context.Context) bool {
 }
 
 // A round asks as many voters as make a majority, those that answered fastest.  It asks the others
-// when these have not answered after hurryAfter or cannot be asked at once, and now and then to
+// when these have not answered after hedgeAfter or cannot be asked at once, and now and then to
 // know how fast they are.
 const (
-	hurryAfter   = 2 * time.Millisecond
+	hedgeAfter   = 2 * time.Millisecond
 	measureEvery = 64 // rounds
 )
 
 // ask begins a round, waits for the first answers, and returns the round's number.
-func (c *confirmer) ask(servers []raft.Server, lease bool) (number uint64) {
+func (c *readIndexer) ask(servers []raft.Server, lease bool) (number uint64) {
 	number, fastest := c.begin(servers, lease)
 	asked := fastest[:0]
 	for _, v := range fastest {
-		if !v.turn.TryLock() {
+		if !v.asking.TryLock() {
 			wakeUp(v.wake)
 			continue
 		}
-		if v.question == 0 {
+		if v.pending == 0 {
 			c.send(v)
 		}
 		asked = append(asked, v)
 	}
-	until := time.Now().Add(hurryAfter)
+	until := time.Now().Add(hedgeAfter)
 	for _, v := range asked {
 		c.receive(v, until)
-		v.turn.Unlock()
+		v.asking.Unlock()
 		if c.awaits(v, number) {
 			wakeUp(v.wake)
 		}
@@ -214,7 +214,7 @@ func (c *confirmer) ask(servers []raft.Server, lease bool) (number uint64) {
 }
 
 // begin begins a round.  It returns its number, and the voters to ask first.
-func (c *confirmer) begin(servers []raft.Server, lease bool) (number uint64, fastest []*voter) {
+func (c *readIndexer) begin(servers []raft.Server, lease bool) (number uint64, fastest []*voter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.asked++
@@ -233,7 +233,7 @@ func (c *confirmer) begin(servers []raft.Server, lease bool) (number uint64, fas
 }
 
 // askAll asks all voters that have not confirmed the latest round.
-func (c *confirmer) askAll(servers []raft.Server) {
+func (c *readIndexer) askAll(servers []raft.Server) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, v := range c.othersLocked(servers) {
@@ -242,7 +242,7 @@ func (c *confirmer) askAll(servers []raft.Server) {
 }
 
 // othersLocked returns the voters except this node.
-func (c *confirmer) othersLocked(servers []raft.Server) []*voter {
+func (c *readIndexer) othersLocked(servers []raft.Server) []*voter {
 	var others []*voter
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter || string(s.ID) == c.id {
@@ -252,15 +252,15 @@ func (c *confirmer) othersLocked(servers []raft.Server) []*voter {
 		if v == nil {
 			v = &voter{id: s.ID, wake: make(chan struct{}, 1)}
 			c.voters[s.ID] = v
-			c.polls.Go(func() { c.poll(v) })
+			c.askers.Go(func() { c.serveVoter(v) })
 		}
 		others = append(others, v)
 	}
 	return others
 }
 
-// majority reports whether a majority of the voters agrees.  This node does.
-func (c *confirmer) majority(servers []raft.Server, agrees func(*voter) bool) bool {
+// quorum reports whether a majority of the voters agrees.  This node does.
+func (c *readIndexer) quorum(servers []raft.Server, agrees func(*voter) bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	voters, agree := 0, 0
@@ -276,14 +276,14 @@ func (c *confirmer) majority(servers []raft.Server, agrees func(*voter) bool) bo
 	return agree > voters/2
 }
 
-func (c *confirmer) lost() bool {
+func (c *readIndexer) isDeposed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.beyond
+	return c.deposed
 }
 
-// poll asks one voter until the term ends.  One question serves all rounds that began before it.
-func (c *confirmer) poll(v *voter) {
+// serveVoter asks one voter until the term ends.  One question serves all rounds that began before it.
+func (c *readIndexer) serveVoter(v *voter) {
 	for {
 		select {
 		case <-v.wake:
@@ -303,21 +303,21 @@ func (c *confirmer) poll(v *voter) {
 }
 
 // awaits reports whether the round with that number still waits for the voter.
-func (c *confirmer) awaits(v *voter, number uint64) bool {
+func (c *readIndexer) awaits(v *voter, number uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return v.known < number && !c.beyond
+	return v.known < number && !c.deposed
 }
 
 // askVoter reports whether the voter has answered a question.  If it does not in time, the next
 // question gets another connection: the network may have forgotten this one.
-func (c *confirmer) askVoter(v *voter) bool {
-	v.turn.Lock()
-	defer v.turn.Unlock()
+func (c *readIndexer) askVoter(v *voter) bool {
+	v.asking.Lock()
+	defer v.asking.Unlock()
 	if v.line == nil {
 		v.line, _ = c.members.line(c.ctx, peer{string(v.id), c.members.addressOf(v.id)}) // raft logs who cannot be reached
 	}
-	if v.question == 0 {
+	if v.pending == 0 {
 		c.send(v)
 	}
 	if c.receive(v, time.Now().Add(c.timing.election)) {
@@ -332,11 +332,11 @@ func (v *voter) hangUp() {
 	if v.line != nil {
 		v.line.Close()
 	}
-	v.line, v.question = nil, 0
+	v.line, v.pending = nil, 0
 }
 
 // send asks a voter for its term, and for its pledge if a round wants that.  The caller has v.turn.
-func (c *confirmer) send(v *voter) {
+func (c *readIndexer) send(v *voter) {
 	c.mu.Lock()
 	number := c.asked // read before the question is sent: rounds that begin later need another one
 	v.took = c.timing.request
@@ -346,14 +346,14 @@ func (c *confirmer) send(v *voter) {
 		question = binary.AppendUvarint(question, uint64(c.timing.leaderLease().Milliseconds()))
 	}
 	c.mu.Unlock()
-	if v.question, v.sent = number, time.Now(); v.line == nil || v.line.Send(byte(requestTerm), question) != nil {
+	if v.pending, v.sent = number, time.Now(); v.line == nil || v.line.Send(byte(requestTerm), question) != nil {
 		v.hangUp()
 	}
 }
 
 // receive reports whether the question under way was answered by that time.  The caller has v.turn.
-func (c *confirmer) receive(v *voter, until time.Time) bool {
-	if v.question == 0 {
+func (c *readIndexer) receive(v *voter, until time.Time) bool {
+	if v.pending == 0 {
 		return false
 	}
 	kind, body, err := v.line.Receive(until)
@@ -362,7 +362,7 @@ func (c *confirmer) receive(v *voter, until time.Time) bool {
 	}
 	f := transport.NewReader(body)
 	theirs := f.Uint()
-	pledged := f.More() && f.Bool() // an older version gives no pledges
+	granted := f.More() && f.Bool() // an older version gives no pledges
 	if err != nil || code(kind) != codeOK || f.End() != nil {
 		v.hangUp()
 		return false
@@ -370,16 +370,16 @@ func (c *confirmer) receive(v *voter, until time.Time) bool {
 	c.mu.Lock()
 	v.took = time.Since(v.sent)
 	if theirs > c.number {
-		c.beyond = true
+		c.deposed = true
 	} else {
-		v.known = max(v.known, v.question)
+		v.known = max(v.known, v.pending)
 	}
-	if pledged {
-		v.pledged = max(v.pledged, v.question)
-		c.pledged = time.Now().Add(c.timing.leaderLease())
+	if granted {
+		v.granted = max(v.granted, v.pending)
+		c.grantedUntil = time.Now().Add(c.timing.leaderLease())
 	}
 	c.mu.Unlock()
-	v.question = 0
+	v.pending = 0
 	wakeUp(c.signal)
 	return true
 }

@@ -165,15 +165,15 @@ func TestPromiseIsGivenOnce(t *testing.T) {
 		r := promiseRequest{promise: p(cluster), expect: 3, round: round}
 		return n.promises.handlePromise(r.append(nil))
 	}
-	refuse := func(cluster string) stance {
+	refuse := func(cluster string) vote {
 		b, err := n.promises.handleRefuse(transport.AppendString(nil, cluster))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return stance(b[0])
+		return vote(b[0])
 	}
-	if got := refuse("early"); got != stanceRefuses {
-		t.Errorf("asked to refuse before any promise: got stance %d, want %d", got, stanceRefuses)
+	if got := refuse("early"); got != voteRefuses {
+		t.Errorf("asked to refuse before any promise: got stance %d, want %d", got, voteRefuses)
 	}
 	if err := request("early", 0); !errors.Is(err, errStale) {
 		t.Errorf("promise that was refused before: got %v, want %v", err, errStale)
@@ -185,10 +185,10 @@ func TestPromiseIsGivenOnce(t *testing.T) {
 	if err := request("two", round); !errors.Is(err, errStale) {
 		t.Errorf("second promise: got %v, want %v", err, errStale)
 	}
-	if got := refuse("one"); got != stanceHolds {
-		t.Errorf("asked to refuse what is promised: got stance %d, want %d", got, stanceHolds)
+	if got := refuse("one"); got != voteHolds {
+		t.Errorf("asked to refuse what is promised: got stance %d, want %d", got, voteHolds)
 	}
-	if err := n.former.bind("two"); err == nil {
+	if err := n.bootstrapper.bind("two"); err == nil {
 		t.Error("bound to another cluster than promised: got nil, want an error")
 	}
 	if err := n.promises.release("one"); err != nil {
@@ -197,14 +197,14 @@ func TestPromiseIsGivenOnce(t *testing.T) {
 	if err := request("one", round); !errors.Is(err, errStale) {
 		t.Errorf("promise that was given up: got %v, want %v", err, errStale)
 	}
-	if err := errors.Join(request("three", n.disk.Dir.Identity().Round), n.former.bind("three")); err != nil {
+	if err := errors.Join(request("three", n.disk.Dir.Identity().Round), n.bootstrapper.bind("three")); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.promises.release("three"); !errors.Is(err, errStale) {
 		t.Errorf("release when bound: got %v, want %v", err, errStale)
 	}
-	if got := refuse("three"); got != stanceBound {
-		t.Errorf("asked to refuse when bound: got stance %d, want %d", got, stanceBound)
+	if got := refuse("three"); got != voteBound {
+		t.Errorf("asked to refuse when bound: got stance %d, want %d", got, voteBound)
 	}
 	bad := promiseRequest{promise: p("four"), expect: 4, round: 9}
 	if err := n.promises.handlePromise(bad.append(nil)); err == nil || errors.Is(err, errStale) {
