@@ -64,8 +64,9 @@ type LostEvents = segments.Lost
 // nobody.
 func (n *Node) LostEvents() []LostEvents { return n.repairer.Lost() }
 
-// Hold returns what [Node.View] does, and has the node keep the events for a backup.
-func Hold(ctx context.Context, n *Node) (*Held, error) {
+// Hold does a linearizable read like [Node.View], and pins the events of that state on this node's
+// disk for a backup.  The caller calls [Held.WriteEvents] or [Held.Release].
+func (n *Node) Hold(ctx context.Context) (*Held, error) {
 	held := n.repairer.Hold()
 	v, err := n.View(ctx)
 	if err != nil {
@@ -74,6 +75,9 @@ func Hold(ctx context.Context, n *Node) (*Held, error) {
 	}
 	return &Held{v, held, n}, nil
 }
+
+// Hold is [Node.Hold].
+func Hold(ctx context.Context, n *Node) (*Held, error) { return n.Hold(ctx) }
 
 // Release lets go of the events.
 func (h *Held) Release() { h.held.Release() }

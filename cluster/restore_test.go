@@ -90,7 +90,7 @@ func TestRestoredEvents(t *testing.T) {
 	apply(t, old[0], fsm.Command{Kind: fsm.KindPutCursor, Name: "news", Cursor: &fsm.Cursor{Name: "reader", Next: 1}})
 	apply(t, old[0], fsm.Command{Kind: fsm.KindAck, Name: "news", Cursor: &fsm.Cursor{Name: "reader", Acked: []fsm.Range{{First: 1, Last: 2}, {First: 4, Last: 4}}}})
 
-	held, err := Hold(t.Context(), old[1])
+	held, err := old[1].Hold(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
