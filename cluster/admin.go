@@ -39,8 +39,8 @@ func (n *Node) LeaderAddress() string {
 	return leader.PyroAddress
 }
 
-// Health asks all members how they are.  It needs no majority: it tells what this node alone sees.
-// A node that is in no cluster yet tells of itself.
+// Health runs a health check on all members.  It needs no quorum, and reports what this node alone
+// sees.  A node that is in no cluster yet reports on itself.
 func (n *Node) Health(ctx context.Context) []Health {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
@@ -66,11 +66,11 @@ func (n *Node) Health(ctx context.Context) []Health {
 	return all
 }
 
-// RemoveMember takes a node out of the cluster for good.  The node stops with [ErrRemoved], and its
-// id is refused from then on.
+// RemoveMember removes a node from the cluster permanently.  The node stops with [ErrRemoved], and
+// its id is refused from then on.
 //
-// RemoveMember refuses to remove the last voter, and a node without which no majority of the others
-// would answer.  Other errors are [ErrUnknownNode] and those of [Node.Apply].
+// RemoveMember refuses to remove the last voter, or a node without which no quorum is reachable.
+// Other errors are [ErrUnknownNode] and those of [Node.Apply].
 func (n *Node) RemoveMember(ctx context.Context, id string) error {
 	remove := func(ctx context.Context, t *term) error { return t.remove(ctx, id) }
 	return n.forward.request(ctx, requestRemove, transport.AppendString(nil, id), remove)
@@ -81,7 +81,7 @@ func (n *Node) RemoveMember(ctx context.Context, id string) error {
 // already.
 //
 // A node that does not answer, or lacks much of the log, is refused at once.  Writes wait for as
-// long as the next leader takes to be elected, and for one election time-out at most if it falls
+// long as the next leader takes to be elected, and for one election timeout at most if it falls
 // silent just then.  The error is [ErrUnknownNode], one of [Node.Apply], or says why the node does
 // not lead.
 func (n *Node) TransferLeadership(ctx context.Context, id string) error {

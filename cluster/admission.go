@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// admission is this node's side of the handshake between nodes: it says who this node is, and
-// decides which other nodes are let in.
+// admission is this node's side of the handshake: it identifies this node, and decides which others
+// to admit.
 type admission struct {
 	self         peer
 	dir          *storage.Dir
@@ -34,7 +34,7 @@ func (a *admission) hello(kind transport.ConnKind) transport.Hello {
 	return p
 }
 
-// admit judges the preamble of another node.
+// admit judges the hello of another node.
 func (a *admission) admit(p *transport.Hello) transport.Reply {
 	id := a.dir.Identity()
 	reply := transport.Reply{Cluster: id.Cluster, ID: a.self.ID, History: id.Incarnations, Last: a.guard.last}

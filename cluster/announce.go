@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
-// announcer tells the other nodes where this one is: at once by a request to each, and for good by
+// announcer tells the other nodes where this one is: at once by a request to each, and permanently by
 // an entry in the log that clients see, too.
 type announcer struct {
 	self     fsm.Node // what is published

@@ -43,8 +43,8 @@ func (b *batcher) newProposal(c *fsm.Command, size int) *proposal {
 	return &proposal{command: c, size: size, done: make(chan outcome, 1), ended: b.ended}
 }
 
-// pooledProposal is the memory that [Node.Apply] needs for a command.  It is more than all else that a write
-// allocates, so it is used again when the command was answered in time.
+// pooledProposal is the memory that [Node.Apply] needs for a command.  It is larger than all else
+// that a write allocates, so it is reused if the command completes within fastPathTimeout.
 type pooledProposal struct {
 	commands [1]fsm.Command
 	proposal
@@ -52,7 +52,7 @@ type pooledProposal struct {
 
 func newPooledProposal() any { return &pooledProposal{proposal: proposal{done: make(chan outcome, 1)}} }
 
-// free gives back a draft that nobody else refers to.
+// free returns d to the pool.  Nobody else may still refer to it.
 func (d *pooledProposal) free(pool *sync.Pool) {
 	clear(d.commands[:])
 	pool.Put(d)
@@ -80,7 +80,7 @@ type batcher struct {
 	prepare func(*fsm.View, fsm.Command) (fsm.Command, error)
 	now     func() time.Time // reads the wall clock, which may be wrong
 	clock   *termClock
-	observe func(took time.Duration, commands int) // hears of entries that landed; may be nil
+	observe func(took time.Duration, commands int) // is told of entries that completed; may be nil
 
 	queue   chan *proposal
 	pauses  chan chan struct{}            // run stands still until a channel that it got here is closed
@@ -89,7 +89,7 @@ type batcher struct {
 
 	inflight atomic.Int32      // entries in flight
 	wanted   atomic.Int64      // commands that run waits for; 0 if it does not
-	enough   chan struct{}     // gets a token when the queue has wanted commands, or when an entry has landed
+	enough   chan struct{}     // gets a token when the queue has wanted commands, or when an entry has completed
 	stall    storage.Stopwatch // runs while an entry is waited for, until one is committed
 
 	room     chan struct{} // has a token for each entry in flight
@@ -127,15 +127,14 @@ func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Resu
 // registrations take no view here, which makes them cheaper to apply (see [fsm.State]).
 func (b *batcher) isTooNew(k fsm.Kind) bool { return k.Format() > 0 && k.Format() > b.view().Format() }
 
-// fastPathTimeout is how long nearly all commands take at most.
+// fastPathTimeout is a bound on the latency of nearly all commands.
 const fastPathTimeout = 50 * time.Millisecond
 
-// begin puts a command into the queue, and waits for its result until soon.  It does not look at
-// the caller's context: the end of a context costs timers and locks as soon as somebody waits for
-// it, and hardly any command needs that.
+// begin enqueues a command and waits for its result for about fastPathTimeout.  It ignores the
+// caller's context: waiting on a context costs timers and locks, and hardly any command needs that.
 //
-// If there is no result yet, or an error, the caller goes on with [proposal.wait].  If the queue is
-// full, begin returns no proposal, and has done nothing.
+// If there is no result yet, or an error, the caller continues with [proposal.wait].  If the queue
+// is full, begin returns no proposal, and has done nothing.
 func (b *batcher) begin(d *pooledProposal, size int) (_ fsm.Result, done bool, p *proposal) {
 	if b.isTooNew(d.commands[0].Kind) {
 		return fsm.Result{Code: fsm.FormatNeeded}, true, nil
@@ -161,8 +160,8 @@ func (b *batcher) begin(d *pooledProposal, size int) (_ fsm.Result, done bool, p
 	return fsm.Result{}, false, p
 }
 
-// late returns a channel that is closed after 1 to 1.5 times soon.  Many commands share
-// one, and so its timer.
+// late returns a channel that is closed after 1 to 1.5 times fastPathTimeout.  Many commands share
+// one channel, and so one timer.
 func (b *batcher) late() <-chan struct{} {
 	for {
 		if c := b.overdue.Load(); c != nil {
@@ -235,12 +234,12 @@ func (b *batcher) run(ctx context.Context) {
 	}
 }
 
-// awaitBatch lets the next entry wait until as many commands are in the queue as the previous entry
-// had, or none is in flight.
+// awaitBatch delays the next entry until the queue has as many commands as the previous entry had,
+// or no entry is in flight.
 //
-// When the processors are busy, the commands of most callers are still on their way while there is
-// room for an entry, and an entry costs the three nodes as much as several commands.  Few callers
-// never wait here, and neither do many whose commands come faster than an entry lands.
+// When the CPUs are busy, most callers' commands are still on their way when there is room for an
+// entry, and an entry costs the nodes as much as several commands.  Few callers never wait here,
+// and neither do many whose commands arrive faster than entries commit.
 func (b *batcher) awaitBatch(previous int) {
 	if previous < largeBatch {
 		return
@@ -325,9 +324,9 @@ func (b *batcher) release() *proposal {
 	return nil
 }
 
-// prepared replaces a command that needs the state by the command that enters the log.  All entries
-// in flight land first, and the command comes first in its entry.  So the state is exactly the one
-// that the command will be applied to.
+// prepared replaces a command that depends on the state by the command that enters the log.  All
+// entries in flight complete first, and the command comes first in its entry.  So Prepare sees
+// exactly the state that the command will be applied to.
 func (b *batcher) prepared(p *proposal) bool {
 	for range maxInFlight - 1 {
 		b.room <- struct{}{}
@@ -371,7 +370,7 @@ func (b *batcher) pack(first *proposal) []*proposal {
 	}
 }
 
-// inflight is an entry that was proposed.
+// inflight is an entry that was proposed and is not applied yet.
 type inflight struct {
 	batch  []*proposal
 	start  time.Time
@@ -396,7 +395,8 @@ func (b *batcher) propose(batch []*proposal) inflight {
 	return inflight{batch: batch, start: start, future: b.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)}
 }
 
-// complete waits for the entry and answers its commands.  It reports whether they ran.
+// complete waits for the entry and delivers the outcomes of its commands.  It reports whether they
+// ran.
 func (f *inflight) complete() bool {
 	results, err := f.wait()
 	if err == nil && len(results) != len(f.batch) {
@@ -420,9 +420,9 @@ func (f *inflight) wait() ([]fsm.Result, error) {
 	return a.results, err
 }
 
-// awaitApplied returns what is known of a proposed entry.  An entry that was refused before it was in the
-// leader's own log can never be committed.  Any other entry may be, whatever raft answers: a disk
-// that reported an error may have it, and a new leader may have got it.
+// awaitApplied waits for a proposed entry.  An entry that raft refused before it was in the
+// leader's own log can never be committed (errNotRun).  After any other error it may be: a disk
+// that reported an error may have it, and so may the next leader.
 func awaitApplied(f raft.ApplyFuture) (applied, error) {
 	err := f.Error()
 	switch err {

@@ -70,7 +70,7 @@ func batching(t *testing.T, test func(t *testing.T, b *batcher, log heldLog, cal
 	})
 }
 
-// The second entry waits for as many commands as the first one has, or until that has landed.
+// The second entry waits for as many commands as the first one has, or until that has completed.
 func TestCrowdSharesEntries(t *testing.T) {
 	t.Parallel()
 	batching(t, func(t *testing.T, _ *batcher, log heldLog, call func(n int)) {

@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
-// bootstrapper makes a fresh node a member of a cluster.  It joins a cluster that some node knows of, or
-// forms a new one with other fresh nodes.
+// bootstrapper makes a fresh node a member of a cluster.  It joins a cluster that some node knows
+// of, or bootstraps a new one with other fresh nodes.
 type bootstrapper struct {
 	ctx      context.Context // ends when the node stops
 	self     peer
@@ -252,9 +252,9 @@ func (f *bootstrapper) watch(ctx context.Context, p *storage.Promise) error {
 	return f.promises.abandon(p.Cluster)
 }
 
-// poll asks the other members whether the abandoned cluster is dead or alive.  It is dead when so
-// many refuse that the rest is no majority.  It is alive when a majority is bound.  Both are for
-// good, and they exclude each other.
+// poll asks the other members whether an abandoned attempt is dead or alive.  It is dead when so
+// many refuse that the rest is no quorum, and alive when a quorum is bound.  Both outcomes are
+// final, and they exclude each other.
 func (f *bootstrapper) poll(ctx context.Context, p *storage.Promise) error {
 	refuse, bound := 1, 0 // this node refuses
 	for _, m := range p.Members {

@@ -79,7 +79,7 @@ func TestOverlappingSetsFormOneCluster(t *testing.T) {
 }
 
 // Two nodes have promised to a coordinator that never comes back.  They find that without them it
-// has no majority, and form a cluster with another.
+// has no quorum, and form a cluster with another.
 func TestCoordinatorIsGone(t *testing.T) {
 	t.Parallel()
 	addresses := freeAddresses(t, 4)
@@ -107,7 +107,7 @@ func TestCoordinatorIsGone(t *testing.T) {
 	}
 }
 
-// The coordinator is gone for good after one member was bound, and the other has given it up
+// The coordinator is gone permanently after one member was bound, and the other has given it up
 // already: the cluster lives all the same.
 func TestCoordinatorIsGoneButClusterLives(t *testing.T) {
 	t.Parallel()

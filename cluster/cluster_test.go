@@ -25,7 +25,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // limit is how long anything in these tests may take on a busy machine.
 const limit = 30 * time.Second
 
-// quick are time-outs for tests: short, but not so short that a busy machine elects all the time.
+// quick are timeouts for tests: short, but not so short that a busy machine elects all the time.
 var quick = timing{election: 250 * time.Millisecond, lease: 200 * time.Millisecond, request: time.Second, promiseTimeout: time.Second}
 
 // freeAddresses returns loopback addresses whose ports were free a moment ago.  Each has a host of

@@ -8,12 +8,13 @@ import (
 	"time"
 )
 
-// coalescer runs something for many callers at once.  Callers that come while a run is under way share
-// the next one, which begins after they asked.
+// coalescer shares one run of a function among concurrent callers.  Unlike with singleflight,
+// callers that arrive during a run share the next one, so each gets a result that was computed
+// after it asked.
 type coalescer struct {
 	Context context.Context // of the runs
 	Run     func(context.Context) (uint64, error)
-	// Try, if not nil, is a run that gives up after a moment.  A caller that finds no run under way
+	// Try, if not nil, is a run that gives up after a moment.  A caller that finds no run in flight
 	// calls it itself, which spares it the wait for another goroutine.
 	Try func() (result uint64, ok bool)
 	wg  sync.WaitGroup
@@ -26,14 +27,14 @@ type coalescer struct {
 
 type coalescedRun struct {
 	done  chan struct{}
-	soon  chan struct{} // closed after done, or when the round is as old as patience
+	soon  chan struct{} // closed after done, or when the round is as old as contextCheckAfter
 	timer *time.Timer   // closes soon
 	index uint64
 	err   error
 }
 
-// contextCheckAfter is how long callers wait before they look at their contexts.  The end of a context costs
-// timers and locks as soon as somebody waits for it, and hardly any round takes so long.
+// contextCheckAfter is how long callers wait before they check their contexts.  Waiting on a
+// context costs timers and locks, and hardly any run takes so long.
 const contextCheckAfter = 20 * time.Millisecond
 
 func newCoalescedRun() *coalescedRun {
@@ -66,7 +67,7 @@ func (r *coalescer) Do(ctx context.Context) (uint64, error) {
 	}
 }
 
-// try calls Try, unless a run is under way.
+// try calls Try, unless a run is in flight.
 func (r *coalescer) try() (uint64, bool) {
 	r.mu.Lock()
 	if r.Try == nil || r.running || r.ended {
@@ -87,7 +88,7 @@ func (r *coalescer) try() (uint64, bool) {
 	return r.Try()
 }
 
-// join returns the next round, and sees to it that it runs.  It returns nil after Wait.
+// join returns the next run, and makes sure that it starts.  It returns nil after Wait.
 func (r *coalescer) join() *coalescedRun {
 	r.mu.Lock()
 	defer r.mu.Unlock()

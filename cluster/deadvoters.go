@@ -7,11 +7,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// deadVoters finds those that have been dead for long, once a live node has taken their place.
+// deadVoters finds voters that have been dead for long and that a live node has replaced.
 //
-// One may leave only when the number of voters is even: without one of them, the others need one
-// node less for a majority, and can lose as many as before.  So three nodes of which one is dead
-// stay three.  When a new node gets its vote they are four, and the dead one leaves.
+// One may be removed only when the number of voters is even: the rest then need one node less for a
+// quorum, and tolerate as many failures as before.  So three nodes of which one is dead stay three.
+// When a new node is promoted they are four, and the dead one is removed.
 type deadVoters struct {
 	after time.Duration // zero or less keeps dead voters
 	now   func() time.Time

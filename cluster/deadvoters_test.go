@@ -21,11 +21,11 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 		{4, map[int]time.Duration{1: 2 * after}, "1"}, // the fourth one has taken its place
 		{4, map[int]time.Duration{1: after / 2}, ""},  // not for long enough
 		{4, nil, ""}, // all are well
-		{4, map[int]time.Duration{1: 2 * after, 2: 3 * after}, ""},  // no majority
+		{4, map[int]time.Duration{1: 2 * after, 2: 3 * after}, ""},  // no quorum
 		{5, map[int]time.Duration{1: 2 * after, 2: 3 * after}, ""},  // nobody has taken their places
 		{6, map[int]time.Duration{1: 2 * after, 2: 3 * after}, "2"}, // one has: the first to die leaves
 		{7, map[int]time.Duration{1: 2 * after, 2: 3 * after}, ""},  // the second one needs its own
-		{2, map[int]time.Duration{1: 2 * after}, ""},                // no majority
+		{2, map[int]time.Duration{1: 2 * after}, ""},                // no quorum
 	} {
 		v := newDeadVoters(after)
 		start := time.Now()

@@ -22,20 +22,20 @@ import (
 )
 
 // faultDetector has a new leader elected as soon as the present one is gone, long before raft's own
-// time-outs.  A follower misses its leader
+// timeouts.  A follower misses its leader
 //
 //   - when the connection to the leader has ended, and the leader's port refuses a new one: the
 //     process has ended;
 //   - when nothing has come from the leader for [timing.silence]: it hangs, or the network does.
 //
-// The follower then asks the other voters.  If a majority misses the leader, the one of them with
+// The follower then asks the other voters.  If a quorum misses the leader, the one of them with
 // the most complete log stands for election.  So a broken link between two nodes deposes nobody.
 //
-// When all nodes were started anew, they have no leader to miss.  Then the best node of a majority
+// When all nodes were started anew, they have no leader to miss.  Then the best node of a quorum
 // stands for election as soon as these have found each other.
 //
 // Nothing here is needed for safety or for progress: raft decides who is elected, and its own
-// time-outs go on.
+// timeouts go on.
 type faultDetector struct {
 	self      string // id of this node
 	raft      *raft.Raft
@@ -114,7 +114,7 @@ func (d *faultDetector) refuses(ctx context.Context, p peer) bool {
 
 // watchSilence looks for silence of the leader, until ctx ends.  It looks when half of the time
 // that is allowed may be over, and from then on every eighth of that time.  When it comes late
-// itself, this node stood still or is starved: messages of the leader may lie in its sockets, and
+// itself, this node was paused or is starved: messages of the leader may lie in its sockets, and
 // the time begins anew.
 func (d *faultDetector) watchSilence(ctx context.Context) {
 	defer socket.Timed()()
@@ -142,7 +142,7 @@ func (d *faultDetector) watchSilence(ctx context.Context) {
 			d.awake.Store(int64(time.Since(epoch)))
 		}
 		switch leader := d.watch.current(); {
-		case missed != nil && time.Since(replaced) > period: // or else two nodes that are no majority would ask each other all the time
+		case missed != nil && time.Since(replaced) > period: // or else two nodes that are no quorum would ask each other all the time
 			d.replace(ctx, *missed, "another node misses it, too")
 			replaced = time.Now()
 		case missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence():
@@ -165,7 +165,7 @@ func (d *faultDetector) silent() time.Duration {
 	return min(time.Since(heard), time.Since(epoch)-time.Duration(d.awake.Load()))
 }
 
-// replace makes this node stand for election if a majority misses the leader, and none of it is a
+// replace makes this node stand for election if a quorum misses the leader, and none of it is a
 // better candidate.  The zero peer stands for the first leader of nodes that are new.
 func (d *faultDetector) replace(ctx context.Context, leader peer, why string) {
 	if !d.replacing.TryLock() {
@@ -277,7 +277,7 @@ type claim struct {
 }
 
 // claim returns that of this node.  A stalled node yields to all others, since it would have to
-// hand leadership over at once.
+// transfer leadership at once.
 func (d *faultDetector) claim() claim {
 	if d.stall() != nil {
 		return claim{id: d.self}

@@ -12,14 +12,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// ReadEvents returns events of a durable topic, in their order, from the given number on: at least
-// one if there is one, and about maxBytes.  Without any it returns none, and no error.  If the
-// event from is gone it begins with the oldest.  The events belong to the caller.
+// ReadEvents returns events of a durable topic in order, from the offset from on: at least one if
+// there is one, and about maxBytes.  Without any it returns none, and no error.  If retention has
+// removed that event, it begins with the oldest.  The events belong to the caller.
 //
 // The topic is as this node has applied it, like [Node.LocalView].  [Node.Next] waits for more.
 //
-// What this node lacks comes from another one first.  The error is [ErrEventsLost] if none has it,
-// or [ErrStopped], or says what keeps the nodes from it until ctx ends.
+// Events that this node lacks are first fetched from another one.  The error is [ErrEventsLost] if
+// no node has them, or [ErrStopped], or says why the fetch failed until ctx ended.
 func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxBytes int) ([]fsm.Event, error) {
 	read := func() ([]fsm.Event, *segments.Damage) {
 		t, ok := n.LocalView().Topic(topic)
@@ -48,8 +48,9 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 	}
 }
 
-// Held is the state of the cluster at one moment, with the events that its topics had then.  They
-// stay on this node's disk until they were written, or for some minutes if nobody takes them.
+// Held is the state of the cluster at one moment, with the events that its topics had then.  The
+// events are pinned on this node's disk until they are written or released, or for some minutes at
+// most.
 type Held struct {
 	View *fsm.View
 	held *segments.Held
@@ -79,7 +80,7 @@ func (n *Node) Hold(ctx context.Context) (*Held, error) {
 // Hold is [Node.Hold].
 func Hold(ctx context.Context, n *Node) (*Held, error) { return n.Hold(ctx) }
 
-// Release lets go of the events.
+// Release unpins the events.
 func (h *Held) Release() { h.held.Release() }
 
 // WriteEvents writes all events as [Restore] reads them, and releases them.  What this node lacks

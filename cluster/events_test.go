@@ -223,7 +223,7 @@ func TestDamagedEvents(t *testing.T) {
 	}
 }
 
-// TestDamagedEventOfOnlyNode has one of three events damaged for good.  The others must outlive the
+// TestDamagedEventOfOnlyNode has one of three events damaged permanently.  The others must outlive the
 // node.
 func TestDamagedEventOfOnlyNode(t *testing.T) {
 	t.Parallel()

@@ -11,7 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
-// Formation is how far the nodes of [Options].Join are from being one cluster.
+// Formation is the progress of bootstrapping: how far the nodes of [Options].Join are from being
+// one cluster.
 type Formation struct {
 	// Forming says that this node is in no cluster yet.  Found is then the number of new nodes with
 	// the same Expect that it reaches, itself included.  Expected is [Options].Expect, or 0 if the

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// requestHandler answers requests of one kind.  From is the preamble of the node that asks.
+// requestHandler answers requests of one kind.  From is the hello of the node that asks.
 type requestHandler func(ctx context.Context, from *transport.Hello, body []byte) ([]byte, error)
 
 // responder answers the requests of other nodes.

@@ -13,11 +13,11 @@ import (
 const (
 	healthTimeout = 2 * time.Second // for the answer of another node
 	// readyTimeout bounds how long a node looks at itself.  It is shorter than healthTimeout, so
-	// that a node without a majority answers in time.
+	// that a node without a quorum answers in time.
 	readyTimeout = time.Second
 )
 
-// Health is what this node found out about a member just now.
+// Health is the result of a health check of one member.
 type Health struct {
 	Member         // Leader means that this node takes the member for the leader
 	Alive   bool   // the member answered
@@ -30,7 +30,7 @@ type Health struct {
 	LogStore LogStore
 }
 
-// healthChecker finds out how nodes are.
+// healthChecker runs health checks, and answers those of other nodes.
 type healthChecker struct {
 	id      string // of this node
 	store   LogStore
@@ -40,7 +40,7 @@ type healthChecker struct {
 	members *members
 }
 
-// check completes h with what the node says.
+// check fills in h with the member's reply.
 func (c *healthChecker) check(ctx context.Context, h *Health) {
 	body := []byte(nil)
 	if h.ID == c.id {

@@ -44,7 +44,7 @@ func (r *roster) put(m knownProcess) {
 	r.nodes[m.id] = m
 }
 
-// noteDurable notes that a node has all committed entries up to index on disk.
+// noteDurable records that a node has all committed entries up to index on disk.
 func (r *roster) noteDurable(id string, index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -54,8 +54,9 @@ func (r *roster) noteDurable(id string, index uint64) {
 	}
 }
 
-// incarnationGuard makes sure that one process runs each node.  It judges the processes that say they run
-// one, and ends this process if another one has taken its place.  DESIGN.md has the argument.
+// incarnationGuard ensures that only one process runs each node, even if its data directory was
+// cloned.  It judges the processes that claim to run a node, and stops this one if another has
+// taken its place.  DESIGN.md has the argument.
 type incarnationGuard struct {
 	self peer
 	last uint64 // index of the last log entry when the node was opened
@@ -78,8 +79,8 @@ func (a *incarnationGuard) process() process {
 	}
 }
 
-// recognize judges a process that says it runs a node.  It asks the process that ran the node
-// before whether it still does.  That takes an election time-out if nobody answers there.
+// recognize judges a process that claims to run a node.  It probes whether the node's previous
+// process still runs, which takes an election timeout if nothing answers there.
 func (a *incarnationGuard) recognize(p process) (transport.Status, string) {
 	if p.id == a.self.ID {
 		return a.judgeSelf(p)
@@ -119,8 +120,7 @@ func (a *incarnationGuard) verify(address string, r *transport.Reply) (transport
 	return a.recognize(process{id: r.ID, address: address, history: r.History, last: r.Last})
 }
 
-// isRunning reports whether a process runs the node at p's address that is not the one of incarnation
-// but.
+// isRunning reports whether the node answers at p's address with another incarnation than but.
 func (a *incarnationGuard) isRunning(p process, but uint64) bool {
 	if p.address == "" || p.history.Latest() == 0 {
 		return false
@@ -134,9 +134,10 @@ func (a *incarnationGuard) isRunning(p process, but uint64) bool {
 	return reply != nil && reply.ID == p.id && storage.History(reply.History).Latest() != but
 }
 
-// judgeSelf judges a process that says it runs this very node.  A process that runs already objects
-// to one that begins.  If both begin, the older one objects.  If both run, the log decides, since
-// this one may have been away while the others let the next one in.  So one of them stays.
+// judgeSelf judges a process that claims to run this very node, so that exactly one of the two
+// stays.  A running process rejects one that is starting.  If both are starting, the older one
+// rejects the other.  If both are running the log decides, since this one may have been partitioned
+// while the others admitted its successor.
 func (a *incarnationGuard) judgeSelf(p process) (transport.Status, string) {
 	own := a.process()
 	theirs, ours := p.history.Latest(), own.history.Latest()
@@ -146,16 +147,16 @@ func (a *incarnationGuard) judgeSelf(p process) (transport.Status, string) {
 	return transport.StatusDuplicate, fmt.Sprintf("node %s runs at %s", a.self.ID, own.address)
 }
 
-// introduce tells the other members that this process begins to run the node, before raft hears or
-// says anything.  One of them may object, or the process that runs the node already.  If nobody
-// answers, as when all were restarted, the node goes on.
+// introduce announces this process to the other members before raft sends or receives anything.  A
+// member may reject it, and so may a process that already runs the node.  If nobody answers, as
+// after a restart of the whole cluster, the node goes on.
 func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configuration, links *transport.Pool) error {
 	if len(a.process().history) == 1 {
 		return nil // this process made the directory, so that there is no copy yet
 	}
 	a.introducing.Store(true)
 	defer a.introducing.Store(false)
-	// A node that answers may need one election time-out for it, see recognize.
+	// A node that answers may need one election timeout for it, see recognize.
 	asking, cancel := context.WithTimeout(ctx, 2*a.opts.timing.election)
 	defer cancel()
 	targets := map[peer]bool{a.self: true}
@@ -187,7 +188,7 @@ func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configura
 	return context.Cause(ctx)
 }
 
-// refused hears why another node refused a connection of this one.
+// refused handles another node's refusal of a connection.
 func (a *incarnationGuard) refused(kind transport.ConnKind, r *transport.Reply, err error) {
 	switch {
 	case r.Status == transport.StatusDuplicate:
@@ -220,8 +221,8 @@ func (a *incarnationGuard) observe(changes []fsm.Change) {
 	}
 }
 
-// overrule ends what does not fit the incarnation of a node that the log has: connections with
-// another process, or this process.
+// overrule enforces the incarnation that the log has for a node: it closes the connections with any
+// other process, or stops this one.
 func (a *incarnationGuard) overrule(id string) {
 	logged := a.view().Incarnation(id)
 	if id != a.self.ID {

@@ -26,7 +26,7 @@ const (
 	maxDiagnoseInterval = 10 * time.Minute
 )
 
-// joinDiagnostics tells the people who run a node why it does not get into a cluster, or finds no leader.
+// joinDiagnostics logs, for operators, why a node cannot join a cluster or finds no leader.
 type joinDiagnostics struct {
 	ctx     context.Context // ends when the node stops
 	self    peer
@@ -40,9 +40,9 @@ type joinDiagnostics struct {
 	failure func() *string
 }
 
-// run logs why this node does not get in.  It does so once after a while without progress, and then
-// rarely.  A node that did get in checks once whether the others reach it: a leader would not
-// notice otherwise that its followers cannot.
+// run logs the reasons once after a while without progress, and then with exponential backoff.  A
+// node that has joined checks once whether the others can reach it: a leader would not otherwise
+// notice that its followers cannot.
 func (e *joinDiagnostics) run() {
 	wait, since, checked := diagnoseAfter, time.Now(), false
 	stage := e.stage()
@@ -238,7 +238,7 @@ func (e *joinDiagnostics) explainDialled(address string, err error) string {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return explain(err)
 	}
-	// A node answers a preamble at once.  Most other services wait for more bytes.
+	// A node answers a hello at once.  Most other services wait for more bytes.
 	ctx, cancel := context.WithTimeout(e.ctx, readyTimeout)
 	defer cancel()
 	conn, err := e.port.DialTCP(ctx, address)

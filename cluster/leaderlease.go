@@ -11,9 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// handleTerm answers a leader with raft's term on this node, and whether the leader has its pledge.
-// The question has the leader's term and the milliseconds that the pledge is to last, or nothing if
-// only the term is of interest.
+// handleTerm replies to a leader with this node's term, and whether it has granted a leader lease.
+// The request has the leader's term and the lease's duration in milliseconds, or is empty if only
+// the term is of interest.
 func handleTerm(p *raftext.LeaderLease, r *raft.Raft, body []byte) ([]byte, error) {
 	if len(body) == 0 {
 		return binary.AppendUvarint(nil, r.CurrentTerm()), nil
@@ -24,7 +24,7 @@ func handleTerm(p *raftext.LeaderLease, r *raft.Raft, body []byte) ([]byte, erro
 		return nil, err
 	}
 	given := r.CurrentTerm() == term && ms <= transport.MaxWaitMillis && p.Grant(time.Duration(ms)*time.Millisecond)
-	// The term is read after the pledge was given.  If raft begins an election of its own just now,
-	// either the answer has the new term, or the election waits for the end of the pledge.
+	// The term is read after the grant.  If raft starts an election just now, either the reply has
+	// the new term, or the election waits until the lease expires.
 	return varint.AppendBool(binary.AppendUvarint(nil, r.CurrentTerm()), given), nil
 }

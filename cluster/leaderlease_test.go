@@ -77,7 +77,7 @@ func (h *cellHistory) read(ctx context.Context, t *testing.T, client int, n *Nod
 }
 
 // Clients write and read by lease while leaders are cut off, depose each other without a reason and
-// hand over.  The others elect as early as they can, so that the pledges alone keep the old
+// hand over.  The others elect as early as they can, so that the leases alone keep the old
 // leader's reads from being stale.
 func TestLeaseHistory(t *testing.T) {
 	t.Parallel()

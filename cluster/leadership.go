@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// leadership runs a term each time that raft makes this node the leader, and does for other nodes
-// what only a leader can do.
+// leadership runs a [term] each time that raft makes this node the leader, and serves the requests
+// that only a leader can.
 type leadership struct {
 	config termConfig
 	dir    *storage.Dir
@@ -158,8 +158,8 @@ func (l *leadership) handleApply(ctx context.Context, entry []byte) ([]byte, err
 	return appendResult(nil, r), nil
 }
 
-// handleReadIndex gives a follower the index that its reads must wait for.  That takes no round if
-// the follower's voucher makes a majority, or if the body is not empty and the leader has a lease.
+// handleReadIndex returns the read index to a follower.  It needs no round if the follower's
+// voucher completes a quorum, or if the body is not empty and the leader has a lease.
 func (l *leadership) handleReadIndex(ctx context.Context, v voucher, body []byte) ([]byte, error) {
 	t, err := l.awaitTerm(ctx)
 	if err != nil {
@@ -187,14 +187,14 @@ func (l *leadership) handleNamed(ctx context.Context, body []byte,
 	return do(t, ctx, id)
 }
 
-// Lead waits until this node leads.  The context term ends when it does not lead any more; but the
-// end may come late, after another node has begun to lead.
+// Lead waits until this node leads.  The context term ends when it loses leadership, which may be
+// after another node has begun to lead.
 //
-// For what must not be done by two leaders there is until.  It returns a time before which no other
-// node can lead.  So what is surely done by then is done by the only leader.  Mostly that costs no
-// message.  The time is zero while there is no such promise, as when the members change: ask again
-// later.  An error means that no majority answers, or that the term is over.  If there is none, no
-// other node has led since the term began.  The promise holds as far as that of [Node.LeaseView].
+// Work that two leaders must not do at once uses until, which returns the end of the leader lease:
+// a time before which no other node can lead.  That usually costs no message.  The time is zero
+// while there is no lease, as during a membership change; ask again later.  An error means that no
+// quorum answers, or that the term is over.  Without an error, no other node has led since the term
+// began.  The lease assumes of clocks what [Node.LeaseView] does.
 func (n *Node) Lead(ctx context.Context) (term context.Context, until func(context.Context) (time.Time, error), err error) {
 	for {
 		changed := n.watch.changes.Channel()

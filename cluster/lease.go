@@ -21,10 +21,10 @@ func (t *term) renew(ctx context.Context, v voucher, ids []string) (gone []strin
 	return gone, nil
 }
 
-// Renew implements naming.Store.  It renews leases: each of them lasts for its TTL from now on, at
-// least.  It returns the ids of those that have ended or never were.
+// Renew implements naming.Store.  It renews leases, so that each lasts for at least its TTL from
+// now on.  It returns the ids of those that have expired or never existed.
 //
-// The errors are those of [Node.View].  The leases may have been renewed then, or not.
+// The errors are those of [Node.View].  After an error the leases may or may not have been renewed.
 func (n *Node) Renew(ctx context.Context, ids []string) (gone []string, err error) {
 	ctx, cancel := n.forward.bounded(ctx)
 	defer cancel()

@@ -16,11 +16,11 @@ const (
 	maxEndLeases = 500                    // in one command
 )
 
-// lessor counts the time of leases while this node leads, and ends those that nobody renewed.
+// lessor tracks the TTLs of leases while this node leads, and expires those that nobody renewed.
 //
-// Only the leader knows when a lease was renewed.  So a new leader counts each lease from the
-// moment at which it first sees the lease in its own term.  Every renewal that an earlier leader
-// has answered was sent before that.  So no lease ends too early, though it may end late.
+// Only the leader knows when a lease was renewed, so a new leader counts each lease from the moment
+// at which it first sees it.  Every renewal that an earlier leader acknowledged was sent before
+// that.  So no lease expires early, though it may expire late.
 type lessor struct {
 	view  func() *fsm.View
 	apply func(context.Context, fsm.Command) (fsm.Result, error)
@@ -31,7 +31,7 @@ type lessor struct {
 	terms   map[string]*leaseTerm // by lease
 	ending  map[string]bool       // leases that are being ended
 	seen    *fsm.View             // whose leases the terms are; nil if there is no such view
-	due     time.Time             // no tenure ends before it
+	due     time.Time             // no term ends before it
 }
 
 // leaseTerm is the time that a lease has left.
@@ -64,8 +64,8 @@ func (l *lessor) Run(ctx context.Context) {
 	}
 }
 
-// wake learns how long a tick took.  When the process or its machine stood still, renewals may wait
-// in its sockets.
+// wake records how long a tick took.  Time in which the process or its machine was paused counts
+// for no lease, since renewals may be waiting in its sockets.
 func (l *lessor) wake(took time.Duration) {
 	if late := took - leaseTick; late > leaseTick {
 		l.mu.Lock()

@@ -70,8 +70,8 @@ func (m *machine) eventBytes() int64 { return m.written() - m.eventMark.Load() }
 // Apply implements raft.FSM.
 func (m *machine) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
 
-// ApplyBatch implements raft.BatchingFSM.  After an entry that cannot be applied it applies
-// nothing, since a replica that skips an entry is no replica.
+// ApplyBatch implements raft.BatchingFSM.  After an entry that cannot be applied it applies nothing
+// more, since a replica that skips an entry diverges.
 func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	m.mu.Lock()
 	failed := m.failed
@@ -236,7 +236,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 
 func (m *machine) restore(r io.Reader) (index uint64, err error) {
 	buffered := bufio.NewReader(r)
-	// Readers rely on the state never going back.  raftext.Transport.skip keeps such snapshots away.
+	// Readers rely on the state never going back.  Package raftext keeps such snapshots away.
 	if index, ok := storage.PeekIndex(buffered); ok && index < m.index() {
 		return 0, fmt.Errorf("%w: snapshot up to entry %d, but entry %d is applied", ErrDiverged, index, m.index())
 	}

@@ -70,7 +70,7 @@ func (m *members) runs() bool {
 	}
 }
 
-// commit returns what the field Commit of [pipeline.Leader] must.
+// commit returns raft's commit index, and its term as of a moment after that.
 func (m *members) commit() (index, term uint64) {
 	if !m.runs() {
 		return 0, 0
@@ -106,8 +106,8 @@ func (m *members) server(id string) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// maybePromoted reports whether a candidate has got its vote in an entry that this node does not have
-// yet. Its log goes further then, and this node has no leader who could send the entry.
+// maybePromoted reports whether a candidate may have become a voter in an entry that this node does
+// not have yet.  Its log is longer then, and this node has no leader to send that entry.
 func (m *members) maybePromoted(candidate raft.ServerID, last uint64) bool {
 	if !m.runs() {
 		return false // raft is about to run, and the candidate asks again
@@ -136,7 +136,7 @@ func (m *members) currentAddress(id raft.ServerID, known raft.ServerAddress) raf
 	return configured
 }
 
-// learn takes a member's word for its own address.
+// learn records the address that a member has announced.
 func (m *members) learn(p peer) {
 	s, ok := m.server(p.ID)
 	if _, err := transport.CheckAddress(p.Address); !ok || err != nil {

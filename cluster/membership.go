@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// A nonvoter gets its vote when it was seen promoteAfter times in a row within promoteWithin
+// A nonvoter is promoted when it was seen promoteAfter times in a row within promoteWithin
 // entries of the leader's commit index.
 const (
 	promoteWithin = 100
@@ -41,8 +41,8 @@ func (t *term) maintain() {
 	}
 }
 
-// reconcile does what one member needs: it takes it out of the configuration if it has a tombstone
-// (earlier versions write that first), writes a new address there, or gives a nonvoter its vote.
+// reconcile does what one member needs.  It removes it from the configuration if it has a tombstone
+// (earlier versions write that first), updates its address, or promotes it to a voter.
 func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	id := string(s.ID)
 	if v, ok := t.view().Node(id); ok && v.Removed {
@@ -72,9 +72,9 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	return t.change(func() raft.IndexFuture { return t.raft.AddVoter(s.ID, s.Address, 0, enqueueTimeout) })
 }
 
-// wantsEvents reports whether a node still has to get events of topics.  It gets no vote before
-// that: an acknowledged event is to be on the disks of a majority, and its place in the log may be
-// gone.
+// wantsEvents reports whether a node still has to fetch events of topics.  It is not promoted
+// before that: an acknowledged event must be on the disks of a quorum, and its log entry may be
+// compacted.
 func (t *term) wantsEvents(ctx context.Context, s raft.Server) bool {
 	body, err := t.members.call(ctx, peer{string(s.ID), string(s.Address)}, requestWanted, nil, nil)
 	if errors.Is(err, errAnswer) {
@@ -107,7 +107,7 @@ func (t *term) put(id raft.ServerID, a raft.ServerAddress, s raft.ServerSuffrage
 	})
 }
 
-// remove takes a node out of the cluster for good.
+// remove takes a node out of the cluster permanently.
 //
 // The node leaves the configuration first, and gets its tombstone in the state after that.  A
 // tombstone stops the node and makes the others refuse it, so it must not be written while a quorum
@@ -161,7 +161,7 @@ func (t *term) finishRemovals() error {
 	return nil
 }
 
-// checkQuorumWithout returns an error unless a majority of the voters without that node answers.
+// checkQuorumWithout returns an error unless a quorum of the voters without that node answers.
 func (t *term) checkQuorumWithout(ctx context.Context, id string) error {
 	others := t.otherVoters(id)
 	voters, answer := len(others), 0

@@ -20,7 +20,7 @@ type status struct {
 	peer
 	cluster   string // committed cluster id, empty if not known
 	promise   string // cluster that the node is promised to, or joins
-	bound     bool   // the promise holds for good
+	bound     bool   // the promise holds permanently
 	fresh     bool   // the node has no data, and is free to take part in forming a cluster
 	round     uint64 // see storage.Identity.Round
 	expect    uint64 // [Options].Expect

@@ -89,7 +89,7 @@ func TestSendRefuses(t *testing.T) {
 	}
 }
 
-// The sender of a message to a node that ends does not hang; one to a node that is down was surely
+// The sender of a message to a node that ends does not hang; one to a node that is down was certainly
 // not handled.
 func TestSendToDeadNode(t *testing.T) {
 	t.Parallel()

@@ -24,8 +24,8 @@ import (
 
 // Node is a running node.  Its methods are safe for concurrent use.
 //
-// The node itself starts and stops its parts, and answers its users.  Each part has one duty and
-// gets what it needs handed in; none knows the node.
+// It starts and stops its components, and serves its callers.  Each component has one job and gets
+// its dependencies passed in; none refers back to the node.
 type Node struct {
 	opts   Options
 	self   peer
@@ -57,7 +57,7 @@ type Node struct {
 	health       *healthChecker
 	repairer     *segments.Repairer
 	responder    *responder
-	proposals    sync.Pool // of *draft
+	proposals    sync.Pool // of *pooledProposal
 
 	leaving   atomic.Bool     // set when Shutdown has begun
 	ctx       context.Context // ends when the node stops; its cause is why
@@ -71,8 +71,8 @@ type Node struct {
 // errClosed is the cause when the node was told to stop.
 var errClosed = errors.New("closed")
 
-// Open starts a node and returns when it listens; it may not have a leader yet.  The end of ctx
-// stops Open, but not a node that is open.
+// Open starts a node and returns when it listens; it may not have a leader yet.  Canceling ctx
+// aborts Open, but does not stop a node that is open.
 func Open(ctx context.Context, opts Options) (*Node, error) {
 	if err := opts.check(); err != nil {
 		return nil, err
@@ -89,8 +89,8 @@ func Open(ctx context.Context, opts Options) (*Node, error) {
 	return n, nil
 }
 
-// open makes the parts in the order in which they need each other.  Other nodes can connect as soon
-// as the stream has started; what needs raft waits for [members.run].
+// open creates the components in dependency order.  Other nodes can connect as soon as the port has
+// started; whatever needs raft waits for [members.run].
 func (n *Node) open(ctx context.Context) (err error) {
 	if n.disk, err = openDisk(&n.opts); err != nil {
 		return err
@@ -248,8 +248,8 @@ func (n *Node) connect() {
 	n.responder.handlers = n.handlers()
 }
 
-// handlers returns what this node does for others.  Requests for the leader are refused by a node
-// that does not lead: the node that asks finds the leader itself.
+// handlers returns the handlers for requests of other nodes.  A node that does not lead refuses
+// requests for the leader, and the sender finds the leader itself.
 func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 	e := n.joinDiagnostics()
 	return map[transport.RequestKind]requestHandler{
@@ -329,7 +329,7 @@ func (n *Node) joinDiagnostics() *joinDiagnostics {
 	}
 }
 
-// status returns what this node tells of itself.
+// status returns this node's encoded [status].
 func (n *Node) status() []byte {
 	id := n.disk.Dir.Identity()
 	s := status{
@@ -437,7 +437,7 @@ func (n *Node) releaseAll() {
 	}
 }
 
-// applied is told of each new state by the state machine.
+// applied is the state machine's callback for each new state.
 func (n *Node) applied(v *fsm.View) {
 	dir := n.disk.Dir
 	if id := v.ClusterID(); id != "" && dir.Identity().Cluster == "" {
@@ -454,7 +454,7 @@ func (n *Node) applied(v *fsm.View) {
 	}
 }
 
-// ID returns the node's id, which was minted when the data directory was made.
+// ID returns the node's id, which was generated with its data directory.
 func (n *Node) ID() string { return n.self.ID }
 
 // Address returns the address at which other nodes reach this one.
@@ -464,8 +464,8 @@ func (n *Node) Address() string { return n.self.Address }
 // Another node may have taken over since: only what goes through the log is safe.
 func (n *Node) IsLeader() bool { return n.leadership.isLeader() }
 
-// Done returns a channel that is closed when the node has stopped, by itself or because it was told
-// to. Err then says why.
+// Done returns a channel that is closed when the node has stopped, for whatever reason.  [Node.Err]
+// then says why.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
 // Err returns why the node stopped: [ErrDamaged], [ErrRemoved], [ErrWrongCluster], [ErrDuplicate],
@@ -489,8 +489,8 @@ func (n *Node) Close() error {
 	return n.abandoned
 }
 
-// Shutdown hands leadership over if this node has it, then stops the node.  When ctx ends it stops
-// the node at once.
+// Shutdown stops the node gracefully: if it leads, it transfers leadership first.  When ctx ends it
+// stops the node at once.
 func (n *Node) Shutdown(ctx context.Context) error {
 	n.leaving.Store(true)
 	if t, err := n.leadership.term(); err == nil {
@@ -511,11 +511,12 @@ func (n *Node) Shutdown(ctx context.Context) error {
 }
 
 // Apply implements naming.Store.  It runs a command at most once, wherever the leader is and even
-// if the leader changes meanwhile, and returns the result when it cannot be lost any more.  It
-// tries until ctx ends, or for 10 s if ctx has no deadline.  It may look at ctx only after 50 ms: a
-// command whose ctx has ended by then may run.  A command without a session gets one of this node.
+// across a change of leader, and returns the result when a quorum has it on disk.  It retries until
+// ctx ends, or for 10 s if ctx has no deadline.  It may check ctx only after 50 ms, so a command
+// whose ctx has ended by then may still run.  A command without a session (its idempotency key)
+// gets one from this node.
 //
-// The error is [ErrNoLeader] or [ErrStopped] if the command surely did not run, and
+// The error is [ErrNoLeader] or [ErrStopped] if the command certainly did not run, and
 // [ErrUnknownOutcome] if it may have run, each with ctx's cause.  Any other error comes from
 // Prepare or says what is wrong with the command, which did not run.
 func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
@@ -556,12 +557,13 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 
 func (n *Node) newSession() string { return n.self.ID + "/" + rand.Text()[:13] }
 
-// Ready returns nil if a leader is known, and this node has a vote and has applied what the leader
-// had committed when asked.  Else it returns the reason.  It does not wait for a leader.
+// Ready is the readiness check.  It returns nil if a leader is known, this node is a voter, and it
+// has applied what the leader had committed at the time of the call.  It does not wait for a
+// leader.
 //
-// A leader that takes no writes is not ready either: it is the node to look at, and updates stop
-// there. Its followers stay ready, since they answer reads, and no other node would take the
-// writes.
+// A leader that cannot commit writes is not ready either, so that operators look at it and rolling
+// upgrades stop there.  Its followers stay ready: they serve reads, and no other node would accept
+// the writes.
 func (n *Node) Ready(ctx context.Context) error {
 	ctx, cancel := n.forward.bounded(ctx)
 	defer cancel()

@@ -19,12 +19,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Profile is a set of time-outs.
+// Profile is a set of timeouts.
 type Profile string
 
-// The profiles.  The time-out is that of raft's elections.  A leader is replaced when it has been
+// The profiles.  The timeout is that of raft's elections.  A leader is replaced when it has been
 // silent for half of it, but at least 200 ms, and at once when its process has ended.  A leader
-// that does not reach a majority stops leading after the time-out or less.
+// that does not reach a quorum stops leading after the timeout or less.
 const (
 	ProfileLAN     Profile = "lan"     // 250 ms: machines of one network
 	ProfileDefault Profile = "default" // 500 ms; what the empty Profile means
@@ -79,21 +79,21 @@ type Options struct {
 	// address may be among them.  A name with several addresses means all of them.
 	Join    []string
 	Profile Profile
-	// TLS secures the traffic between nodes, in both directions.  It needs a certificate, and
-	// RootCAs and ClientCAs that tell which nodes to trust.  Nil means plain TCP, which is refused
-	// on other than loopback addresses unless Insecure is set.
+	// TLS enables mTLS between nodes.  It needs a certificate, and RootCAs and ClientCAs with the
+	// CAs to trust.  Nil means plain TCP, which is refused on other than loopback addresses unless
+	// Insecure is set.
 	TLS *tls.Config
 	// TLSSource, when not nil, returns what TLS would be.  It is called at each handshake, for
 	// certificates that change.
 	TLSSource func() *tls.Config
-	// NodeURI is the URI that certificates of nodes have among their alternative names
-	// (subjectAltName).  Nobody without it is let in.  Empty means [DefaultNodeURI].  Clusters that
-	// share an authority need one URI each.
+	// NodeURI is the URI that certificates of nodes have among their subject alternative names.
+	// Peers without it are rejected.  Empty means [DefaultNodeURI].  Clusters that share a CA need
+	// one URI each.
 	NodeURI string
-	// TLSOptional also takes nodes without TLS, and dials nodes without it if they say that they
-	// have none.  It is for the time in which a running cluster changes from plain TCP to TLS, or
-	// back.  [Stats.PlainConns] tells when that is over.  Beyond loopback addresses it needs
-	// Insecure, too.
+	// TLSOptional also accepts nodes without TLS, and dials without it those that say they have
+	// none.  It is for migrating a running cluster from plain TCP to TLS, or back;
+	// [Stats.PlainConns] shows when that is complete.  Beyond loopback addresses it needs Insecure,
+	// too.
 	TLSOptional bool
 	Insecure    bool
 
@@ -117,22 +117,21 @@ type Options struct {
 	// no more.  It may keep the body.  Nil refuses messages.  Message may be called before Open has
 	// returned.
 	Message func(ctx context.Context, from string, body []byte) ([]byte, error)
-	// Changes is told what each log entry changed, see [fsm.State.Observe].  It may be called
-	// before Open has returned.
+	// Changes is called with what each log entry changed, see [fsm.State.Observe].  It may be
+	// called before Open has returned.
 	Changes func(changes []fsm.Change)
-	// Ready tells other nodes whether this one is ready, see [Node.Health].  Nil means
+	// Ready is the readiness check that [Node.Health] reports to other nodes.  Nil means
 	// [Node.Ready].
 	Ready func(ctx context.Context) error
-	// Observer hears of what takes time.  [Node.Stats] tells the rest.
+	// Observer receives timings.  [Node.Stats] has the other figures.
 	Observer Observer
 
 	stopping func() bool // for raft's log; set by Open
 
-	// These are for tests.  timing replaces what Profile says.  raftConfig changes raft's
-	// configuration.  cut isolates the node while it returns true.  disk puts faults between the
-	// node and its log.  dial connects to other nodes.  format makes the node one of an earlier
-	// version.  space tells size and free bytes of the disk that a path is on.  wall reads the wall
-	// clock.
+	// These are for tests, and are where a simulation takes over: network is all listening, dialing
+	// and resolving; disk wraps the log store, and space reports a disk's size and free bytes; wall
+	// reads the wall clock.  timing overrides Profile, raftConfig changes raft's configuration, cut
+	// isolates the node while it returns true, and format makes the node claim an earlier version.
 	timing     *timing
 	raftConfig func(*raft.Config)
 	cut        func() bool
@@ -143,32 +142,30 @@ type Options struct {
 	wall       func() time.Time
 }
 
-// Observer hears what a node does, for metrics.  The metrics of hashicorp/raft itself do not do:
-// they belong to the process, and do not tell one node from another.
+// Observer receives a node's events, for metrics.  The metrics of hashicorp/raft do not suffice:
+// they are global to the process, and do not distinguish nodes.
 //
-// Functions that are nil are not called.  The others are called by several goroutines, and must be
-// quick.
+// Nil functions are skipped.  The others are called by several goroutines, and must not block.
 type Observer struct {
-	// LogWritten hears of entries that were written to the log and synced, or could not be.
+	// LogWritten is called after each write to the log, with its sync, whether or not it failed.
 	LogWritten func(took time.Duration, entries, bytes int, err error)
-	// Committed hears, on the leader, of each log entry that is committed and applied, and how many
-	// commands it had.
+	// Committed is called on the leader for each log entry that is committed and applied, with the
+	// number of its commands.
 	Committed func(took time.Duration, commands int)
-	// Snapshot hears of each snapshot that was written, or could not be.  The snapshot may be this
-	// node's own, or one that the leader sent.
+	// Snapshot is called after each attempt to write a snapshot, this node's own or the leader's.
 	Snapshot func(took time.Duration, bytes int64, err error)
 }
 
 // timing is what a profile means.
 type timing struct {
-	election       time.Duration // heartbeat and election time-out
+	election       time.Duration // heartbeat and election timeout
 	lease          time.Duration // at most election
 	request        time.Duration // of a raft message, and of one try of a node-to-node request
 	promiseTimeout time.Duration // how long a coordinator may be silent before its promise is given up
 }
 
 // silence returns how long a leader may be silent before the others replace it.  It is shorter than
-// raft's own time-out: a node that has begun an election by itself cannot be told to hurry.
+// raft's own timeout: a node that has begun an election by itself cannot be told to hurry.
 //
 // A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
 // packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
@@ -182,8 +179,8 @@ func (t *timing) silence() time.Duration {
 // fifth of the election timeout, and leaders of older versions after a quarter.
 func (t *timing) heartbeat() time.Duration { return t.election / 4 }
 
-// leaderLease returns how long voters stay with a leader that asks for it.  Even with reads by lease, a
-// crash of the leader costs no more than this on top.
+// leaderLease returns how long a voter's lease to its leader lasts.  With lease reads, a crash of
+// the leader delays writes by at most this much more.
 func (t *timing) leaderLease() time.Duration { return t.election / 5 }
 
 func (p Profile) timing() (timing, error) {
@@ -258,8 +255,8 @@ func (o *Options) check() error {
 	return o.checkJoin()
 }
 
-// CheckName refuses names of nodes that could be taken for an id, and those that do not fit into a
-// line.
+// CheckName rejects a node name that looks like an id, is too long, or has other characters than
+// letters, digits, dots, dashes and underscores.
 func CheckName(name string) error {
 	if mintedID.MatchString(name) {
 		return fmt.Errorf("cluster: name %q looks like the id of a node", name)
@@ -302,7 +299,7 @@ func (o *Options) newRaftConfig(id string, led chan<- bool) *raft.Config {
 	c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout =
 		o.timing.election, o.timing.election, o.timing.lease
 	c.CommitTimeout = commitTimeout
-	c.MaxAppendEntries = 64 // see also pipeline.LimitBytes
+	c.MaxAppendEntries = 64 // see also split in package raftext
 	// Raft's own batching of waiting entries is not needed, since an entry holds many commands.
 	// And when raft shuts down it never answers what waits in the buffered channel that it would
 	// use.

@@ -44,7 +44,7 @@ type vote byte
 
 const (
 	voteHolds   vote = 0 // the node is promised, and may yet be bound
-	voteBound   vote = 1 // the node is bound, for good
+	voteBound   vote = 1 // the node is bound, permanently
 	voteRefuses vote = 2 // the node will never be bound
 )
 
@@ -82,7 +82,7 @@ func (p *promises) give(to storage.Promise, round uint64) error {
 	})
 }
 
-// bind ties this node to a cluster for good, or says why it cannot.  It returns the promise, or nil
+// bind ties this node to a cluster permanently, or says why it cannot.  It returns the promise, or nil
 // if there was none.
 func (p *promises) bind(cluster string) (bound *storage.Promise, err error) {
 	err = p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
@@ -184,8 +184,8 @@ func (p *promises) handlePromise(body []byte) error {
 
 // handleRefuse tells another member of an abandoned promise where this node stands.
 //
-// A node that refuses does so for good.  It is not promised to that cluster, and it goes to the
-// next round, so that a request for the promise that is still under way comes too late.
+// A node that refuses does so permanently.  It is not promised to that cluster, and it goes to the
+// next round, so that a request for the promise that is still in flight comes too late.
 func (p *promises) handleRefuse(body []byte) ([]byte, error) {
 	cluster, err := parseString(body)
 	if err != nil {

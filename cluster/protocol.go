@@ -10,6 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
+// The kinds of requests between nodes.  The numbers are part of the node protocol, and never
+// change.  Requests share one multiplexed connection for each pair of nodes and direction; only the
+// leader's read-index requests have another one.  DESIGN.md says why core does not carry them.
 const (
 	requestStatus    transport.RequestKind = 1
 	requestPromise   transport.RequestKind = 2
@@ -25,7 +28,7 @@ const (
 	requestProgress  transport.RequestKind = 12
 	requestLead      transport.RequestKind = 13
 	// requestHealth asks a node whether it is ready, which leader it knows, and how far its state
-	// is.  It is answered without a majority.
+	// is.  It is answered without a quorum.
 	requestHealth transport.RequestKind = 14
 	// requestReach asks a node to dial back to the address that the asking node advertises.  The
 	// answer is empty if that node answered there, and else says what is wrong.

@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// peerOfVersion answers each preamble as a node with another version of the protocol does.
+// peerOfVersion answers each hello as a node with another version of the protocol does.
 func peerOfVersion(t *testing.T, version byte) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -16,19 +16,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// readIndexer makes sure that this node still leads, as a read index needs it (Raft thesis, section
-// 6.4).  It sends a message of its own to every voter.
+// readIndexer confirms that this node still leads, as a read index requires (Raft thesis, section
+// 6.4).  It sends the voters a request of its own.
 //
-// Raft's VerifyLeader does not do.  It counts any answer to a heartbeat that arrives after the
-// question, also one to a heartbeat sent before it.  A leader that slept (SIGSTOP, a swapped-out
-// process) finds such old answers in its sockets and believes that it still leads.
+// Raft's VerifyLeader is not enough.  It counts any heartbeat reply that arrives after the call,
+// even to a heartbeat sent before it.  A leader that was suspended (SIGSTOP, swapping) finds such
+// old replies in its sockets and believes that it still leads.
 //
-// A voter answers with its term.  Say that a majority had not gone beyond the leader's term at some
-// time after the question came.  Then nobody was elected with a higher term before the question: an
-// election needs the votes of a majority, and whoever votes is in the new term.
+// A voter replies with its term.  If a quorum had not gone beyond the leader's term at some time
+// after the read began, nobody was elected in a higher term before the read: an election needs the
+// votes of a quorum, and whoever votes is in the new term.
 //
-// For reads by lease a round also asks for pledges.  While those of a majority last, no further
-// round is needed.
+// For lease reads a round also asks the voters for a leader lease.  While the leases of a quorum
+// last, no further round is needed.
 type readIndexer struct {
 	ctx     context.Context // the term's
 	id      string          // of this node
@@ -47,29 +47,29 @@ type readIndexer struct {
 	voters  map[raft.ServerID]*voter
 	deposed bool // some voter has a higher term
 
-	leasing      uint64    // the last round that asks for pledges
+	leasing      uint64    // the last round that asks for leases
 	leaseEnd     time.Time // zero without a lease
 	grantedUntil time.Time // until when voters may refuse to elect another leader
 	suspended    int       // how many changes go on during which there must be no lease
 	settled      time.Time // when the last of them ended
 }
 
-// voter is another voter, as the confirmer knows it.
+// voter is another voter, as the readIndexer knows it.
 type voter struct {
 	id   raft.ServerID
 	wake chan struct{} // of size 1; tells poll that a round waits for the voter
 
-	// A round that gets turn at once asks the voter itself.  Else poll does, and it also takes over
-	// when the answer is late.
+	// A round that gets this lock at once asks the voter itself.  Otherwise serveVoter does, and it
+	// also takes over when the reply is late.
 	asking  sync.Mutex      // guards the next three
 	line    *transport.Line // nil if there is no connection
-	pending uint64          // the round that the question under way is for; 0 if there is none
+	pending uint64          // the round that the question in flight is for; 0 if there is none
 	sent    time.Time       // when that question was
 
 	// readIndexer.mu guards the rest.
 	known   uint64        // the last round that this voter has confirmed
-	granted uint64        // the last round for which it has given its pledge
-	took    time.Duration // until the last answer came; a long time while a question is under way, or was in vain
+	granted uint64        // the last round for which it has given its lease
+	took    time.Duration // until the last answer came; a long time while a question is in flight, or was in vain
 }
 
 // round returns the leader's commit index after it has confirmed that this node leads.  All changes
@@ -94,9 +94,9 @@ func (c *readIndexer) leased() (index uint64, ok bool) {
 	return index, time.Until(end) > 0 && c.leads()
 }
 
-// try returns what round does, if the voters that are asked first answer within hedgeAfter.  Where
-// they mostly do not, it would only delay the round that has to follow, so it does nothing after a
-// slow one.
+// try is round with a timeout of hedgeAfter, for the voters that are asked first.  Where those are
+// usually slower, it would only delay the round that has to follow, so it does nothing after a slow
+// round.
 func (c *readIndexer) try() (index uint64, ok bool) {
 	if !c.quick.Load() {
 		return 0, false
@@ -138,8 +138,8 @@ func (c *readIndexer) confirm(ctx context.Context, lease bool) (uint64, error) {
 	return index, nil
 }
 
-// extendLease notes that a majority has given pledges after began.  A tenth of the time is left for
-// clocks that run at different speeds.
+// extendLease records that a quorum has granted leases after began.  A tenth of their duration is
+// the margin for clock drift.
 func (c *readIndexer) extendLease(began time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,9 +148,9 @@ func (c *readIndexer) extendLease(began time.Time) {
 	}
 }
 
-// suspendLease ends the lease, and keeps this node from getting another one until resume is called.
-// That is needed while the voters change, since a majority of the new ones need not have granted
-// anything, and while this node hands leadership over.
+// suspendLease drops the lease, and prevents a new one until resume is called.  That is needed
+// during a leadership transfer, and during a membership change, since a quorum of the new voters
+// need not have granted anything.
 func (c *readIndexer) suspendLease() (resume func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -180,9 +180,9 @@ func (c *readIndexer) awaitLeaseExpiry(ctx context.Context) bool {
 	}
 }
 
-// A round asks as many voters as make a majority, those that answered fastest.  It asks the others
-// when these have not answered after hedgeAfter or cannot be asked at once, and now and then to
-// know how fast they are.
+// Rounds are hedged.  A round first asks only enough voters for a quorum, the fastest ones.  It
+// asks the others if these have not replied after hedgeAfter or cannot be asked at once, and
+// periodically to measure their latency.
 const (
 	hedgeAfter   = 2 * time.Millisecond
 	measureEvery = 64 // rounds
@@ -223,7 +223,7 @@ func (c *readIndexer) begin(servers []raft.Server, lease bool) (number uint64, f
 	}
 	others := c.othersLocked(servers)
 	slices.SortFunc(others, func(a, b *voter) int { return cmp.Compare(a.took, b.took) })
-	enough := (len(others) + 1) / 2 // this node is the one more that a majority needs
+	enough := (len(others) + 1) / 2 // this node is the one more that a quorum needs
 	if c.asked%measureEvery == 0 {
 		for _, v := range others[enough:] {
 			wakeUp(v.wake)
@@ -282,7 +282,8 @@ func (c *readIndexer) isDeposed() bool {
 	return c.deposed
 }
 
-// serveVoter asks one voter until the term ends.  One question serves all rounds that began before it.
+// serveVoter sends one voter its requests until the term ends.  One request serves all rounds that
+// began before it.
 func (c *readIndexer) serveVoter(v *voter) {
 	for {
 		select {
@@ -327,7 +328,7 @@ func (c *readIndexer) askVoter(v *voter) bool {
 	return false
 }
 
-// hangUp ends the connection, if there is one.  The caller has v.turn.
+// hangUp closes the connection, if there is one.  The caller holds v.asking.
 func (v *voter) hangUp() {
 	if v.line != nil {
 		v.line.Close()
@@ -335,7 +336,7 @@ func (v *voter) hangUp() {
 	v.line, v.pending = nil, 0
 }
 
-// send asks a voter for its term, and for its pledge if a round wants that.  The caller has v.turn.
+// send asks a voter for its term, and for a lease if a round wants one.  The caller holds v.asking.
 func (c *readIndexer) send(v *voter) {
 	c.mu.Lock()
 	number := c.asked // read before the question is sent: rounds that begin later need another one
@@ -351,7 +352,8 @@ func (c *readIndexer) send(v *voter) {
 	}
 }
 
-// receive reports whether the question under way was answered by that time.  The caller has v.turn.
+// receive reports whether the pending request was answered by that time.  The caller holds
+// v.asking.
 func (c *readIndexer) receive(v *voter, until time.Time) bool {
 	if v.pending == 0 {
 		return false
@@ -362,7 +364,7 @@ func (c *readIndexer) receive(v *voter, until time.Time) bool {
 	}
 	f := transport.NewReader(body)
 	theirs := f.Uint()
-	granted := f.More() && f.Bool() // an older version gives no pledges
+	granted := f.More() && f.Bool() // an older version gives no leases
 	if err != nil || code(kind) != codeOK || f.End() != nil {
 		v.hangUp()
 		return false

@@ -10,13 +10,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
-// Recover makes the directory of a stopped node that of the only member of a new cluster, which has
-// the state of [ReadStopped], and the events of its topics.  It is for a cluster that has lost the
-// majority of its nodes for good.  As after [Restore] no other node of the old cluster can join,
+// Recover turns the directory of a stopped node into that of the only member of a new cluster, with
+// the state of [ReadStopped] and the events of its topics.  It is for a cluster that has
+// permanently lost its quorum.  As after [Restore], no other node of the old cluster can join,
 // should one come back after all.
 //
-// The directory keeps its kind of log store.  What was in it moves to a new one in it, old.  A crash in the midst leaves a directory
-// that no node starts on; the data is in old then.
+// The directory keeps its kind of log store.  Its previous content moves to the subdirectory old.
+// A crash in the midst leaves a directory that no node starts on, with the data in old.
 func Recover(dir string) (id Identity, old string, err error) {
 	d := storage.DirAt(dir)
 	if err := d.LockExisting(); err != nil {
@@ -45,8 +45,8 @@ func Recover(dir string) (id Identity, old string, err error) {
 	return id, old, nil
 }
 
-// readWithEvents is read, and has all events on disk that the log has.  They stay where they are:
-// the old state, should it be used after all, writes over what comes after it.
+// readWithEvents is readDir that also writes the log's events to their files.  The files stay in
+// place: the old state, should it be used after all, overwrites what comes after it.
 func readWithEvents(d *storage.Dir) (*Stopped, error) {
 	if _, err := os.Lstat(d.File(storage.IdentityFile)); err != nil {
 		return readDir(d, nil)

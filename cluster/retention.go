@@ -17,8 +17,8 @@ const (
 	diskAlarmTick = time.Second // how often a node looks at its disk; see also [diskAlarm].Grown
 )
 
-// expireEvents has events dropped that are too old, until ctx ends.  Only the leader does so.  clock
-// returns the cluster's time.
+// expireEvents enforces retention by age until ctx ends.  Only the leader runs it.  clock returns
+// the cluster's time.
 func expireEvents(ctx context.Context, clock func() int64, view func() *fsm.View, apply func(context.Context, fsm.Command) (fsm.Result, error)) {
 	for deadline.WaitTick(ctx, expireTick) {
 		now := clock()
@@ -31,8 +31,8 @@ func expireEvents(ctx context.Context, clock func() int64, view func() *fsm.View
 	}
 }
 
-// diskAlarm tells the cluster when this node's disk is too full for more events, and when it has room
-// again.  No node can take events that another one cannot keep.
+// diskAlarm reports to the cluster when this node's disk is too full for more events, and when it
+// has room again.  No node may accept events that another one cannot store.
 type diskAlarm struct {
 	ID    string // of this node
 	View  func() *fsm.View

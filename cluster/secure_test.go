@@ -47,7 +47,7 @@ func (l *logged) count(part string) int {
 	return strings.Count(l.text.String(), part)
 }
 
-// TestOnlyNodesAreNodes: a certificate of the same authority is not enough, whichever side shows
+// TestOnlyNodesAreNodes: a certificate of the same CA is not enough, whichever side shows
 // it.
 func TestOnlyNodesAreNodes(t *testing.T) {
 	t.Parallel()

@@ -29,7 +29,7 @@ func (c *termConfig) applyStall() error {
 	return nil
 }
 
-// watchDisk hands leadership over while this node is stalled.
+// watchDisk transfers leadership while this node is stalled.
 func (t *term) watchDisk() {
 	var warned raftext.Warnings
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
@@ -56,7 +56,7 @@ func (l *leadership) watchFirstEntry(ctx context.Context) {
 	}
 }
 
-// stepDown makes one attempt to hand leadership over because of a stall.
+// stepDown makes one attempt to transfer leadership because of a stall.
 func (t *term) stepDown(stall error, warned *raftext.Warnings) {
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.request)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 )
 
-// Stats is what a node knows about itself and raft at one moment.
+// Stats is a node's view of itself and of raft at one moment.
 type Stats struct {
 	State         string // "leader", "follower", "candidate" or "shutdown"
 	HasLeader     bool   // some node is known to lead
@@ -43,7 +43,7 @@ type Stats struct {
 	SegmentsMissing, SegmentsLost int
 }
 
-// Stats returns the node's figures.  It takes no lock for long and waits for nobody.
+// Stats returns the node's statistics.  It does not block.
 func (n *Node) Stats() Stats {
 	state := n.raft.State()
 	s := Stats{

@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Stopped is what the data directory of a node has that does not run.
+// Stopped is the content of a stopped node's data directory.
 type Stopped struct {
 	Dir string
 	Identity
@@ -34,7 +34,7 @@ type Stopped struct {
 	BadSegments int
 }
 
-// Notes says what the node will do about what is wrong and no damage.
+// Notes describes the problems that the node repairs by itself when it starts.
 func (s *Stopped) Notes() (notes []string) {
 	if s.Diverged {
 		notes = append(notes, "the log does not fit the snapshot: the node deletes it when it starts, and gets it anew from the leader")

@@ -40,7 +40,7 @@ type term struct {
 	wg          sync.WaitGroup
 
 	// changing is held for reading while the configuration is changed, and for writing while
-	// leadership is handed over: the next leader would lack an entry that changes the configuration
+	// leadership is transferred: the next leader would lack an entry that changes the configuration
 	// in between.  Nobody waits for this lock: a caller that does not get it gives up with
 	// errNotRun.
 	changing sync.RWMutex

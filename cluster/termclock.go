@@ -5,17 +5,15 @@ import (
 	"time"
 )
 
-// PKGDOC clock provides the time with which a leader stamps commands.
-//
-// Retention and the expiry of sessions go by that time, so one wrong wall clock must not move it.
-// A [termClock] advances with the monotonic clock, and a [timekeeper] keeps it close to the wall clocks of a
-// quorum of the voters.
-
 // clockTolerance is how far apart two clocks may be and still agree.
 const clockTolerance = 10 * time.Second
 
-// termClock is the cluster's time during one term, in nanoseconds since 1970.  It is safe for
-// concurrent use.
+// termClock is the cluster's time during one term, in nanoseconds since 1970: the leader stamps
+// commands with it.  It is safe for concurrent use.
+//
+// Retention and the expiry of sessions go by that time, so one wrong wall clock must not move it.
+// It advances with the monotonic clock, and a [timekeeper] keeps it close to the wall clocks of a
+// quorum.
 type termClock struct {
 	mu    sync.Mutex // guards what follows
 	base  int64      // the cluster's time at the moment since

@@ -139,7 +139,7 @@ func (k *timekeeper) read(ctx context.Context, id string) clockReading {
 	wall, err := k.Read(ctx, id)
 	now := k.Clock.Now()
 	if err == nil && id != k.Self && time.Duration(now-before) > clockTolerance/2 {
-		err = errLateReading // this process stood still
+		err = errLateReading // this process was paused
 	}
 	return clockReading{id, wall.Sub(time.Unix(0, now)), err}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // DefaultNodeURI is the alternative name that makes a certificate one of a node.  Clients and
-// object servers may have certificates of the same authority, so the authority alone does not tell
+// object servers may have certificates of the same CA, so the CA alone does not tell
 // who may join.  Issuing a certificate with this name is what lets a machine in.
 const DefaultNodeURI = "pyro-cluster:node"
 

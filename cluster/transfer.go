@@ -62,7 +62,7 @@ type candidate struct {
 	progress
 }
 
-// progressOf asks a node for its progress, for one election time-out at most.  It asks twice, since
+// progressOf asks a node for its progress, for one election timeout at most.  It asks twice, since
 // the first question may go out on a connection that the network has forgotten.
 func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err error) {
 	found.peer = p
@@ -80,7 +80,7 @@ func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err err
 }
 
 // transferTo makes a voter the leader (Raft thesis, section 3.10).  Writes wait while the voter gets
-// the rest of the log and is asked to stand for election.  They wait for one election time-out at
+// the rest of the log and is asked to stand for election.  They wait for one election timeout at
 // most, and not at all if the voter does not answer or lacks much of the log.
 //
 // Raft has a transfer of its own, which is not used.  It takes no writes until the other side has
@@ -164,7 +164,7 @@ func (t *term) elect(ctx context.Context, to candidate) (err error) {
 
 // logMayGrow reports whether an entry in flight may still get into this node's log, all of which a
 // successor needs.  An entry never gets there while the log hangs.  And one that waits behind a slow
-// state machine is there already, although it does not land.
+// state machine is there already, although it does not complete.
 func (t *term) logMayGrow() bool {
 	return t.batcher.inflight.Load() > 0 && t.stall() == nil && t.applying.Elapsed() < t.opts.timing.election/4
 }

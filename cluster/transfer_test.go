@@ -19,7 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// calm are time-outs with which a busy machine elects nobody by itself.
+// calm are timeouts with which a busy machine elects nobody by itself.
 var calm = timing{election: 2 * time.Second, lease: 2 * time.Second, request: time.Second, promiseTimeout: time.Second}
 
 // patient is for tests that must finish something before a request times out, or before a disk
@@ -79,7 +79,7 @@ func (f *frost) freeze(n *Node) { f.frozen[slices.Index(f.addresses, n.Address()
 type frozenConn struct {
 	net.Conn
 	frost *frost
-	ends  [2]int // the nodes that dialled and were dialled, by index
+	ends  [2]int // the nodes that dialed and were dialed, by index
 }
 
 func (c *frozenConn) Write(b []byte) (int, error) {

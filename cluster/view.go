@@ -27,12 +27,12 @@ func (n *Node) View(ctx context.Context) (*fsm.View, error) {
 	return n.read(ctx, n.reads.catchUp)
 }
 
-// LeaseView is View without a round of messages while this node leads and has a lease: a majority
-// has promised not to elect another leader yet.  On a follower the read costs one question to the
+// LeaseView is View without a round of messages while this node holds the leader lease: a quorum
+// has agreed not to elect another leader yet.  On a follower the read costs one request to the
 // leader.
 //
-// It is linearizable if the nodes' clocks run at the same speed, give or take a tenth.  That is not
-// so for a machine that is paused together with its clock, as some hypervisors do.
+// It is linearizable if the nodes' clocks run at the same speed, give or take a tenth.  That does
+// not hold for a machine that is paused together with its clock, as some hypervisors do.
 func (n *Node) LeaseView(ctx context.Context) (*fsm.View, error) {
 	if t, err := n.leadership.term(); err == nil {
 		if index, ok := t.readIndexer.leased(); ok && n.machine.index() >= index {
@@ -54,9 +54,9 @@ func (n *Node) ViewAt(ctx context.Context, revision uint64) (*fsm.View, error) {
 	return n.View(ctx) // has all revisions that anybody can know of
 }
 
-// RecentView returns a state that has every change acknowledged until age before the call.  It asks
-// the leader only if this node's last question to it was longer ago.  So it goes on for that time
-// when there is no leader.
+// RecentView is a read with bounded staleness: the state has every change acknowledged until age
+// before the call.  It asks the leader only if this node's last read index is older than that, so
+// it keeps working for that long without a leader.
 func (n *Node) RecentView(ctx context.Context, age time.Duration) (*fsm.View, error) {
 	if n.reads.isWithin(age) {
 		return n.LocalView(), nil

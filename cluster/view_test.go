@@ -75,7 +75,7 @@ func TestRecentViewWithoutLeader(t *testing.T) {
 // A transfer ends the lease first.
 func TestLease(t *testing.T) {
 	t.Parallel()
-	nodes := newQuietCluster(t, 3) // its pledges last 0.4 s
+	nodes := newQuietCluster(t, 3) // its leases last 0.4 s
 	leader := leaderOf(t, nodes...)
 	term, err := leader.leadership.term()
 	if err != nil {

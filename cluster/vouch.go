@@ -9,9 +9,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
-// voucher is the word of a follower that it had not gone beyond a term when it sent a request.
-// That is what a round would ask it, see [readIndexer].  So where the leader and one follower are a
-// majority, as among three nodes, the follower's reads and renewals need no round.  The zero value
+// voucher is a follower's statement that it had not gone beyond a term when it sent a request.
+// That is what a round of the [readIndexer] would ask it.  So where the leader and one follower are
+// a quorum, as among three nodes, the follower's reads and renewals need no round.  The zero value
 // vouches for nothing.
 type voucher struct {
 	id   string
@@ -19,7 +19,7 @@ type voucher struct {
 }
 
 // vouching is onLeader with this node's voucher.  All callers whom the request serves must have
-// come before.
+// arrived before the call.
 func (f *forwarder) vouching(ctx context.Context, kind transport.RequestKind, body []byte,
 	local func(context.Context, *term) ([]byte, error)) ([]byte, error) {
 	head := append(binary.AppendUvarint(nil, f.members.raft.CurrentTerm()), byte(kind))
@@ -43,7 +43,7 @@ func (l *leadership) handleVouched(ctx context.Context, from *transport.Hello, b
 	return nil, fmt.Errorf("cluster: voucher with a request of kind %d", kind)
 }
 
-// readIndex returns what [readIndexer.round] does: at once if v makes a majority with this node, and
+// readIndex returns what [readIndexer.round] does: at once if v makes a quorum with this node, and
 // else by reads.
 func (t *term) readIndex(ctx context.Context, v voucher, reads *coalescer) (uint64, error) {
 	index := t.raft.CommitIndex()

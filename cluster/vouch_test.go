@@ -16,7 +16,7 @@ func roundsOf(leading *term, f func()) uint64 {
 	return count() - before
 }
 
-// A voucher replaces a round only where it makes a majority for the leader's term.
+// A voucher replaces a round only where it makes a quorum for the leader's term.
 func TestVoucher(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{3, 5} {

@@ -1,4 +1,4 @@
-// Package backups has the file of a backup, and saves backups from time to time.
+// Package backups reads and writes backup files, and saves them on a schedule.
 package backups
 
 import (
@@ -40,7 +40,7 @@ type Events interface {
 	Release() // may be called more than once, and after WriteEvents
 }
 
-// Info is what a file says of itself.
+// Info is the metadata of a backup file.
 type Info struct {
 	Size      int64
 	HasEvents bool                 // of topics
@@ -72,7 +72,7 @@ const (
 	backupTrailer = 8 + sha256.Size
 )
 
-// Release lets go of the events.  It is for a backup that is not written after all.
+// Release unpins the events.  It is for a backup that is not written after all.
 func (b *Backup) Release() {
 	if b.Events != nil {
 		b.Events.Release()

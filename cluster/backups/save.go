@@ -13,9 +13,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 )
 
-// Save makes the file path, or replaces it, by what write writes.  After an error or a crash
-// the file is what it was: the backup goes to a temporary file beside it, which gets the name when
-// it is complete, sound and on disk.  The writer is an io.Seeker then.
+// Save atomically creates or replaces the file at path with what write writes.  After an error or a
+// crash the file is unchanged: the backup goes to a temporary file beside it, which is renamed when
+// it is complete, verified and synced.  The writer is an io.Seeker then.
 //
 // A symbolic link stays, and its target is replaced.  A pipe or a device stays, too, and gets the
 // backup as by [Stream].

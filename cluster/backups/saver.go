@@ -19,11 +19,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// Saver saves backups to a directory from time to time, and removes old ones.
+// Saver saves backups to a directory periodically, and removes old ones.
 //
-// Each node with the flags saves its own, whoever leads: a directory on the leader's disk would be
-// lost with the leader.  Nodes that share a directory take turns, since a node saves only when the
-// newest backup there is old enough.
+// Each node that is configured to do so saves its own, whoever leads: a directory on the leader's
+// disk would be lost with the leader.  Nodes that share a directory take turns, since a node saves
+// only when the newest backup there is old enough.
 type Saver struct {
 	Dir    string
 	Every  time.Duration

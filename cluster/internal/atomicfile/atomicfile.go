@@ -1,4 +1,4 @@
-// Package atomicfile writes files so that a power cut does not take them back.
+// Package atomicfile writes files atomically and durably, so that they survive a power cut.
 package atomicfile
 
 import (

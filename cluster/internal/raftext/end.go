@@ -33,7 +33,7 @@ func (e *LogEnd) Wake() {
 	e.moved.Wake()
 }
 
-// after returns a channel that is closed when the log may have entries after index, or is stirred.
+// after returns a channel that is closed when the log may have entries after index, or is woken.
 // It returns nil if there is nothing to wait for.
 func (e *LogEnd) after(index uint64) <-chan struct{} {
 	e.mu.Lock()
@@ -44,7 +44,7 @@ func (e *LogEnd) after(index uint64) <-chan struct{} {
 	return e.moved.Channel()
 }
 
-// Heartbeat calls send, and stirs the pipelines if it fails or takes longer than timeout.
+// Heartbeat calls send, and wakes the pipelines if it fails or takes longer than timeout.
 //
 // Followers of an idle leader hear little but heartbeats, and one lost packet holds up the next
 // heartbeats until TCP retransmits it.  The pipelines have connections of their own, so they keep

@@ -15,7 +15,7 @@ func TestHeartbeatsWakePipelines(t *testing.T) {
 		name          string
 		takes         time.Duration
 		err           error
-		during, after bool // the pipelines are stirred before the answer, and when it has come
+		during, after bool // the pipelines are woken before the answer, and when it has come
 	}{
 		{"answered", time.Millisecond, nil, false, false},
 		{"failed", time.Millisecond, errors.New("EOF"), false, true},

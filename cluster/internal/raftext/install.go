@@ -27,13 +27,14 @@ func receiveSnapshot(rpc *raft.RPC, r *raft.InstallSnapshotRequest) bool {
 	return true
 }
 
-// skipSnapshot answers for raft when this node already has all that a leader's snapshot has (Raft paper,
-// figure 13, step 6).  The leader then goes on with the entries after its snapshot (see fit).
+// skipSnapshot responds in raft's place when this node already has all entries of a leader's
+// snapshot (Raft paper, figure 13, step 6).  The leader then continues with the entries after it
+// (see fitAppend).
 //
-// Raft would install any snapshot of a current term, and take the state and the members back to
-// it.  Such a snapshot arrives when the leader has given up on it and the network delivers it late,
-// when the leader sends it again because this node's disk is slower than its timeout, and when a
-// new leader has an older one than the deposed leader had.
+// Raft would install any snapshot of a current term, and roll back the state and the configuration
+// to it.  Such a snapshot arrives when the network delivers it after the leader has given up, when
+// the leader resends it because this node's disk is slower than its timeout, and when a new leader
+// has an older one than the deposed leader had.
 func (t *Transport) skipSnapshot(rpc *raft.RPC) bool {
 	r, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok || !t.c.Covers(r.LastLogIndex, r.LastLogTerm) {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// LeaderLease is a voter's word not to elect anybody for a while.  A leader that has the word of a
-// majority holds a lease: nobody else can have been elected before it ends.  The DESIGN.md of
+// LeaderLease is a voter's grant to its leader: it elects nobody until the lease expires.  A leader
+// with the grants of a quorum knows that no other node is elected before then.  The DESIGN.md of
 // package cluster has the argument.
 type LeaderLease struct {
 	longest time.Duration // that this node gives
@@ -16,13 +16,13 @@ type LeaderLease struct {
 	voting bool // raft is deciding about a vote
 }
 
-// newLeaderLease returns a pledge that holds already, since the last process of this node may have given
-// one just before it ended.
+// newLeaderLease returns a lease that is already granted, since the node's previous process may
+// have granted one just before it ended.
 func newLeaderLease(longest time.Duration) *LeaderLease {
 	return &LeaderLease{longest: longest, until: time.Now().Add(longest)}
 }
 
-// Grant extends the pledge to d from now.  It reports whether the node has given its word.
+// Grant extends the lease to d from now, and reports whether it did.
 func (p *LeaderLease) Grant(d time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -35,7 +35,7 @@ func (p *LeaderLease) Grant(d time.Duration) bool {
 	return true
 }
 
-// BeginVote reports whether the node may vote now.  If so, it gives no pledge until EndVote.
+// BeginVote reports whether the node may vote now.  If so, it gives no lease until EndVote.
 func (p *LeaderLease) BeginVote() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -43,13 +43,14 @@ func (p *LeaderLease) BeginVote() bool {
 	return p.voting
 }
 
+// EndVote ends a vote that BeginVote has allowed.
 func (p *LeaderLease) EndVote() {
 	p.mu.Lock()
 	p.voting = false
 	p.mu.Unlock()
 }
 
-// Left returns for how long the pledge still lasts, or 0.
+// Left returns for how long the lease still lasts, or 0.
 func (p *LeaderLease) Left() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

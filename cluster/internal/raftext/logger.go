@@ -27,6 +27,8 @@ type raftLogger struct {
 
 var _ hclog.Logger = (*raftLogger)(nil)
 
+// NewLogger adapts l for raft.  While stopping, which may be nil, returns true, raft's complaints
+// are of no interest.
 func NewLogger(l *slog.Logger, stopping func() bool) hclog.Logger {
 	return &raftLogger{l: l, stopping: stopping, said: &Warnings{}, name: "raft"}
 }

@@ -120,9 +120,9 @@ func (p *pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
 	return time.Since(p.news) > IdleAfter
 }
 
-// idleWait waits until the idle period is over, and reports whether req is to be sent then.  The wait
-// ends early if raft has something better to do: to send a new entry, or to stop.  So the node
-// calls [LogEnd.Wake] when it leads no more.
+// idleWait waits until the idle period is over, and reports whether req is to be sent then.  The
+// wait ends early when there is a new entry or raft has to stop, so the node calls [LogEnd.Wake]
+// when it loses leadership.
 func (p *pipeline) idleWait(req *raft.AppendEntriesRequest) bool {
 	moved := p.leader.End.after(req.PrevLogEntry)
 	if moved == nil {
@@ -155,8 +155,8 @@ func (p *pipeline) sendLocked(req *raft.AppendEntriesRequest, resp *raft.AppendE
 	return f
 }
 
-// sendCommit sends what raft would when its CommitTimeout is over, if the follower learns something by
-// it.
+// sendCommit sends the request that raft would send after its CommitTimeout, if that advances the
+// follower's commit index.
 func (p *pipeline) sendCommit() {
 	p.sending.Lock()
 	defer p.sending.Unlock()

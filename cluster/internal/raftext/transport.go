@@ -110,16 +110,18 @@ func (t *Transport) LastEntries() time.Time { return epoch.Add(time.Duration(t.g
 // Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.rpcs }
 
-// SetHeartbeatHandler implements raft.Transport.  Heartbeats are handled while raft's own goroutine
-// waits for the disk.  Raft also lets them change the term then.  So it can go back to an earlier
-// term after it has voted in a later one, or write entries of a term in which another node leads,
-// and nodes end with different logs (hashicorp/raft issue 695).  Here a heartbeat of another term
-// waits its turn.
+// SetHeartbeatHandler implements raft.Transport.  Raft handles heartbeats outside its main
+// goroutine, so that they need not wait for the disk, and also lets them change the term there.
+// The first heartbeat of a new leader can then overwrite a later term that the main goroutine is
+// storing for a vote.  The node would accept entries from a leader whose successor it has helped to
+// elect, and committed entries could be lost (hashicorp/raft issue 695).
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.handle = handle
 	t.NetworkTransport.SetHeartbeatHandler(t.Heartbeat)
 }
 
+// Heartbeat handles a heartbeat of the current term at once, and queues any other for raft's main
+// goroutine.
 func (t *Transport) Heartbeat(rpc raft.RPC) {
 	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if ok && t.Stable.During(r.Term, func() { t.handle(rpc) }) {
@@ -132,23 +134,24 @@ func (t *Transport) Heartbeat(rpc raft.RPC) {
 	}
 }
 
-// Serve hands raft what comes from other nodes, until ctx ends.
+// Serve passes the requests of other nodes to raft, until ctx ends.
 //
-// Raft takes one request after the other.  pump waits for each answer before it looks at the next
-// request, so that fit and skip know the snapshot and the log that raft has when it takes that
-// request.  A snapshot takes its turn when all of it has arrived.
+// Raft handles one request at a time.  Serve waits for each response before it examines the next
+// request, so that fitAppend and skipSnapshot see the snapshot and the log that raft will see.  A
+// snapshot is queued when all of it has arrived.
 //
-// A request for a vote waits until this node's pledge is over.  If the leader has got another
-// pledge by then, it lives, and the vote is refused.
+// A vote request waits until this node's leader lease has expired.  If the leader has renewed the
+// lease by then, it is alive, and the vote is refused.
 //
-// While this node stands for election, it does not encourage others to do the same.  Raft would
-// grant a pre-vote even for the term in which it has voted for itself.  Then both nodes have a vote
-// each, and the next election begins only after a time-out.
+// While this node stands for election it grants no pre-votes.  Raft would grant one even for the
+// term in which it has voted for itself.  Then both nodes have one vote each, and the next election
+// begins only after a timeout.
 //
-// Raft refuses to vote for a node that has no vote in the configuration that this node knows.  If
-// the leader is lost in the moment in which it has added a voter, the new one may be the only node
-// that can be elected.  So pump lets raft judge such a candidate by its log alone, as in the paper:
-// servers do not consult their configuration when they vote (Raft thesis, section 4.1).
+// Raft refuses to vote for a node that is no voter in its own configuration, even if that node's
+// log is longer.  If the leader is lost just after it has promoted a node, that one may be the only
+// electable node.  Raft skips the check for a request without the candidate's id, as its older
+// versions send it, so Serve removes the id.  Servers do not consult their configuration when they
+// vote (Raft thesis, section 4.1).
 func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 	answers := make(chan raft.RPCResponse, 1)
 	held := make(chan raft.RPC) // requests for votes that have waited, and snapshots that have arrived
@@ -225,23 +228,24 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 	}
 }
 
-// fitAppend keeps raft from taking its own log for that of the leader, and removes from a leader's
-// request what this node's newest snapshot has already.
+// fitAppend caps the commit index of a leader's request, and removes the entries that this node's
+// newest snapshot already has.
 //
-// A leader may have committed more than it sends with a request.  Raft would commit all of its log
-// up to there, also entries that the request does not reach.  They may be of a deposed leader, and
-// never have been committed.  Raft would apply them, and skip those that come to their places.  So
-// it hears of no more than what it has compared with the leader's log (Raft paper, figure 2).
+// A leader may have committed more than it sends in a request, as when it has waited to send to a
+// node that was down.  Raft would commit its whole log up to there, including entries that the
+// request does not reach.  Those may be a deposed leader's, and never committed; raft would apply
+// them, and skip the ones that replace them.  So it learns only of commits that it has matched with
+// the leader's log (Raft paper, figure 2).
 //
-// Raft looks for the entry before the new ones in the log only.  There it may be missing or another
-// one, if the snapshot came from a leader and the log goes on behind it.  That happens when the end
-// of the log is wrong and was never committed (hashicorp/raft issue 697), or when this node got
-// entries after the snapshot and stopped before it said so.  Raft then refuses the entries, is sent
-// the snapshot again, and so on for ever.
+// Raft looks for the previous entry in the log alone.  It may be missing or different there, if the
+// snapshot came from a leader and the log continues after it.  That happens when the log's tail was
+// never committed (hashicorp/raft issue 697), or when this node stored entries after the snapshot
+// and stopped before acknowledging them.  Raft then rejects the entries, is sent the snapshot
+// again, and so on for ever.
 //
-// All entries in a snapshot are committed, and every later leader has them at the same places.  So
-// a request that begins at the snapshot's end, or before it, fits on.  Raft compares the entries
-// that are left with its log, and deletes what contradicts them.
+// All entries in a snapshot are committed, and every later leader has them at the same indexes.  So
+// a request that begins at or before the snapshot's end matches.  Raft compares the remaining
+// entries with its log, and deletes what conflicts.
 func (t *Transport) fitAppend(rpc *raft.RPC) {
 	r, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok {
@@ -269,7 +273,7 @@ var (
 	_ raft.WithClose   = (*Transport)(nil)
 )
 
-// named returns the address that [stream.Dial] takes.
+// named returns the address that [Config].Stream dials.
 func (t *Transport) named(id raft.ServerID, a raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(id) + "@" + t.c.CurrentAddress(id, a)
 }
@@ -284,9 +288,9 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID,
 	return newPipeline(p, t.leader, func(req *raft.AppendEntriesRequest) error { return t.acknowledged(id, req) }), nil
 }
 
-// acknowledged notes which entries a node said that it has on disk.  Only committed ones count,
-// since others may be deleted again.  It returns when this node has them on its disk, too.  After
-// an error raft must not hear of the answer.
+// acknowledged records which committed entries a node has on disk; uncommitted ones may still be
+// deleted.  It returns when this node has the request's entries on disk, too.  After an error raft
+// must not see the response.
 func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest) error {
 	last := req.PrevLogEntry + uint64(len(req.Entries))
 	t.c.Durable(string(id), min(last, req.LeaderCommitIndex))
@@ -296,13 +300,13 @@ func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesReques
 	return t.c.Writes.Await(last, t.ctx.Done())
 }
 
-// AppendEntries tries again while a node is down, for as long as this one leads it.  Raft's
-// replication would itself wait after each failure, up to ten seconds when there were many.  A node
-// that comes back would learn nothing during that wait.
+// AppendEntries implements raft.Transport.  It retries while the node is down, for as long as this
+// one leads it.  Raft itself would back off for up to ten seconds, and a node that comes back would
+// learn nothing meanwhile.
 //
-// An answer does not count if the configuration has changed the node's address meanwhile.  The
-// request goes again, to the new address.  Raft would record the answer while it writes that
-// address, which is a data race (v1.7.3: replication.go, updateLastAppended).
+// A response does not count if the configuration has changed the node's address meanwhile; raft
+// sends the request again, to the new address.  Raft would read that address without its lock while
+// AddVoter writes it, which is a data race (v1.7.3: replication.go, updateLastAppended).
 func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0 {
@@ -344,10 +348,11 @@ func (t *Transport) appendEntries(id raft.ServerID, a raft.ServerAddress,
 	}
 }
 
-// RequestVote asks for a vote when this node's own pledge is over.
+// RequestVote implements raft.Transport.  It first waits until this node's own leader lease has
+// expired.
 func (t *Transport) RequestVote(id raft.ServerID, a raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	// Raft is in the new term, so that this node gives its old leader no further pledge.
+	// Raft is in the new term, so that this node gives its old leader no further lease.
 	if !deadline.Sleep(t.ctx, t.Lease.Left()) {
 		return context.Cause(t.ctx)
 	}
@@ -362,9 +367,9 @@ func (t *Transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress,
 // maxPool is how many idle connections to each node raft keeps.
 const maxPool = 3
 
-// retryStale asks a node until a new connection was tried.  Raft's idle connections may lead to a
-// process that has ended since.  Raft would take the error for a refusal, and an election might
-// fail for want of that vote.  To ask twice does no harm.
+// retryStale calls ask until it has used a new connection.  Raft's pooled connections may lead to a
+// process that has ended.  Raft would take the error for a refusal, and an election might fail for
+// want of that vote.  Asking twice is harmless.
 func retryStale(ask func() error) (err error) {
 	for range maxPool + 1 {
 		err = ask()
@@ -385,7 +390,8 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, a raft.ServerAddress,
 	return t.NetworkTransport.InstallSnapshot(id, t.named(id, a), req, resp, r)
 }
 
-// StandForElection gives raft the message by which a leader makes a follower a candidate.
+// StandForElection makes this node a candidate at once, by injecting the TimeoutNow request of a
+// leadership transfer.
 func (t *Transport) StandForElection(ctx context.Context, leader raft.ServerID) error {
 	t.standsUntil.Store(int64(time.Since(epoch) + t.c.ElectionTimeout))
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader)}

@@ -141,7 +141,7 @@ func TestReplicationRetriesWithoutBackoff(t *testing.T) {
 }
 
 // A node that was told to stand for election has a vote for itself.  If it encouraged another one
-// to stand as well, that one would have its own vote, and nobody a majority.
+// to stand as well, that one would have its own vote, and nobody a quorum.
 func TestCandidateGrantsNoPreVote(t *testing.T) {
 	t.Parallel()
 	transport := &Transport{

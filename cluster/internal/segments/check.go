@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Check compares a file with the checksum in the state.  If it is right, Check has it on disk and
-// not missing any more.  If it is wrong, Check lists its gaps.
+// Check verifies a file against the checksum in the state.  If it matches, Check syncs the file and
+// clears its gaps.  Otherwise it records the gaps.
 func (f *Files) Check(id ID, s *fsm.Segment) (ok bool, err error) {
 	var gaps []gap
 	if ok, err = f.isSound(id, s); ok {
@@ -142,9 +142,8 @@ func eventAt(b []byte, at int, least, most uint64) (number uint64, size int) {
 	return 0, 0
 }
 
-// Audit looks at the files of a node that does not run, and returns how many are missing or
-// damaged.  They are to have what the state in the node's snapshot says.  Those that now does not
-// have any more may be gone.
+// Audit checks the files of a stopped node against the state in its snapshot, and returns how many
+// are missing or damaged.  Segments that the later state now no longer has may be gone.
 func Audit(path string, snapshot, now *fsm.View) (bad int, err error) {
 	if err := checkVersion(path); err != nil {
 		return 0, err

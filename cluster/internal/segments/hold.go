@@ -29,16 +29,15 @@ type Lost struct {
 	Last  uint64 `json:"last"`
 }
 
-// Held keeps the events of one moment for a backup.  What is removed from the state meanwhile stays
-// on disk: a backup that lacks the calls of a replicated object, and has its old snapshot, would be
-// of no use.
+// Held pins the events of one moment for a backup.  What the state removes meanwhile stays on disk:
+// a backup with a replicated object's old snapshot but without the calls after it would be useless.
 type Held struct {
 	repairer *Repairer
 	release  func()
 	idle     *time.Timer // calls release, if nobody reads
 }
 
-// Hold keeps all events that the state has which a linearizable read returns after the call.
+// Hold pins all events of the state that a later linearizable read returns.
 func (r *Repairer) Hold() *Held {
 	release := r.Files.hold()
 	return &Held{r, release, time.AfterFunc(holdIdle, release)}
@@ -57,7 +56,7 @@ func (f *Files) hold() (release func()) {
 	})
 }
 
-// Release lets go of the events.
+// Release unpins the events.
 func (h *Held) Release() {
 	h.idle.Stop()
 	h.release()

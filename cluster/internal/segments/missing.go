@@ -60,7 +60,7 @@ func (f *Files) load() error {
 
 func sum(b []byte) string { return fmt.Sprintf("%08x", crc32.Checksum(b, castagnoli)) }
 
-// Save makes durable what is missing, if that has changed.
+// Save durably records which parts are missing, if that has changed.
 func (f *Files) Save() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -197,8 +197,9 @@ func (f *Files) sizes(topic uint64) (map[uint64]uint64, error) {
 	return sizes, nil
 }
 
-// Clean has deleted what does not belong to a state: what was removed just before a crash, or
-// before a snapshot that this node got.  It keeps what is newer than the state.
+// Clean schedules the deletion of files that do not belong to a state: those removed just before a
+// crash, or before a snapshot that this node received.  It keeps files that are newer than the
+// state.
 func (f *Files) Clean(v *fsm.View) error {
 	topics := map[uint64]fsm.Topic{}
 	for t := range v.Topics("") {

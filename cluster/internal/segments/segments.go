@@ -97,7 +97,7 @@ func (f *Files) file(id ID) string {
 
 func name(n uint64) string { return fmt.Sprintf("%016x", n) }
 
-// Write does what the state machine says.  It does not wait for the disk.
+// Write performs the state machine's writes.  It does not sync.
 func (f *Files) Write(writes []fsm.Write) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
@@ -301,17 +301,17 @@ func (f *Files) sync(id ID) (err error) {
 	return err
 }
 
-// Suspend is for the time in which a snapshot of the leader is on disk, and the state machine does
-// not have it yet.  A crash would lose entries that are applied meanwhile: they are not applied
-// again, and nobody could tell whether their events are on disk.  So Write writes no more events,
-// and notes them as missing, until Compare or Resume.
+// Suspend is for the time in which a snapshot from the leader is on disk but not yet in the state
+// machine.  Entries that are applied meanwhile would not be replayed after a crash, and nobody
+// could tell whether their events are on disk.  So Write only records them as missing, until
+// Compare or Resume.
 func (f *Files) Suspend() {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	f.suspended = true
 }
 
-// Resume has Write write again, since there is no such snapshot after all.
+// Resume undoes Suspend when the snapshot was not installed after all.
 func (f *Files) Resume() error {
 	f.writing.Lock()
 	defer f.writing.Unlock()

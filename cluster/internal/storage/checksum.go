@@ -11,11 +11,12 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// errChecksum means that something is not as it was written.
+// errChecksum means that an entry or a value is corrupt.
 var errChecksum = errors.New("damaged")
 
-// sealedStore adds a checksum to all that it writes to a store, and compares it when it reads.  What has
-// none was written by an earlier version.  Earlier versions can read what Store writes.
+// sealedStore adds a checksum to all that it writes to a store, and verifies it when it reads:
+// bbolt has none.  Data without a checksum was written by an earlier version.  Earlier versions can
+// read what sealedStore writes.
 type sealedStore struct {
 	Backend
 	// Check, if not nil, judges the data of each command that is read, also of one without a seal.

@@ -10,11 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// PKGDOC compact keeps raft's log short.
-//
-// Raft takes snapshots, and keeps log entries before them, by the number of entries.  An entry may
-// hold one command or thousands, so this package counts bytes as well.
-
 const (
 	// SnapshotBytes is how many bytes of entries there are after a snapshot at least before the
 	// next one is taken, while writes go on.  A node that starts applies them in about a second.
@@ -29,23 +24,24 @@ const (
 	trailingEvents = 24 << 20
 )
 
-// A node that has nothing to write has time for a snapshot, which makes its next start shorter.  So
-// fewer bytes of entries are enough then: idleBytes, and a idlePart of the state.  Bytes of events
-// do not count for that, since to apply them is only to copy them.
+// An idle node has time for a snapshot, which shortens its next start.  So fewer bytes of entries
+// suffice then: idleBytes, and 1/idlePart of the state.  Bytes of events do not count, since
+// replaying them is only a copy.
 const (
 	idleAfter = 500 * time.Millisecond // without another entry
 	idleBytes = 1 << 20
 	idlePart  = 8
 )
 
-// LatestSnapshot is what is known of the latest one.
+// LatestSnapshot describes the newest snapshot.
 type LatestSnapshot struct {
 	Index      uint64 // of its last entry
 	StateBytes int64  // before compression
 	EventBytes int64  // that were written since
 }
 
-// Compactor takes snapshots by bytes, and has raft keep log entries by bytes.
+// Compactor triggers snapshots, and sets how much of the log raft retains, by bytes.  Raft itself
+// counts entries, of which one may hold a single command or thousands.
 type Compactor struct {
 	raft     *raft.Raft
 	meter    *Meter
@@ -61,7 +57,7 @@ func NewCompactor(r *raft.Raft, meter *Meter, latest func() LatestSnapshot, logg
 	return &Compactor{raft: r, meter: meter, latest: latest, logger: logger, trailing: r.ReloadableConfig().TrailingLogs}
 }
 
-// Run works until ctx ends.
+// Run compacts until ctx ends.
 func (c *Compactor) Run(ctx context.Context) {
 	idle := time.NewTimer(idleAfter)
 	defer idle.Stop()

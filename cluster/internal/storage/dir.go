@@ -53,8 +53,9 @@ func Damaged(path, what string) error {
 	return fmt.Errorf("%w: %s: %s: %s", ErrDamaged, path, what, startAnew)
 }
 
-// Identity is the content of node.json.  It says who this node is, and which cluster it belongs to
-// or is about to join.
+// Identity is the content of node.json: who this node is, and which cluster it belongs to or is
+// about to join.  Releases verify its checksum by encoding it again, so they refuse a file with a
+// new key.
 type Identity struct {
 	Format     int    `json:"format"`
 	ID         string `json:"id"`         // minted when the directory was made
@@ -79,6 +80,7 @@ type Identity struct {
 	Checksum string `json:"checksum"` // CRC-32C of this in compact form without the checksum
 }
 
+// Kind returns the kind of log store that the directory has.
 func (id Identity) Kind() Kind {
 	if id.Log == walLogName {
 		return WAL
@@ -100,7 +102,7 @@ func (id Identity) sum() (string, error) {
 	return fmt.Sprintf("%08x", crc32.Checksum(b, castagnoli)), err
 }
 
-// Dir is a data directory that this process has locked.
+// Dir is a data directory.
 type Dir struct {
 	Path string
 	lock *os.File
@@ -137,6 +139,7 @@ func OpenDir(path string) (*Dir, error) {
 	return d, nil
 }
 
+// File returns the path of a file in the directory.
 func (d *Dir) File(name string) string { return filepath.Join(d.Path, name) }
 
 // Lock locks the directory.
@@ -169,6 +172,8 @@ func (d *Dir) Close() error {
 	return errors.Join(flock.Unlock(d.lock), d.lock.Close())
 }
 
+// Load reads the identity.  The error is [fs.ErrNotExist] if there is none, [ErrDamaged], or
+// [versions.ErrNewer].
 func (d *Dir) Load() error {
 	path := d.File(IdentityFile)
 	f, err := os.Open(path)
@@ -227,8 +232,8 @@ func hasChecksum(b []byte) bool {
 	return id.Checksum == fmt.Sprintf("%08x", crc32.Checksum(b, castagnoli))
 }
 
-// mint makes the identity of a new node.  It refuses to do so beside the data of an old one: a node
-// that forgot who it is could vote twice.
+// mint creates the identity of a new node.  It refuses to do so beside the data of an old one: a
+// node that forgot its identity could vote twice.
 func (d *Dir) mint() error {
 	if err := d.CheckFresh(); err != nil {
 		return err

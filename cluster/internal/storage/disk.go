@@ -109,6 +109,7 @@ func (d *Disk) IsEmpty() (bool, error) {
 	return !had, err
 }
 
+// Close closes all files and unlocks the directory.  It logs errors.
 func (d *Disk) Close() {
 	if d.Events != nil {
 		if err := d.Events.Close(); err != nil {

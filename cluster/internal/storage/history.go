@@ -5,19 +5,20 @@ import (
 	"slices"
 )
 
-// History names the starts of a node that its data directory knows, the latest last.  The first one
-// is the latest that the cluster is known to have seen.  If the directory was copied, two processes
-// run one node, and the ends of their lineages differ.  DESIGN.md has the argument.
+// History lists the incarnations of a node that its data directory knows, the latest last.  The
+// first one is the latest that the cluster is known to have seen.  If the directory was cloned, two
+// processes run one node, and the ends of their histories differ.  The DESIGN.md of package cluster
+// has the argument.
 //
-// One start is an incarnation (the word is SWIM's).  The upper half of its number counts the starts
-// of the directory, which tells the older of two.  The lower half is random, since a copy of the
-// directory counts on from the same start.
+// An incarnation is one start of the node.  The upper half of its number counts the starts of the
+// directory, which orders two of them.  The lower half is random, since a clone counts on from the
+// same start.
 type History []uint64
 
-// MaxHistory bounds how many starts are kept: each preamble carries them.
+// MaxHistory bounds how many starts are kept: each hello carries them.
 const MaxHistory = 128
 
-// Next returns the lineage with one more start.  If there are too many it drops one in the middle:
+// Next returns the history with one more start.  If there are too many it drops one in the middle:
 // the cluster knows the first one or one soon after it, and other nodes may have met the last ones.
 func (l History) Next() History {
 	l = append(slices.Clone(l), (l.Latest()>>32+1)<<32|uint64(rand.Uint32()))
@@ -27,6 +28,7 @@ func (l History) Next() History {
 	return l
 }
 
+// Latest returns the newest incarnation, or 0.
 func (l History) Latest() uint64 {
 	if len(l) == 0 {
 		return 0

@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
 )
 
-// Log keeps raft's log and its few other values in either kind of store.  A damaged
-// or full disk stops the node, and not the process.
+// Log is raft's log store and stable store, of either [Kind].  A damaged or full disk stops the
+// node, not the process.
 type Log struct {
 	Path    string
 	Kind    Kind
@@ -79,9 +79,9 @@ func (s *Log) check(op string, err error) error {
 	return err
 }
 
-// must is check for errors that raft answers with a panic.  It ends raft's goroutine, so that the
-// process lives and the node can say why it stops.  The deferred functions of raft run, and that is
-// all that raft needs to be shut down.
+// must is check for errors that raft would answer with a panic.  It ends raft's goroutine instead,
+// so that the process survives and the node can report why it stops.  Raft's deferred functions
+// run, which is all that it needs to shut down.
 func (s *Log) must(op string, err error) error {
 	if s.check(op, err) != nil && s.fail.Load() != nil {
 		runtime.Goexit()
@@ -119,7 +119,7 @@ func (s *Log) GetLog(index uint64, l *raft.Log) error {
 func (s *Log) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs returns when the entries are durable.  Only with the write-ahead log may it return
-// earlier on a leader, see package overlap.  Even then it waits for a configuration entry, which may
+// earlier on a leader, see [wal.Overlap].  Even then it waits for a configuration entry, which may
 // leave the leader as the only voter.
 func (s *Log) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 && s.Stored != nil {
@@ -259,15 +259,14 @@ func (s *Log) Verify(snapshotIndex uint64) error {
 	return nil
 }
 
-// Repair deletes the log if it contradicts the newest snapshot.  That happens to a node whose own
-// log was longer and different when its leader sent the snapshot: raft keeps that log
-// (hashicorp/raft issue 697).
+// Repair deletes the log if it contradicts the newest snapshot.  That happens to a node whose log
+// was longer and divergent when its leader sent the snapshot: raft keeps that log (hashicorp/raft
+// issue 697).
 //
-// If the log has the entry at the snapshot's end, that entry tells.  Else the first one above it
-// does.  Terms never fall along a log, so an entry with a lower term than the snapshot's was never
-// committed.  A log that ends before the snapshot does was left by a crash (see
-// Sink.close), and nothing in it is known to be right.  In all cases the snapshot has all
-// entries that count.
+// If the log has the snapshot's last entry, its term decides.  Otherwise the next entry does: terms
+// never decrease along a log, so an entry with a lower term than the snapshot's was never
+// committed.  A log that ends before the snapshot was left by a crash (see Sink.close), and nothing
+// in it is known to be right.  In all cases the snapshot has every entry that counts.
 func (s *Log) Repair(snapshot Position) (deleted bool, err error) {
 	index, term := snapshot.Index, snapshot.Term
 	if index == 0 {

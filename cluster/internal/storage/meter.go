@@ -8,8 +8,8 @@ import (
 // markBytes is how many bytes lie between two marks of a [Meter].
 const markBytes = 256 << 10
 
-// Meter knows how many bytes of entries lie between two places of the log, to within markBytes
-// and an entry.
+// Meter measures the bytes of entries between two indexes of the log, to within markBytes and one
+// entry.
 type Meter struct {
 	Grown chan struct{} // of size 1: there is another mark; nil if nobody waits for that
 
@@ -53,7 +53,7 @@ func (m *Meter) Since(index uint64) int64 {
 	return 0
 }
 
-// Forget is told of entries that were deleted.
+// Forget drops the marks of deleted entries.
 func (m *Meter) Forget(low, high uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,10 +21,13 @@ type Promise struct {
 	Abandoned bool `json:"abandoned,omitempty"`
 }
 
+// NewClusterID returns a random cluster id.
 func NewClusterID() string { return "c-" + randomHex(8) }
 
+// Quorum returns the size of a majority of the members.
 func (p *Promise) Quorum() int { return len(p.Members)/2 + 1 }
 
+// Member returns the member with an id.
 func (p *Promise) Member(id string) (Peer, bool) {
 	i := slices.IndexFunc(p.Members, func(m Peer) bool { return m.ID == id })
 	if i < 0 {

@@ -19,9 +19,9 @@ import (
 // configuration.  Raft wants one.
 const unreachable = "127.0.0.1:1"
 
-// Seed writes the data of the first node of a new cluster, with the events that loadEvents writes.
-// The snapshot comes first and the identity last: no node starts on a snapshot without an identity,
-// which is what a crash leaves.
+// Seed writes the data of the first node of a new cluster, with the state v and the events that
+// loadEvents writes.  The identity comes last: a crash leaves a snapshot without an identity, on
+// which no node starts.
 func (d *Dir) Seed(v *fsm.View, kind Kind, loadEvents func() error) (Identity, error) {
 	for _, name := range []string{IdentityFile, LogFile, SnapshotDir, TopicsDir} {
 		if _, err := os.Lstat(d.File(name)); !errors.Is(err, fs.ErrNotExist) {
@@ -61,8 +61,8 @@ func (d *Dir) seedSnapshot(id Identity, v *fsm.View) error {
 	return sink.Close()
 }
 
-// Replace moves the data of a node to the directory old, and that of next in its place.  The
-// identity changes last, in one step.  Before that it is an identity whose log is missing.
+// Replace moves the node's data to the directory old, and that of next into its place.  The
+// identity changes last, atomically.  Until then its log is missing, so no node starts on it.
 func (d *Dir) Replace(next *Dir, old string) error {
 	if err := os.Mkdir(old, 0o700); err != nil {
 		return err

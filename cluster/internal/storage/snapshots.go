@@ -14,13 +14,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 )
 
-// Snapshots is raft's file store with two things that it lacks.  The file store writes to a
-// temporary directory, syncs its files, renames it, and compares a checksum before it hands a
-// snapshot out.
+// Snapshots is raft's file snapshot store, with what that lacks.  The file store writes to a
+// temporary directory, syncs its files, renames it, and verifies a checksum of the state when it
+// opens a snapshot.
 //
-// It does not sync the directory of a snapshot itself, without which the files' names may be lost.
-// And it does not say that a snapshot is damaged: it falls back to an older one in silence.  Its
-// checksum is that of the state, without the members of the cluster.
+// But it does not sync the snapshot's own directory, without which the files' names may be lost.
+// It silently falls back to an older snapshot if one is damaged.  And its checksum does not cover
+// the configuration.
 type Snapshots struct {
 	*raft.FileSnapshotStore
 	path string
@@ -141,6 +141,7 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64,
 	return &Sink{SnapshotSink: sink, store: s, end: Position{index, term}, start: start}, nil
 }
 
+// Sink writes one snapshot.
 type Sink struct {
 	raft.SnapshotSink
 	store *Snapshots
@@ -207,11 +208,11 @@ func (s *Sink) finish(err error) {
 
 // close makes the snapshot durable before raft deletes the log entries that it replaces.
 //
-// A snapshot that the leader sent may contradict the log, and raft keeps the log all the same.
-// close deletes what the paper says (figure 13), as far as it may while raft runs.  If the log does
-// not have the snapshot's last entry, nothing in it up to there is known to be right, and must not
-// be sent to others if this node comes to lead.  What follows stays for the leader to overwrite
-// (see raftext.Transport.fit).
+// A snapshot from the leader may contradict the log, and raft keeps the log all the same.  close
+// deletes what the Raft paper says (figure 13), as far as it may while raft runs.  If the log lacks
+// the snapshot's last entry, nothing in it up to there is known to be right, and must not be
+// replicated should this node come to lead.  Later entries stay for the leader to overwrite (see
+// fitAppend in package raftext).
 func (s *Sink) close() error {
 	if err := s.closeAfterEvents(); err != nil {
 		return err

@@ -17,7 +17,7 @@ const (
 // scanShare bounds the scanning of a [DirSize] to 1/scanShare of the time.
 const scanShare = 100
 
-// DirSize tells the size of a directory, which may have thousands of files.
+// DirSize measures a directory, which may have thousands of files.
 type DirSize struct {
 	Path string
 
@@ -26,8 +26,8 @@ type DirSize struct {
 	next time.Time // when the size is found out again
 }
 
-// Size returns the size of all files in the directory, as it was a moment ago. The moment is longer
-// where looking takes long.
+// Size returns the total size of the files.  It caches the result, and the longer, the longer a
+// scan takes.
 func (d *DirSize) Size() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -54,9 +54,9 @@ func sizeOf(path string) (size int64) {
 	return size
 }
 
-// WatchSpace warns of a disk that fills up, until ctx ends.  A node that cannot write its log
-// stops, and then it is too late for a metric.  It warns again each time that only half of the room
-// of the last warning is left.
+// WatchSpace logs a warning when the disk is nearly full, and again each time that the free space
+// has halved, until ctx ends.  A node that cannot write its log stops, and then it is too late for
+// a metric.
 func WatchSpace(ctx context.Context, log *slog.Logger, space func() (size, free int64, err error)) {
 	warned := int64(-1) // what was free at the last warning; negative if there was none
 	tick := time.NewTicker(spaceInterval)

@@ -8,7 +8,7 @@ import (
 )
 
 // CheckAddress returns the host of a host:port address.  It refuses addresses that cannot be
-// dialled.
+// dialed.
 func CheckAddress(a string) (host string, err error) {
 	host, port, err := net.SplitHostPort(a)
 	switch {
@@ -28,7 +28,7 @@ func IsUnspecified(host string) bool {
 	return host == "" || err == nil && ip.Unmap().IsUnspecified()
 }
 
-// IsLoopback reports whether a host is surely this machine.
+// IsLoopback reports whether a host is certainly this machine.
 func IsLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return strings.EqualFold(host, "localhost") || err == nil && ip.Unmap().IsLoopback()

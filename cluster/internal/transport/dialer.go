@@ -63,7 +63,7 @@ func (d *dialer) Connect(ctx context.Context, address string) (net.Conn, error) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type outcome struct {
-		named bool // dialled by name
+		named bool // dialed by name
 		conn  net.Conn
 		err   error
 	}

@@ -11,6 +11,7 @@ const MaxString = 512
 
 var errMalformed = errors.New("malformed message")
 
+// NewReader returns a reader of a message between nodes.
 func NewReader(message []byte) *varint.Reader { return varint.NewReader(message, errMalformed) }
 
 // AppendString appends s, truncated to MaxString bytes.

@@ -11,12 +11,11 @@ import (
 	"time"
 )
 
-// PKGDOC frames reads and writes the requests between nodes, and their answers.  A frame, big
-// endian:
+// Requests between nodes and their responses are frames, big endian:
 //
 //	4 bytes  length of the rest
-//	8 bytes  number of the request, which its answer repeats
-//	1 byte   kind
+//	8 bytes  number of the request, which its response repeats
+//	1 byte   kind of a request, or code of a response
 //	         body
 
 const (
@@ -24,7 +23,7 @@ const (
 	MaxFrameBytes    = 1<<20 + 132<<10 // without the length: the largest command, and what goes with it
 )
 
-// ErrProtocol means that the other side is no node, or one that this version cannot talk to.
+// ErrProtocol means that the peer is no node, or runs an incompatible version.
 var ErrProtocol = errors.New("not the node protocol")
 
 // frame is a request or an answer.

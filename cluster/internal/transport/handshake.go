@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// A connection between nodes begins with a preamble of the node that dialled, and an answer:
+// A connection between nodes begins with a hello of the node that dialed, and an answer:
 //
 //	4 bytes  "PCLN"
 //	1 byte   ProtocolVersion
@@ -21,7 +21,7 @@ import (
 //	                   meant, lineage, last entry, whether the process begins (see process)
 //	         answer:   status, cluster id, own id, text, lineage, last entry
 //
-// A string has its length as a uvarint before it.  A lineage has the number of its incarnations
+// A string has its length as a uvarint before it.  A history has the number of its incarnations
 // before it; all of them are uvarints, and so is the index of the last entry.  An empty cluster id
 // is one that is not known yet.  An empty id of the node that is meant stands for any node.
 const (
@@ -44,6 +44,7 @@ const (
 // RegistryGroup is the raft group of the name server.  A node may come to have others.
 const RegistryGroup = "registry"
 
+// Hello is what the dialing node says in the handshake.
 type Hello struct {
 	Kind     ConnKind
 	Group    string
@@ -56,24 +57,25 @@ type Hello struct {
 	Starting bool
 }
 
-// Status is the verdict on a preamble.
+// Status is the verdict on a hello.
 type Status uint8
 
 const (
 	StatusOK           Status = 0
 	StatusWrongCluster Status = 1
 	StatusVersion      Status = 2
-	// StatusRemoved says that the node that dialled was removed from the cluster.
+	// StatusRemoved says that the node that dialed was removed from the cluster.
 	StatusRemoved Status = 3
 	// StatusRefused refuses for now: the answering node is not the one that was meant, has no such
 	// raft group, or is no member of that cluster yet.
 	StatusRefused Status = 4
-	// StatusDuplicate says that another process runs the node that dialled.
+	// StatusDuplicate says that another process runs the node that dialed.
 	StatusDuplicate Status = 5
-	// StatusRolledBack says that the node that dialled has lost entries that it had acknowledged.
+	// StatusRolledBack says that the node that dialed has lost entries that it had acknowledged.
 	StatusRolledBack Status = 6
 )
 
+// Reply is the accepting node's answer to a [Hello].
 type Reply struct {
 	Status  Status
 	Cluster string
@@ -86,7 +88,7 @@ type Reply struct {
 // errRefused is the error of a handshake that may succeed later.
 var errRefused = errors.New("connection refused by node")
 
-// err returns what the answer means to the node that dialled.
+// err returns what the answer means to the node that dialed.
 func (r *Reply) err(cluster string) error {
 	switch r.Status {
 	case StatusOK:
@@ -104,6 +106,7 @@ func (r *Reply) err(cluster string) error {
 	}
 }
 
+// Append appends the encoded hello.
 func (p *Hello) Append(b []byte) []byte {
 	b = append(b, byte(p.Kind))
 	for _, s := range []string{p.Group, p.Cluster, p.ID, p.Address, p.Target} {
@@ -112,6 +115,7 @@ func (p *Hello) Append(b []byte) []byte {
 	return varint.AppendBool(appendHistory(b, p.History, p.Last), p.Starting)
 }
 
+// Parse decodes what Append wrote.
 func (p *Hello) Parse(b []byte) error {
 	f := NewReader(b)
 	p.Kind = ConnKind(f.Byte())
@@ -122,6 +126,7 @@ func (p *Hello) Parse(b []byte) error {
 	return f.End()
 }
 
+// Append appends the encoded reply.
 func (r *Reply) Append(b []byte) []byte {
 	b = append(b, byte(r.Status))
 	for _, s := range []string{r.Cluster, r.ID, r.Text} {
@@ -130,6 +135,7 @@ func (r *Reply) Append(b []byte) []byte {
 	return appendHistory(b, r.History, r.Last)
 }
 
+// Parse decodes what Append wrote.
 func (r *Reply) Parse(b []byte) error {
 	f := NewReader(b)
 	r.Status = Status(f.Byte())
@@ -140,6 +146,7 @@ func (r *Reply) Parse(b []byte) error {
 	return f.End()
 }
 
+// WriteHandshake writes an encoded [Hello] or [Reply].
 func WriteHandshake(w io.Writer, body []byte) error {
 	b := append([]byte(Magic), ProtocolVersion)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(body)))
@@ -160,8 +167,7 @@ func (v VersionError) Error() string {
 
 func (VersionError) Unwrap() error { return ErrProtocol }
 
-// ReadHandshake reads a preamble or an answer.  It returns the body, and the version that the other
-// side has.
+// ReadHandshake reads an encoded [Hello] or [Reply], and the peer's protocol version.
 func ReadHandshake(r io.Reader) (version byte, body []byte, err error) {
 	h := make([]byte, 7)
 	if _, err := io.ReadFull(r, h); err != nil {
@@ -197,7 +203,7 @@ func appendHistory(b []byte, l []uint64, last uint64) []byte {
 	return binary.AppendUvarint(b, last)
 }
 
-// answer does the handshake on a connection that another node dialled.
+// answer does the handshake on a connection that another node dialed.
 func (s *Port) answer(dialled *trackedConn) (*Hello, net.Conn, error) {
 	if err := dialled.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, nil, err
@@ -236,7 +242,7 @@ func (s *Port) answer(dialled *trackedConn) (*Hello, net.Conn, error) {
 	return p, conn, conn.SetDeadline(time.Time{})
 }
 
-// greet sends this node's preamble and judges the answer.
+// greet sends this node's hello and judges the answer.
 func (s *Port) greet(conn net.Conn, kind ConnKind, target string) (*Reply, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err

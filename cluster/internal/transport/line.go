@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Line is a connection for one small request at a time.  The goroutine that asks also reads the
-// answer, so no other one has to be woken.  And no large request of somebody else is ever in the
-// way, so sending never waits.
+// Line is a connection for one small request at a time.  The goroutine that sends also reads the
+// response, so no other one has to be woken.  No large request is ever ahead of it, so sending
+// never blocks.
 //
 // One goroutine at a time may use a line.
 type Line struct {

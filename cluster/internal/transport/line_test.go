@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// An answer that comes byte by byte, with a time-out after each, is received whole.
+// An answer that comes byte by byte, with a timeout after each, is received whole.
 func TestLineReceivesAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -57,8 +57,7 @@ func (l *Link) Call(ctx context.Context, kind RequestKind, body []byte,
 	}
 }
 
-// Pool holds the connections of a node to others.  It makes them when they are needed, and keeps
-// them.
+// Pool holds a node's links to the others, and dials them on demand.
 type Pool struct {
 	port    *Port
 	timeout time.Duration // of connecting
@@ -141,7 +140,7 @@ func (p *Pool) Call(ctx context.Context, address, id string, kind RequestKind, b
 	return l.Call(ctx, kind, body, giveUp)
 }
 
-// Close returns when all connections have ended.  The stream must be closed.
+// Close returns when all connections have ended.  The port must be closed.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	p.closed = true

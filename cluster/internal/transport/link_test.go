@@ -61,7 +61,7 @@ func TestImpatientCallersOfForgottenLink(t *testing.T) {
 }
 
 // TestForgottenLink: a connection between nodes that the network has forgotten takes requests and
-// never answers.  The calls under way end early enough to be sent again; a call that takes long
+// never answers.  The calls in flight end early enough to be sent again; a call that takes long
 // over a living connection does not.
 func TestForgottenLink(t *testing.T) {
 	t.Parallel()

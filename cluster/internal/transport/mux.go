@@ -11,8 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// mux is a connection on which many requests can be under way at once.  It is safe for concurrent
-// use.
+// mux multiplexes concurrent requests over one connection.  It is safe for concurrent use.
 type mux struct {
 	conn      net.Conn
 	w         frameWriter
@@ -27,12 +26,12 @@ type mux struct {
 	closed  bool
 }
 
-// newMux returns a link over conn, on which a write may take timeout.  Run must follow.
+// newMux returns a mux over conn, on which a write may take timeout.  The caller runs Run.
 //
-// If pingAfter is positive, the link finds out when the network has forgotten the connection.  It
-// looks once in each such period.  When answers are due and none has come for a period, it sends
-// ping, which the other side must answer at once.  When nothing has come for two more periods, it
-// closes the connection.  Calls that are under way then fail.
+// A positive pingAfter enables keepalives, which detect a connection that a firewall or NAT has
+// dropped.  When responses are due and none has come for that period, the mux sends ping, which the
+// peer answers at once.  After two more silent periods it closes the connection, and the pending
+// calls fail.
 func newMux(conn net.Conn, timeout, pingAfter time.Duration, ping frame) *mux {
 	return &mux{
 		conn: conn, w: frameWriter{Conn: conn, Timeout: timeout}, ping: ping, pingAfter: pingAfter,
@@ -108,10 +107,9 @@ func (l *mux) roundTrip(ctx context.Context, giveUp <-chan struct{}, kind byte, 
 		l.forget(number)
 		return frame{}, errors.New("given up")
 	case <-ctx.Done():
-		// If no answer has come since the request was sent, the connection may be dead.  Or the
-		// caller is impatient, and the other node merely busy: to close the connection would fail
-		// the requests of all others.  So the answer stays due, which has watch look whether the
-		// connection lives.
+		// If no response has come since the request was sent, the connection may be dead.  Or the
+		// timeout was short and the peer is merely busy, and closing would fail all other requests.
+		// So with keepalives the response stays due, which makes watch probe the connection.
 		if l.pingAfter <= 0 && l.forget(number) == heard && ctx.Err() == context.DeadlineExceeded {
 			l.conn.Close()
 		}

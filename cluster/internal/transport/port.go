@@ -63,7 +63,7 @@ type Port struct {
 	listener net.Listener
 	dialer   dialer
 
-	ctx    context.Context // ends with the stream
+	ctx    context.Context // ends with the port
 	cancel context.CancelFunc
 	raft   chan net.Conn
 	wg     sync.WaitGroup
@@ -77,7 +77,7 @@ type Port struct {
 
 var _ raft.StreamLayer = (*Port)(nil)
 
-// Listen binds the address.  The stream accepts connections after start.
+// Listen binds the address.  The port accepts connections after start.
 func Listen(ctx context.Context, c Config) (*Port, error) {
 	c.Network = c.Network.withDefaults()
 	l, err := c.Network.Listen(ctx, c.Listen)
@@ -134,7 +134,7 @@ func (s *Port) acceptLoop() {
 }
 
 // track counts a connection until it is closed.  It closes the connection and returns false if
-// there are too many, or the stream has ended.
+// there are too many, or the port has ended.
 func (s *Port) track(conn net.Conn) (*trackedConn, bool) {
 	if tcp, ok := conn.(*net.TCPConn); ok {
 		tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepAlive, Interval: keepAlive, Count: 3})
@@ -150,9 +150,9 @@ func (s *Port) track(conn net.Conn) (*trackedConn, bool) {
 	return c, true
 }
 
-// dropStrangerLocked makes room for a connection: it closes one, taken at random, whose other end
-// has not yet said which node it is.  A node says so within milliseconds.  So somebody who opens
-// connections and says nothing loses those, and seldom one of a node.
+// dropStrangerLocked makes room for a connection by closing a random one whose peer has not
+// identified itself yet.  A node does so within milliseconds, so a client that opens connections
+// and stays silent mostly loses its own.
 func (s *Port) dropStrangerLocked() bool {
 	for conn := range s.conns {
 		if c, ok := conn.(*trackedConn); ok && c.node == "" {
@@ -169,7 +169,7 @@ type trackedConn struct {
 	net.Conn
 	stream *Port
 	peeked []byte // bytes that peek took, and Read returns first
-	// node and lineage are those of the process at the other end, once it has said so.  Port.mu
+	// node and history are those of the process at the other end, once it has said so.  Port.mu
 	// guards them.
 	node    string
 	history []uint64
@@ -199,7 +199,7 @@ func (s *Port) identify(c *trackedConn, node string, l []uint64) {
 	c.node, c.history = node, l
 }
 
-// Sever ends the connections with processes that say they run a node, except those whose lineage
+// Sever closes the connections with processes that claim to run a node, except those whose history
 // keep accepts.
 func (s *Port) Sever(node string, keep func([]uint64) bool) {
 	s.mu.Lock()
@@ -218,7 +218,7 @@ func (c *trackedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// handle answers the preamble of a connection, and hands the connection to raft or to serve.
+// handle answers the hello of a connection, and hands the connection to raft or to serve.
 func (s *Port) handle(conn *trackedConn) {
 	p, secured, err := s.answer(conn)
 	if err != nil {
@@ -304,7 +304,7 @@ func (s *Port) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial implements raft.StreamLayer.  The address is one of raftext.Transport, "id@host:port".
+// Dial implements raft.StreamLayer.  The address is from package raftext, "id@host:port".
 func (s *Port) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
@@ -355,7 +355,7 @@ func (s *Port) Close() error {
 	return err
 }
 
-// Wait returns when all goroutines of the stream have ended.  The stream must be closed.
+// Wait returns when all goroutines of the port have ended.  The port must be closed.
 func (s *Port) Wait() { s.wg.Wait() }
 
 // Connect dials a node and shakes hands.  It uses TLS if this node has certificates.

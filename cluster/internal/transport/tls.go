@@ -62,7 +62,7 @@ func (o TLS) server() *tls.Config {
 	return c
 }
 
-// client verifies the certificate of the node that was dialled, and that it is one of a node.
+// client verifies the certificate of the node that was dialed, and that it is one of a node.
 func (o TLS) client(host string) *tls.Config {
 	c := o.Current()
 	if c.ServerName == "" {
@@ -81,8 +81,8 @@ func (o TLS) client(host string) *tls.Config {
 	return c
 }
 
-// InsecureError is an error that certificates, or the lack of them, cause.  People have to mend it,
-// so it is logged as a warning.
+// InsecureError is an error caused by certificates, or the lack of them.  An operator has to fix
+// it, so it is logged as a warning.
 type InsecureError struct{ error }
 
 func (e *InsecureError) Unwrap() error { return e.error }
@@ -122,8 +122,8 @@ func explainAlert(err error) error {
 	return err
 }
 
-// secure does the TLS handshake on a connection that another node dialled, if that node speaks TLS.
-// If refusal is not nil, it is the answer to the preamble that follows.
+// secure does the TLS handshake on a connection that another node dialed, if that node speaks TLS.
+// If refusal is not nil, it is the answer to the hello that follows.
 func (s *Port) secure(conn *trackedConn) (secured net.Conn, refusal, err error) {
 	first, err := conn.peek()
 	if err != nil {

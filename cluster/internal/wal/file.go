@@ -36,7 +36,7 @@ import (
 //
 // What follows the last record is zeros, or what an earlier generation has left.  The file is made
 // longer in steps, by zeros, so that most writes change its content only.  Such a write costs one
-// journey to the disk (fdatasync).  One that also changes the file's length costs two.
+// disk sync (fdatasync).  One that also changes the file's length costs two.
 const (
 	fileMagic    = "pyrojnl"
 	headerBytes  = 28

@@ -7,23 +7,23 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// PKGDOC overlap lets a leader write entries to its own disk while they travel to its followers
-// (Raft thesis, section 10.2.1).  A commit then waits for the disks once, not twice in a row.
+// Overlap lets a leader write entries to its own disk while it replicates them (Raft thesis,
+// section 10.2.1).  A commit then waits for the disks once, not twice in a row.
 //
-// hashicorp/raft sends an entry only after its log store has returned, and counts the leader among
-// those that have it from then on.  Here the store returns before the write has ended.  That is
-// safe if the node keeps three rules:
+// hashicorp/raft sends an entry only after its log store has returned, and from then on counts the
+// leader among those that have it.  With Overlap the store returns before the write has ended.
+// That is safe if the node keeps three rules:
 //
 //   - It writes in the background only while no entry can be committed without another voter.
-//   - While it leads, raft hears that a follower has an entry only after [Overlap.Await] has
-//     returned for that entry.  So nothing is committed that the leader does not have on its disk.
-//   - When it follows again, it answers entries only after the write under way has ended.
+//   - While it leads, raft learns that a follower has an entry only after [Overlap.Await] has
+//     returned for that entry.  So nothing is committed that the leader does not have on disk.
+//   - When it follows again, it acknowledges entries only after the pending write has ended.
 //
-// After a crash followers may have an entry that the leader has lost.  That entry was not
-// committed, and the next leader commits it or replaces it, as any other.
-
-// Overlap has at most one write under way, so a crash can tear only the last one.  The zero value is
-// ready.  One goroutine at a time may call Begin; the other methods are safe for concurrent use.
+// After a crash, followers may have an entry that the leader has lost.  That entry was not
+// committed, and the next leader commits or replaces it like any other.
+//
+// At most one write is pending, so a crash can tear only the last one.  The zero value is ready.
+// One goroutine at a time may call Begin; the other methods are safe for concurrent use.
 type Overlap struct {
 	pending atomic.Pointer[pendingWrite] // nil if all entries are on the disk; stays after an error
 }
@@ -52,7 +52,7 @@ func (w *Overlap) Begin(entries []*raft.Log, store func([]*raft.Log) error) erro
 	return nil
 }
 
-// Wait returns when the write under way has ended, with its error.
+// Wait returns when the write in flight has ended, with its error.
 func (w *Overlap) Wait() error { return w.Await(math.MaxUint64, nil) }
 
 // Await returns nil when the entries up to an index are on the disk, and else the error of their

@@ -1,11 +1,13 @@
-// Package wal puts a journal before raft's log store, so that an entry costs one journey to the
-// disk.
+// Package wal is the optional write-ahead log in front of raft-boltdb, with which an entry costs
+// one disk sync.
 //
-// The log store is bbolt.  Each of its commits waits for the disk twice, one time after the other,
-// and writes whole pages.  The journal only writes the new entries behind those that it has, into
-// one file after the other.  Mostly a snapshot has made the entries of a file needless before the
-// journal is full, and the file is used again.  Else the oldest entries move to the log store, in
-// the background.  All of them move when the journal is closed.
+// Each commit of bbolt syncs twice in a row, and writes whole pages.  The write-ahead log only
+// appends, to one file after the other.  Usually a snapshot makes a file's entries obsolete before
+// all files are full, and the file is reused.  Otherwise the oldest entries move to the backing
+// store in the background.  All of them move at Close.  On disk and in error messages the log is
+// called the journal.
+//
+// [Overlap] lets a leader write entries while it replicates them.
 package wal
 
 import (
@@ -32,14 +34,14 @@ type limits struct {
 	files     int
 }
 
-// defaultLimits has room for what package compact leaves in the log of a node with many events.
+// defaultLimits has room for what compaction leaves in the log of a node with many events.
 var defaultLimits = limits{fileBytes: 4 << 20, files: 32}
 
 // minFiles is how many files a closed journal has.  Earlier versions refuse one with more.
 const minFiles = 2
 
-// Log is raft's log, of which the latest entries are in a journal.  Raft's few other values go to
-// the log store directly.
+// Log is raft's log, with the newest entries in the write-ahead log and the older ones in the
+// backing store.  The stable store is the backing store's.
 type Log struct {
 	raft.StableStore
 	store  Store
@@ -71,7 +73,7 @@ type Log struct {
 	recentBytes int64
 }
 
-// Store is a log store that a journal can stand before.
+// Store is the backing store of a write-ahead log.
 type Store interface {
 	raft.LogStore
 	raft.StableStore
@@ -80,7 +82,7 @@ type Store interface {
 
 func pathOf(path string, number int) string { return fmt.Sprint(path, ".journal", number) }
 
-// Paths returns the files that there are of the journal of the log store with that path.
+// Paths returns the existing files of the write-ahead log for the store at path.
 func Paths(path string) (paths []string) {
 	for number := range defaultLimits.files {
 		if _, err := os.Lstat(pathOf(path, number)); err == nil {
@@ -90,8 +92,7 @@ func Paths(path string) (paths []string) {
 	return paths
 }
 
-// Create makes an empty journal for the log store with that path.  The caller makes the names of
-// its files durable.
+// Create creates an empty write-ahead log for the store at path.  The caller syncs the directory.
 func Create(path string) error {
 	for number := range minFiles {
 		f, err := createFile(pathOf(path, number))
@@ -105,8 +106,8 @@ func Create(path string) error {
 	return nil
 }
 
-// Open returns the log of a log store and its journal.  The error is [ErrDamaged] if some entries
-// cannot be read.
+// Open returns the log made of s, whose file is at path, and its write-ahead log.  Background
+// writes to s run inside guard.  The error is [ErrDamaged] if entries are lost.
 func Open(path string, s Store, guard func(func() error) error) (*Log, error) {
 	l := &Log{StableStore: s, store: s, path: path, limits: defaultLimits, guard: guard}
 	if err := l.open(os.O_RDWR); err != nil {
@@ -131,7 +132,7 @@ func Drain(path string, s Store) error {
 	return errors.Join(l.empty(), l.closeFiles())
 }
 
-// OpenToRead is Open for a log in which nothing may change.
+// OpenToRead is Open in read-only mode.
 func OpenToRead(path string, s Store) (*Log, error) {
 	l := &Log{StableStore: s, store: s, path: path}
 	if err := l.open(os.O_RDONLY); err != nil {
@@ -158,8 +159,9 @@ func (l *Log) open(flag int) error {
 	if last < known {
 		return fmt.Errorf("%w: %s ends with entry %d, and had entry %d", ErrDamaged, l.path, last, known)
 	}
-	// Go on anywhere.  So no client can guess what a record looks like, and put one into a name.
-	// And a record whose header a crash has lost never belongs to a later one.
+	// The generation continues at a random number.  So no client can forge a record inside a name
+	// that it registers, and a record whose header a crash has lost never matches a later
+	// generation.
 	if l.generation == 0 {
 		l.generation = rand.Uint64() >> 1
 	}
@@ -224,8 +226,8 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 // maxKeptRecord is how much room is kept for the next record: enough for an event of 1 MiB.
 const maxKeptRecord = 2 << 20
 
-// rotate begins another file.  If the journal can get no further one, the entries of the oldest begin
-// to move.
+// rotate starts the next file.  If that is the last one that the limits allow, the entries of the
+// oldest start moving to the backing store.
 func (l *Log) rotate() (err error) {
 	if err := l.awaitMove(); err != nil {
 		return err
@@ -253,8 +255,8 @@ func (l *Log) rotate() (err error) {
 	return nil
 }
 
-// addFile makes a spare file.  The first file tells of it before it gets entries, so that it is
-// missed if it is lost.
+// addFile creates a spare file.  The first file's header counts it before it gets entries, so that
+// its loss is detected.
 func (l *Log) addFile() error {
 	f, err := createFile(pathOf(l.path, len(l.files)))
 	if err != nil {
@@ -338,10 +340,11 @@ func (l *Log) release(f *file, next, last uint64) error {
 	return nil
 }
 
-// DeleteRange implements [raft.LogStore], for the first entries or the last ones.
+// DeleteRange implements [raft.LogStore], for a prefix or a suffix of the log.
 //
-// A crash in its midst leaves the log as if fewer had been deleted.  First entries may come back
-// after a crash even when it has returned, last ones never.  The whole log counts as last entries.
+// A crash in its midst leaves the log as if fewer entries had been deleted.  A deleted prefix may
+// reappear after a crash even when DeleteRange has returned, a deleted suffix never.  The whole log
+// counts as a suffix.
 func (l *Log) DeleteRange(low, high uint64) error {
 	l.writing.Lock()
 	defer l.writing.Unlock()

@@ -1,0 +1,103 @@
+// Package raftext is what this project adds to the transport of hashicorp/raft, and raft's logger.
+//
+// # Changes to raft's behaviour
+//
+// This is the list of every place where a node does not behave like plain hashicorp/raft v1.7.3,
+// including those in the packages storage and cluster.  Check it at each update of raft: an item
+// may have become unnecessary, or may rely on something that raft no longer does.  Each item says
+// what raft does, what we do, why that is safe, and which test shows it.  "Paper" is Ongaro and
+// Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014.
+// "Thesis" is Ongaro, "Consensus: Bridging Theory and Practice", Stanford University, 2014.
+//
+// # Safety
+//
+//  1. Commit index.  A follower commits up to the end of its own log, including a deposed leader's
+//     entries that the request does not reach (v1.8.0 too).  fitAppend caps the leader's commit index
+//     at the last entry that the request has matched, as the paper says (figure 2).
+//     TestLostTailIsNotApplied.
+//  2. Term.  Heartbeats bypass raft's main goroutine and may change the term there, even back to an
+//     earlier one (hashicorp/raft issue 695).  [Transport.Heartbeat] queues a heartbeat of another
+//     term like any request, and [TermGuard] holds the term during the others.  Only the order of
+//     handling changes.  TestTermNeverFalls.
+//  3. Stale snapshots.  Raft installs any snapshot of a current term, which rolls back the state and
+//     the configuration.  skipSnapshot acknowledges a snapshot whose entries the node has, without
+//     installing it (paper, figure 13).  TestLateSnapshotLeavesStateAlone,
+//     TestLateSnapshotLeavesMembersAlone.
+//  4. Concurrent snapshots (storage.Sink).  Raft finishes its own snapshots and the leader's in two
+//     goroutines, and takes the last one for the newest.  We finish one at a time, and drop an own
+//     snapshot that is older than the newest.  TestOwnSnapshotDoesNotSupersedeLeaders,
+//     TestLeadersSnapshotWaitsUntilOwnIsRecorded.
+//  5. A log that contradicts a snapshot (storage.Sink, storage.Log.Repair).  Raft keeps it
+//     (hashicorp/raft issue 697).  We delete it, after the installation or at the next start; the
+//     snapshot has every committed entry up to its end.  TestRepair, TestDivergedFollowerRecovers.
+//  6. Damaged snapshots (storage.Snapshots).  Raft silently falls back to an older snapshot, does not
+//     checksum the configuration, and does not sync the snapshot's directory.  We refuse to start, add
+//     a checksum, and sync.  TestFlippedSnapshot, TestDamagedDirectory.
+//  7. Damaged entries (storage.Log).  raft-boltdb has no checksums.  We keep one in the Extensions of
+//     each entry, which raft never sees, and after each stable value.  TestEntries, TestDamagedPages.
+//  8. Identity of the peer.  Raft takes whoever answers at an address for the member.  We dial
+//     "id@address", and the handshake verifies the id.  TestPortRefusesStrangers.
+//  9. Read index (cluster.readIndexer).  Raft's VerifyLeader counts replies to heartbeats that were
+//     sent before the call.  We do not use it, and ask a quorum for their terms after the call (thesis,
+//     section 6.4).  TestLateAnswerConfirmsItsOwnRound, TestLeaderCutOff.
+//  10. Leader lease.  Raft votes whenever the log permits.  A node that has granted a [LeaderLease]
+//     neither votes nor asks for votes until it expires.  To delay a vote is always safe.
+//     TestLeaderLease, TestLeaseHistory.
+//
+// # Availability
+//
+//  11. Previous entry.  Raft looks for it in the log alone, so a follower whose snapshot covers it
+//     rejects the request and gets the snapshot again, for ever.  fitAppend drops the entries that the
+//     snapshot has; they are committed, so they match.  TestPreviousEntryIsInSnapshot.
+//  12. Votes for a new voter.  Raft refuses a candidate that is no voter in its own configuration, so
+//     the loss of a leader that has just promoted a node can block all elections.  [Transport.Serve]
+//     has raft judge such a candidate by its log alone (thesis, section 4.1).  TestNewVoterIsElected.
+//  13. Pre-votes of a candidate.  Raft grants them even for the term in which it has voted for itself,
+//     which splits the vote.  After [Transport.StandForElection] we refuse them for one election
+//     timeout.  A refusal is always safe.  TestCandidateGrantsNoPreVote.
+//  14. Stale pooled connections.  Raft takes their errors for a refused vote.  retryStale asks again;
+//     requests for votes are idempotent.  TestVoteAfterRestart.
+//  15. Backoff.  Raft waits up to ten seconds before it retries a follower that was down.
+//     [Transport.AppendEntries] redials every 50 ms within one call.
+//     TestReplicationRetriesWithoutBackoff.
+//  16. Receiving a snapshot.  Raft reads it from the network in its main goroutine, and cannot vote
+//     meanwhile.  receiveSnapshot buffers it first.  TestFollowerVotesWhileSnapshotStalls.
+//  17. Deadlines (package transport).  Raft sets none for a request that it receives, and one that
+//     grows with the size for a snapshot that it sends.  We close a connection that makes no progress,
+//     which to raft is a network error.  TestStalledRequestEndsConnection, TestIdleClient.
+//  18. Rejected pipelines.  Raft stops reading replies and goes on sending, until it blocks for ever.
+//     Our pipeline closes itself.  TestPipelineEndsWhenRefused.
+//  19. Large requests.  Raft limits entries by number.  split sends at most 2 MiB at a time, as
+//     consecutive requests that raft could have sent.  TestLargeRequestIsSentInParts.
+//  20. Early elections (cluster.faultDetector).  Raft waits for its timeouts.  When a quorum finds the
+//     leader gone, the best node injects TimeoutNow.  Any node may start an election at any time.
+//     TestLeaderReplaced, TestLeaderMissedByOne.
+//  21. Leadership transfer (cluster.term.transferTo).  Raft's own blocks writes until the target
+//     answers, without a bound.  We pause writes for at most one election timeout, and the target
+//     injects TimeoutNow (thesis, section 3.10).  TestTransferToSilentNode.
+//  22. Disk errors (storage.Log).  Raft panics if it cannot store its term.  We end raft's goroutine
+//     with runtime.Goexit and stop the node, which is as safe as a crash.  TestDiskFailsWhileRunning.
+//  23. Moved members.  Raft dials the configured address.  We dial the one that the member has
+//     announced since; item 8 makes that safe.  TestRestartWithOtherAddresses.
+//
+// # Data races in raft
+//
+//  24. After AddVoter with a new address, raft reads that address without its lock when a follower
+//     accepts entries.  appendEntries returns an error for a reply from the old address, and raft
+//     sends again.  TestReplicationRetriesWithoutBackoff.
+//  25. Raft does the same when a pipeline cannot send (hashicorp/raft issue 681).  Our pipeline
+//     reports a rejection instead, which ends it as well.  TestPipelineUnsent.
+//
+// # Performance
+//
+//  26. Overlapped writes, with the write-ahead log only.  Raft's contract is that StoreLogs returns
+//     when the entries are durable.  On a leader with other voters it returns earlier, and the
+//     transport withholds every acknowledgement until the write has ended (thesis, section 10.2.1;
+//     wal.Overlap has the argument).  TestCommitWaitsForLeadersDisk, TestFormerLeaderAnswersFromDisk.
+//  27. Commit notification.  Raft sends a new commit index with the next entry, or after its
+//     CommitTimeout.  sendCommit sends the same request after 2 ms.  TestFollowerIsToldOfCommit.
+//  28. Idle pipelines.  Raft sends an empty request every CommitTimeout.  After [IdleAfter] we send
+//     one a second; heartbeats are unaffected.  TestIdleFollowerGetsLess.
+//  29. Compaction (storage.Compactor).  Raft counts entries.  We also count bytes, and use only raft's
+//     Snapshot and ReloadConfig.  TestSnapshotByBytes.
+package raftext
