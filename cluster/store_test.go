@@ -564,7 +564,7 @@ type slowDisk struct {
 }
 
 func (d slowDisk) SetUint64(key []byte, value uint64) error {
-	if value == 3 {
+	if string(key) == "CurrentTerm" && value == 3 {
 		d.writing <- true
 		<-d.done
 	}
