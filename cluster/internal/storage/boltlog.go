@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -27,9 +28,10 @@ import (
 // is deleted.  So whichever version survives a power cut is still a lower bound.  A file that is
 // missing or torn bounds nothing.
 type boltLog struct {
-	*raft.LogCache
-	raft.StableStore
-	store Backend
+	Backend
+	// recent caches the newest entries, by index modulo its length.  raft.LogCache would do, but it
+	// flattens the error of a write to text, which hides a full disk.
+	recent [cachedEntries]atomic.Pointer[raft.Log]
 
 	mu    sync.Mutex // held while entries are written or deleted; guards bound
 	bound *os.File
@@ -44,16 +46,15 @@ const boundBytes = 12
 
 // newBoltLog returns the log in store, with its bound in the file at path.
 func newBoltLog(path string, store Backend) (*boltLog, error) {
-	cache, err1 := raft.NewLogCache(cachedEntries, store)
-	last, err2 := store.LastIndex()
-	if err := errors.Join(err1, err2); err != nil {
+	last, err := store.LastIndex()
+	if err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	l := &boltLog{LogCache: cache, StableStore: store, store: store, bound: f}
+	l := &boltLog{Backend: store, bound: f}
 	if err := l.setBound(last); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
@@ -82,6 +83,15 @@ func checkLastIndex(d *Dir, log raft.LogStore) error {
 	return err
 }
 
+// GetLog implements [raft.LogStore].
+func (l *boltLog) GetLog(index uint64, entry *raft.Log) error {
+	if e := l.recent[index%cachedEntries].Load(); e != nil && e.Index == index {
+		*entry = *e
+		return nil
+	}
+	return l.Backend.GetLog(index, entry)
+}
+
 // StoreLog implements [raft.LogStore].
 func (l *boltLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
@@ -92,8 +102,11 @@ func (l *boltLog) StoreLogs(entries []*raft.Log) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.LogCache.StoreLogs(entries); err != nil {
+	if err := l.Backend.StoreLogs(entries); err != nil {
 		return err
+	}
+	for _, e := range entries {
+		l.recent[e.Index%cachedEntries].Store(e)
 	}
 	return l.setBound(entries[len(entries)-1].Index)
 }
@@ -109,8 +122,11 @@ func (l *boltLog) DeleteRange(low, high uint64) error {
 	if err != nil {
 		return err
 	}
-	return l.LogCache.DeleteRange(low, high)
+	for i := range l.recent {
+		l.recent[i].Store(nil)
+	}
+	return l.Backend.DeleteRange(low, high)
 }
 
 // Close closes the store.
-func (l *boltLog) Close() error { return errors.Join(l.bound.Close(), l.store.Close()) }
+func (l *boltLog) Close() error { return errors.Join(l.bound.Close(), l.Backend.Close()) }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -218,6 +219,9 @@ func TestBoundRaisesNoFalseAlarm(t *testing.T) {
 	appendEntries(t, d, 5, 100)
 	must(t, d.Log.DeleteRange(4, 5))
 	wantEntries(t, d.Log, 3)
+	if err := d.Log.GetLog(4, new(raft.Log)); err != raft.ErrLogNotFound {
+		t.Errorf("deleted entry: got %v, want %v", err, raft.ErrLogNotFound)
+	}
 	for _, change := range []func(path string) error{
 		func(string) error { return nil },
 		os.Remove,
@@ -229,5 +233,27 @@ func TestBoundRaisesNoFalseAlarm(t *testing.T) {
 		again := mustOpen(t, path, "")
 		wantEntries(t, again.Log, 3)
 		again.Close()
+	}
+}
+
+// fullStore is a store on a full disk.
+type fullStore struct{ Backend }
+
+func (fullStore) StoreLogs([]*raft.Log) error {
+	return &os.PathError{Op: "write", Path: LogFile, Err: syscall.ENOSPC}
+}
+
+// A failed write keeps its cause, and its entry is not in the log.
+func TestFailedWriteKeepsItsCause(t *testing.T) {
+	t.Parallel()
+	d := mustOpen(t, t.TempDir(), BoltDB)
+	defer d.Close()
+	log := d.Log.backend.(*boltLog)
+	log.Backend = fullStore{log.Backend}
+	if err := d.Log.StoreLog(&raft.Log{Index: 1}); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("write: got %v, want %v", err, syscall.ENOSPC)
+	}
+	if err := d.Log.GetLog(1, new(raft.Log)); err != raft.ErrLogNotFound {
+		t.Errorf("read: got %v, want %v", err, raft.ErrLogNotFound)
 	}
 }
