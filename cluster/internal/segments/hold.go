@@ -16,8 +16,8 @@ import (
 const (
 	// holdIdle is how long files stay for a backup that does not go on.
 	holdIdle = 5 * time.Minute
-	// repairWithin is how long a backup waits for a segment that this node lacks.  Its client has
-	// less patience than twice that.
+	// repairWithin is how long a backup waits for a segment that this node lacks.  The timeout of
+	// its client is less than twice that.
 	repairWithin = 5 * time.Second
 	loadBytes    = 1 << 20 // that Load reads at a time
 )
