@@ -21,10 +21,7 @@ import (
 func copyOf(t testing.TB, n *Node) Options {
 	t.Helper()
 	o := n.opts
-	o.DataDir = t.TempDir()
-	if err := os.CopyFS(o.DataDir, os.DirFS(n.opts.DataDir)); err != nil {
-		t.Fatal(err)
-	}
+	o.DataDir = copyOfRunning(t, n)
 	o.Listen, o.Advertise, o.cut = freeAddresses(t, 1)[0], "", nil
 	return o
 }
@@ -320,4 +317,19 @@ func TestSupersededByTheLog(t *testing.T) {
 	if err := ended(t, n); !errors.Is(err, ErrDuplicate) {
 		t.Errorf("got %v, want %v", err, ErrDuplicate)
 	}
+}
+
+// copyOfRunning copies the directory of a node that may be writing.  A copy is not atomic, as a
+// snapshot of a volume would be, so it is repeated until it is consistent.
+func copyOfRunning(t testing.TB, n *Node) (dir string) {
+	t.Helper()
+	eventually(t, "a consistent copy", func() error {
+		dir = t.TempDir()
+		if err := os.CopyFS(dir, os.DirFS(n.opts.DataDir)); err != nil {
+			return err
+		}
+		_, err := ReadStopped(dir)
+		return err
+	})
+	return dir
 }

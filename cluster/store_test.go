@@ -139,10 +139,7 @@ func TestLogOfKilledNode(t *testing.T) {
 		n := newCluster(t, 1)[0]
 		register(t, n, "a")
 		acknowledged := n.raft.AppliedIndex()
-		killed := t.TempDir()
-		if err := os.CopyFS(killed, os.DirFS(n.opts.DataDir)); err != nil {
-			t.Fatal(err)
-		}
+		killed := copyOfRunning(t, n)
 		s, err := ReadStopped(killed)
 		if err != nil {
 			t.Fatal(err)
