@@ -11,33 +11,34 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Blob is an argument that is passed on as it came, without being read: what a dispatcher gets and
-// sends on to others, who know what is in it (Pyro5 docs, "Passing on serialized data":
-// SerializedBlob).  It has to be the only argument of a call.  Methods with a parameter of type
-// *Blob take one.  It is not changed once made, so many goroutines may use it.
+// Blob is an opaque argument that a server forwards without deserializing it, as a dispatcher does
+// (Pyro5 docs, "Passing on serialized data": SerializedBlob).  It must be the only argument of a
+// call.  A method receives one through a parameter of type *Blob.  A Blob is immutable, and safe
+// for concurrent use.
 type Blob struct {
 	info  any
-	value any // of one that was made here
+	value any // set by NewBlob
 
-	// Of one that came in a request: the request's payload, and how it is to be read.
+	// A received blob holds the request's payload and its serializer.
 	serializer python.Serializer
 	payload    []byte
 }
 
-// NewBlob returns a blob of a value.  info is what those see who pass it on: something small that
-// the serializer "marshal" takes, such as a name.
+// NewBlob returns a blob that holds value. info is visible to servers that forward the blob:
+// something small that the serializer "marshal" can encode, such as a name.
 func NewBlob(info, value any) *Blob { return &Blob{info: info, value: value} }
 
-// MarshalPython implements [python.Marshaler]: a blob is no part of other values.
+// MarshalPython implements [python.Marshaler].  It always fails, because a blob cannot be nested in
+// another value.
 func (Blob) MarshalPython() (any, error) { return nil, errBlobInside }
 
-// Info returns what the blob says about itself.
+// Info returns the info that the blob was made with.
 func (b *Blob) Info() any { return b.info }
 
-// Value reads what is in the blob.
+// Value deserializes the blob.
 func (b *Blob) Value() (any, error) { return b.read(b.serializer) }
 
-// read is Value by a serializer that reads as that of the blob, or nil.
+// read deserializes the blob with s, which is nil for a blob from NewBlob.
 func (b *Blob) read(s python.Serializer) (any, error) {
 	if s == nil {
 		return b.value, nil
@@ -57,7 +58,7 @@ func (b *Blob) read(s python.Serializer) (any, error) {
 	return nil, limits.ErrNoRequest
 }
 
-// Decode reads what is in the blob into the variable that out points to, as [python.Convert] does.
+// Decode deserializes the blob into the variable that out points to, as [python.Convert] does.
 func (b *Blob) Decode(out any) error {
 	v, err := b.read(python.InOrderFor(b.serializer, out))
 	if err != nil {

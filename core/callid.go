@@ -6,29 +6,29 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 )
 
-// CallID names a call of a method with the contract [expose.Once], for [Proxy.Resolve].  It is text
-// without spaces, which a program can store.
+// CallID identifies a call of a method with the contract [expose.Once] in the server's reply cache,
+// for [Proxy.Resolve].  It is text without spaces, which a program can store.
 type CallID string
 
-// IsShared reports whether other servers may know the call as well: those of the same machine
-// ([AnswerOptions].Dir), all members of the group ([expose.Options].Outcome), or other routers if
-// the call went through one.
+// IsShared reports whether servers other than the called one may know the call's outcome: those on
+// the same machine ([AnswerOptions].Dir), all members of the group ([expose.Options].Outcome), or
+// other routers if the call went through one.
 func (id CallID) IsShared() bool {
 	_, _, routed := replycache.SplitName(string(id))
 	return routed || id.token().IsShared()
 }
 
-// IsNoted reports whether the object notes its calls, so that each member of its group can tell
-// what became of them ([expose.Options].Outcome).
+// IsNoted reports whether the object records the outcomes of its calls itself, so that every member
+// of its group can report them ([expose.Options].Outcome).
 func (id CallID) IsNoted() bool { return id.token().Noted }
 
-// WithoutNotes returns an id by which a server tells only what it has itself, or finds in its
-// directory.  It does not ask the object then, which would keep a call from taking effect.
+// WithoutNotes returns an id that a server resolves from its reply cache and cache directory only.
+// The server then does not ask the object, which would keep a pending call from taking effect.
 func (id CallID) WithoutNotes() CallID { return CallID(replycache.WithoutNotes(string(id))) }
 
 func (id CallID) token() replycache.Token {
 	text, _, _ := replycache.SplitName(string(id))
-	parsed, _ := replycache.ParseID(text) // zero if it is none
+	parsed, _ := replycache.ParseID(text) // zero if id is malformed
 	return parsed.Token
 }
 

@@ -7,19 +7,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// callMeta go with a call.  Those of a context are never changed: [Extend] makes a copy.
+// callMeta is the metadata that a context attaches to outgoing calls.  It is immutable once it is
+// in a context: [extendCallMeta] makes a copy.
 type callMeta struct {
-	annotations   []byte // as in a message, in the order of their ids
+	annotations   []byte // in wire format, sorted by id
 	err           error  // why an annotation cannot be sent; calls fail with it
 	correlationID [16]byte
 	hasID         bool
-	reply         *map[string][]byte // where the annotations of the reply go; nil if nobody asks
+	reply         *map[string][]byte // destination of the reply's annotations; may be nil
 }
 
-// callMetaKey is that of a *Values in a context.
+// callMetaKey is the context key of a *callMeta.
 type callMetaKey struct{}
 
-// noCallMeta are the values of a context that has none.  Compare pointers to find that out quickly.
+// noCallMeta is the metadata of a context that has none.  Compare pointers to detect it.
 var noCallMeta callMeta
 
 // callMetaFrom returns what calls with ctx carry.
@@ -43,8 +44,8 @@ func (c *callMetaContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// extendCallMeta returns a context with a copy of the values of ctx.  The caller changes that copy before
-// anybody uses the context.
+// extendCallMeta returns a context with a copy of ctx's metadata.  The caller modifies the copy
+// before the context is used.
 func extendCallMeta(ctx context.Context) (context.Context, *callMeta) {
 	c := &callMetaContext{ctx, *callMetaFrom(ctx)}
 	return c, &c.values
@@ -77,7 +78,7 @@ func (v *callMeta) remove(id string) {
 // around returns the annotations with smaller ids than id, and those with larger ones.
 func (v *callMeta) around(id string) (before, after []byte) {
 	for after = v.annotations; len(after) > 0; {
-		other, _, rest, _ := wire.NextAnnotation(after) // Annotate has written them
+		other, _, rest, _ := wire.NextAnnotation(after) // annotate wrote them
 		if string(other) > id {
 			break
 		}
@@ -88,7 +89,7 @@ func (v *callMeta) around(id string) (before, after []byte) {
 	return before, after
 }
 
-// setTrace replaces the trace context by t, or removes it if t cannot travel.
+// setTrace replaces the trace context with t, or removes it if t is invalid.
 func (v *callMeta) setTrace(t TraceContext) {
 	v.remove(annotationTraceParent)
 	v.remove(annotationTraceState)
@@ -100,8 +101,8 @@ func (v *callMeta) setTrace(t TraceContext) {
 	}
 }
 
-// serving returns what the calls of a method carry: v, with the correlation id and the trace
-// context of the call that the method serves.
+// serving returns the metadata of the calls that a served method makes: v, with the correlation id
+// and the trace context of the served call.
 func (v callMeta) serving(correlationID [16]byte, t TraceContext) *callMeta {
 	if t != (TraceContext{}) {
 		v.setTrace(t)
@@ -116,17 +117,17 @@ func (v callMeta) with(id string, data []byte) *callMeta {
 	return &v
 }
 
-// fitsPacked reports whether a call with these values can be a part of a packed message.
+// fitsPacked reports whether a call with this metadata can be part of a packed message.
 func (v *callMeta) fitsPacked() bool {
 	return v == &noCallMeta || !v.hasID && v.err == nil && len(v.annotations) <= wire.MaxPackedPart
 }
 
-// annotationForwarded is in the CONNECT of a daemon that passes on calls.  Its data is the address
-// of the client.  A daemon that gets it passes nothing on, so that no call goes in circles.
+// annotationForwarded marks the CONNECT of a daemon that forwards calls.  Its data is the client's
+// address.  The receiver does not forward again, which prevents loops.
 const annotationForwarded = "PCFW"
 
-// isUserAnnotation reports whether a program may annotate a reply with an id: it has four ASCII characters,
-// and core does not send it itself.
+// isUserAnnotation reports whether a program may annotate a reply with an id: it has four ASCII
+// characters, and core does not send it itself.
 func isUserAnnotation(id string) bool {
 	switch id {
 	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities,

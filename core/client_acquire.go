@@ -8,19 +8,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// conn is a connection for calls. There are two kinds: calls share a [muxConn], and take a
-// [clientConn] in turns, as plain Pyro does.
+// conn is a connection that is ready for calls: a multiplexed [muxConn], or a [clientConn] with one
+// call at a time, as in plain Pyro.
 type conn interface {
 	// roundTrip makes a call, whose result is in v.Result then.
 	roundTrip(ctx context.Context, v *Invocation) error
 	ping(ctx context.Context) error
 	offers() *members
 
-	// release gives the connection back after err. It reports whether to try again with another
-	// connection: this one had ended before or is full, and nothing was sent on it.
+	// release returns the connection after a call that ended with err.  It reports whether to retry
+	// on another connection: this one was closed or full, and nothing was sent.
 	release(ctx context.Context, err error) (again bool)
 
-	// successor returns the connection that a stream goes on with, mostly this one.
+	// successor returns the connection on which a stream continues, usually this one.
 	successor(ctx context.Context) conn
 	// breaks reports whether the error of a call for an item ends its stream.
 	breaks(err error) bool
@@ -28,8 +28,8 @@ type conn interface {
 	endStream()
 }
 
-// with runs f with a connection, and again with another one while nothing could be sent. The
-// connection is shared if the server takes that, unless f needs one alone.
+// with runs f with a connection, and retries on another one as long as nothing was sent.  The
+// connection is multiplexed if the server supports that, unless alone is set.
 func (p *Proxy) with(ctx context.Context, alone bool, f func(c conn) error) error {
 	for {
 		c, err := p.conn(ctx, alone)
@@ -43,7 +43,7 @@ func (p *Proxy) with(ctx context.Context, alone bool, f func(c conn) error) erro
 	}
 }
 
-// conn returns a connection until its release.
+// conn acquires a connection.  The caller releases it.
 func (p *Proxy) conn(ctx context.Context, alone bool) (conn, error) {
 	if !alone {
 		if m := p.mux.Load(); m != nil {
@@ -56,7 +56,7 @@ func (p *Proxy) conn(ctx context.Context, alone bool) (conn, error) {
 	return p.take(ctx)
 }
 
-// take returns a connection for the caller alone, an idle one or a new one, until release.
+// take acquires an idle or a new connection for the caller's exclusive use.
 func (p *Proxy) take(ctx context.Context) (conn, error) {
 	if err := p.acquirePermit(ctx); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (p *Proxy) connect(ctx context.Context) (*clientConn, error) {
 	}
 	p.known.Store(c.members)
 	if c.mux {
-		p.plain.Store(p.opts.Plain) // whatever the server was before
+		p.plain.Store(p.opts.Plain) // the server may have been replaced by one that multiplexes
 	}
 	return c, nil
 }
@@ -115,8 +115,8 @@ func (p *Proxy) connectOnce(ctx context.Context) (*clientConn, error) {
 	return p.connectTo(ctx, uri)
 }
 
-// muxed returns the connection for many calls at once, which it makes if need be; nil if the server
-// takes one call at a time.
+// muxed returns the multiplexed connection, and connects if there is none.  It returns nil if the
+// server does not multiplex.
 func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	if m := p.mux.Load(); m != nil {
 		return m, nil
@@ -134,7 +134,7 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	if m := p.mux.Load(); m != nil || p.plain.Load() {
 		return m, nil
 	}
-	alike := ctx.Value(connectTimeoutKey{}) == nil // it is as patient as the other callers
+	alike := ctx.Value(connectTimeoutKey{}) == nil // same timeout as the other callers
 	if unheard := p.lastTimeout.Load(); unheard != before && alike {
 		return nil, *unheard // or else each caller would wait for all before it to fail
 	}
@@ -154,7 +154,7 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 		p.release(c)
 		return nil, nil
 	}
-	p.releasePermit() // it does not count: it serves all
+	p.releasePermit() // MaxConns does not count it
 	if err := c.bound(context.Background()); err != nil {
 		c.Close()
 		return nil, err
@@ -166,7 +166,7 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	}
 	p.untrack(c)
 	if old := p.mux.Swap(m); old != nil {
-		old.retire() // it answers again
+		old.retire() // it recovered meanwhile
 	}
 	if err := m.stillOpen(); err != nil {
 		p.leave(m)
@@ -181,7 +181,7 @@ func (p *Proxy) leave(m *muxConn) {
 	p.untrack(m)
 }
 
-// resolve asks for the address of the object, at every connect, because it moves.
+// resolve returns the object's address.  It runs at every connect, because objects move.
 func (p *Proxy) resolve(ctx context.Context) (python.URI, error) {
 	if uri := p.URI(); uri.Protocol == python.ProtocolObject {
 		return uri, nil

@@ -34,10 +34,10 @@ type BatchCalls struct {
 	calls []any
 }
 
-// BatchSender is who sends batches: a [Proxy], or the proxy of an object group.
+// BatchSender sends batches.  [Proxy] and the proxy of an object group implement it.
 type BatchSender interface {
-	// SendBatch makes the calls and stores the list of what came of them in out; nil means that
-	// nobody waits.  Its errors are those of Call ([Caller]).
+	// SendBatch makes the calls and stores the list of their results in out.  A nil out makes the
+	// batch oneway.  Its errors are those of Call ([Caller]).
 	SendBatch(ctx context.Context, calls BatchCalls, out *any) error
 }
 
@@ -62,17 +62,17 @@ func (b *Batch) Call(method string, args ...any) *Batch {
 	return b
 }
 
-// Methods returns the names of the methods in order, which are not to be changed.
+// Methods returns the method names in call order.  The caller must not modify the slice.
 func (c BatchCalls) Methods() []string { return c.names }
 
-// Do sends the calls, waits for the reply and returns the results in the order of the calls;
-// [python.Convert] stores one in a variable of a type.  An error is the last thing that is yielded:
-// the exception of the call whose turn it is, or that of a batch that failed as a whole.  That one
-// is as from [Proxy.Call]; and if the server does not know one of the methods, which is found
-// before anything is sent as a rule, the calls in front of it may have run.
+// Do sends the calls, waits for the reply, and yields the results in call order.  Use
+// [python.Convert] to store one in a typed variable.
 //
-// The batch is empty afterwards, whatever became of it.  Methods that the server marks as oneway
-// are waited for as well.
+// An error is the last value yielded.  It is the exception of the call at that position, or an
+// error of the whole batch, as from [Proxy.Call].  An unknown method is normally detected before
+// anything is sent; if the server detects it, the calls before it may have run.
+//
+// Do always empties the batch.  It also waits for methods that the server marks as oneway.
 func (b *Batch) Do(ctx context.Context) iter.Seq2[any, error] {
 	results, err := b.results(ctx)
 	return func(yield func(any, error) bool) {
@@ -87,8 +87,8 @@ func (b *Batch) Do(ctx context.Context) iter.Seq2[any, error] {
 	}
 }
 
-// DoOneway sends the calls and does not wait: nil says that they were written, no more.  The batch
-// is empty afterwards.
+// DoOneway sends the calls without waiting for a reply, and empties the batch.  A nil error means
+// only that they were sent.
 func (b *Batch) DoOneway(ctx context.Context) error {
 	_, err := b.send(ctx, nil)
 	return err
@@ -115,7 +115,7 @@ func (p *Proxy) SendBatch(ctx context.Context, calls BatchCalls, out *any) error
 	return p.Invoke(ctx, v)
 }
 
-// results sends the batch and takes its results apart: those before the first exception, and that.
+// results sends the batch, and returns the results before the first exception, and that exception.
 func (b *Batch) results(ctx context.Context) ([]any, error) {
 	var reply any
 	n, err := b.send(ctx, &reply)

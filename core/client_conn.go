@@ -28,28 +28,28 @@ type clientConn struct {
 	object     string
 	serializer python.Serializer
 	members    *members
-	native     bool              // the server is one of this project: it says itself what it did not run
-	mux        bool              // the server takes many calls at once
-	packs      bool              // and packed messages
-	peerLimit  int               // bytes behind the header of a message that the server takes
-	cache      replycache.Caller // of calls whose answers the server keeps
-	cacheSlot  replycache.Slot   // of the call under way, if the connection is not shared
+	native     bool              // the server is of this project, and reports calls that it did not run
+	mux        bool              // the server multiplexes
+	packs      bool              // the server accepts packed messages
+	peerLimit  int               // largest message body that the server accepts
+	cache      replycache.Caller // session in the server's reply cache
+	cacheSlot  replycache.Slot   // slot of the current call; unused if multiplexed
 	seq        uint16
-	quiet      func() bool // nil if that cannot be told
-	asker      *wire.Asker // nil if there can be none; looks itself whether the connection is good
-	reused     bool        // a call gave it back before
+	quiet      func() bool // see wire.QuietCheck; nil if unsupported
+	asker      *wire.Asker // checks for staleness as it sends; nil if unsupported
+	reused     bool        // it has been in the idle pool
 	exact      bool        // a failed write tells exactly what was written
 	bounded    bool        // a deadline is set
 	broken     bool        // not to be used again
-	generation int64       // of the proxy's when it was made
+	generation int64       // Proxy.generation when it was made
 	singleUse  bool        // not to be used after a call, see ProxyOptions.IsolateCalls
 	called     bool        // a call has been sent
-	streaming  bool        // a Stream has it
+	streaming  bool        // a Stream owns it
 	idle       idleState
-	needsPing  bool // it is to be asked before it is used
+	needsPing  bool // see idleCheck
 	cut        func()
 
-	sent, received int         // bytes of the exchanges of a call
+	sent, received int         // bytes of the current call
 	opened         atomic.Bool // ready for calls, until Close
 }
 
@@ -71,17 +71,17 @@ func (c *clientConn) Close() error {
 	return c.Socket.Close()
 }
 
-// isGood reports whether an idle connection may be used; an asker finds that out itself.
+// isGood reports whether an idle connection may be reused.  With an asker, the check is left to the
+// next send.
 func (c *clientConn) isGood() bool {
 	c.reused = true
 	return c.In.Buffered() == 0 && (c.asker != nil || c.isQuiet())
 }
 
-// isQuiet reports whether an idle connection can be used: nothing came since the last reply, not
-// even the end.
+// isQuiet reports whether nothing has arrived since the last reply, not even EOF.
 func (c *clientConn) isQuiet() bool { return c.In.Buffered() == 0 && (c.quiet == nil || c.quiet()) }
 
-// handshake sends CONNECT and takes the answer.  Whatever fails here, no method has run.
+// handshake sends CONNECT and reads the answer.  After an error, no method has run.
 func (c *clientConn) handshake(ctx context.Context, data any, validate func(any) error) error {
 	request := map[string]any{"handshake": data, "object": c.object}
 	a := *callMetaFrom(ctx)
@@ -117,12 +117,12 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	return &TransportError{Endpoint: c.endpoint, Op: opHandshake, Err: err}
 }
 
-// offersMux reports whether the server is told that many calls at once would do.
+// offersMux reports whether the handshake offers multiplexing.
 func (c *clientConn) offersMux() bool {
 	return c.serializer.ID() == msgpackID && !c.proxy.opts.Plain && c.Pyro4 == nil
 }
 
-// connected takes the answer to CONNECT.
+// connected processes the answer to CONNECT.
 func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	if m.Type != wire.MsgConnectOK && m.Type != wire.MsgConnectFail {
 		return wire.ErrMessageType(m.Type, "2,3")
@@ -190,8 +190,8 @@ func (c *clientConn) ping(ctx context.Context) error {
 	return nil
 }
 
-// flags returns those of the message of a call, and what is known of its method. The error is that
-// the object has no such member, as Pyro5's proxy checks before it sends anything.
+// flags returns the message flags of a call, and its method if it calls one.  It fails if the
+// object has no such member, which Pyro5's proxy also checks before it sends.
 func (c *clientConn) flags(v *Invocation) (uint16, *remoteMethod, error) {
 	if v.kind == isMethod {
 		if m := c.members.methods.find(v.method); m != nil {
@@ -285,8 +285,8 @@ func (c *clientConn) checkReply(m wire.Message, s python.Serializer) error {
 	return nil
 }
 
-// encode puts a message into c.out.  An error means that nothing will be sent; the connection is as
-// good as before.
+// encode builds a message in c.Out.  After an error nothing is sent, and the connection remains
+// usable.
 func (c *clientConn) encode(h wire.Header, o *callMeta, payload func(dst []byte) ([]byte, error)) error {
 	if h.Serializer == 0 {
 		h.Serializer = c.serializer.ID()
@@ -310,7 +310,8 @@ func (c *clientConn) encode(h wire.Header, o *callMeta, payload func(dst []byte)
 	return c.finish()
 }
 
-// finish makes the message in c.Out what the server takes.
+// finish checks the size of the message in c.Out, compresses it and translates it for Pyro4, as
+// needed.
 func (c *clientConn) finish() (err error) {
 	if err := c.checkSize(len(c.Out)); err != nil {
 		return err
@@ -324,7 +325,7 @@ func (c *clientConn) finish() (err error) {
 	return err
 }
 
-// exchange writes c.out and reads a message, if one is expected, while ctx lasts.
+// exchange writes c.Out and reads the reply, if one is expected.  It returns early when ctx ends.
 func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Message, error) {
 	if ctx.Err() != nil {
 		return wire.Message{}, c.fault(opSend, false, contextError(ctx))
@@ -353,7 +354,7 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 	m, err := c.ReadMessage()
 	switch {
 	case err == nil:
-	case m.Size > 0 && c.Pyro4 == nil: // a whole message; one of Pyro4 may have a signature that is wrong
+	case m.Size > 0 && c.Pyro4 == nil: // the stream is still in sync; with Pyro4 the error may be a bad signature
 		return wire.Message{}, unreadable(err)
 	default:
 		c.broken = true
@@ -367,7 +368,7 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 	return m, nil
 }
 
-// answersPing asks an idle connection with PING.
+// answersPing reports whether an idle connection answers PING within pingTimeout.
 func (c *clientConn) answersPing(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
@@ -375,10 +376,10 @@ func (c *clientConn) answersPing(ctx context.Context) bool {
 	return c.ping(ctx) == nil
 }
 
-// errStale is why a call is made with another connection.
+// errStale makes the proxy retry on another connection.
 var errStale = errors.New("the server has closed the connection")
 
-// send writes c.out.  It may have read the answer then.
+// send writes c.Out.  It may also read the start of the reply into the buffer.
 func (c *clientConn) send(expectReply bool) (n int, err error) {
 	switch {
 	case c.asker == nil || c.In.Buffered() > 0:
@@ -402,7 +403,7 @@ func (c *clientConn) send(expectReply bool) (n int, err error) {
 	return n, err
 }
 
-// bound sets the connection's deadline to that of ctx, or lifts the one of the call before.
+// bound sets the socket's deadline to that of ctx, or clears the previous call's.
 func (c *clientConn) bound(ctx context.Context) error {
 	deadline, ok := ctx.Deadline()
 	if !ok && !c.bounded {
@@ -416,7 +417,7 @@ func (c *clientConn) fault(op string, written bool, err error) error {
 	return c.faultOf(c.cacheSlot.Call, op, written, err)
 }
 
-// faultOf is fault for a call whose answer the server keeps, unless call is 0.
+// faultOf is fault with the call's id in the reply cache, or 0.
 func (c *clientConn) faultOf(call uint64, op string, written bool, err error) error {
 	e := &TransportError{Endpoint: c.endpoint, Op: op, Written: written, Err: err}
 	if written {
@@ -425,7 +426,7 @@ func (c *clientConn) faultOf(call uint64, op string, written bool, err error) er
 	return e
 }
 
-// badReply gives up a connection whose peer does not keep to the protocol.
+// badReply marks the connection broken after a protocol violation.
 func (c *clientConn) badReply(err error) error {
 	c.broken = true
 	return c.fault(opRead, true, err)
@@ -437,7 +438,7 @@ func (c *clientConn) cause(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return contextError(ctx)
 	case errors.Is(err, os.ErrDeadlineExceeded) && c.proxy.isClosed():
-		return ErrClosed // of a connection that is not its own
+		return ErrClosed // closing a borrowedConn sets its deadline
 	case c.bounded && errors.Is(err, os.ErrDeadlineExceeded):
 		return context.DeadlineExceeded // the connection's timer was faster than that of ctx
 	case errors.Is(err, net.ErrClosed):
@@ -446,7 +447,7 @@ func (c *clientConn) cause(ctx context.Context, err error) error {
 	return err
 }
 
-// contextError is the error of a ctx that has ended, and its cause where that says more.
+// contextError returns the error of an ended ctx, with its cause if that adds information.
 func contextError(ctx context.Context) error {
 	err, cause := ctx.Err(), context.Cause(ctx)
 	switch {
@@ -461,7 +462,7 @@ func contextError(ctx context.Context) error {
 // result makes what is in a reply the result of v, or returns the exception in it.
 func (c *clientConn) result(m wire.Message, s python.Serializer, v *Invocation) error {
 	switch {
-	case m.Flags&wire.FlagItemStream != 0: // an exception for those who do not know streams
+	case m.Flags&wire.FlagItemStream != 0: // flagged as an exception, too, for clients without streams
 		return c.stream(m, v)
 	case m.Flags&wire.FlagException != 0:
 		return c.exception(m, s)
@@ -554,8 +555,8 @@ func (c *clientConn) checkSize(n int) error {
 	return nil
 }
 
-// replyRetention is annotation PCKA of a client: for how long after the end of a connection
-// somebody may ask for the answers of its calls, in milliseconds.
+// replyRetention is the client's annotation PCKA: how many milliseconds the server retains cached
+// replies after the connection ends.
 var replyRetention = binary.BigEndian.AppendUint32(nil, uint32(2*time.Minute/time.Millisecond))
 
 // readCacheSession reads annotation PCKA of a server.
@@ -572,8 +573,8 @@ func (c *clientConn) readCacheSession(m wire.Message) {
 	}
 }
 
-// confirmReplies tells the server of an idle connection that no answer is missing, so that it need not
-// keep them for minutes.  Programs that connect for each call would fill its table.
+// confirmReplies tells the server that the client has every reply of an idle connection, so that it
+// can evict them at once.  Otherwise programs that connect for each call would fill the cache.
 func (c *clientConn) confirmReplies() {
 	confirmation := noCallMeta.with(wire.AnnotationReplyCache, nil)
 	empty := func(dst []byte) ([]byte, error) { return dst, nil }
@@ -583,7 +584,7 @@ func (c *clientConn) confirmReplies() {
 	}
 }
 
-// checkCacheRoom refuses a call whose answer the server should keep, but cannot.
+// checkCacheRoom rejects a call whose reply must be cached if the server's cache is full.
 func (c *clientConn) checkCacheRoom(method *remoteMethod, flags uint16) error {
 	if !method.cached || c.cache.Kept || flags&wire.FlagOneway != 0 {
 		return nil

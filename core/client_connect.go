@@ -36,15 +36,14 @@ func (d *connector) connectTo(ctx context.Context, uri python.URI) (*clientConn,
 	defer cancel()
 	c, err := d.connectVersion(ctx, uri)
 	if e, ok := errors.AsType[*TransportError](err); ok && e.Op == opHandshake && e.Err == context.DeadlineExceeded {
-		<-ctx.Done() // the socket's timer was faster, and only ctx knows whose time is over
+		<-ctx.Done() // the socket's timer fired first, and only ctx knows the cause
 		e.Err = contextError(ctx)
 	}
 	return c, err
 }
 
-// connectVersion makes a connection of the protocol that the options say, or else of the one that
-// the server speaks.  Stock servers answer a CONNECT of the other protocol in their own, which
-// tells.
+// connectVersion connects with the configured protocol, or else detects the server's.  Stock
+// servers answer a CONNECT of the wrong protocol in their own.
 func (d *connector) connectVersion(ctx context.Context, uri python.URI) (*clientConn, error) {
 	version := d.proxy.opts.version()
 	if version == wire.Version48 || d.proxy.opts.Protocol != 0 {
@@ -99,9 +98,9 @@ func (d *connector) connect502(ctx context.Context, uri python.URI) (*clientConn
 	return c, err
 }
 
-// fallBack connects with serpent to a server that hung up on msgpack, as one does, without a word,
-// that does not know the serializer of a CONNECT.  A server that is being restarted hangs up as
-// well; so msgpack is tried again once serpent worked.
+// fallBack connects with serpent to a server that hung up on msgpack, as a stock server does if it
+// lacks the serializer.  A restarting server hangs up too, so msgpack is tried once more after
+// serpent has worked.
 func (d *connector) fallBack(ctx context.Context, uri python.URI) (*clientConn, error) {
 	c, err := d.dialAndHandshake(ctx, uri, "serpent", wire.ProtocolVersion)
 	if err != nil {

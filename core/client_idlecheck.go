@@ -6,7 +6,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// maxUncheckedIdle is how long a connection may be idle. No firewall forgets sooner.
+// maxUncheckedIdle is how long a connection may be idle before it needs a PING. No firewall drops
+// its state sooner.
 const maxUncheckedIdle = 30 * time.Second
 
 const (
@@ -14,30 +15,33 @@ const (
 	maxUncheckedOneway = time.Second
 )
 
-// idleState is what is known of a connection.
+// idleState is what [idleCheck] knows of one connection.
 type idleState struct {
-	taken    wire.Instant // when a call got it last from among the idle ones, or it was made
-	answered bool         // something came since then
+	taken    wire.Instant // when it was made, or last left the idle pool
+	answered bool         // a reply has arrived since then
 }
 
-// newIdleState returns what is known of a connection that was just made.
+// newIdleState returns the state of a new connection.
 func newIdleState() idleState { return idleState{taken: wire.Now()} }
 
-// sawReply is called when something came.
+// sawReply records that a reply has arrived.
 func (c *idleState) sawReply() { c.answered = true }
 
-// idleCheck is what is known of the connections of a proxy. It doubts a connection that was idle for
-// IdleLimit, and one that had only oneway calls for onewayLimit. It also doubts those that were not
-// used since a call began that is overdue. One call at a time is watched for that, so that no list
-// of calls is needed.
+// idleCheck detects pooled connections that a firewall may have dropped silently, so that the proxy
+// pings them before use.  It cannot ping during a call, because Python's servers answer PING only
+// between calls.
+//
+// A connection needs a PING if it was idle for maxUncheckedIdle, if it carried only oneway calls
+// for maxUncheckedOneway, or if it has not been used since an overdue call began.  Only one call at
+// a time is watched for being overdue, which avoids a list of calls.
 type idleCheck struct {
-	watched *idleState   // whose call is watched; nil if there is none
-	since   wire.Instant // when that began
-	overdue wire.Instant // when the last call began that was found to wait for long
+	watched *idleState   // connection of the watched call, or nil
+	since   wire.Instant // start of that call
+	overdue wire.Instant // start of the latest overdue call
 }
 
-// needsPing reports whether an idle connection is to be asked before a call, and watches that call if
-// no other is watched.
+// needsPing reports whether c must answer PING before the next call.  It watches that call unless
+// another is watched.
 func (t *idleCheck) needsPing(c *idleState) bool {
 	now := wire.Now()
 	if t.watched != nil && now-t.since > wire.Instant(overdueAfter) {
@@ -54,7 +58,7 @@ func (t *idleCheck) needsPing(c *idleState) bool {
 	return doubted
 }
 
-// callEnded is called when a call has ended.
+// callEnded stops watching the call on c.
 func (t *idleCheck) callEnded(c *idleState) {
 	if t.watched == c {
 		t.watched = nil

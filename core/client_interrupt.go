@@ -10,21 +10,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// readInterrupter interrupts the reads of one connection, by its read deadline.  One goroutine at a time may
-// be between Begin and End.
+// readInterrupter cancels reads of a connection by setting its read deadline.  One goroutine at a
+// time may be between begin and end.
 //
-// To have a context watched costs as much as a short call.  So when two calls in a row have
-// contexts that end together, the watch stays for the calls that follow.
+// Registering with a context costs as much as a short call.  So if two consecutive calls have the
+// same Done channel, the registration stays for the calls that follow.
 type readInterrupter struct {
 	conn interface{ SetReadDeadline(time.Time) error }
 
 	mu      sync.Mutex      // guards what follows
-	done    <-chan struct{} // of the latest context
-	stop    func() bool     // ends the watch of that context; nil if there is none
-	stays   bool            // the watch is to outlast End
-	reading bool            // somebody is between Begin and End
+	done    <-chan struct{} // Done channel of the latest context
+	stop    func() bool     // unregisters from that context; may be nil
+	stays   bool            // the registration outlasts end
+	reading bool            // a goroutine is between begin and end
 	cut     bool            // the deadline is in the past
-	limited bool            // Begin has set the deadline
+	limited bool            // begin has set the deadline
 	closed  bool
 }
 
@@ -34,8 +34,8 @@ func isCancelable(ctx context.Context) bool {
 	return !at.IsZero() || parent.Done() != nil
 }
 
-// begin makes reads fail with a time-out from the end of ctx on.  The deadline of a context of
-// package deadline becomes that of the connection, and only its parent is watched.
+// begin makes reads fail with a timeout once ctx ends.  For a context of package deadline, it sets
+// the socket's deadline and registers with the parent only.
 func (r *readInterrupter) begin(ctx context.Context) {
 	ctx, at := deadline.Parts(ctx)
 	done := ctx.Done()
@@ -67,7 +67,7 @@ func (r *readInterrupter) end() {
 	}
 }
 
-// close is for a connection that has ended: no context refers to it any longer.
+// close unregisters for good, so that no context keeps a closed connection alive.
 func (r *readInterrupter) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -102,7 +102,7 @@ func (r *readInterrupter) stopLocked() {
 	}
 }
 
-// writeContext writes to conn until ctx ends; what is left then is in parts.
+// writeContext writes parts to conn until ctx ends. parts holds the unwritten rest afterwards.
 func writeContext(ctx context.Context, conn net.Conn, parts *net.Buffers) (int64, error) {
 	if ctx.Done() != nil {
 		cut := make(chan struct{})

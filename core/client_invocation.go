@@ -29,26 +29,26 @@ import (
 //
 // It belongs to one goroutine at a time.
 type Invocation struct {
-	Args   expose.Encoder // positional ones
-	Result expose.Decoder // after Invoke has returned nil; there is none of a oneway call
+	Args   expose.Encoder // positional arguments
+	Result expose.Decoder // valid after Invoke has returned nil, except for a oneway call
 	invoked
 }
 
 // invoked is the part of an [Invocation] that only this package sees.
 type invoked struct {
-	object string // in place of the proxy's
+	object string // overrides the proxy's object id
 	method string
 	kwargs python.Kwargs
 	kind   memberKind
-	flags  uint16 // of the message
+	flags  uint16 // message flags
 	reply  []byte // holds the result
-	large  bool   // reply may have been given to who reads the result
+	large  bool   // the reader of Result may have taken over reply
 
-	// Of a call by name, such as [Proxy.Call], the connection encodes the arguments, with whatever
-	// serializer it has, and the result goes into the variable that out points to.
+	// For a call by name, such as [Proxy.Call], the connection encodes args with its serializer,
+	// and the result is stored in out.
 	named bool
 	args  []any
-	names []string // of the methods of a batch
+	names []string // methods of a batch
 	out   any
 
 	sent, received int // bytes, over all attempts
@@ -61,20 +61,20 @@ const (
 	isMethod    memberKind = iota
 	isAttribute            // its name is the first argument; there are no keyword arguments
 	isBatch                // the arguments are calls
-	ofDaemon               // an object that every daemon has
+	ofDaemon               // a method of the object Pyro.Daemon
 )
 
 // Invoker makes calls that are encoded already.  [Proxy] is one, and so is the proxy of an object
 // group.
 type Invoker interface {
-	// Invoke makes the call.  Its errors are those of Call ([Caller]).  After an error it may be
-	// made again, also with another Invoker.
+	// Invoke makes the call.  Its errors are those of Call ([Caller]).  After an error, v may be
+	// retried, also with another Invoker.
 	Invoke(ctx context.Context, v *Invocation) error
 }
 
 var invocations = sync.Pool{New: func() any { return new(Invocation) }}
 
-// NewInvocation returns a call of a method without arguments so far.  Free should follow.
+// NewInvocation returns a call of method with no arguments yet.  Call Free when done with it.
 func NewInvocation(method string) *Invocation {
 	v := invocations.Get().(*Invocation)
 	v.method, v.Result.Fault = method, executed
@@ -98,8 +98,8 @@ func splitKwargs(args []any) ([]any, python.Kwargs) {
 	return args, nil
 }
 
-// Twin returns the same call once more, which another goroutine may make while v is under way.
-// args are a copy of v.Args from before.
+// Twin returns a copy of the call that another goroutine may make while v is in flight, as for a
+// hedged request. args is a copy of v.Args taken before v was sent.
 func (v *Invocation) Twin(args expose.Encoder) *Invocation {
 	t := NewInvocation(v.method)
 	t.Args, t.kwargs, t.flags = args, v.kwargs, v.flags
@@ -110,14 +110,14 @@ func (v *Invocation) Twin(args expose.Encoder) *Invocation {
 // Kwargs sets keyword arguments.
 func (v *Invocation) Kwargs(k python.Kwargs) { v.kwargs = k }
 
-// Oneway makes it a call whose caller does not wait for an answer.
+// Oneway makes v a oneway call, which has no reply.
 func (v *Invocation) Oneway() { v.flags |= wire.FlagOneway }
 
 // Method returns the name of the method.
 func (v *Invocation) Method() string { return v.method }
 
-// Free gives the memory back for other calls.  Nothing of v may be used afterwards.  A stream that
-// nobody took out of the result is closed.
+// Free returns v to a pool.  Nothing of v may be used afterwards.  It closes a stream that is still
+// in the result.
 func (v *Invocation) Free() {
 	if s, ok := v.Result.Decoded.(*Stream); ok && (v.Result.Left > 0 || v.Result.Failed != nil) {
 		s.drop()
@@ -128,7 +128,7 @@ func (v *Invocation) Free() {
 	args, reply := bufpool.KeepLarge(v.Args.B), bufpool.KeepLarge(v.reply)
 	v.Result = expose.Decoder{}
 	v.Args = expose.Encoder{}
-	v.invoked = invoked{} // not in one assignment with Args, for which both would be made and copied
+	v.invoked = invoked{} // a separate assignment avoids building and copying the whole struct
 	v.Args.B, v.reply = args, reply
 	invocations.Put(v)
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
-// Release closes the connections that no call uses, and the others when their calls have ended;
-// streams end with theirs.  The proxy can still be used: the next call connects, for which the URI
-// is resolved anew (Pyro5: _pyroRelease).
+// Release closes idle connections at once, and the others when their calls and streams have ended.
+// The proxy remains usable: the next call resolves the URI again and connects (Pyro5:
+// _pyroRelease).
 func (p *Proxy) Release() {
 	p.generation.Add(1)
 	p.dropIdle()
@@ -43,7 +43,7 @@ func (p *Proxy) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	select { // who makes a connection for all calls may still go to another address
+	select { // a connect in progress may still use another address
 	case p.connectLock <- struct{}{}:
 		defer func() { <-p.connectLock }()
 	case <-ctx.Done():
@@ -54,15 +54,15 @@ func (p *Proxy) bind(ctx context.Context) error {
 	return nil
 }
 
-// Pauses between attempts to connect again; the last one is what Pyro5 always takes.
+// Backoff between attempts to reconnect.  Pyro5 always waits for the maximum.
 const (
 	reconnectFirst = 50 * time.Millisecond
 	reconnectMax   = 2 * time.Second
 )
 
-// Reconnect releases all connections and connects anew, as often as it takes, with pauses from 50
-// ms up to 2 s (Pyro5: _pyroReconnect).  It returns the last error when ctx ends or when it does
-// not help to try again: the proxy is closed, or its options are wrong.
+// Reconnect releases all connections and connects again, with exponential backoff from 50 ms to 2 s
+// (Pyro5: _pyroReconnect).  It returns the last error when ctx ends, or if the error is permanent:
+// the proxy is closed, or its options are invalid.
 func (p *Proxy) Reconnect(ctx context.Context) error {
 	p.Release()
 	retry := backoff.New(reconnectFirst, reconnectMax)
@@ -85,10 +85,9 @@ func (p *Proxy) Copy() *Proxy {
 	return c
 }
 
-// NewProxyFrom returns a proxy that calls the object that a proxy which came as a value calls.  The
-// serializer and the handshake of the state hold where opts leaves them open.  Nothing else is
-// taken from it, so that the address of an object, which may come from anybody, gets no secrets but
-// those in opts.
+// NewProxyFrom returns a proxy for the object that a received proxy state refers to.  The state's
+// serializer and handshake apply unless opts sets them.  Nothing else is taken from the state, so
+// an untrusted address gets no secrets but those in opts.
 func NewProxyFrom(s python.ProxyState, opts ProxyOptions) *Proxy {
 	p := new(Proxy)
 	p.initFrom(s, opts)

@@ -104,7 +104,7 @@ func TestBindAndRelease(t *testing.T) {
 	}
 }
 
-// TestReleaseDuringCall leaves a call under way alone, and does not keep its connection.
+// TestReleaseDuringCall leaves a call in flight alone, and does not keep its connection.
 func TestReleaseDuringCall(t *testing.T) {
 	t.Parallel()
 	for name, opts := range modes {
@@ -467,7 +467,7 @@ func TestProxyOnConnClose(t *testing.T) {
 	}
 }
 
-// TestCloseAfterRelease ends calls that were under way when their connection was released.
+// TestCloseAfterRelease ends calls that were in flight when their connection was released.
 func TestCloseAfterRelease(t *testing.T) {
 	t.Parallel()
 	for name, opts := range modes {

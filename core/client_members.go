@@ -11,11 +11,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// members is what an object offers, ready to be asked.
+// members is a remote object's metadata, indexed for lookups.
 type members struct {
 	Metadata
 	methods     methodTable
-	hasTimeouts bool // a method has a deadline
+	hasTimeouts bool // some method's contract has a deadline
 }
 
 // newMembers reads the metadata in an answer to CONNECT.
@@ -29,7 +29,7 @@ func newMembers(v any, object string) (*members, error) {
 	return m, nil
 }
 
-// declare takes the contracts of the methods.
+// declare records the contracts of the methods.
 func (m *members) declare(contracts map[string]expose.Contract) {
 	m.Contracts = contracts
 	for name, c := range contracts {
@@ -53,14 +53,14 @@ func (m *members) timeout(ctx context.Context, method string) time.Duration {
 	return limit
 }
 
-// copied is what callers get, who may change it.
+// copied returns a copy of the metadata that the caller may modify.
 func (m *members) copied() Metadata {
 	return Metadata{slices.Clone(m.Methods), slices.Clone(m.Oneway), slices.Clone(m.Attrs), maps.Clone(m.Contracts)}
 }
 
 func (m *members) isEmpty() bool { return len(m.Methods)+len(m.Attrs) == 0 }
 
-// check returns an error if the object does not have what a call is about.
+// check returns an error if the object lacks the member that v calls.
 func (m *members) check(v *Invocation, uri *python.URI) error {
 	switch v.kind {
 	case isMethod:

@@ -8,23 +8,23 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// remoteMethod is one of them.
+// remoteMethod is what a client knows of one method of a remote object.
 type remoteMethod struct {
 	name     string
 	oneway   bool
-	cached   bool   // the server keeps the answers, or would if it had room
-	readOnly bool   // by its contract
-	number   int    // in packed messages
+	cached   bool   // the server caches its replies, or would if it had room
+	readOnly bool   // its contract is ReadOnly
+	number   int    // index in packed messages
 	prefix   []byte // the start of its requests in msgpack, see [msgpack.AppendTarget]
 }
 
 // methodTable finds methods by their names. The zero value has none.
 type methodTable struct {
 	byName map[string]*remoteMethod
-	recent [16]atomic.Pointer[remoteMethod] // some of them, by place; what is there stays
+	recent [16]atomic.Pointer[remoteMethod] // cache by recentIndex; an entry is never replaced
 }
 
-// set makes these the methods of an object. Both lists are sorted.
+// set fills the table.  Both lists must be sorted.
 func (t *methodTable) set(object string, names, oneway []string) {
 	t.byName = make(map[string]*remoteMethod, len(names))
 	methods := make([]remoteMethod, len(names))
@@ -35,7 +35,7 @@ func (t *methodTable) set(object string, names, oneway []string) {
 	}
 }
 
-// recentIndex returns where recent has a method, if it does.
+// recentIndex hashes a name to an index of methodTable.recent.
 func recentIndex(name string) uint {
 	n := uint(len(name))
 	if n > 0 {
@@ -44,11 +44,10 @@ func recentIndex(name string) uint {
 	return n % uint(len(methodTable{}.recent))
 }
 
-// named returns what Find does, and leaves the cache of recent methods alone.
+// named is find without the cache.
 func (t *methodTable) named(name string) *remoteMethod { return t.byName[name] }
 
-// find returns what is known of a method; nil if there is none. Mostly that takes no search in a
-// map.
+// find returns the method with that name, or nil.  It usually avoids the map lookup.
 func (t *methodTable) find(name string) *remoteMethod {
 	place := &t.recent[recentIndex(name)]
 	known := place.Load()

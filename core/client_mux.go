@@ -12,63 +12,62 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// maxSlots is how many calls a connection has under way at most; more go over other connections.
+// maxSlots limits the calls in flight on one connection.  Further calls use other connections.
 const maxSlots = 4096
 
-// muxConn is a connection on which a proxy makes many calls at once.
+// muxConn is the client's end of a multiplexed connection.
 //
-// No goroutine is there to write: callers append their requests to one buffer, and the first of
-// them writes for all (flat combining). No goroutine is there to read either while calls come one
-// at a time: the caller reads its own reply. When others wait as well, a goroutine of the
-// connection goes on reading (Leader/Followers). DESIGN.md cites both patterns, and says who may
-// touch what.
+// It has no writer goroutine: callers append their requests to one buffer, and the first of them
+// writes for all (flat combining).  A lone caller also reads its own reply.  If other calls are
+// still in flight when it is done, a reader goroutine takes over (Leader/Followers).  DESIGN.md
+// cites both patterns, and says who may touch what.
 type muxConn struct {
-	c *clientConn // only the goroutine that has set leading may read from it
+	c *clientConn // only the leader may read from it
 
 	mu      sync.Mutex // guards what follows
-	out     []byte     // requests that are to be written
+	out     []byte     // requests to be written
 	spare   []byte
-	pack    wire.Packer // of out
+	pack    wire.Packer // packed message at the end of out
 	free    []*slot
-	queued  uint64 // bytes that were ever put into out
-	handed  uint64 // of those, bytes that were given to a write, which may have sent them though it has not returned
-	written uint64 // of those, bytes that were surely written
-	retired bool   // takes no more calls
-	err     error  // ended everything
-	reading bool   // the reading goroutine was started
+	queued  uint64 // total bytes ever appended to out
+	handed  uint64 // of those, bytes passed to a write, which may have sent them
+	written uint64 // of those, bytes known to be written
+	retired bool   // accepts no more calls
+	err     error  // why the connection failed
+	reading bool   // the reader goroutine was started
 	room    sync.Cond
 
-	flushing  atomic.Bool             // somebody writes; changes under mu
-	slots     atomic.Pointer[[]*slot] // by sequence number; replaced as a whole when one is added
-	inflight  atomic.Int32            // calls without an answer
+	flushing  atomic.Bool             // write token: a goroutine is writing; changes under mu
+	slots     atomic.Pointer[[]*slot] // by sequence number; copy-on-write
+	inflight  atomic.Int32            // calls without a reply
 	abandoned atomic.Int32            // of those, calls whose callers gave up
 	crowded   atomic.Bool             // the last replies came together, so their callers may call again together
-	leading   atomic.Bool             // a goroutine reads, the leader
-	lead      chan struct{}           // hands reading to the goroutine
+	leading   atomic.Bool             // read token: a goroutine is the leader
+	lead      chan struct{}           // passes the read token to the reader goroutine
 	closed    chan struct{}
 	end       sync.Once
 
-	checking sync.Mutex // held while a goroutine looks whether the connection can be used
+	checking sync.Mutex // serializes isQuiet
 
-	answered atomic.Int64 // the [wire.Instant] of the latest reply to a read-only or numbered call
+	answered atomic.Int64 // [wire.Instant] of the latest reply to a repeatable call
 
 	in       replyReader // only the leader may touch it
-	scatters bool        // what is written may be in several pieces of memory, and writing may be interrupted
+	scatters bool        // the socket supports vectored and interruptible writes
 
 	keepalive keepalive   // guarded by mu
-	lost      atomic.Bool // the connection does not answer, or did not when it was asked last
+	lost      atomic.Bool // the latest PING got no answer in time
 }
 
-// slot is a place for a call and its reply, and the call's sequence number.
+// slot holds one call in flight and its reply.  Its index is the call's sequence number.
 type slot struct {
 	seq       uint16
 	state     atomic.Int32
-	done      chan struct{}   // has room for the one signal that the call has ended
-	own       bool            // it ended, and its caller knows, since it was the leader
-	start     uint64          // of the request, in the bytes ever queued
-	cacheSlot replycache.Slot // for calls whose answers the server keeps
-	wave      *sync.WaitGroup // of the wave that wakes the caller; nil if none does
-	err       error           // in place of a reply
+	done      chan struct{}   // capacity 1; signals that the call has ended
+	own       bool            // the caller read the reply itself, so done is not signaled
+	start     uint64          // offset of the request in muxConn.queued
+	cacheSlot replycache.Slot // place in the server's reply cache
+	wave      *sync.WaitGroup // wave that wakes the caller, or nil
+	err       error           // set instead of a reply
 	timer     *time.Timer     // for the deadline in follow; nil until needed
 	wire.Reply
 }
@@ -77,7 +76,7 @@ type slot struct {
 const (
 	slotFree int32 = iota
 	slotWaiting
-	slotEnded     // the caller has yet to look
+	slotEnded     // the caller has yet to take the reply
 	slotAbandoned // the caller gave up; free once the reply has come
 )
 
@@ -96,13 +95,13 @@ func newMuxConn(c *clientConn) *muxConn {
 	return m
 }
 
-// errRetired says that nothing was sent, since the connection takes no more calls.
+// errRetired means that nothing was sent, because the connection accepts no more calls.
 var errRetired = errors.New("core: the connection takes no more calls")
 
-// errFull says that nothing was sent, since too many calls are under way.
+// errFull means that nothing was sent, because all slots are in use.
 var errFull = errors.New("core: too many calls under way on the connection")
 
-// Close ends the connection, and with it the calls under way.
+// Close flushes the buffer and closes the connection.  Calls in flight fail.
 func (m *muxConn) Close() error {
 	late := time.AfterFunc(closeTimeout, func() { m.fail(ErrClosed) })
 	defer late.Stop()
@@ -111,7 +110,7 @@ func (m *muxConn) Close() error {
 	return nil
 }
 
-// fail ends everything; later calls of it do nothing.
+// fail closes the connection and fails all calls in flight.  Only the first call has an effect.
 func (m *muxConn) fail(err error) {
 	m.end.Do(func() {
 		m.mu.Lock()
@@ -120,7 +119,7 @@ func (m *muxConn) fail(err error) {
 		slots := *m.slots.Load()
 		sent := m.handed
 		if _, ok := errors.AsType[writeError](err); ok {
-			sent = m.written // no other write is under way
+			sent = m.written // no other write is in flight
 		}
 		m.room.Broadcast()
 		m.mu.Unlock()
@@ -150,8 +149,7 @@ func (m *muxConn) retire() {
 	m.endIfIdle()
 }
 
-// endIfIdle ends a connection that is retired once nobody waits for a reply on it and all is
-// written.
+// endIfIdle closes a retired connection once no caller waits on it and everything is written.
 func (m *muxConn) endIfIdle() {
 	m.mu.Lock()
 	idle := m.retired && m.inflight.Load() == m.abandoned.Load() && len(m.out) == 0 && !m.flushing.Load()
@@ -161,8 +159,8 @@ func (m *muxConn) endIfIdle() {
 	}
 }
 
-// begin makes it the slot of a call that is about to be queued; m is locked. It reports whether
-// others may be about to call as well.
+// begin prepares s for a call that is about to be queued.  The caller holds m.mu.  It reports
+// whether other goroutines are likely to call soon as well.
 func (s *slot) begin(m *muxConn) (others bool) {
 	s.start = m.queued
 	s.err, s.own = nil, false
@@ -185,7 +183,7 @@ func (m *muxConn) takeSlot() *slot {
 	s := &slot{seq: uint16(len(old)), done: make(chan struct{}, 1)}
 	slots := make([]*slot, len(old)+1, max(8, 2*len(old)))
 	if cap(old) > len(old) {
-		slots = old[:len(old)+1] // readers of the shorter one do not see it
+		slots = old[:len(old)+1] // readers of the shorter slice do not see the new element
 	} else {
 		copy(slots, old)
 	}
@@ -212,8 +210,7 @@ func (m *muxConn) endIfRetired() {
 	}
 }
 
-// stillOpen returns why the connection has ended, if it has: by Close of the proxy, perhaps, which
-// did not know it yet.
+// stillOpen returns nil, or the error that closed the connection.
 func (m *muxConn) stillOpen() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -76,7 +76,8 @@ func (s *slot) woken() error {
 	return s.err
 }
 
-// abandon gives a call up whose context has ended.
+// abandon gives up a call whose context has ended.  The leader frees its slot when the reply
+// arrives.
 func (m *muxConn) abandon(ctx context.Context, s *slot) error {
 	m.abandoned.Add(1)
 	err := m.c.faultOf(s.cacheSlot.Call, opRead, true, contextError(ctx))
@@ -91,17 +92,17 @@ func (m *muxConn) abandon(ctx context.Context, s *slot) error {
 	return &abandonedError{err}
 }
 
-// abandonedError is the error of a call whose slot is not the caller's any more.
+// abandonedError wraps the error of a call whose caller no longer owns its slot.
 type abandonedError struct{ error }
 
 func (e *abandonedError) Unwrap() error { return e.error }
 
-// isQuiet reports whether a connection on which nothing is under way can be used.
+// isQuiet reports whether an idle connection is still open.  It is true if calls are in flight.
 func (m *muxConn) isQuiet() bool {
 	if m.inflight.Load() != 0 {
-		return true // who reads finds out
+		return true // the leader will notice a close
 	}
-	m.checking.Lock() // one looks, and the others wait for what it sees
+	m.checking.Lock() // one goroutine checks, and the others wait for its result
 	defer m.checking.Unlock()
 	if m.stillOpen() != nil {
 		return false
@@ -117,9 +118,9 @@ func (m *muxConn) isQuiet() bool {
 	return quiet
 }
 
-// justAnswered is for how long after a reply a repeatable call does not check whether the server
-// has closed the connection.  The check costs a system call, and is of little use so soon: the news
-// of a close needs that long to cross a network.
+// justAnswered is how long after a reply a repeatable call skips the check for a closed connection.
+// The check costs a system call, and finds little so soon: a close needs that long to cross a
+// network.
 const justAnswered = 50 * time.Microsecond
 
 // mayUse reports whether the connection is still open, as far as that is worth checking for r.
@@ -129,7 +130,7 @@ func (m *muxConn) mayUse(r *request) bool {
 		m.isQuiet()
 }
 
-// exchange sends a request and returns the slot with its reply, which giveBack frees. The slot is
+// exchange sends a request and returns the slot with its reply, which freeSlot frees.  The slot is
 // nil for a oneway call.
 func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, error) {
 	if ctx.Err() != nil {
@@ -156,7 +157,7 @@ func (m *muxConn) exchange(ctx context.Context, r *request) (*slot, error) {
 	return s, nil
 }
 
-// message makes reply the message in s.
+// message parses the reply in s into reply.
 func (m *muxConn) message(s *slot, reply *wire.Message) (err error) {
 	switch {
 	case s.Bad != nil:
@@ -170,7 +171,7 @@ func (m *muxConn) message(s *slot, reply *wire.Message) (err error) {
 	return err
 }
 
-// brokenBy is the error of a call for whose slot await has returned err.
+// brokenBy turns an error of follow into the error of that one call.
 func (m *muxConn) brokenBy(ctx context.Context, s *slot, err error) error {
 	if e, ok := errors.AsType[*abandonedError](err); ok {
 		return e.error
@@ -211,7 +212,7 @@ func (m *muxConn) ping(ctx context.Context) error {
 	return nil
 }
 
-// badReply gives up a connection whose peer does not keep to the protocol.
+// badReply closes the connection after a protocol violation.
 func (m *muxConn) badReply(err error) error {
 	m.fail(err)
 	return m.c.fault(opRead, true, err)
@@ -255,7 +256,7 @@ func (m *muxConn) take(s *slot, v *Invocation, out *callMeta) error {
 		return m.badReply(wire.ErrMessageType(reply.Type, "5"))
 	case reply.Serializer != msgpackID:
 		return unreadable(&wire.Error{Class: python.SerializeError, Text: fmt.Sprintf("invalid serializer in response: %d", reply.Serializer)})
-	case reply.Flags&wire.FlagItemStream != 0: // an exception for those who do not know streams
+	case reply.Flags&wire.FlagItemStream != 0: // flagged as an exception, too, for clients without streams
 		id, _ := reply.Annotation(wire.AnnotationStream)
 		if len(id) == 0 {
 			return unreadable(errNoStreams())
@@ -272,10 +273,10 @@ func (m *muxConn) take(s *slot, v *Invocation, out *callMeta) error {
 	return nil
 }
 
-// exception is the exception in a reply.
+// exception returns the exception in a reply.
 func (m *muxConn) exception(reply wire.Message) error {
 	if _, ok := reply.Annotation(wire.AnnotationDeadline); ok {
-		return m.c.fault(opRead, true, context.DeadlineExceeded) // as this side is about to see itself
+		return m.c.fault(opRead, true, context.DeadlineExceeded) // the caller's context is about to expire too
 	}
 	e, err := m.c.exceptionIn(reply, m.c.serializer)
 	if err != nil {

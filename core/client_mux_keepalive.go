@@ -10,61 +10,62 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// Does a shared connection still live?
+// Keepalive of a multiplexed connection.
 //
-// A firewall or a balancer may forget a connection, and says nothing: what is sent on it then is
-// lost, as are all calls that are sent after that.  A server may be stopped, or cut off.  Hence a
-// connection on which calls wait is looked at several times within SilenceTimeout.  When nothing
-// came since the last look, it is asked with PING, which servers of this project answer at once,
-// whatever their methods do.  When there is no answer until the next look, new calls go over
-// another connection, while the calls under way go on waiting, as the server may only have been
-// stopped for a moment.  If the connection is heard again it is used again, unless another one has
-// taken its place.  Otherwise it ends, and with it the calls that wait: when PING has had about
-// half of SilenceTimeout, and a look before all of it is over, which leaves time to call another
-// server.
+// A firewall or load balancer may drop a connection silently, and a server may be paused or cut
+// off.  So while calls are in flight, a timer checks the connection several times per
+// SilenceTimeout.  If nothing has arrived since the last check, it sends PING, which servers of
+// this project answer even while methods run.
 //
-// Silence is counted in looks, by the time that each was meant to take: when this process itself
-// was stopped, the server had no chance to be heard, and the first look afterwards says little.
+// If the PING is unanswered at the next check, new calls use another connection.  Calls in flight
+// keep waiting, because the server may be paused only briefly.  A connection that answers again is
+// reused, unless it has been replaced.  Otherwise it is closed and its calls fail.  That happens
+// after the PING has had about half of SilenceTimeout, and one check before all of it is over,
+// which leaves time to call another server.
 //
-// A call pays for this with one comparison: the first request after a rest starts the looks again.
+// Silence is the sum of the scheduled check intervals, not elapsed time: if this process was
+// paused, it could not have heard the server.
+//
+// A call pays one comparison for all this: the first request after an idle period restarts the
+// timer.
 const (
-	checkEvery = 250 * time.Millisecond // or SilenceTimeout divided by minLooks, if that is less
+	checkEvery = 250 * time.Millisecond // or SilenceTimeout/minChecks, if that is less
 	minChecks  = 6
-	restEvery  = 10 * time.Second // at most, between looks at a connection on which nothing was sent since it answered PING
+	restEvery  = 10 * time.Second // longest interval if nothing was sent since the last answered PING
 
-	// maxSilent is how many silent connections a proxy leaves for others: a server that hangs must
-	// not be met with ever more of them.
+	// maxSilent limits the silent connections that a proxy replaces, so that a hung server does not
+	// get ever more connections.
 	maxSilent = 4
 )
 
-// ErrSilent is the cause of the [TransportError] of a call whose connection was given up, because
-// the server answered neither calls nor PING for [ProxyOptions].SilenceTimeout.
+// ErrSilent is the cause in a [TransportError] after a keepalive timeout: the server answered
+// neither calls nor PING for [ProxyOptions].SilenceTimeout.
 var ErrSilent = errors.New("the server answers neither calls nor PING")
 
-// keepalive is what is known of whether a connection lives.
+// keepalive is the state of those checks for one connection.
 type keepalive struct {
 	m          *muxConn
-	every      time.Duration // between looks while calls are answered
-	next       time.Duration // until the next look
-	quiet      time.Duration // how long nothing was heard, by the looks
+	every      time.Duration // normal interval between checks
+	next       time.Duration // interval until the next check
+	quiet      time.Duration // sum of the intervals without incoming bytes
 	timer      *time.Timer   // nil before the first request
-	awake      bool          // the next look comes soon
-	heard      uint64        // messages by the last look
-	pingedAt   uint64        // requests that were queued when PING was sent last, in bytes
-	acked      uint64        // of what was sent, bytes that the other system had by the last look
-	sentOneway bool          // something was sent that gets no answer, and no PING after it
-	unanswered bool          // PING was sent and is not answered
-	alive      time.Time     // when an answer was noticed last
-	silent     bool          // others were made to take new calls; counted by the proxy
-	pinging    bool          // a caller waits for PING before its call, and others for that one
+	awake      bool          // checks run at the normal interval
+	heard      uint64        // ReplyReader.Heard at the last check
+	pingedAt   uint64        // muxConn.queued after the latest PING
+	acked      uint64        // bytes that the peer's kernel had acknowledged at the last check
+	sentOneway bool          // a oneway call was sent since the latest PING
+	unanswered bool          // a PING is in flight
+	alive      time.Time     // latest time at which a reply was noticed
+	silent     bool          // new calls were diverted; counted in Proxy.silent
+	pinging    bool          // a caller waits in pingIdleLocked, and others wait for it
 }
 
 func (k *keepalive) init(m *muxConn) {
 	k.m, k.alive, k.every = m, time.Now(), min(checkEvery, m.c.proxy.opts.SilenceTimeout/minChecks)
 }
 
-// wakeLocked has the connection looked at again, and asked before if it was idle for long.  An
-// error means that nothing was sent.
+// wakeLocked restarts the checks, and first pings a connection that has long been idle.  After an
+// error, the caller's request must not be sent.
 func (k *keepalive) wakeLocked(ctx context.Context) error {
 	m := k.m
 	if k.pinging {
@@ -97,7 +98,7 @@ func (k *keepalive) wakeLocked(ctx context.Context) error {
 	return nil
 }
 
-// pingIdleLocked waits for the answer to PING before anything else is sent.
+// pingIdleLocked sends PING and waits for the answer.  It retires the connection if none comes.
 func (k *keepalive) pingIdleLocked(ctx context.Context) error {
 	m := k.m
 	s := m.pingLocked(slotWaiting)
@@ -128,8 +129,8 @@ func (k *keepalive) pingIdleLocked(ctx context.Context) error {
 	return errRetired
 }
 
-// pingLocked queues a PING and does not wait until it is written. The state is slotWaiting if a
-// caller waits for the answer, else slotAbandoned. Nil means that too many calls are under way.
+// pingLocked queues a PING without waiting for the write. state is slotWaiting if a caller waits
+// for the answer, and slotAbandoned otherwise.  It returns nil if no slot is free.
 func (m *muxConn) pingLocked(state int32) *slot {
 	s := m.takeSlot()
 	if s == nil {
@@ -155,10 +156,10 @@ func (m *muxConn) pingLocked(state int32) *slot {
 
 var (
 	pingMessage   = wire.NewPing(0, "ping")
-	keepalivePing = wire.NewPing(wire.NoticeSeq, "pong") // from a server that reads nothing for now
+	keepalivePing = wire.NewPing(wire.NoticeSeq, "pong") // sent by a server that has stopped reading
 )
 
-// check finds out whether the connection was heard since the last look.
+// check runs on the timer, and acts on what checkLocked finds.
 func (k *keepalive) check() {
 	m := k.m
 	m.mu.Lock()
@@ -167,10 +168,10 @@ func (k *keepalive) check() {
 	m.mu.Unlock()
 	switch {
 	case ended:
-		if m.c.proxy.mux.Load() == nil { // the connection in its place is not answered either
+		if m.c.proxy.mux.Load() == nil { // the replacement has not connected either
 			m.c.proxy.endConnects(ErrSilent)
 		}
-		m.fail(ErrSilent) // afterwards, since its callers may connect at once
+		m.fail(ErrSilent) // last, because its callers may reconnect at once
 	case recovered:
 		k.recover()
 	case asked && m.leading.CompareAndSwap(false, true):
@@ -192,7 +193,7 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 		recovered, k.silent = k.silent, false
 	case k.unanswered:
 		taken, left := wire.Sending(dial.BeneathTLS(m.c.Socket))
-		if taken != k.acked && left >= uploadBytes { // PING is on its way, behind the rest
+		if taken != k.acked && left >= uploadBytes { // the PING is queued behind an upload that makes progress
 			k.quiet = 0
 		} else if k.quiet+3*k.every > limit && (taken > 0 || !m.flushing.Load()) {
 			return true, false
@@ -205,7 +206,7 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 		return false, false
 	case k.pingedAt != m.queued || !k.awake || limit < (minChecks+1)*k.every:
 		k.unanswered, k.awake = m.pingLocked(slotAbandoned) != nil, true
-	default: // methods take long, and nothing was lost
+	default: // methods are slow, but the PING was answered
 		k.awake = false
 		k.next = min(restEvery, limit/2-3*k.every)
 	}
@@ -213,7 +214,8 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 	return false, recovered
 }
 
-// uploadBytes is more than small calls leave on their way to the server's system.
+// uploadBytes is the amount of unacknowledged data that counts as an upload.  Small calls leave
+// less.
 const uploadBytes = 64 << 10
 
 // leaveSilentLocked makes new calls go over another connection.
@@ -232,7 +234,7 @@ func (k *keepalive) leaveSilentLocked() {
 	p.mux.CompareAndSwap(m, nil)
 }
 
-// recover takes new calls again, unless there is another connection for them.
+// recover puts the connection back into use, unless it has been replaced.
 func (k *keepalive) recover() {
 	m := k.m
 	p := m.c.proxy
@@ -243,7 +245,7 @@ func (k *keepalive) recover() {
 	}
 }
 
-// endLocked is called when the connection has ended.
+// endLocked stops the checks of a closed connection.
 func (k *keepalive) endLocked() {
 	m := k.m
 	if k.timer != nil {

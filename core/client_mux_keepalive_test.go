@@ -359,7 +359,7 @@ func (numbers) Count() func(yield func(int) bool) {
 	}
 }
 
-// A server that reads nothing, as more calls are under way than it runs at once, is not taken for
+// A server that reads nothing, as more calls are in flight than it runs at once, is not taken for
 // dead.
 func TestCrowdIsNotSilence(t *testing.T) {
 	behindWall(t, ProxyOptions{SilenceTimeout: 3 * time.Second}, func(t *testing.T, w *wall, a *account, p *Proxy) {

@@ -9,18 +9,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// replyReader reads the replies of a shared connection and wakes their callers. It belongs to the
-// goroutine that leads (Leader/Followers, see DESIGN.md).
+// replyReader reads the replies of a multiplexed connection and wakes their callers.  It belongs to
+// the goroutine that leads (Leader/Followers, see DESIGN.md).
 type replyReader struct {
 	*wire.ReplyReader
 	m        *muxConn
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
 
 	interrupt readInterrupter // for callers that lead
-	send      func()          // the method value r.push; nil if the connection has TLS or is polled
+	send      func()          // r.push; nil with TLS or polling
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
-	rest   int            // steps for which there are no waves
+	rest   int            // steps to go without waves
 }
 
 // Expected implements [wire.Calls], as the next two methods do.
@@ -50,8 +50,8 @@ func (r *replyReader) Answered(seq uint16) {
 
 func (r *replyReader) Draining() { r.m.retire() }
 
-// dropStream closes a stream that came when its caller had given up.  The leader must not wait
-// until that can be written.
+// dropStream closes a stream whose caller has given up.  It uses a goroutine, because the leader
+// must not block on a write.
 func (r *replyReader) dropStream(s *slot) {
 	if s.Head.Flags&wire.FlagItemStream == 0 {
 		return
@@ -63,9 +63,9 @@ func (r *replyReader) dropStream(s *slot) {
 	}
 }
 
-// tryLeadAndWriteLocked gives a lone caller both halves of the connection, if they are free.  That caller
-// writes its request from inside its read, which saves the system call with which a read would find
-// no reply yet.
+// tryLeadAndWriteLocked gives a lone caller both halves of the connection, if they are free.  That
+// caller writes its request from inside its read, which saves the system call with which a read
+// would find no reply yet.
 func (r *replyReader) tryLeadAndWriteLocked() bool {
 	m := r.m
 	if r.send == nil || len(m.out) > maxInlineWrite || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
@@ -75,8 +75,8 @@ func (r *replyReader) tryLeadAndWriteLocked() bool {
 	return true
 }
 
-// push writes what the socket takes at once, and leaves the rest to another goroutine.
-// m.flushing is set.
+// push writes as much as the socket accepts without blocking, and leaves the rest to another
+// goroutine.  The caller has set m.flushing.
 func (r *replyReader) push() {
 	m := r.m
 	m.mu.Lock()
@@ -118,7 +118,8 @@ func (r *replyReader) leadUntil(ctx context.Context, s *slot, send func()) {
 	}
 }
 
-// handOver gives reading to the goroutine if calls are under way, else nobody reads.
+// handOver passes the read token to the reader goroutine if calls are in flight, and releases it
+// otherwise.
 func (r *replyReader) handOver() {
 	m := r.m
 	if m.inflight.Load() == 0 {
@@ -136,11 +137,11 @@ func (r *replyReader) handOver() {
 	m.lead <- struct{}{}
 }
 
-// lonelyReads is after how many replies that came alone the goroutine leaves reading to callers
-// again.
+// lonelyReads is the number of consecutive single replies after which the reader goroutine lets
+// callers read again.
 const lonelyReads = 16
 
-// read is the goroutine that reads while several calls are under way.
+// read is the reader goroutine.  It leads while several calls are in flight.
 func (r *replyReader) read() {
 	m := r.m
 	for {
@@ -175,9 +176,8 @@ func (r *replyReader) expectsMore() bool {
 	return r.m.inflight.Load() > 0
 }
 
-// isQuiet reports whether a connection without calls under way can be used.  It takes the notices
-// that the server has sent meanwhile: a sign of life is no reason to give up oneway calls that are
-// on their way.
+// isQuiet reports whether an idle connection is still open.  It consumes the server's notices: a
+// keepalive must not close the connection, which would lose oneway calls in transit.
 func (r *replyReader) isQuiet() bool {
 	m := r.m
 	if m.c.isQuiet() {
@@ -216,10 +216,10 @@ func (r *replyReader) step(me *slot) (n int, err error) {
 }
 
 const (
-	minWave  = 16               // so many callers or fewer are not divided: a write costs as much as their calls
+	minWave  = 16               // smaller groups are not split: a write costs as much as their calls
 	maxWave  = 128              // callers
 	slowWave = time.Millisecond // a wave that takes longer has kept requests waiting for too long
-	waveRest = 16               // steps without waves after such a one
+	waveRest = 16               // steps without waves after a slow one
 )
 
 // wakeInWaves wakes callers in waves, and returns those that it has not woken.
@@ -247,12 +247,12 @@ func (r *replyReader) wakeInWaves(answered []*slot) []*slot {
 	return answered
 }
 
-// wave wakes callers, waits until each of them has begun to run, and writes the requests that were
-// made meanwhile.  It does nothing, and returns false, if another goroutine writes.
+// wave wakes callers, waits until each of them runs, and writes the requests that they have made by
+// then.  It does nothing and returns false if another goroutine is writing.
 //
-// The leader must never wait for the server here: that may have stopped reading because nobody
-// takes its replies.  So the leader writes only what the socket takes at once.  And it waits only
-// for callers that cannot be in a write, since it holds the right to write itself.
+// The leader must not block on the server here, which may have stopped reading because its replies
+// are not being read.  So it writes only what the socket accepts at once.  The callers that it
+// waits for cannot be blocked in a write, because it holds the write token.
 func (r *replyReader) wave(callers []*slot) bool {
 	m := r.m
 	m.mu.Lock()

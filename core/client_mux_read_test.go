@@ -116,7 +116,7 @@ func TestOnewayCallsBehindWrite(t *testing.T) {
 	}
 }
 
-// A sign of life that comes while no call waits leaves the connection in use.  Servers send them to
+// A keepalive that comes while no call waits leaves the connection in use.  Servers send them to
 // clients whose oneway calls they hold back, and those calls would be lost with the connection.
 func TestSignOfLifeWhileIdle(t *testing.T) {
 	t.Parallel()

@@ -11,18 +11,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 )
 
-// request is a message that is to be sent.
+// request is a call or PING to be sent on a [muxConn].
 type request struct {
-	ready []byte // the whole message, but for its number; nil if it is made of what follows
-	sent  int    // its length, once it was appended
+	ready []byte // the encoded message without its sequence number, or nil to encode v
+	sent  int    // size in bytes, set by append
 
 	v             *Invocation
 	conn          *clientConn
-	method        *remoteMethod // nil if v calls something else
+	method        *remoteMethod // nil if v is not a call of the object's methods
 	meta          *callMeta
 	flags         uint16
-	timeoutMillis int64  // milliseconds that the caller waits; 0 is without end
-	callID        uint64 // if the server keeps the answer
+	timeoutMillis int64  // the caller's remaining time; 0 means no deadline
+	callID        uint64 // id in the reply cache, or 0
 
 	packed     bool // the call is encoded as a part of a packed message
 	repeatable bool // the call is read-only or has an idempotency key
@@ -60,7 +60,7 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 
 func (r *request) isOneway() bool { return r.flags&wire.FlagOneway != 0 }
 
-// large are the bytes that append leaves out.
+// large returns the argument bytes that are written from the caller's memory, without a copy.
 func (r *request) large() []byte {
 	if r.ready != nil {
 		return nil
@@ -127,12 +127,12 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	return b, cut, nil
 }
 
-// requestHeader is the header of an INVOKE in msgpack, with zeros where [request.appendMessage] fills in
-// flags, number, lengths and correlation id.
+// requestHeader is the header of an INVOKE in msgpack, with zeros where [request.appendMessage]
+// fills in flags, number, lengths and correlation id.
 const requestHeader = wire.HeaderTag + "\x01\xf6\x04\x04" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" +
 	"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" + "\x00\x00\x4d\xc5"
 
-// checkSize refuses arguments that are too large before anybody waits for them to be copied.
+// checkSize rejects oversized arguments before they are copied under the connection's lock.
 func (r *request) checkSize() error {
 	if len(r.v.Args.B)+len(r.v.Args.Large) <= r.conn.peerLimit {
 		return nil
@@ -141,8 +141,8 @@ func (r *request) checkSize() error {
 	return err
 }
 
-// compress makes the message ready, compressed: where many callers share a connection doing that
-// later would keep others waiting.
+// compress encodes and compresses the message now, so that this does not happen under the
+// connection's lock.
 func (r *request) compress() error {
 	r.v.Args.Join()
 	b, _, err := r.appendMessage(nil, 0)

@@ -67,7 +67,8 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	return s, false, nil
 }
 
-// awaitWriterLocked waits for those who write, but not for all of many, nor longer than ctx.
+// awaitWriterLocked waits for the write token to be free, for at most [wire.LargeWaits] writes, or
+// until ctx ends.
 func (m *muxConn) awaitWriterLocked(ctx context.Context) {
 	stop := context.AfterFunc(ctx, func() {
 		m.mu.Lock()
@@ -80,9 +81,9 @@ func (m *muxConn) awaitWriterLocked(ctx context.Context) {
 	}
 }
 
-// writeLargeLocked writes the buffer, with the caller's bytes in it at cut, and then what others
-// put there meanwhile.  When ctx ends before the peer has taken all, somebody else goes on with a
-// copy, since the bytes are the caller's again then.
+// writeLargeLocked writes the buffer with large inserted at cut, and then what others have appended
+// meanwhile.  If ctx ends first, another goroutine continues with a copy, because the caller gets
+// its memory back.
 func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	out := m.takeLocked()
 	m.flushing.Store(true)
@@ -100,28 +101,27 @@ func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	m.writeLocked()
 }
 
-// writeRest writes the buffer for callers who do not; m.flushing is set.
+// writeRest is the goroutine that writes on behalf of callers. m.flushing is set for it.
 func (m *muxConn) writeRest() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.writeLocked()
 }
 
-// keepSharedBytes is the size of the largest buffer for requests that a connection keeps: it is the
-// one of many callers.
+// keepSharedBytes is the capacity of the largest request buffer that a connection retains.  It is
+// generous, because many callers share the buffer.
 const keepSharedBytes = 1 << 20
 
 const (
-	// onewayFlushBytes is how much is left to another goroutine to write before the one that posts writes
-	// itself.
+	// onewayFlushBytes is the buffer size from which the caller of a oneway call writes it itself.
 	onewayFlushBytes = 192 << 10
-	// maxOnewayBytes is how much may wait while another goroutine writes. More would not fit into the
-	// caches of a processor.
+	// maxOnewayBytes is the buffer size at which oneway calls block while another goroutine writes.
+	// More would not fit into a processor's caches.
 	maxOnewayBytes = 256 << 10
 )
 
-// flushOnewayLocked has what is in the buffer written soon: by another goroutine, so that many messages
-// that are not waited for share a system call.
+// flushOnewayLocked leaves the write to another goroutine, so that consecutive oneway calls share a
+// system call.
 func (m *muxConn) flushOnewayLocked() error {
 	for m.flushing.Load() && len(m.out) >= maxOnewayBytes && m.err == nil {
 		m.room.Wait()
@@ -140,7 +140,7 @@ func (m *muxConn) flushOnewayLocked() error {
 	return nil
 }
 
-// flush writes what is in the buffer and waits for those who write.
+// flush waits for the current writer, and then writes what is left in the buffer.
 func (m *muxConn) flush() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,7 +150,7 @@ func (m *muxConn) flush() {
 	m.flushLocked(context.Background(), false)
 }
 
-// maxInlineWrite is how much a caller whose time is bounded writes itself: more may have to wait for
+// maxInlineWrite is the most that a cancelable caller writes itself.  A larger write may block on
 // the peer.
 const maxInlineWrite = 16 << 10
 
@@ -164,7 +164,7 @@ func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 		go m.writeRest()
 		return
 	}
-	if others { // let those who can run append first
+	if others { // let runnable callers append first
 		m.mu.Unlock()
 		runtime.Gosched()
 		m.mu.Lock()
@@ -203,7 +203,8 @@ func (m *muxConn) putBackLocked(left ...[]byte) {
 	m.out, m.pack, m.handed = append(slices.Concat(left...), m.out...), wire.Packer{}, m.written
 }
 
-// wroteLocked keeps the memory of what was written, and ends the connection if that failed.
+// wroteLocked recycles the buffer of a finished write, and closes the connection if the write
+// failed.
 func (m *muxConn) wroteLocked(out []byte, err error) {
 	if m.spare = out[:0]; cap(out) > keepSharedBytes {
 		m.spare = bufpool.KeepLarge(out)

@@ -12,16 +12,14 @@ import (
 // connectedHost is the host that Pyro5 puts into the URI of an object behind a connected socket.
 const connectedHost = "<<connected-socket>>"
 
-// NewProxyOnConn returns a proxy of an object behind a connection that is there already, such as
-// one half of a socket pair, and whose other end serves it alone (Pyro5 docs, "Using Pyro objects
-// over an existing connected socket").  There is no handshake: the first call asks for the object's
-// metadata.  Calls wait for each other.  Once the connection has failed all calls fail, since there
-// is none to take its place.
+// NewProxyOnConn returns a proxy for an object at the other end of an existing connection, such as
+// a socket pair (Pyro5 docs, "Using Pyro objects over an existing connected socket").  There is no
+// handshake: the first call asks for the object's metadata.  Calls run one at a time.  Once the
+// connection has failed, all calls fail.
 //
-// The caller closes nc, after Close, which leaves it open with a deadline that has passed.  Of
-// opts, what is about connecting is not used: Resolver, Handshake, Credentials, ConnectTimeout,
-// Dial and TLS; an empty Serializer means serpent, as there is no handshake to find out what the
-// server has.
+// The caller closes nc.  Close leaves it open, with a deadline in the past.  The options for
+// connecting do not apply: Resolver, Handshake, Credentials, ConnectTimeout, Dial and TLS. An empty
+// Serializer means serpent, because nothing can be negotiated.
 func NewProxyOnConn(nc net.Conn, object string, opts ProxyOptions) *Proxy {
 	if opts.Serializer == "" {
 		opts.Serializer = "serpent"
@@ -32,7 +30,7 @@ func NewProxyOnConn(nc net.Conn, object string, opts ProxyOptions) *Proxy {
 	return p
 }
 
-// givenConn is the connection of a proxy that must not make one.  The proxy's only slot guards it.
+// givenConn is the connection of [NewProxyOnConn].  The pool's only permit guards it.
 type givenConn struct {
 	nc   net.Conn
 	used bool
@@ -64,7 +62,7 @@ func (g *givenConn) connect(ctx context.Context, p *Proxy) (*clientConn, error) 
 	return c, nil
 }
 
-// askMetadata is what there is in place of a handshake.
+// askMetadata fetches the metadata that a handshake would have delivered.
 func (c *clientConn) askMetadata(ctx context.Context) error {
 	var meta any
 	v := newCall("get_metadata", &meta, []any{c.object})
@@ -86,7 +84,7 @@ func (c *clientConn) askMetadata(ctx context.Context) error {
 	return nil
 }
 
-// unwritten says that the call, for which the metadata was asked, did not run.
+// unwritten marks an error of askMetadata as one after which the user's call did not run.
 func unwritten(err error) error {
 	if e, ok := errors.AsType[*TransportError](err); ok {
 		own := *e
@@ -102,7 +100,7 @@ func unwritten(err error) error {
 	return err
 }
 
-// borrowedConn is a connection that belongs to somebody else: Close ends only what waits for it.
+// borrowedConn is a connection that the program owns.  Close only unblocks its reads and writes.
 type borrowedConn struct{ net.Conn }
 
 func (c borrowedConn) Close() error { return c.SetDeadline(wire.LongAgo) }

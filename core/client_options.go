@@ -9,81 +9,79 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// ProxyOptions set up a [Proxy]; the zero value is useful.
+// ProxyOptions configure a [Proxy].  The zero value is useful.
 type ProxyOptions struct {
-	// Serializer is "serpent", "marshal", "json" or "msgpack".  Empty means msgpack, or serpent
-	// with a server that hangs up on msgpack in the handshake (a Python without that package), and
-	// with protocol 48.  "xml" is for daemons of this project with AcceptXML.
+	// Serializer is "serpent", "marshal", "json" or "msgpack".  Empty means msgpack, with a
+	// fallback to serpent for protocol 48 and for servers that lack msgpack. "xml" works with
+	// daemons of this project that set AcceptXML.
 	Serializer string
-	// Formats are further serializers that Serializer can name, for servers that have them too
+	// Formats are custom serializers that Serializer can name, for servers that have them too
 	// ([DaemonOptions].Formats).  Their ids and names must differ from those of package python.
 	Formats []python.Serializer
 	// SerpentBytesRepr makes bytes in serpent requests arrive in Python as bytes, not as a base64
 	// dict.  The environment variable PYRO_SERPENT_BYTES_REPR turns it on too, as in Pyro5.
 	SerpentBytesRepr bool
-	// Resolver is asked at every connect for a URI that is not PYRO; without one such a URI is an
+	// Resolver resolves PYRONAME and PYROMETA URIs at every connect.  Without one, such a URI is an
 	// error.
 	Resolver Resolver
-	// Handshake is sent in CONNECT; nil means "hello", as in Pyro5.  It goes along when the proxy
-	// is passed to others, as in Pyro5.
+	// Handshake is sent in CONNECT; nil means "hello".  As in Pyro5, it is included when the proxy
+	// is sent as a value.
 	Handshake any
-	// Credentials, when not nil, makes what is sent in place of Handshake, for each connection
-	// anew: tokens age.  It stays here when the proxy is passed to others.
+	// Credentials, if not nil, replaces Handshake.  It is called for each connection, so it can
+	// return a fresh token.  Its result is not included when the proxy is sent as a value.
 	Credentials func(ctx context.Context) (any, error)
 	// ValidateHandshake sees the server's answer to Handshake; its error fails the connect.
 	ValidateHandshake func(response any) error
-	// Compress makes requests of more than 100 bytes go by zlib where that makes them shorter, as
-	// Pyro5 with COMPRESSION.  Replies are understood either way.
+	// Compress compresses requests of more than 100 bytes with zlib if that makes them shorter, as
+	// Pyro5's COMPRESSION does.  Compressed replies are always accepted.
 	Compress bool
-	// MaxMessageBytes bounds a reply, annotations included, compressed or not.  Zero means 1 GiB,
-	// as in Pyro5.  A larger one is an error of its call alone, whose method has run.
+	// MaxMessageBytes limits a reply with its annotations, before and after decompression.  Zero
+	// means 1 GiB, as in Pyro5.  A larger reply fails only its own call, whose method has run.
 	MaxMessageBytes int
-	// MaxConns bounds the connections in use, besides those that calls share; a call beyond it
-	// waits until another has ended (a stream, until it is closed).  Zero means no bound: calls do
-	// not wait for each other.
+	// MaxConns limits the connections in use, not counting the multiplexed one.  A call beyond the
+	// limit waits until another call has ended or a stream is closed.  Zero means no limit.
 	MaxConns int
 	// MaxIdle is how many idle connections are kept; zero means 8, or MaxConns if that is set.
 	MaxIdle int
-	// ConnectTimeout bounds how long the server may take until a connection is ready for calls:
-	// dialing, TLS and handshake together.  Zero means 10 s; negative means no bound but the call's
-	// context.  See also [WithConnectTimeout].
+	// ConnectTimeout limits dialing, TLS and the handshake together.  Zero means 10 s; negative
+	// means that only the call's context applies.  See also [WithConnectTimeout].
 	ConnectTimeout time.Duration
-	// SilenceTimeout is how long calls under way wait on a connection whose server answers neither
-	// them nor PING.  Then they fail with [ErrSilent], and may have run.  Zero means a minute.
-	// Python's servers do not answer PING during a call, so a call to them waits until its context
-	// ends.
+	// SilenceTimeout is the keepalive timeout: how long calls in flight wait if the server answers
+	// neither them nor PING. They then fail with [ErrSilent], and may have run.  Zero means a
+	// minute.  Python's servers do not answer PING during a call, so a call to them waits until its
+	// context ends.
 	SilenceTimeout time.Duration
-	// Dial opens connections; nil means a net.Dialer with TCP_NODELAY and keep-alive, and for a
-	// name whichever of its addresses answers first.  A Write that fails has to say how many bytes
-	// it sent: after none at all the method counts as not executed.
+	// Dial opens connections.  Nil means a net.Dialer with TCP_NODELAY and TCP keepalive, which
+	// takes the first address of a host name that answers.  A failed Write must report how many
+	// bytes it sent: after zero bytes, the call counts as not executed.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// TLS makes the proxy connect by TLS 1.2 or later.  The server is verified as the host of the
-	// URI, unless ServerName is set; over a unix socket it has to be.  Nil means plain connections.
+	// TLS enables TLS 1.2 or later.  The server's certificate is verified against the host of the
+	// URI, unless ServerName is set, as it must be for a Unix socket.  Nil means no TLS.
 	TLS *tls.Config
-	// TLSSource, when not nil, is asked for the configuration of each connection in place of TLS
-	// (Config of a [certs.Files]); nil from it means a plain connection.  What it returns is not
-	// changed.
+	// TLSSource, if not nil, replaces TLS and is called for each connection, so that certificates
+	// can be rotated (see Config of [certs.Files]).  A nil result means no TLS. The proxy does not
+	// modify the result.
 	TLSSource func() *tls.Config
 	// TLSCommonName accepts a certificate without DNS names whose common name is the host, as
 	// Python does.
 	TLSCommonName bool
-	// AwaitOneway lets Call wait for methods that the server marks as oneway, as it does for
-	// others: such a call has run when Call returns, and calls made one after the other run in that
-	// order, which Python's servers do not promise otherwise.
+	// AwaitOneway makes Call wait for methods that the server marks as oneway.  Such a call has
+	// then run when Call returns, and consecutive calls run in order, which Python's servers do not
+	// guarantee otherwise.
 	AwaitOneway bool
 	// Protocol is the version of Pyro's protocol: 502 is Pyro5's, 48 is Pyro4's.  Zero means 502,
 	// or 48 with a server that answers in it.
 	Protocol int
-	// HMACKey signs messages of protocol 48, which is what it makes the proxy speak, and checks the
-	// signatures of replies: Pyro4's _pyroHmacKey.
+	// HMACKey is Pyro4's _pyroHmacKey.  It selects protocol 48, signs requests and verifies
+	// replies.
 	HMACKey []byte
-	// Daemon is one whose objects become proxies of them when they are arguments of Call, such as
-	// callbacks.  Nil means that of the method, if the call's context is one of a served call.
-	// Generated proxies take a [python.ProxyState].
+	// Daemon enables autoproxying: its registered objects are sent as proxies when they are
+	// arguments of Call, such as callbacks.  Nil means the daemon that serves the call's context,
+	// if any.  Generated proxies take a [python.ProxyState] instead.
 	Daemon *Daemon
-	// Plain speaks plain Pyro with every server: one call at a time on a connection.  Otherwise
-	// many calls share one connection with servers that take that, which those of this project do
-	// with msgpack.
+	// Plain disables multiplexing: each connection carries one call at a time, as in plain Pyro.
+	// Otherwise concurrent calls share one connection, if the server is of this project and the
+	// serializer is msgpack.
 	Plain bool
 	// IsolateCalls keeps calls from sharing a session instance, for programs that call on behalf
 	// of many users.  It implies Plain.  A connection is closed after one call, or at the end of
@@ -92,18 +90,18 @@ type ProxyOptions struct {
 	IsolateCalls bool
 	// ConnectAnnotations go into the handshake of each connection.
 	ConnectAnnotations Annotations
-	// Observer is told of calls and connections.  Items of streams, pings and reading the metadata
-	// are no calls.  Nil costs nothing.
+	// Observer is notified of calls and connections.  Stream items, pings and metadata requests do
+	// not count as calls.  Nil costs nothing.
 	Observer Observer
-	// Intercept, when not nil, is asked to make each call, for what concerns all of them (package
-	// tracing makes spans).  It calls run once, with ctx or a context that is made of it, and
-	// returns the error of run.  Items of streams, pings and reading the metadata are no calls.
+	// Intercept, if not nil, is an interceptor around each call; package tracing uses it for spans.
+	// It must call run once, with ctx or a context derived from it, and return run's error.  Stream
+	// items, pings and metadata requests are not intercepted.
 	Intercept func(ctx context.Context, to python.URI, method string, run func(ctx context.Context) error) error
-	// PollTime is how long a caller polls the socket for its reply before it sleeps, on Linux,
-	// without TLS, and while it is the only one on a shared connection. That spares it being woken,
-	// which takes up to 40 µs on a virtual machine, and takes a part of a processor meanwhile. A
-	// few calls in a row may poll for four times as long, so that one delay does not end polling.
-	// Zero means not at all; 50 µs is a good choice.
+	// PollTime is how long a caller busy-polls the socket for its reply before it sleeps.  It
+	// applies on Linux, without TLS, to a lone caller on a multiplexed connection.  Polling saves a
+	// wake-up, up to 40 µs on a virtual machine, and costs CPU time.  A few consecutive calls may
+	// poll four times as long, so that one delay does not turn polling off.  Zero disables it; 50
+	// µs is a good choice.
 	PollTime time.Duration
 }
 
@@ -116,8 +114,7 @@ const (
 	defaultSilenceTimeout = time.Minute
 )
 
-// closeTimeout is how long a peer may take for what was sent without waiting when a proxy is
-// closed.
+// closeTimeout limits how long Close waits for the peer to accept buffered messages.
 const closeTimeout = time.Second
 
 // pingTimeout is how long a caller waits for the answer to PING before it takes another connection.

@@ -9,19 +9,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// pool has the connections of a proxy. Calls take those that are not shared, one call at a time.
+// pool tracks all connections of a proxy, and keeps the idle ones that are not multiplexed.
 type pool struct {
-	uri        *python.URI   // of the proxy, for errors
+	uri        *python.URI   // the proxy's URI, for errors
 	maxIdle    int           // see ProxyOptions
 	only       bool          // the proxy has one connection, and cannot make another one
-	permits    chan struct{} // as many as MaxConns, one taken by each connection in use; nil without a bound
-	done       chan struct{} // closed by Close, for those who wait for a slot; nil without a bound
-	generation atomic.Int64  // of connections; those of an earlier one are not kept
+	permits    chan struct{} // semaphore for MaxConns; nil without a limit
+	done       chan struct{} // closed by Close to wake acquirePermit; nil without a limit
+	generation atomic.Int64  // raised by Release; older connections are not pooled
 
 	mu        sync.Mutex // guards what follows
 	closed    bool
 	idle      []*clientConn          // the one used last is at the end
-	open      map[io.Closer]struct{} // connections, idle or not, and connects under way
+	open      map[io.Closer]struct{} // connections, idle or not, and connects in flight
 	idleCheck idleCheck
 }
 
@@ -64,7 +64,7 @@ func (p *pool) idleConn(ctx context.Context) (*clientConn, error) {
 			return c, nil
 		default:
 			p.drop(c)
-			p.dropIdle() // which were used before that one
+			p.dropIdle() // the others have been idle even longer
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (p *pool) drop(c *clientConn) {
 	p.untrack(c)
 }
 
-// track makes Close close c, too.
+// track registers c to be closed with the proxy.
 func (p *pool) track(c io.Closer) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -153,7 +153,7 @@ func (p *pool) isClosed() bool {
 	return p.closed
 }
 
-// connecting is a connect under way.
+// connecting is a connect in flight.
 type connecting struct{ cancel context.CancelCauseFunc }
 
 func (c *connecting) Close() error {
@@ -161,7 +161,7 @@ func (c *connecting) Close() error {
 	return nil
 }
 
-// endConnects ends the connects under way, for a reason.
+// endConnects cancels the connects in progress, with reason as the cause.
 func (p *pool) endConnects(reason error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

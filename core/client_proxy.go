@@ -14,14 +14,14 @@ import (
 // Caller is what a [Proxy] of one endpoint and a proxy of an object group have in common.
 type Caller interface {
 	// Call runs a method and stores its result in out, which is nil or a pointer (see
-	// [python.Convert]).  A last argument of type [python.Kwargs] holds keyword arguments.  Of a
-	// method that the server marks as oneway there is no result: None is stored.
+	// [python.Convert]).  A last argument of type [python.Kwargs] holds keyword arguments.  A
+	// method that the server marks as oneway has no result, so None is stored.
 	Call(ctx context.Context, method string, out any, args ...any) error
 	// Attr reads an attribute into out.
 	Attr(ctx context.Context, name string, out any) error
 	// SetAttr writes an attribute.
 	SetAttr(ctx context.Context, name string, value any) error
-	// Close drops all connections.  Calls under way fail; later ones return [ErrClosed].
+	// Close drops all connections.  Calls in flight fail; later ones return [ErrClosed].
 	Close() error
 }
 
@@ -30,40 +30,40 @@ type Resolver interface {
 	Resolve(ctx context.Context, uri python.URI) (python.URI, error)
 }
 
-// Proxy calls one remote object.  It connects when first used, keeps idle connections, and connects
-// anew after a failure.  Its methods are safe for concurrent use; concurrent calls run in parallel,
-// on one connection if the server takes that, else on connections of their own.
+// Proxy calls one remote object.  It connects on first use, pools idle connections, and reconnects
+// after a failure.  It is safe for concurrent use.  Concurrent calls run in parallel: multiplexed
+// on one connection if the server supports that, and otherwise on a connection each.
 //
-// An error is a *[TransportError] if there was no answer, a *[python.Exception] if the server
-// answered with an exception, a *[LocalError] if the request could not be sent (an unknown method
-// is an AttributeError, as in Pyro5) or its result not be stored in out, and [ErrClosed] after
-// Close.
+// An error is a *[TransportError] if no reply came, a *[python.Exception] if the server answered
+// with an exception, a *[LocalError] if the request could not be sent or its result could not be
+// stored, and [ErrClosed] after Close.  An unknown method is a LocalError with an AttributeError,
+// as in Pyro5.
 //
-// Nothing is sent twice.  An idle connection that the server has closed meanwhile is replaced
-// before the call is written, so that a restart of the server between two calls goes unnoticed.
-// (Read-only calls that follow each other within 50 µs do without that check.)  A connection that
-// was idle for 30 s is asked with PING first, as a firewall may have forgotten it.
+// Calls are at most once: nothing is sent twice.  The proxy replaces an idle connection that the
+// server has closed before it writes a call, so a restart of the server between two calls goes
+// unnoticed.  (Read-only calls that follow each other within 50 µs skip that check.) It first pings
+// a connection that was idle for 30 s, which a firewall may have dropped.
 //
-// When a server of this project answers neither calls nor PING on a shared connection for half a
-// second, or a third of SilenceTimeout if that is less, new calls use another connection.  Calls
-// under way go on waiting until their contexts end, but no longer than SilenceTimeout.  Python's
-// servers do not answer PING during a call, so that a lost call ends with its context alone.
+// If a server of this project answers neither calls nor PING on a multiplexed connection for half a
+// second, or a third of SilenceTimeout if that is less, new calls use another connection.  Calls in
+// flight wait until their contexts end, at most for SilenceTimeout.  Python's servers do not answer
+// PING during a call, so only its context ends a lost call to them.
 type Proxy struct {
 	uri         python.URI
 	opts        ProxyOptions
-	mux         atomic.Pointer[muxConn]                 // where calls go; nil if there is none, or the server takes one call at a time
-	silent      atomic.Int32                            // connections that do not answer, and were left for others
-	plain       atomic.Bool                             // the server takes one call at a time
-	connectLock chan struct{}                           // a lock: one caller connects first and finds out what the server takes
-	lastTimeout atomic.Pointer[error]                   // of the last such connect that the server did not answer
-	known       atomic.Pointer[members]                 // of the connection made last
-	bound       atomic.Pointer[python.URI]              // in place of uri; nil before Bind
-	visitor     *Visitor                                // whose calls it passes on; mostly nil
+	mux         atomic.Pointer[muxConn]                 // the multiplexed connection for new calls, or nil
+	silent      atomic.Int32                            // unresponsive connections that were replaced
+	plain       atomic.Bool                             // calls are not multiplexed
+	connectLock chan struct{}                           // lets one caller connect and negotiate while the others wait
+	lastTimeout atomic.Pointer[error]                   // error of the latest such connect that timed out
+	known       atomic.Pointer[members]                 // metadata from the latest connection
+	bound       atomic.Pointer[python.URI]              // overrides uri after Bind
+	visitor     *Visitor                                // the client whose calls it forwards; usually nil
 	given       *givenConn                              // the only connection; nil if the proxy makes its own
-	observers   atomic.Pointer[map[string]CallObserver] // by method; replaced as a whole
+	observers   atomic.Pointer[map[string]CallObserver] // by method; copy-on-write
 
-	pool      // of connections that calls take in turns
-	connector // makes connections
+	pool
+	connector
 }
 
 var _ Caller = (*Proxy)(nil)
@@ -97,8 +97,8 @@ func (p *Proxy) init(uri python.URI, opts ProxyOptions) {
 	}
 }
 
-// URI returns the address the proxy was made with, or that [Proxy.Bind] has found.  Proxies with
-// equal ones are of the same object.
+// URI returns the URI that the proxy was made with, or the one that [Proxy.Bind] resolved.  Proxies
+// with equal URIs call the same object.
 func (p *Proxy) URI() python.URI {
 	if bound := p.bound.Load(); bound != nil {
 		return *bound
@@ -118,17 +118,17 @@ func (p *Proxy) state() python.ProxyState {
 	return s
 }
 
-// Call implements [Caller].  ctx ends the wait for the reply, and a connection that is the call's
-// own with it; the method may still run.  If the method returns a stream, out has to be a
-// **[Stream], *[Stream] or *any.
+// Call implements [Caller].  When ctx ends, Call stops waiting and closes a connection that is not
+// multiplexed; the method may still run.  If the method returns a stream, out must be a **[Stream],
+// *[Stream] or *any.
 func (p *Proxy) Call(ctx context.Context, method string, out any, args ...any) error {
 	v := newCall(method, out, args)
 	defer v.Free()
 	return p.Invoke(ctx, v)
 }
 
-// CallOneway sends a call and does not wait: nil says that it was written, or is about to be on a
-// connection that calls share, no more.
+// CallOneway sends a call without waiting for a reply.  A nil error means only that the call was
+// written, or queued for writing on a multiplexed connection.
 func (p *Proxy) CallOneway(ctx context.Context, method string, args ...any) error {
 	v := newCall(method, nil, args)
 	defer v.Free()
@@ -178,8 +178,8 @@ func (p *Proxy) Close() error {
 	for _, c := range idle {
 		c.confirmReplies()
 	}
-	for c := range open { // without the lock: TLS says goodbye, for which the peer may take its time
-		c.Close() // of a socket that is given up: its error says nothing
+	for c := range open { // without the lock: TLS sends close_notify, which may block
+		c.Close() // the error of a discarded socket is of no interest
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func roundTripWithin(ctx context.Context, limit time.Duration, c conn, v *Invoca
 	return c.roundTrip(ctx, v)
 }
 
-// daemon returns the one whose objects become proxies in calls with ctx.
+// daemon returns the daemon whose objects are sent as proxies in calls with ctx, or nil.
 func (p *Proxy) daemon(ctx context.Context) *Daemon {
 	if p.opts.Daemon != nil {
 		return p.opts.Daemon
@@ -251,10 +251,10 @@ func (p *Proxy) daemon(ctx context.Context) *Daemon {
 	return nil
 }
 
-// maxObserved bounds what a proxy remembers, should a program take names of methods from others.
+// maxObserved limits the cached observers, in case method names come from untrusted input.
 const maxObserved = 256
 
-// observer returns who observes calls of a method; p has an Observer.
+// observer returns the observer of a method. p.opts.Observer must not be nil.
 func (p *Proxy) observer(method string) CallObserver {
 	known := p.observers.Load()
 	if known != nil {

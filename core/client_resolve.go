@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
-// CallIDOf returns the id of the call that has failed with err.  It is empty if the outcome is
-// known, or the server keeps no answer.
+// CallIDOf returns the id of the call that failed with err.  It is empty if the outcome is known,
+// or if the server does not cache the reply.
 func CallIDOf(err error) CallID {
 	if e, ok := errors.AsType[*TransportError](err); ok {
 		return e.CallID
@@ -26,7 +26,7 @@ type ResolveError struct {
 	// Outcome is CallNotExecuted if the method did not run, and never will.  Otherwise it is
 	// CallUnknown.
 	Outcome CallOutcome
-	// Final is set if nobody will ever know more.
+	// Final is set if asking again cannot tell more.
 	Final bool
 	Err   error
 }
@@ -39,13 +39,13 @@ func (e *ResolveError) Unwrap() error { return e.Err }
 // CallOutcome returns e.Outcome, for [OutcomeOf].
 func (e *ResolveError) CallOutcome() CallOutcome { return e.Outcome }
 
-// Resolve finds out what became of a call whose outcome is unknown.  If it was executed, Resolve
-// returns what Call would have returned: the result in out, or the exception that the method
-// raised.  If it runs, Resolve waits until it has ended or ctx has.  Otherwise the error is a
+// Resolve looks up a call with an unknown outcome in the server's reply cache.  If the call was
+// executed, Resolve returns what Call would have: the result in out, or the method's exception.  If
+// it is still running, Resolve waits until it ends or ctx does.  Otherwise the error is a
 // *[ResolveError].
 //
-// The proxy may be one for any server that can know the answer: the one that was called, or one
-// that has the same directory for its answers ([AnswerOptions]).
+// The proxy may point to any server that can know the reply: the one that was called, or one with
+// the same cache directory ([AnswerOptions]).
 func (p *Proxy) Resolve(ctx context.Context, id CallID, out any) error {
 	v := newCall("", out, nil)
 	defer v.Free()
@@ -60,8 +60,7 @@ var (
 	// ErrUnknownCall says that the server knows nothing of the call.  Another one may know it,
 	// unless this is the one that was called.
 	ErrUnknownCall = errors.New(string(replycache.Elsewhere))
-	// ErrInterrupted says that the server died in the midst of the method.  Nobody can know how far
-	// that came.
+	// ErrInterrupted says that the server died while the method ran.  Its effect is unknown.
 	ErrInterrupted = errors.New(string(replycache.Interrupted))
 	// ErrStillRuns says that the method still ran when the context ended.
 	ErrStillRuns = errors.New("the method still runs")
@@ -120,8 +119,9 @@ func (p *Proxy) queryOutcome(ctx context.Context, id CallID) (replycache.Answer,
 	return k.queryServer(ctx, name, false)
 }
 
-// queryServer asks over the proxy's connection.  Behind a router that leads to one member.  If that
-// knows nothing, a plain connection is made: there the router reads the question, and asks all.
+// queryServer asks over the proxy's connection.  Through a router, a multiplexed connection reaches
+// only one member.  If that one does not know the call, queryServer asks again on a plain
+// connection, where the router parses the request and asks every member.
 func (p *Proxy) queryServer(ctx context.Context, id string, routed bool) (replycache.Answer, error) {
 	var result any
 	v := newCall(replycache.Method, &result, []any{id})
@@ -141,7 +141,7 @@ func (p *Proxy) queryServer(ctx context.Context, id string, routed bool) (replyc
 	return plain.queryServer(ctx, id, false)
 }
 
-// setAnswer makes an answer that was kept the result of v, or returns the exception in it.
+// setAnswer makes a cached reply the result of v, or returns the exception in it.
 func (v *Invocation) setAnswer(answer []byte, opts *ProxyOptions) error {
 	m, err := replycache.Read(answer, opts.MaxMessageBytes, opts.HMACKey)
 	if err != nil {
@@ -165,7 +165,7 @@ func (v *Invocation) setAnswer(answer []byte, opts *ProxyOptions) error {
 	return nil
 }
 
-// setAnswer makes an answer that was kept the reply to r.
+// setAnswer makes a cached reply the reply to r.
 func (r *Forwarded) setAnswer(m wire.Message) error {
 	if m.HasAnnotation(wire.AnnotationNotExecuted) {
 		return &ResolveError{Outcome: CallNotExecuted, Final: true, Err: errNeverRuns}

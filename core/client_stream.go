@@ -11,14 +11,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Stream is the result of a method that returns an iterator or a generator of Python's: its items
-// come one by one (Pyro5 docs, "Item streaming").  Of a server that is not of this project, a
-// stream has a connection of its proxy for itself until it has ended or was closed: close what is
-// not read to its end.  It is not safe for concurrent use.
+// Stream delivers the items of a remote iterator or generator one by one (Pyro5 docs, "Item
+// streaming").  Unless its connection is multiplexed, a stream occupies that connection until it
+// ends, so close a stream that you do not read to its end.  It is not safe for concurrent use.
 type Stream struct {
 	c   conn // nil once the stream has ended
 	id  string
-	end error // why
+	end error // why it ended
 }
 
 // storeIn stores s in the variable for a call's result, or ends it if there is none for it.
@@ -43,9 +42,9 @@ func (s *Stream) storeIn(ctx context.Context, method string, out any) error {
 	return nil
 }
 
-// Next stores the next item in out (see [python.Convert]).  The error is io.EOF after the last one,
-// [ErrClosed] after Close, and otherwise that of a call; the stream has ended then, unless only out
-// was at fault.
+// Next stores the next item in out (see [python.Convert]).  It returns io.EOF after the last item,
+// [ErrClosed] after Close, and otherwise the errors of a call.  An error ends the stream, unless
+// the item merely did not fit into out.
 func (s *Stream) Next(ctx context.Context, out any) error {
 	if s.c == nil {
 		return s.end
@@ -57,7 +56,7 @@ func (s *Stream) Next(ctx context.Context, out any) error {
 		err = io.EOF
 	case isRemote:
 	case s.c.breaks(err):
-		s.sendClose(ctx) // the server may go on making the item, where the connection stays
+		s.sendClose(ctx) // if the connection survives, the server may still be producing the item
 	default:
 		return err
 	}
@@ -73,7 +72,7 @@ func (s *Stream) All(ctx context.Context) iter.Seq2[any, error] {
 
 // yieldItems passes the items of a stream on until its end, or until yield or an item fails.
 func yieldItems[T any](ctx context.Context, s *Stream, yield func(T, error) bool) {
-	defer func() { // the loop has its items, or its error, which may be that its context has ended
+	defer func() { // ctx may have ended already
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
 		s.Close(late)
@@ -126,7 +125,7 @@ func (s *Stream) Close(ctx context.Context) error {
 	return err
 }
 
-// drop closes a stream that nobody has.
+// drop closes a stream that no caller has received.
 func (s *Stream) drop() {
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -139,8 +138,8 @@ func (s *Stream) finish(err error) {
 	c.endStream()
 }
 
-// sendClose does not wait for the server on a connection that calls share, so it need not end with
-// ctx there.
+// sendClose ignores the end of ctx on a multiplexed connection, where it does not wait for the
+// server.
 func (s *Stream) sendClose(ctx context.Context) error {
 	if _, shared := s.c.(*muxConn); shared {
 		ctx = context.WithoutCancel(ctx)
@@ -156,7 +155,7 @@ func (s *Stream) callDaemon(ctx context.Context, method string, flags uint16, ou
 	v.Args.String(s.id)
 	s.c = s.c.successor(ctx)
 	err := s.c.roundTrip(ctx, v)
-	if err == errRetired { // perhaps it was asked, and did not answer
+	if err == errRetired { // perhaps it failed its idle check just now
 		if next := s.c.successor(ctx); next != s.c {
 			s.c = next
 			err = next.roundTrip(ctx, v)

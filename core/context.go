@@ -26,9 +26,8 @@ func WithAnnotation(ctx context.Context, id string, data []byte) context.Context
 	return ctx
 }
 
-// WithReplyAnnotations returns a context whose calls store the annotations of their replies in a:
-// one call after the other, as each overwrites what the one before left.  A call without a reply
-// leaves a as it was.
+// WithReplyAnnotations returns a context whose calls store their reply's annotations in a.  Each
+// call overwrites a, so make them one at a time.  A call without a reply leaves a unchanged.
 func WithReplyAnnotations(ctx context.Context, a *Annotations) context.Context {
 	ctx, out := extendCallMeta(ctx)
 	out.reply = (*map[string][]byte)(a)
@@ -41,8 +40,8 @@ func WantsReplyAnnotations(ctx context.Context) bool { return callMetaFrom(ctx).
 
 type connectTimeoutKey struct{}
 
-// WithConnectTimeout returns a context whose calls wait for a new connection as long as d, in place
-// of [ProxyOptions].ConnectTimeout; zero or less means no bound but the context's own.
+// WithConnectTimeout returns a context whose calls use d instead of [ProxyOptions].ConnectTimeout.
+// With zero or less, only the context limits a connect.
 func WithConnectTimeout(ctx context.Context, d time.Duration) context.Context {
 	return context.WithValue(ctx, connectTimeoutKey{}, d)
 }

@@ -225,7 +225,7 @@ func TestDesignShowsExchange(t *testing.T) {
 		served := start(func() error { return d.Serve(t.Context()) })
 		clock := &expose.Servant{Class: "Clock", Methods: []expose.Method{
 			{Name: "now", Contract: expose.ReadOnly, Direct: func(_ context.Context, _ *expose.Decoder, result *expose.Encoder) error {
-				time.Sleep(time.Millisecond) // within the bubble: the call is under way for a while
+				time.Sleep(time.Millisecond) // within the bubble: the call is in flight for a while
 				result.Int(12)
 				return nil
 			}},

@@ -21,18 +21,17 @@ const (
 // errConnectTimeout is the cause of a context that ends with ConnectTimeout.
 var errConnectTimeout = errors.New("ConnectTimeout")
 
-// TransportError is a call that failed below the method: the name could not be resolved, the
-// endpoint not be reached, the connection broke, the reply was no valid message, or the context
-// ended.  Unwrap gives the cause; that of a failed "resolve" may be a *python.Exception of the name
-// server, so look for a TransportError first.
+// TransportError is a failure below the method: the name could not be resolved, the endpoint was
+// unreachable, the connection broke, the reply was malformed, or the context ended.  Unwrap returns
+// the cause.  The cause of a failed "resolve" may be a *python.Exception of the name server, so
+// check for a TransportError first.
 type TransportError struct {
 	Endpoint string // host:port, the path of a unix socket, or the URI that could not be resolved
 	Op       string // what was being done: "resolve", "connect", "handshake", "send request", "read reply"
 	// Written is set when any byte of the request may have reached the server: if not, the method
 	// surely did not run.
 	Written bool
-	// CallID is set if Written is, and the server keeps the answer of the call: [Proxy.Resolve]
-	// finds out what became of it.
+	// CallID is set if Written is and the server caches the reply.  [Proxy.Resolve] takes it.
 	CallID CallID
 	Err    error
 }
@@ -44,10 +43,9 @@ func (e *TransportError) Error() string {
 // Unwrap returns the cause.
 func (e *TransportError) Unwrap() error { return e.Err }
 
-// Is makes it an exception of Pyro's classes, as which a Python program would see it: a
-// [python.CommunicationError], unless the URI could not be resolved; a [python.TimeoutError] if the
-// time was over; and a [python.ConnectionClosedError] if a connection that was ready for calls
-// broke.  See also [ErrNotAdmitted].
+// Is matches the exception classes that a Python client would see: [python.CommunicationError],
+// unless the URI could not be resolved; [python.TimeoutError] after a timeout; and
+// [python.ConnectionClosedError] if an established connection broke.  See also [ErrNotAdmitted].
 func (e *TransportError) Is(target error) bool {
 	class := python.CommunicationError
 	switch {
@@ -63,10 +61,9 @@ func (e *TransportError) Is(target error) bool {
 	return class.Is(target)
 }
 
-// LocalError is a mistake that was found on this side: a request that cannot be sent, an answer
-// that cannot be read, or a result that does not fit into the variable for it.  Every server would
-// be answered in the same way.  Unwrap gives the cause; that of a member which the object does not
-// have is an AttributeError, as in Pyro.
+// LocalError is a failure in the client: a request that cannot be sent, a reply that cannot be
+// read, or a result that does not fit into its variable.  Trying another server does not help.
+// Unwrap returns the cause, which is an AttributeError if the object lacks the member, as in Pyro.
 type LocalError struct {
 	// Executed is set when the server answered, and only its answer could not be read or stored.
 	// If not, nothing of the request was sent.
@@ -79,11 +76,10 @@ func (e *LocalError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *LocalError) Unwrap() error { return e.Err }
 
-// executed makes an error of reading a result the one of its call.
+// executed wraps an error of decoding a result.
 func executed(err error) error { return &LocalError{Executed: true, Err: err} }
 
-// unreadable is the error of a call whose answer came, but cannot be read: it is too large, or
-// holds what no value here stands for.
+// unreadable wraps the error of a reply that arrived, but is too large or cannot be decoded.
 func unreadable(err error) error {
 	return &LocalError{Executed: true, Err: fmt.Errorf("core: the method ran, but its answer cannot be read: %w", err)}
 }
@@ -91,10 +87,9 @@ func unreadable(err error) error {
 // ErrClosed is returned by a Proxy or Daemon that was closed.
 var ErrClosed = errors.New("core: closed")
 
-// ErrNotAdmitted is what [errors.Is] finds in a [TransportError] of a connection for which trying
-// again is of no use before somebody changes credentials, certificates or settings: a validator of
-// package core/auth denies access, the server requires TLS or has none, or one side does not trust
-// the certificate of the other.
+// ErrNotAdmitted is what [errors.Is] finds in a [TransportError] if a connect failed permanently,
+// until credentials, certificates or settings change: a validator of package core/auth denies
+// access, the server requires TLS or has none, or one side does not trust the other's certificate.
 var ErrNotAdmitted = errors.New("core: not admitted")
 
 // Two causes of [ErrNotAdmitted], which [errors.Is] finds in the same errors.

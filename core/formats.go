@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
-// serverFormats returns the serializers that a server takes, by their ids: those for Pyro5, and those for
-// Pyro4.
+// serverFormats returns the serializers that a server takes, by their ids: those for Pyro5, and
+// those for Pyro4.
 func serverFormats(r python.Replacer, xml, pickle bool, more []python.Serializer) (formats, formats4 map[uint8]python.Serializer) {
 	all, all4 := append(python.Serializers(), more...), python.Pyro4Serializers()
 	if xml {
@@ -31,7 +31,7 @@ func serverFormats(r python.Replacer, xml, pickle bool, more []python.Serializer
 	return byID(all), byID(all4)
 }
 
-// checkFormats returns an error if a serializer of a program could be taken for another one.
+// checkFormats returns an error if a custom serializer's id or name is missing or taken.
 func checkFormats(formats []python.Serializer) error {
 	known := append(python.Serializers(), python.XML{})
 	for i, s := range formats {
@@ -48,8 +48,7 @@ func checkFormats(formats []python.Serializer) error {
 	return nil
 }
 
-// formatByName returns the serializer with a name, as a version of the protocol has it.  more are the
-// serializers of the program.
+// formatByName returns the named serializer of a protocol version. more are the custom serializers.
 func formatByName(version int, name string, more []python.Serializer) (python.Serializer, error) {
 	find := python.SerializerByName
 	switch version {

@@ -491,7 +491,7 @@ func TestMuxServerRestarted(t *testing.T) {
 	}
 }
 
-// Close ends the calls under way.
+// Close ends the calls in flight.
 func TestMuxClose(t *testing.T) {
 	t.Parallel()
 	a, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})

@@ -8,22 +8,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Observer is told what proxies and daemons do, for metrics (package metrics has one for
-// Prometheus).  One observer may serve any number of them; whoever observes calls and connections
-// of both sides should have one for each side.
+// Observer receives the events of proxies and daemons, for metrics; package metrics has one for
+// Prometheus.  One observer may serve any number of them, but use separate ones for clients and
+// servers.
 //
-// Its methods are called by many goroutines at once, on the way of every call: they must be quick,
-// wait for nothing, and not panic.
+// Its methods are called concurrently on the path of every call.  They must be fast, and must
+// neither block nor panic.
 type Observer interface {
-	// Method returns who observes the calls of a method of an object.  The answer is kept, so that
-	// a call costs no search: a daemon asks when an object is registered, a proxy at the first call
-	// of a method.
+	// Method returns the observer of one method of an object.  The result is cached: a daemon asks
+	// when an object is registered, and a proxy at the first call of a method.
 	//
-	// Beside names of methods these occur: "__getattr__" and "__setattr__" for attributes,
-	// "__batch__" for calls that a client sent in one message, and "" for a method, or an object,
-	// that the daemon does not have, whatever name the client gave.
+	// Besides method names, method may be "__getattr__" or "__setattr__" for attributes,
+	// "__batch__" for a batch, and "" for any method or object that the daemon does not have.
 	Method(object, method string) CallObserver
-	// ObserveConn is told what became of a connection.
+	// ObserveConn receives the events of connections.
 	ObserveConn(e ConnEvent)
 }
 
@@ -34,8 +32,8 @@ type CallObserver interface {
 
 // Observation is a call that has ended.
 type Observation struct {
-	// Took is the time from when a proxy was asked for a call, or a daemon had read a request,
-	// until the result was stored, or the reply was ready to be sent.
+	// Took is the latency.  In a proxy it runs from the start of the call until the result is
+	// stored; in a daemon, from reading the request until the reply is ready to be sent.
 	Took    time.Duration
 	Outcome CallOutcome
 	// Sent and Received are the bytes of the call's messages as far as they were transferred, or
@@ -73,8 +71,8 @@ func (o CallOutcome) String() string {
 type ConnEvent uint8
 
 // The events of connections.  Each ConnOpened is followed by one ConnClosed; ConnFailed and
-// ConnRefused concern connections that never got so far.  The last three come beside ConnOpened and
-// ConnClosed, from daemons alone.
+// ConnRefused concern connections that never opened.  Only daemons report the last three, in
+// addition to ConnOpened and ConnClosed.
 const (
 	ConnOpened      ConnEvent = iota // the handshake is done
 	ConnClosed                       // it has ended
@@ -82,17 +80,17 @@ const (
 	ConnRefused                      // the daemon has its MaxConnections already
 	ConnPlainOpened                  // the client does not use TLS
 	ConnPlainClosed                  // one of those has ended
-	ConnSlowed                       // it waits, since its client has reached a limit of [DaemonOptions]
+	ConnSlowed                       // it is throttled, because its client has reached a limit of [DaemonOptions]
 )
 
-// OutcomeOf returns the outcome of a call from its error, which a [Proxy], the proxy of an object
-// group or a client of package events has returned.  An error of another origin is CallUnknown.
+// OutcomeOf classifies the error of a call that was made through a [Proxy], the proxy of an object
+// group, or a client of package events.  Any other error is CallUnknown.
 func OutcomeOf(err error) CallOutcome {
 	if err == nil {
 		return CallOK
 	}
-	// The outermost error counts.  What made a transport fail, or an error local, may look like an
-	// exception: that comes last.
+	// The outermost error counts.  Exceptions are checked last, because the cause of a transport
+	// error or a local error may be one.
 	if e, ok := errors.AsType[outcomeError](err); ok {
 		return e.CallOutcome()
 	}
@@ -128,8 +126,8 @@ func eitherOr(is bool, a, b CallOutcome) CallOutcome {
 // callKinds holds the observers of attribute reads and writes, batches, and unknown methods.
 type callKinds struct{ read, write, batch, unknown CallObserver }
 
-// observation is a served call in the making.  Its methods do nothing with nil, which is that of a
-// call that nobody observes.
+// observation collects the measurements of a served call.  A nil observation ignores all calls of
+// its methods.
 type observation struct {
 	by       CallObserver
 	start    time.Time
@@ -137,7 +135,7 @@ type observation struct {
 	outcome  CallOutcome
 }
 
-// detach returns the observation of a call that goes on beside the connection.
+// detach returns a copy of o for a call that continues asynchronously.
 func (o *observation) detach() *observation {
 	if o == nil {
 		return nil
@@ -146,14 +144,14 @@ func (o *observation) detach() *observation {
 	return &own
 }
 
-// of says whose call it is.
+// of sets the observer that gets the report.
 func (o *observation) of(by CallObserver) {
 	if o != nil {
 		o.by = by
 	}
 }
 
-// ends says how the call ends, unless that is CallOK.
+// ends sets the outcome, which is CallOK by default.
 func (o *observation) ends(outcome CallOutcome) {
 	if o != nil {
 		o.outcome = outcome

@@ -7,7 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// replacer returns what replaces the objects of the daemon, which may be nil.
+// replacer returns the daemon's autoproxy, or nil if d is nil.
 func (d *Daemon) replacer() python.Replacer {
 	if d == nil {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// runBatch runs calls until one fails, whose exception is then the last result.  A name that is
-// unknown fails the batch (Pyro5 server.py, handleRequest).
+// runBatch runs calls until one fails, and makes its exception the last result.  An unknown method
+// fails the whole batch (Pyro5 server.py, handleRequest).
 func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 	results := make([]any, 0, len(calls))
 	for len(calls) > 0 {

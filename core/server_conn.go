@@ -18,34 +18,34 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// serverConn is one client of a daemon.
+// serverConn is the daemon's end of one connection.
 type serverConn struct {
 	*wire.Conn
 	daemon         *Daemon
-	raw            net.Conn // beneath TLS, if there is TLS; for other goroutines during the handshake, which may replace nc
+	raw            net.Conn // the socket beneath TLS; other goroutines use it, since the handshake may replace Socket
 	peer           net.Addr
-	ctx            context.Context      // of all calls
+	ctx            context.Context      // parent of the calls' contexts
 	tls            *tls.ConnectionState // nil without TLS
 	principal      string               // see SetPrincipal
 	value          any                  // see SetConnValue
 	name           callerName           // see CallerName
 	session        session
-	quota          *quota.Conn                               // of what the daemon can do; nil if there is none for it
+	quota          *quota.Conn                               // the client's limits; nil if the connection was not admitted
 	accepted       bool                                      // the handshake is done
-	native         bool                                      // the client is a program of this project, as far as it said so
-	called         bool                                      // the client has made a call; not set if it makes many at once
-	streams        streamOwner                               // which the client reads
-	wantsMux       bool                                      // the client makes many calls at once
-	wantsKeepalive bool                                      // and takes signs of life
-	packs          bool                                      // and packed messages
-	offeredBy      string                                    // the object that the client has asked for when it connected,
-	offered        []string                                  // and its methods: those that packed messages number
-	cache          *replycache.Session                       // of calls whose answers are kept; nil if there are none
-	outcome        replycache.Outcome                        // of the object that the client has asked for when it connected
-	forwarder      Forwarder                                 // passes its calls on; nil if its object is here
-	forwards       *Visitor                                  // for forwarder
-	undecided      *Visitor                                  // see receiveStray; nil for other clients, and once the client has a forwarder
-	sendNotice     atomic.Pointer[func(notice []byte) error] // nil until the handshake is done, and if the client makes one call after the other
+	native         bool                                      // the client claims to be a program of this project
+	called         bool                                      // the client has made a call; unused if multiplexed
+	streams        streamOwner                               // owner of the streams that the client reads
+	wantsMux       bool                                      // the connection is multiplexed
+	wantsKeepalive bool                                      // the client accepts keepalive PINGs
+	packs          bool                                      // both ends have agreed on packed messages
+	offeredBy      string                                    // object named in CONNECT
+	offered        []string                                  // its methods, by their numbers in packed messages
+	cache          *replycache.Session                       // session in the reply cache, or nil
+	outcome        replycache.Outcome                        // Outcome hook of the object named in CONNECT
+	forwarder      Forwarder                                 // nil if the object is local
+	forwards       *Visitor                                  // the client, as forwarder sees it
+	undecided      *Visitor                                  // set while openForwarderLate may still open a forwarder
+	sendNotice     atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
 }
 
 // TakeMemory implements [wire.Memory].
@@ -60,8 +60,7 @@ func newServerConn(d *Daemon, nc net.Conn) *serverConn {
 	return &serverConn{Conn: w, daemon: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), quota: d.clients.Join(nc.RemoteAddr())}
 }
 
-// serve does the handshake and then one request after the other, until the connection ends or must
-// not go on.
+// serve does the handshake, and then serves requests until the connection ends.
 func (c *serverConn) serve(ctx context.Context) {
 	c.ctx = ctx
 	defer c.recoverBug(ctx)
@@ -96,7 +95,7 @@ func (c *serverConn) serve(ctx context.Context) {
 	c.newDispatcher().answerAll()
 }
 
-// isAlone reports whether no other connection has asked since this one did.
+// isAlone reports whether no other connection has called isAlone since c last did.
 func (c *serverConn) isAlone() bool {
 	alone := c.daemon.latest.Load() == c
 	if !alone {
@@ -105,7 +104,7 @@ func (c *serverConn) isAlone() bool {
 	return alone
 }
 
-// logBad tells of what ended a connection, if it was no message.
+// logBad logs a read error if it is a protocol violation.
 func (c *serverConn) logBad(err error) {
 	if errors.Is(err, python.ProtocolError) || errors.Is(err, python.SecurityError) {
 		c.daemon.opts.Logger.LogAttrs(c.ctx, slog.LevelInfo, "bad message", slog.Any("peer", c.peer), slog.Any("error", err))
@@ -120,14 +119,14 @@ func (c *serverConn) recoverBug(ctx context.Context) {
 	}
 }
 
-// refuses reports whether a call has to go elsewhere, because the daemon is draining.  The first
-// call of a stock client is answered nevertheless: many connect for a single one, and would see an
-// error of it.
+// refuses reports whether a call must be rejected because the daemon is draining.  A stock client's
+// first call is still served: many connect for a single call, and would not retry.
 func (c *serverConn) refuses() bool { return c.daemon.draining.Load() && (c.native || c.called) }
 
-// wait returns when there is something to read.  A deadline holds if the daemon has an idle timeout
-// or is draining.  Shutdown sets draining, and then a read deadline on every connection: one that
-// is set here before is replaced by that, and one that is set after sees draining.
+// wait blocks until there is something to read, under the idle timeout or the drain timeout.
+//
+// It does not race with Shutdown, which sets draining first and the read deadlines second: either
+// Shutdown's deadline replaces the one set here, or wait sees draining.
 func (c *serverConn) wait() error {
 	if idle := c.daemon.opts.IdleTimeout; idle > 0 {
 		c.ReadBounded = true
@@ -149,16 +148,18 @@ func (c *serverConn) wait() error {
 func (c *serverConn) detectVersion() {
 	prefix, err := c.In.Peek(wire.PrefixBytes)
 	if err != nil || !wire.IsVersion48(prefix) || c.daemon.opts.NoPyro4 {
-		return // whoever reads the message sees what is wrong
+		return // the next read reports the error
 	}
 	c.Pyro4 = &wire.Pyro4{Key: c.daemon.opts.HMACKey}
 }
 
-// ServeConn serves calls that come over a connection that is there already, such as one end of a
-// socket pair, without a handshake (Pyro5 docs, "connected socket"; [NewProxyOnConn] is the other
-// end).  It returns when the peer has ended the connection (nil), when ctx has ended, or the daemon
-// was closed or shut down.  It does not close nc.  The daemon need not be served; its limits and
-// hooks hold, those of handshakes and TLS aside.
+// ServeConn serves calls on an existing connection, such as one end of a socket pair, without a
+// handshake (Pyro5 docs, "connected socket").  [NewProxyOnConn] is the other end.  It returns when
+// the peer closes the connection (nil), when ctx ends, or when the daemon is closed or shut down.
+// It does not close nc.
+//
+// Serve need not be running.  The daemon's limits and hooks apply, except those for handshakes and
+// TLS.
 func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
 	c := &serverConn{Conn: wire.New(nc, d.opts.MaxMessageBytes), daemon: d, raw: dial.BeneathTLS(nc), peer: nc.RemoteAddr(), accepted: true, native: true, quota: d.clients.Add(nc.RemoteAddr())}
 	c.StepTimeout, c.In.PollTime, c.Memory = messageTimeout, d.opts.PollTime, c
@@ -196,5 +197,5 @@ func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
 	return err
 }
 
-// cut closes a connection without the goodbye of TLS, which the peer might not take.
+// cut closes the socket without TLS's close_notify, which could block.
 func (c *serverConn) cut() { c.raw.Close() }

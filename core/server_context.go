@@ -14,36 +14,36 @@ type CallInfo struct {
 	Object        string
 	Method        string // empty in [DaemonOptions.ValidateHandshake]
 	Peer          net.Addr
-	TLS           *tls.ConnectionState // not to be changed; nil without TLS
-	Principal     string               // who the client is, if [DaemonOptions.ValidateHandshake] said so by [SetPrincipal]
+	TLS           *tls.ConnectionState // read-only; nil without TLS
+	Principal     string               // the client's identity, as [SetPrincipal] set it in [DaemonOptions.ValidateHandshake]
 	Serializer    string
 	Sequence      uint16
 	CorrelationID [16]byte    // the caller's, or a new one
-	Annotations   Annotations // of the request; the bytes are the call's own
+	Annotations   Annotations // the request's annotations, copied for this call
 	Pyro4         bool        // the client speaks protocol 48
-	Native        bool        // the client is a program of this project, as far as it says so
+	Native        bool        // the client claims to be a program of this project
 }
 
-// servedCall is the context of a method: it ends with its parent and knows the call.
+// servedCall is the context of a served method.
 type servedCall struct {
 	context.Context
 	info        CallInfo
 	observation *observation // nil if nobody observes
 	conn        *serverConn
-	number      uint64             // of a call whose answer is kept; 0 for others
-	handshake   bool               // it is no call of a method
-	async       bool               // the connection reads on meanwhile
-	cancel      context.CancelFunc // of Context, if that is the one of an item stream
-	deadline    time.Time          // of the caller; zero if it has none, or did not tell
+	number      uint64             // id in the reply cache, or 0
+	handshake   bool               // the context is that of ValidateHandshake
+	async       bool               // the call runs while the connection reads on
+	cancel      context.CancelFunc // cancels Context if that belongs to an item stream
+	deadline    time.Time          // the caller's deadline, or zero
 
 	mu       sync.Mutex // protects what follows; oneway calls and goroutines of a method may outlive the reply
 	reply    Annotations
 	answered bool
-	timed    context.Context // ends with the deadline; made when somebody waits for it
+	timed    context.Context // Context with the deadline; made on demand
 	stop     context.CancelFunc
 }
 
-// Deadline is that of the caller, if it is before the one of the connection.
+// Deadline returns the earlier of the caller's deadline and the connection's.
 func (c *servedCall) Deadline() (time.Time, bool) {
 	d, ok := c.Context.Deadline()
 	if !c.deadline.IsZero() && (!ok || c.deadline.Before(d)) {
@@ -68,7 +68,8 @@ func (c *servedCall) Err() error {
 	return c.withDeadline().Err()
 }
 
-// withDeadline costs a timer, which most methods do without.
+// withDeadline returns a context that ends at the deadline.  It is made on demand, because it costs
+// a timer and most methods never wait.
 func (c *servedCall) withDeadline() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,7 +92,7 @@ func (c *servedCall) end() {
 	}
 }
 
-// holdsReading reports whether nothing is read from the connection until the method has returned.
+// holdsReading reports whether the method blocks the connection's only reader.
 func (c *servedCall) holdsReading() bool { return !c.async && c.conn.sendNotice.Load() == nil }
 
 // beginStream makes the context last until the stream that the method returns has ended, rather
@@ -101,8 +102,8 @@ func (c *servedCall) beginStream() {
 	c.deadline = time.Time{}
 }
 
-// takeCancel returns what ends the context of a stream; to be called when there is to be none as
-// well.
+// takeCancel hands over the function that cancels a stream's context.  It must be called even if
+// the method returns no stream.
 func (c *servedCall) takeCancel() context.CancelFunc {
 	cancel := c.cancel
 	if c.cancel = nil; cancel == nil {
@@ -179,8 +180,8 @@ func CallerName(ctx context.Context) string {
 	return ""
 }
 
-// SetPrincipal says who the client is, within [DaemonOptions.ValidateHandshake]: the calls of its
-// connection have it in their [CallInfo].  Elsewhere it does nothing.
+// SetPrincipal sets the client's identity, which the calls of its connection find in their
+// [CallInfo].  It has no effect outside of [DaemonOptions.ValidateHandshake].
 func SetPrincipal(ctx context.Context, name string) {
 	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
 	if !ok || !call.handshake {
@@ -193,9 +194,9 @@ func SetPrincipal(ctx context.Context, name string) {
 	}
 }
 
-// AnnotateReply adds an annotation to the reply of the call that ctx belongs to, a copy of data.
-// It is ignored once the method returned, outside of a served call, and if id is not four ASCII
-// characters or is one that core itself sends.
+// AnnotateReply adds a copy of data as an annotation to the reply of the call that ctx belongs to.
+// It has no effect after the method has returned, outside of a served call, or if id is not four
+// ASCII characters or is reserved by core.
 func AnnotateReply(ctx context.Context, id string, data []byte) {
 	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
 	if !ok || !isUserAnnotation(id) {
@@ -235,8 +236,8 @@ func ConnValue(ctx context.Context) any {
 	return nil
 }
 
-// callerName is what a client is called in histories.  The zero value is ready, and safe for concurrent
-// use.
+// callerName caches the result of [CallerName] for a connection.  The zero value is ready, and safe
+// for concurrent use.
 type callerName struct {
 	once sync.Once
 	text string

@@ -21,28 +21,28 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 )
 
-// Daemon serves objects on one listener.  Every connection has a goroutine of its own.  The calls
-// of a Python client's connection run in order, those of a client that makes many calls at once
-// concurrently, as those of different connections do.  All methods are safe for concurrent use.
+// Daemon serves objects on one listener, with a goroutine for each connection.  The calls of a
+// plain connection, such as a Python client's, run in order.  Those of a multiplexed connection may
+// run concurrently, as those of different connections do.  A Daemon is safe for concurrent use.
 type Daemon struct {
 	ln      *listener.Closing
 	opts    DaemonOptions
 	clients *quota.Table
-	base    python.URI   // of every object, but for its id
-	workers workerPool   // its mark is around all functions of the program that the daemon runs
-	unknown CallObserver // of calls of objects that are not here; nil without an Observer
+	base    python.URI   // URI of every object, without the id
+	workers workerPool   // its stack mark is also used by runMarked
+	unknown CallObserver // observer of calls of unknown objects; nil without an Observer
 
 	objects    sync.Map                    // id to *object
-	version    atomic.Uint64               // of objects, changes with each change
-	pointers   sync.Map                    // what was registered to its id
-	formats    map[uint8]python.Serializer // by id; they make proxies of objects
+	version    atomic.Uint64               // incremented when objects changes
+	pointers   sync.Map                    // registered pointer to its id
+	formats    map[uint8]python.Serializer // by id, with autoproxying
 	formats4   map[uint8]python.Serializer // the same for Pyro4
 	stopped    chan struct{}               // closed by Close
 	served     chan struct{}               // closed when Serve has returned
 	draining   atomic.Bool
 	running    sync.WaitGroup // connections and oneway calls
 	watchdog   watchdog
-	latest     atomic.Pointer[serverConn] // that has made aloneCalls
+	latest     atomic.Pointer[serverConn] // see serverConn.isAlone
 	streams    streamTable
 	replyCache *replycache.Store
 
@@ -52,13 +52,13 @@ type Daemon struct {
 	serving  bool
 	closed   bool
 	ending   bool        // Serve waits for running
-	cutOff   *time.Timer // of a Shutdown that did not wait; nil without one
+	cutOff   *time.Timer // deadline of a Shutdown that did not wait, or nil
 	conns    map[*serverConn]struct{}
 	refusing int
 }
 
-// Listen announces on a TCP address ("localhost:0", ":9090") and returns a daemon for it.  A name
-// is announced at each address that it has on this machine, since clients may take any of them.
+// Listen listens on a TCP address ("localhost:0", ":9090") and returns a daemon for it.  For a host
+// name it listens on all of the name's addresses on this machine, since clients may pick any.
 func Listen(address string, opts DaemonOptions) (*Daemon, error) {
 	ln, err := listener.TCP(context.Background(), address)
 	if err != nil {
@@ -67,8 +67,8 @@ func Listen(address string, opts DaemonOptions) (*Daemon, error) {
 	return NewDaemon(ln, opts)
 }
 
-// NewDaemon returns a daemon that will accept from ln, which it owns from now on, also when it
-// returns an error.
+// NewDaemon returns a daemon that accepts connections from ln.  It takes ownership of ln, even if
+// it returns an error.
 func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	base, err := dial.Advertised(ln.Addr(), opts.Advertise)
 	if err = errors.Join(err, checkFormats(opts.Formats)); err != nil {
@@ -117,15 +117,15 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 // Addr is the listener's address.
 func (d *Daemon) Addr() net.Addr { return d.ln.Addr() }
 
-// Serve accepts connections until ctx ends (then it shuts down as Close does and returns ctx's
-// cause), Shutdown or Close is called (nil), or accepting fails.  When it returns no goroutine of
-// the daemon is left.  It can be called once.
+// Serve accepts connections until Shutdown or Close is called, ctx ends, or accepting fails.  It
+// returns nil after Shutdown or Close.  When ctx ends, it closes the daemon and returns ctx's
+// cause.  No goroutine of the daemon outlives Serve.  It can be called once.
 func (d *Daemon) Serve(ctx context.Context) (err error) {
-	d.runMarked(func() { err = d.serve(ctx) }) // which closes objects in the end
+	d.runMarked(func() { err = d.serve(ctx) }) // serve calls the Close methods of objects
 	return err
 }
 
-// runMarked runs f, which runs functions of the program.
+// runMarked runs f, which calls user code, under the daemon's [stackMark].
 func (d *Daemon) runMarked(f func()) { d.workers.mark.run(f) }
 
 func (d *Daemon) serve(ctx context.Context) error {
@@ -140,7 +140,7 @@ func (d *Daemon) serve(ctx context.Context) error {
 	calls, cancel := context.WithCancelCause(ctx)
 	defer cancel(ErrClosed)
 	watched := make(chan struct{})
-	go func() { // ends with calls, which ends below
+	go func() { // ends when calls is canceled below
 		defer close(watched)
 		select {
 		case <-calls.Done():
@@ -190,7 +190,7 @@ func (d *Daemon) accept(ctx context.Context) error {
 		case d.ln.IsClosed():
 			return nil
 		case listener.IsTemporary(err):
-			// As net/http: no more descriptors for now; connections wait in the kernel.
+			// Out of file descriptors: back off as net/http does.  Connections wait in the kernel.
 			delay := retry.Next()
 			d.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "accept", slog.Any("error", err), slog.Duration("again_in", delay))
 			if !d.pause(delay) {
@@ -252,7 +252,7 @@ func (d *Daemon) forget(c *serverConn, refused bool) {
 	d.ended(c, refused)
 }
 
-// ended is called when a connection serves no calls any more.
+// ended releases what a closed connection held.
 func (d *Daemon) ended(c *serverConn, refused bool) {
 	if c.Taken > 0 {
 		c.Trim()
@@ -279,29 +279,29 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 	}
 }
 
-// Shutdown stops accepting, lets the calls under way finish, answers further ones as not executed
-// (a ConnectionClosedError, upon which clients go elsewhere) and closes all connections, each when
-// it has been silent for DrainTimeout.  A stock client that has connected but not called yet may
-// make one call.  Shutdown returns ctx's cause if that ends first; then everything is cut off.
+// Shutdown shuts the daemon down gracefully.  It stops accepting, lets calls in flight finish, and
+// closes each connection once it has been idle for DrainTimeout.  Further calls are rejected as not
+// executed, with a ConnectionClosedError that makes clients fail over.  A stock client that has
+// connected but not yet called may make one call.  If ctx ends first, Shutdown closes everything
+// and returns ctx's cause.
 //
-// A method or hook that the daemon runs can shut it down as well. There Shutdown returns at once,
-// as it would wait for its own caller: the method's reply is sent, and Serve returns when all calls
-// have ended, or been cut off at ctx's deadline. What the calls use is to be closed after Serve.
-// A method must not wait for another goroutine that calls Shutdown.
+// A method or hook of the daemon may call Shutdown too.  Shutdown then returns at once, since it
+// would otherwise wait for its own caller.  The method's reply is sent, and Serve returns when all
+// calls have ended or were cut off at ctx's deadline.  Close what the calls use after Serve has
+// returned.  A method must not wait for another goroutine that calls Shutdown.
 func (d *Daemon) Shutdown(ctx context.Context) error {
 	d.draining.Store(true)
 	err := d.ln.Close()
-	// Connections that wait for a request see a deadline; those that are busy look at d.draining
-	// before they wait.
+	// Idle connections see the deadline; busy ones check d.draining before they wait.
 	d.mu.Lock()
 	for c := range d.conns {
 		c.raw.SetReadDeadline(time.Now().Add(d.opts.DrainTimeout))
 		if c.sendNotice.Load() != nil {
-			d.running.Go(c.announceDrain) // c is still a part of it
+			d.running.Go(c.announceDrain) // safe: c still holds the WaitGroup
 		}
 	}
 	ended := d.served
-	if !d.serving { // it has connections of ServeConn, of which the last one closes it, or none
+	if !d.serving { // the last connection of ServeConn closes the daemon
 		ended = d.stopped
 	}
 	idle := !d.serving && len(d.conns) == 0
@@ -352,8 +352,8 @@ func (d *Daemon) Clients() []Client {
 	return clients
 }
 
-// Close stops at once: connections are cut, the contexts of running methods end.  It does not wait
-// for them, Serve does.
+// Close stops the daemon at once: it closes all connections and cancels the contexts of running
+// methods.  It does not wait for the methods; Serve does.
 func (d *Daemon) Close() error {
 	err := d.ln.Close()
 	conns, serving := d.stop()
@@ -368,7 +368,7 @@ func (d *Daemon) Close() error {
 	return err
 }
 
-// stop makes the daemon closed and returns the connections that it had, and whether it is served.
+// stop marks the daemon closed.  It returns the open connections, and whether Serve was called.
 func (d *Daemon) stop() (conns []*serverConn, serving bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -14,22 +14,22 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// msgpackID is the serializer that calls without boxing are made for.
+// msgpackID is the serializer of direct calls, whose arguments are decoded straight into the
+// method's variables, without boxing in an any.
 const msgpackID = 4
 
-// incoming is a message of a client, and what the server found out about it. It goes along all the
-// way: a request is read, its method found and run, and the reply written. Functions pass it on by
-// pointer, since copying it costs more than reading it.
+// incoming is a client's message, with what the server has found out about it.  It is passed by
+// pointer, because copying it costs more than parsing it.
 type incoming struct {
 	wire.Message
-	method *method // nil if that cannot be told from the start of the message
-	direct bool    // method is run without boxing, with args
-	cached bool    // the answer is about to be kept
-	call   uint64  // what the client numbers it by, if the answer is kept
+	method *method // nil unless the start of the payload names a known method
+	direct bool    // the call is direct, with args
+	cached bool    // answerCached has handled the reply cache
+	call   uint64  // id in the reply cache, or 0
 	args   msgpack.Arguments
 }
 
-// find finds the method of a request, if it is enough to look at the start of the message.
+// find sets r.method if the start of the payload is enough to tell.
 func (dp *dispatcher) find(r *incoming) {
 	r.method, r.direct = nil, false
 	if r.Type != wire.MsgInvoke || r.Serializer != msgpackID || r.Flags&wire.FlagBatch != 0 || dp.conn.Pyro4 != nil {
@@ -43,7 +43,8 @@ func (dp *dispatcher) find(r *incoming) {
 	dp.accept(r, &dp.known, r.Payload[len(dp.known.target):])
 }
 
-// accept makes known the method of a request, whose arguments are in args.
+// accept makes known the method of r, and decides whether the call is direct. args are the encoded
+// arguments.
 func (dp *dispatcher) accept(r *incoming, known *target, args []byte) {
 	method := known.method
 	r.method = method
@@ -58,13 +59,13 @@ func (dp *dispatcher) accept(r *incoming, known *target, args []byte) {
 // takes reports whether the method can be called with n positional arguments.
 func (m *method) takes(n int) bool { return n == len(m.Params) || m.Variadic && n > len(m.Params) }
 
-// target is a method that was called before, so that it is found without a search: the next request
-// begins with the same bytes, mostly, or has the method's number.
+// target caches the lookup of a method.  The next request usually begins with the same bytes, or
+// has the same method number.
 type target struct {
 	method  *method
-	direct  bool   // it can be run without boxing
-	target  []byte // how the payload of its requests begins
-	version uint64 // of the daemon's objects
+	direct  bool   // it supports direct calls
+	target  []byte // prefix of its requests' payloads
+	version uint64 // Daemon.version at the lookup
 }
 
 // lookup makes t the method that a payload begins with; false if there is none.
@@ -88,7 +89,7 @@ func (t *target) lookup(d *Daemon, payload []byte) bool {
 	return true
 }
 
-// callDirect runs a method without boxing and appends the reply to c.out, if there is to be one.
+// callDirect runs a direct call and appends its reply, if any, to dp.out.
 func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
 	call := dp.nextCall(&r.Message, r.method)
 	call.number = r.call
@@ -107,7 +108,7 @@ func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
 	start := len(dp.out)
 	dp.load(r.method, &r.args)
 	e := &dp.result
-	message := start // in which the reply goes
+	message := start // start of the message that gets the reply
 	if dp.conn.packs {
 		e.B, message = dp.pack.Begin(e.B, wire.PackedResult)
 		e.B = append(e.B, 0, 0, 0, 0)
@@ -128,7 +129,7 @@ func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
 		goesOn = dp.failDirect(call, r, err, nil)
 	}
 	if observed != nil {
-		if dp.pack.End == len(dp.out) && len(dp.out) > value { // the header is that of many
+		if dp.pack.End == len(dp.out) && len(dp.out) > value { // a shared header counts for no call
 			start = value - wire.PackedValueBytes
 		}
 		observed.report(len(dp.out) - start + len(dp.large))
@@ -136,9 +137,9 @@ func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
 	return goesOn
 }
 
-// load makes these arguments what the method reads, and the end of c.out the place for its result.
+// load points dp.args at the arguments, and dp.result at the end of dp.out.
 func (dp *dispatcher) load(m *method, args *msgpack.Arguments) {
-	a := &dp.args // of which nothing else was ever set
+	a := &dp.args // its other fields are never set
 	a.B, a.Left, a.Pos, a.Method = args.B, args.N, 0, &m.Method
 	if a.Failed != nil {
 		a.Failed = nil
@@ -160,7 +161,7 @@ func (dp *dispatcher) callOneway(call *directCall, args *msgpack.Arguments) erro
 		dp.conn.daemon.logUnseen(call.served(), err)
 	}
 	if call.bounded() || call.full.Load() != nil {
-		call.end() // or else nobody can tell
+		call.end() // otherwise nobody could observe the end
 	}
 	return err
 }
@@ -176,7 +177,7 @@ func (dp *dispatcher) failDirect(call *directCall, r *incoming, err error, a Ann
 
 var emptyHeader [wire.HeaderBytes]byte
 
-// runDirect turns a panic into an exception.
+// runDirect runs the method, and turns a panic into an exception.
 func (dp *dispatcher) runDirect(call *directCall, method *method) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -189,9 +190,9 @@ func (dp *dispatcher) runDirect(call *directCall, method *method) (err error) {
 	return method.RunEncoded(call, &dp.args, &dp.result)
 }
 
-// finishDirect makes the reply of a result that c.result has written from value on, with room for
-// what belongs before it from start on: a part of the packed message that begins at message, or a
-// message of its own.
+// finishDirect completes the reply in dp.result.  The encoded value begins at value, and the room
+// for its header at start.  The reply becomes part of the packed message that begins at message if
+// it can, and otherwise a message of its own.
 func (dp *dispatcher) finishDirect(call *directCall, r *incoming, start, message, value int) bool {
 	e := &dp.result
 	switch {
@@ -244,19 +245,19 @@ func (dp *dispatcher) finishSpecial(call *directCall, r *incoming, start int, a 
 	return true
 }
 
-// timedOut reports whether an error is that the caller's time is over.
+// timedOut reports whether err means that the caller's deadline has passed.
 func (c *servedCall) timedOut(err error) bool {
 	return !c.deadline.IsZero() && errors.Is(err, context.DeadlineExceeded) && !time.Now().Before(c.deadline)
 }
 
-// setDeadline gives a call the time that its caller has left.
+// setDeadline takes the caller's deadline from the request.
 func (c *servedCall) setDeadline(m *wire.Message) {
 	if wait, ok := m.Timeout(); ok {
 		c.deadline = time.Now().Add(wait)
 	}
 }
 
-// late returns an error if nobody waits for the call any more.
+// late returns errLate if the caller's deadline has passed.
 func (c *servedCall) late() error {
 	if c.deadline.IsZero() || time.Until(c.deadline) > 0 {
 		return nil

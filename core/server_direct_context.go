@@ -8,25 +8,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// directCall is the context of a method that is run without boxing.  Methods may keep theirs, so
-// the memory of one serves no other call: it is small, and what few methods ask for is made when
-// they do.
+// directCall is the context of a direct call.  A method may retain its context, so the memory is
+// never reused.  It is therefore small, and the full [servedCall] is made only on demand.
 type directCall struct {
 	conn          *serverConn
 	method        *method
 	full          atomic.Pointer[servedCall]
-	annotations   string   // of the request, as it had them; empty if it had a deadline alone
-	number        uint64   // of a call whose answer is kept; 0 for others
-	correlationID [16]byte // not set of a call with callUnnamed
-	timing        uint64   // ms from the start of the program to the deadline, 0 if the caller has none, then callUnnamed, and the sequence number in the low 16 bits
+	annotations   string   // the request's, in wire format; empty if it had only a deadline
+	number        uint64   // id in the reply cache, or 0
+	correlationID [16]byte // unset with lazyCorrelationID
+	timing        uint64   // bits 0-15: sequence number; 16: lazyCorrelationID; 17-63: deadline in ms since program start, or 0
 }
 
 const (
-	lazyCorrelationID = 1 << 16 // a oneway call whose caller gave no correlation id: it gets one when somebody asks
-	callDeadline      = 17      // where the deadline begins
+	lazyCorrelationID = 1 << 16 // a oneway call without a correlation id gets one on demand
+	callDeadline      = 17      // first bit of the deadline
 )
 
-// bounded reports whether the caller waits until a deadline.
+// bounded reports whether the call has a deadline.
 func (c *directCall) bounded() bool { return c.timing>>callDeadline != 0 }
 
 func (c *directCall) deadline() time.Time {
@@ -38,11 +37,11 @@ func (c *directCall) setDeadline(wait time.Duration) {
 	c.timing = uint64(ms)<<callDeadline | c.timing&(1<<callDeadline-1)
 }
 
-// endedCall is in place of a servedCall when a bounded call's method has returned and nobody had
-// asked for it: its context has ended then, too.
+// endedCall is a sentinel in directCall.full: a call with a deadline has returned before its
+// servedCall was made, so that one must start out canceled.
 var endedCall servedCall
 
-// served returns the call as other code knows it.
+// served returns the call's servedCall, which it makes on first use.
 func (c *directCall) served() *servedCall {
 	for {
 		known := c.full.Load()
@@ -120,7 +119,7 @@ func (c *directCall) Value(key any) any {
 	return c.conn.ctx.Value(key)
 }
 
-// late returns an error if nobody waits for the call any more.
+// late returns errLate if the caller's deadline has passed.
 func (c *directCall) late() error {
 	if c.bounded() && time.Until(c.deadline()) <= 0 {
 		return errLate
@@ -128,10 +127,10 @@ func (c *directCall) late() error {
 	return nil
 }
 
-// maxSlab is how many calls of a busy connection share an allocation.
+// maxSlab is how many directCalls of a busy connection share one allocation.
 const maxSlab = 16
 
-// nextCall makes the context of a method, as newCall does.
+// nextCall is newCall for a direct call.
 func (dp *dispatcher) nextCall(m *wire.Message, method *method) *directCall {
 	if len(dp.calls) == 0 {
 		dp.slab = min(max(2*dp.slab, 1), maxSlab)
@@ -159,7 +158,7 @@ func (dp *dispatcher) nextCall(m *wire.Message, method *method) *directCall {
 
 // annotate takes the annotations of a request.
 func (c *directCall) annotate(m *wire.Message) {
-	if !wire.IsDeadlineAlone(m.Annotations) { // that is all that most requests have
+	if !wire.IsDeadlineAlone(m.Annotations) { // most requests have nothing else
 		c.annotations = string(m.Annotations)
 	}
 	if wait, ok := m.Timeout(); ok {

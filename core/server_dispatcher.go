@@ -9,24 +9,26 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// dispatcher answers requests of a connection one after the other.
+// dispatcher runs requests one at a time and collects their replies.  It belongs to one goroutine:
+// a plain connection has one, and a multiplexed connection has one for its leader and one for each
+// [asyncCall].
 type dispatcher struct {
 	conn        *serverConn
-	out         []byte      // replies that are to be written; in place of that of the connection
-	pack        wire.Packer // of out
-	observation observation // of the call under way
+	out         []byte      // replies to be written
+	pack        wire.Packer // packed message at the end of out
+	observation observation // for the current call
 
-	memory []byte // of the request, if a method may have it
-	taken  int    // of the client's memory, for the request
-	large  []byte // belongs into out at cut: a result that is not copied
+	memory []byte // the request's buffer, if the method may keep it
+	taken  int    // bytes of the client's memory quota that the request holds
+	large  []byte // uncopied result that belongs into out at cut
 	cut    int
 
 	known   target       // the method that was called last
-	request []byte       // an ordinary request made of one in a packed message
-	calls   []directCall // memory for the contexts of calls without boxing
-	slab    int          // how many calls were made room for the last time
+	request []byte       // scratch space for unpacking a packed call
+	calls   []directCall // unused rest of the current slab
+	slab    int          // size of that slab
 	ids     *rand.PCG
-	args    expose.Decoder // of the call without boxing that is under way
+	args    expose.Decoder // arguments of the current direct call
 	result  expose.Encoder
 }
 
@@ -34,11 +36,11 @@ func (c *serverConn) newDispatcher() *dispatcher {
 	return &dispatcher{conn: c, result: expose.Encoder{Replacer: c.daemon.replacer()}}
 }
 
-// lendMemory lets a method have the memory of its request, unless that is nil.
+// lendMemory offers the request's buffer to the method, which may keep it. memory may be nil.
 func (dp *dispatcher) lendMemory(memory []byte) { dp.memory, dp.args.Memory = memory, memory }
 
-// holdQuota makes what was taken of the client's memory for the message that was read last the turn's,
-// until free is called: the connection may read on meanwhile.
+// holdQuota moves the memory quota of the latest message from the connection to dp, until
+// releaseQuota, so that the connection can read on meanwhile.
 func (dp *dispatcher) holdQuota() { dp.taken, dp.conn.Taken = dp.conn.Taken, 0 }
 
 func (dp *dispatcher) releaseQuota() {
@@ -48,13 +50,13 @@ func (dp *dispatcher) releaseQuota() {
 	}
 }
 
-// methodKeptMemory reports whether the method took it.
+// methodKeptMemory reports whether the method kept the buffer that lendMemory offered.
 func (dp *dispatcher) methodKeptMemory() bool { return dp.memory != nil && dp.args.Memory == nil }
 
-// aloneCalls is how many calls it takes to find out whether others call, too.
+// aloneCalls is the number of calls between two checks of [serverConn.isAlone].
 const aloneCalls = 256
 
-// answerAll answers one request after the other, until the connection ends or must not go on.
+// answerAll serves a plain connection until it ends.
 func (dp *dispatcher) answerAll() {
 	defer dp.conn.In.EndPolling() // the caller of ServeConn may go on reading
 	alone := false                // no other connection has made aloneCalls meanwhile
@@ -73,8 +75,8 @@ func (dp *dispatcher) answerAll() {
 	}
 }
 
-// answerNext answers a request of which at least the first byte was read; false means that the
-// connection is to be closed.
+// answerNext serves a request whose first byte has arrived.  It returns false if the connection
+// must be closed.
 func (dp *dispatcher) answerNext() (goesOn bool) {
 	m, err := dp.conn.ReadStarted()
 	switch {
@@ -91,7 +93,7 @@ func (dp *dispatcher) answerNext() (goesOn bool) {
 	default:
 		r := incoming{Message: m}
 		if dp.find(&r); r.Flags&wire.FlagOneway != 0 {
-			r.direct = false // it runs beside the connection
+			r.direct = false // it runs on a worker
 		}
 		dp.lendMemory(dp.conn.MemoryOf(m.Payload))
 		dp.holdQuota()
@@ -101,7 +103,8 @@ func (dp *dispatcher) answerNext() (goesOn bool) {
 			dp.conn.Body = nil
 		}
 	}
-	// No reply waits if the next request may be passed on: forwardNext begins with an empty buffer.
+	// Replies are not held back if the next request may be forwarded: forwardNext needs an empty
+	// buffer.
 	if len(dp.out) > 0 && (!goesOn || dp.large != nil || dp.conn.undecided != nil || !dp.conn.HasRequest() || len(dp.out) >= wire.FlushBytes) {
 		if dp.conn.WriteLarge(dp.out, dp.large, dp.cut) != nil {
 			return false
@@ -112,8 +115,8 @@ func (dp *dispatcher) answerNext() (goesOn bool) {
 	return goesOn
 }
 
-// observe starts to observe a call, of which nothing is known yet; nil if nobody observes.  The
-// connection's memory serves one after the other.
+// observe starts the observation of a call, or returns nil if the daemon has no Observer.  The next
+// call reuses its memory.
 func (dp *dispatcher) observe(received int) *observation {
 	if dp.conn.daemon.unknown == nil {
 		return nil

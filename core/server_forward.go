@@ -17,21 +17,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// A daemon can pass on the calls for objects that other servers have.  A client connects to it as
-// to any server.  For its connection there is another one to the server that has the object, so
-// that sessions and item streams are where they would be without the daemon in between.  Requests
-// and replies are copied; only the object id in a request changes, because the server may know the
-// object by another one.
+// A daemon can act as a reverse proxy for objects on other servers.  Each client connection gets
+// its own connection to the server that has the object, so sessions and item streams work as
+// without the proxy.  Requests and replies are copied.  Only the object id changes, because the
+// server may know the object by another one.
 //
-// When the client and the server both make many calls at once, their connections are joined by a
-// [relay.Pipe], which knows no calls.  Nothing is repeated then: such a client does that itself.
-// It also numbers its calls itself, in the session that the server has opened for the daemon.
+// If both connections are multiplexed, a [relay.Pipe] joins them and copies messages without
+// tracking calls.  The daemon then retries nothing: such a client retries itself, and numbers its
+// own calls in the reply cache session that the server opened for the daemon.
 
-// Forwarder passes on the calls of one client.
+// Forwarder forwards the calls of one client.
 type Forwarder interface {
-	// Forward has a server answer the request, by [Visitor.Connect] and [Proxy.Forward].  Nil sends
-	// the client what the server has answered last, also if that is an exception.  An error is sent
-	// in place of it.  The daemon waits for one request before it reads the next.
+	// Forward gets the request answered by a server, using [Visitor.Connect] and [Proxy.Forward].
+	// If it returns nil, the client gets the server's latest reply, even if that is an exception.
+	// Otherwise the client gets the error.  The daemon reads the next request only after Forward
+	// has returned.
 	Forward(ctx context.Context, r *Forwarded) error
 	// Close is called when the client has gone.
 	Close() error
@@ -44,18 +44,18 @@ type Visitor struct {
 	conn       *serverConn
 	serializer python.Serializer
 	handshake  any
-	response   any // of the server that has the object
+	response   any // the server's answer to the handshake
 	meta       Metadata
-	shares     bool        // the client makes many calls at once
-	shared     *clientConn // to a server that takes them; nil if there is none
+	shares     bool        // the client multiplexes
+	shared     *clientConn // multiplexed connection to the server, or nil
 	pipe       atomic.Pointer[relay.Pipe]
 
 	answersPing bool
 }
 
-// Connect returns a proxy that is connected to the server at uri, as the client would connect: with
-// its serializer, its protocol and its handshake.  Of opts the rest counts.  A refusal is an
-// [ErrNotAdmitted], unless its reason may pass.
+// Connect returns a proxy that is connected to the server at uri with the client's serializer,
+// protocol and handshake.  The other fields of opts apply as usual.  A refusal is an
+// [ErrNotAdmitted], unless it is temporary.
 func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions) (*Proxy, error) {
 	opts.Plain, opts.Protocol, opts.Handshake, opts.Credentials = !v.shares || opts.Compress, wire.ProtocolVersion, v.handshake, nil
 	if v.conn.Pyro4 != nil {
@@ -79,7 +79,7 @@ func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions
 	v.meta, v.response, v.shared = meta, response, nil
 	if m := p.mux.Load(); m != nil {
 		v.shared = m.c
-		if !m.c.packs { // an end must not get what it does not know
+		if !m.c.packs { // the client would send packed messages
 			p.Close()
 			v.shares = false
 			return v.Connect(ctx, uri, opts)
@@ -98,8 +98,8 @@ func (v *Visitor) SetHandshake(handshake any) { v.handshake = handshake }
 // Describe says what the object offers, for a [Forwarder] that connects to no server.
 func (v *Visitor) Describe(m Metadata) { v.meta, v.response = m, defaultHandshake }
 
-// Inspect makes the daemon hand each request of the client to the [Forwarder], also if the client
-// makes many calls at once.  Call it before Connect.
+// Inspect makes the daemon hand every request to the [Forwarder], even if the client could
+// multiplex.  Call it before Connect.
 func (v *Visitor) Inspect() { v.shares = false }
 
 // Disconnect ends the client's connection.
@@ -109,13 +109,14 @@ func (v *Visitor) Disconnect() { v.conn.cut() }
 // run, as those of this project do.
 func (v *Visitor) AnswersPing() bool { return v.answersPing }
 
-// Unanswered reports whether the client waits for answers, or has gone without them.
+// Unanswered reports whether a multiplexing client has calls without a reply, also after it has
+// disconnected.
 func (v *Visitor) Unanswered() bool {
 	p := v.pipe.Load()
 	return p != nil && p.Pending() > 0
 }
 
-// join passes on all that comes from a client that makes many calls at once.
+// join pipes a multiplexed connection to its server.
 func (c *serverConn) join(v *Visitor) {
 	p := &relay.Pipe{Client: c.Conn, Server: v.shared.Conn, Object: v.Object, Known: v.shared.object}
 	v.pipe.Store(p)
@@ -123,12 +124,12 @@ func (c *serverConn) join(v *Visitor) {
 	p.Run(c.wait)
 }
 
-// Contracts returns those of the object's methods, as the server that was connected last declares
+// Contracts returns the contracts of the object's methods, as the latest connected server declares
 // them.
 func (v *Visitor) Contracts() map[string]expose.Contract { return v.meta.Contracts }
 
-// visitor returns a client whose CONNECT is m as a visitor, or nil if its calls may not be passed
-// on.
+// visitor returns the Visitor for the client that sent the CONNECT m, or nil if its calls may not
+// be forwarded.
 func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any) *Visitor {
 	if m.HasAnnotation(annotationForwarded) || c.daemon.opts.Forward == nil {
 		return nil
@@ -137,8 +138,8 @@ func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any)
 		shares: c.Pyro4 == nil && m.Serializer == msgpackID && m.HasAbility(wire.AbilityMux) && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.daemon.opts.MaxMessageBytes, c.daemon.opts.Compress)[0]&wire.AbilityPacked != 0}
 }
 
-// openForwarder finds who passes on the calls of a client whose object is not here, and returns what the
-// client is told of the object.
+// openForwarder gets a Forwarder for a client whose object is not local.  It returns the metadata
+// and the handshake response for the client.
 func (c *serverConn) openForwarder(call *servedCall, v *Visitor) (*object, any, error) {
 	if v == nil {
 		return nil, nil, errors.New("unknown object")
@@ -152,9 +153,9 @@ func (c *serverConn) openForwarder(call *servedCall, v *Visitor) (*object, any, 
 	return &object{meta: v.meta, contracts: expose.AppendContracts(nil, v.meta.Contracts)}, v.response, nil
 }
 
-// openForwarderLate is receive for a client whose CONNECT named no object, as that of Pyro4 with
-// METADATA = False.  Its request m tells the object.  If the client is refused, the reason is the
-// answer to m.
+// openForwarderLate is openForwarder for a client whose CONNECT named no object, as Pyro4's with
+// METADATA = False.  The request m names it.  If the client is refused, the reason becomes the
+// reply to m.
 func (dp *dispatcher) openForwarderLate(m wire.Message) (answered bool) {
 	s, ok := dp.conn.serializer(m.Serializer)
 	if !ok || m.Type != wire.MsgInvoke || dp.conn.refuses() {
@@ -173,7 +174,7 @@ func (dp *dispatcher) openForwarderLate(m wire.Message) (answered bool) {
 	return err != nil
 }
 
-// Forwarded is a request that is passed on as it came.
+// Forwarded is a request that is forwarded without being decoded.
 type Forwarded struct {
 	visitor *Visitor
 	request *relay.Request
@@ -192,8 +193,8 @@ func (r *Forwarded) Method() string { return r.request.Method() }
 // reads an attribute.
 func (r *Forwarded) Methods() []string { return r.request.Methods() }
 
-// Rewrite makes sure that the server calls what Methods and Object return, however odd the request
-// is.  Those who refuse some methods call it first.
+// Rewrite normalizes the request, so that the server calls exactly what Methods and Object return,
+// however ambiguous the encoding was.  Access checks must call it first.
 func (r *Forwarded) Rewrite() error {
 	if err := r.request.Rewrite(); err != nil {
 		return requestError(err)
@@ -213,20 +214,20 @@ func (r *Forwarded) Annotate(id string, data []byte) (err error) {
 	return err
 }
 
-// IsBound reports whether the request makes sense only at the server that has the client already:
-// it asks for an item of a stream.
+// IsBound reports whether the request must go to the server that the client is already using,
+// because it asks for an item of a stream.
 func (r *Forwarded) IsBound() bool { return r.request.Object() != r.visitor.Object }
 
-// IsQuestion reports whether the request is that of [Proxy.Resolve], for a call that any member may
-// have got.
+// IsQuestion reports whether the request is a [Proxy.Resolve] of a call that any member may have
+// received.
 func (r *Forwarded) IsQuestion() bool {
 	return r.Object() == daemonID && r.Method() == replycache.Method
 }
 
-// Message returns the request as it came, for programs that pass it on by package pipeline.
+// Message returns the encoded request, for forwarding through package pipeline.
 func (r *Forwarded) Message() ([]byte, error) { return r.request.Append(nil, r.request.Object()) }
 
-// Answer makes a message of a server the reply.
+// Answer sets the reply to a server's encoded message.
 func (r *Forwarded) Answer(message []byte) error {
 	m, _, err := wire.ParseMessage(message, len(message))
 	if err != nil {
@@ -241,11 +242,11 @@ func (r *Forwarded) answer(m wire.Message) (err error) {
 	return err
 }
 
-// Forward passes a request on.  The reply goes to the client, also if it is an exception, which
-// Forward returns then.  The proxy has to be one of [Visitor.Connect].
+// Forward sends r to the proxy's server, and makes the answer r's reply.  If that is an exception,
+// Forward also returns it.  The proxy must come from [Visitor.Connect].
 //
-// If the error has a [CallID], [Proxy.Resolve] with r in place of out makes the kept answer the
-// reply.  The error is [ErrUnknownCall] if r [Forwarded.IsQuestion] and that is the reply.
+// If the error has a [CallID], [Proxy.Resolve] with r as out makes the cached reply r's reply.  The
+// error is [ErrUnknownCall] if r [Forwarded.IsQuestion] and the server does not know the call.
 func (p *Proxy) Forward(ctx context.Context, r *Forwarded) error {
 	r.reply = r.reply[:0]
 	return p.with(ctx, true, func(c conn) error { return c.(*clientConn).forward(ctx, r) })
@@ -291,12 +292,12 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	}
 	err = c.exception(m, r.request.Format)
 	if _, unknown := errors.AsType[*LocalError](err); unknown {
-		return nil // it is for the client to understand
+		return nil // the client may be able to decode it
 	}
 	return err
 }
 
-// forwardNext is the rest of answerNext for a client whose object is elsewhere.  err is that of
+// forwardNext is the rest of answerNext for a connection with a Forwarder. err is the error of
 // reading m.
 func (dp *dispatcher) forwardNext(m wire.Message, err error) (goesOn bool) {
 	defer dp.conn.Trim()
@@ -318,7 +319,7 @@ func (dp *dispatcher) forwardNext(m wire.Message, err error) (goesOn bool) {
 	return goesOn
 }
 
-// forward has a request answered by another server, and makes the reply c.out.
+// forward has the Forwarder answer a request, and leaves the reply in dp.out.
 func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 	s, ok := dp.conn.serializer(m.Serializer)
 	if !ok {

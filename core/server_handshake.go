@@ -72,7 +72,7 @@ func (c *serverConn) logRefused(ctx context.Context, object string, err error) {
 
 var errNoXML = errors.New("serializer 'xml' is not accepted by this server")
 
-// serializer returns that of a message.
+// serializer returns the serializer with that id in the connection's protocol.
 func (c *serverConn) serializer(id uint8) (python.Serializer, bool) {
 	formats := c.daemon.formats
 	if c.Pyro4 != nil {
@@ -105,8 +105,8 @@ func (c *serverConn) endHandshake() bool {
 	return true
 }
 
-// connectReply validates a handshake.  Its errors are answered with their text, which is Python's
-// where Pyro5 lets Python speak.
+// connectReply validates a handshake and builds the CONNECTOK. The client gets the text of an
+// error, which imitates Python's wherever Pyro5 lets a Python exception through.
 func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Serializer) (reply any, a Annotations, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -188,8 +188,8 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	return reply, a, nil
 }
 
-// refuse reads the client's CONNECT, as it would not get the answer if its bytes were left unread,
-// and says why it is refused.
+// refuse rejects a client.  It reads the CONNECT first, because closing a socket with unread bytes
+// resets it and the client would lose the answer.
 func (c *serverConn) refuse(ctx context.Context, reason string) {
 	if c.Socket.SetDeadline(time.Now().Add(min(c.daemon.opts.HandshakeTimeout, time.Second))) != nil {
 		return
@@ -212,7 +212,7 @@ func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
 	}
 	text := python.ExceptionOf(err).Text() // as Pyro5: without the class
 	payload, err := dial.AppendRefusal(nil, serializerID, text)
-	if s, ok := c.serializer(serializerID); ok && (c.Pyro4 != nil || err != nil) { // or a format of the program
+	if s, ok := c.serializer(serializerID); ok && (c.Pyro4 != nil || err != nil) { // or a custom format
 		payload, err = s.AppendValue(nil, text)
 	}
 	if err != nil {
@@ -236,8 +236,8 @@ func (c *serverConn) handshakeTLS(ctx context.Context) (err error) {
 	return err
 }
 
-// observePlain reports a client without TLS.  With TLSOptional the log has a line for its host, by
-// which people find who has to change.
+// observePlain reports a client without TLS. With TLSOptional it logs each host once, so that
+// operators can find the clients that still have to migrate.
 func (c *serverConn) observePlain(ctx context.Context) {
 	c.daemon.observeConn(ConnPlainOpened)
 	if !c.daemon.opts.TLSOptional {

@@ -11,14 +11,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 )
 
-// ClientInfo is a client whose connection has ended.
+// ClientInfo describes a client whose connection has ended.
 type ClientInfo struct {
 	Peer      net.Addr
-	TLS       *tls.ConnectionState // not to be changed; nil without TLS
+	TLS       *tls.ConnectionState // read-only; nil without TLS
 	Principal string               // see [SetPrincipal]
 }
 
-// guard runs a function of the program, whose panic ends nothing but itself.
+// guard runs a hook, and logs its panic instead of crashing.
 func (d *Daemon) guard(name string, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -29,7 +29,7 @@ func (d *Daemon) guard(name string, f func()) {
 	f()
 }
 
-// callFailed tells of the error of a method.
+// callFailed runs the hook CallFailed.
 func (d *Daemon) callFailed(ctx context.Context, err error) {
 	if f := d.opts.CallFailed; f != nil {
 		d.guard("CallFailed", func() { f(ctx, err) })

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// idleTimer watches for how long an object has not been called.
+// idleTimer expires when an object has not been called for its IdleTimeout.
 type idleTimer struct {
 	timeout time.Duration
 	running atomic.Int64
@@ -19,8 +19,7 @@ type idleTimer struct {
 	stopped bool
 }
 
-// start begins to watch: it calls ended once when timeout has passed without a call, unless Stop is
-// called before.
+// start calls ended once timeout has passed without a call, unless stop is called first.
 func (w *idleTimer) start(timeout time.Duration, ended func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -33,7 +32,7 @@ func (w *idleTimer) start(timeout time.Duration, ended func()) {
 	})
 }
 
-// expire reports whether the time is over, or else looks again later.
+// expire reports whether the timeout has passed, and otherwise rearms the timer.
 func (w *idleTimer) expire() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -52,7 +51,7 @@ func (w *idleTimer) expire() bool {
 	return true
 }
 
-// stop ends watching.
+// stop cancels the timer.
 func (w *idleTimer) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -62,13 +61,13 @@ func (w *idleTimer) stop() {
 	}
 }
 
-// beginCall and End enclose a call.
+// beginCall keeps the timer from expiring until endCall.
 func (w *idleTimer) beginCall() {
 	w.running.Add(1)
 	w.last.Store(int64(wire.Now()))
 }
 
-// endCall is called when a call has ended.
+// endCall restarts the timeout.
 func (w *idleTimer) endCall() {
 	w.last.Store(int64(wire.Now()))
 	w.running.Add(-1)

@@ -13,14 +13,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// instances are those of a factory that is registered.
+// instances is the state of a registered factory.
 type instances struct {
 	factory *expose.Factory
 	opts    expose.Options
 	single  instanceCache
 }
 
-// session is what belongs to a connection: instances, and what methods have tracked.
+// session holds what ends with a connection: session instances and tracked resources.
 type session struct {
 	instances instanceCache
 	tracked   closerSet
@@ -67,7 +67,7 @@ func closeInstance(value any) error {
 	return nil
 }
 
-// instance returns the object that serves a call of o, and what is to be called when it has.
+// instance returns the object that serves a call of o.  Call done when the call has ended.
 func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func(), err error) {
 	if o.instances == nil {
 		return o, func() {}, nil
@@ -101,7 +101,7 @@ func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func
 	return i.object, func() { i.release(c.daemon.dispose) }, nil
 }
 
-// dispose closes what has served, if it can be closed.
+// dispose closes value if it is an io.Closer, and logs errors and panics.
 func (d *Daemon) dispose(value any) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -117,10 +117,10 @@ func (d *Daemon) logClose(err error) {
 	d.opts.Logger.LogAttrs(context.Background(), slog.LevelWarn, "closing what a client used", slog.Any("error", err))
 }
 
-// Track closes c when the connection of the call that ctx belongs to has ended, unless Untrack is
-// called before (Pyro5: track_resource).  Outside of a served call, and when the connection has
-// ended already, it closes c at once and returns an error.  A connection is that of a proxy, not of
-// a call: see [expose.InstanceSession].
+// Track closes c when the connection of the call that ctx belongs to ends, unless Untrack is called
+// first (Pyro5: track_resource).  Outside of a served call, or if the connection has already ended,
+// it closes c at once and returns an error.  A connection belongs to a proxy, not to a call: see
+// [expose.InstanceSession].
 func Track(ctx context.Context, c io.Closer) error {
 	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
 	switch {
@@ -141,7 +141,7 @@ func Untrack(ctx context.Context, c io.Closer) {
 	}
 }
 
-// serving returns the object that serves a call of o, and what is to be called when it has.
+// serving is instance that also keeps o's idle timer from expiring.
 func (c *serverConn) serving(call *servedCall, o *object) (*object, func(), error) {
 	idle := o.idle
 	if idle == nil {

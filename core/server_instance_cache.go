@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 )
 
-// instance is a value that a factory has made, and what the daemon knows about it.
+// instance is a reference-counted value that a factory has made.
 type instance struct {
 	object *object
 	value  any
-	users  atomic.Int64 // calls and streams that it serves, and whoever keeps it; it is closed when there are none
+	users  atomic.Int64 // calls, streams and caches that hold it; closed at zero
 }
 
-// newInstance returns an instance that serves a call.  Release has to follow.
+// newInstance returns an instance with one reference.
 func newInstance(value any, known *object) *instance {
 	return (&instance{object: known, value: value}).use()
 }
@@ -24,27 +24,28 @@ func (i *instance) use() *instance {
 	return i
 }
 
-// release is called when the instance has served.  It closes the value if nobody uses it any more.
+// release drops a reference, and disposes of the value after the last one.
 func (i *instance) release(dispose func(value any)) {
 	if i.users.Add(-1) == 0 {
 		dispose(i.value)
 	}
 }
 
-// errCacheClosed is the error of a [Keeper] that has ended.
+// errCacheClosed is the error of an [instanceCache] that was closed.
 var errCacheClosed = errors.New("ended")
 
-// instanceCache keeps one instance for each factory, which stands for it as K.
+// instanceCache holds one instance for each factory.
 type instanceCache struct {
 	making sync.Mutex // held while an instance is made
 
-	mu        sync.Mutex // guards what follows; a factory may end the keeper
+	mu        sync.Mutex // guards what follows; a factory may close the cache
 	ended     bool
 	instances map[*object]*instance
 }
 
-// get returns the instance of a factory, which it makes if there is none.  Release has to follow.
-// If the keeper ends while the instance is made, Get returns both it and [ErrEnded].
+// get returns the factory's instance, and makes one if there is none.  The caller releases it.  If
+// the cache is closed while the instance is being made, get returns both the instance and
+// errCacheClosed.
 func (k *instanceCache) get(factory *object, produce func() (*instance, error)) (*instance, error) {
 	k.making.Lock()
 	defer k.making.Unlock()
@@ -84,7 +85,7 @@ func (k *instanceCache) add(factory *object, i *instance) error {
 	return nil
 }
 
-// close gives the instances up.  Those that still serve are closed when they have.
+// close drops the cache's references.  An instance that is in use is closed when its calls end.
 func (k *instanceCache) close(dispose func(value any)) {
 	k.mu.Lock()
 	kept := k.instances
@@ -95,14 +96,14 @@ func (k *instanceCache) close(dispose func(value any)) {
 	}
 }
 
-// closerSet are what is to be closed at the end of a connection.
+// closerSet holds the resources to close at the end of a connection.
 type closerSet struct {
 	mu    sync.Mutex // guards what follows
 	ended bool
 	all   map[io.Closer]struct{}
 }
 
-// add adds c, which has to be comparable.  It returns false after the end.
+// add adds c, which must be comparable.  It returns false after close.
 func (t *closerSet) add(c io.Closer) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +124,7 @@ func (t *closerSet) remove(c io.Closer) {
 	delete(t.all, c)
 }
 
-// close gives all of them to dispose.
+// close passes every resource to dispose.
 func (t *closerSet) close(dispose func(value any)) {
 	t.mu.Lock()
 	all := t.all

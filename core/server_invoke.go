@@ -33,8 +33,8 @@ func (dp *dispatcher) newCall(ctx context.Context, m wire.Message, s python.Seri
 	return call
 }
 
-// answer does what a message asks for, after find, and appends the reply, if there is one, to
-// c.out. False means that the connection is to be closed then.
+// answer serves a message that find has seen, and appends the reply, if any, to dp.out.  It returns
+// false if the connection must be closed afterwards.
 func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 	switch {
 	case len(r.Annotations) >= wire.CallIDBytes && dp.conn.cache != nil && !r.cached:
@@ -55,13 +55,13 @@ func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 	call.observation = dp.observe(r.Size)
 	start := len(dp.out)
 	goesOn := dp.invoke(call, r.Message, s)
-	if call.observation == &dp.observation { // or else it goes on beside the connection, or nobody observes
+	if call.observation == &dp.observation { // otherwise the call is asynchronous, or unobserved
 		call.observation.report(len(dp.out) - start)
 	}
 	return goesOn
 }
 
-// invoke runs the method of a request and appends the reply to c.out.
+// invoke runs the method of a request and appends the reply to dp.out.
 func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializer) bool {
 	if dp.conn.refuses() {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New("server is shutting down"), notExecuted)
@@ -97,23 +97,23 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 	if err := o.enter(call, attribute); err != nil {
 		return dp.replyError(call, m, s, err, notExecuted)
 	}
-	defer o.leave(attribute) // when the result, which may be part of the object, has been encoded
+	defer o.leave(attribute) // after encoding the result, which may be part of the object
 	result, err := o.run(call, r, m.Flags)
 	if err != nil {
-		if r.Object != daemonID { // of which an error is no method's of the program; streams tell of theirs
+		if r.Object != daemonID { // not user code; streams report their own errors
 			dp.conn.daemon.callFailed(call, err)
 		}
 		return dp.replyError(call, m, s, err, nil)
 	}
 	if iterator.Is(reflect.TypeOf(result)) {
-		end := done // with the stream
+		end := done // deferred to the end of the stream
 		done = func() {}
 		return dp.replyStream(call, m, s, o, result, end)
 	}
 	return dp.replyResult(call, m, s, result)
 }
 
-// parseRequest reads a request, or all of a blob but what is in it.
+// parseRequest decodes a request.  The content of a blob stays encoded.
 func (dp *dispatcher) parseRequest(m wire.Message, s python.Serializer) (python.Request, error) {
 	if m.Flags&wire.FlagKeepSerialized != 0 {
 		return blobRequest(m, s)
@@ -130,8 +130,8 @@ func requestError(err error) error {
 	return python.ValueError.New("%v", err)
 }
 
-// startOneway runs a call beside the connection, as soon as the daemon has room for it; false means
-// that it was closed.
+// startOneway runs a oneway call on a worker, as soon as the client's quota allows.  It returns
+// false if the daemon was closed meanwhile.
 func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request, done func()) bool {
 	place, ok := dp.conn.quota.Begin(call.Done())
 	if !ok {
@@ -139,7 +139,7 @@ func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request,
 		call.observation.ends(CallNotExecuted)
 		return false
 	}
-	d, client, taken := dp.conn.daemon, dp.conn.quota, dp.taken // c may serve another call then
+	d, client, taken := dp.conn.daemon, dp.conn.quota, dp.taken // dp moves on to other calls
 	dp.taken = 0
 	call.async, call.observation = true, call.observation.detach()
 	d.running.Add(1)
@@ -167,8 +167,8 @@ func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request,
 	return true
 }
 
-// attributeLock returns the lock that a request needs; nil if it needs none. It is the object's
-// own, which methods take themselves: also those of a batch, whatever name the message of that has.
+// attributeLock returns the lock that a request needs, or nil.  Methods take the object's lock
+// themselves, so neither they nor batches need one, whatever method name a batch's message has.
 func (o *object) attributeLock(method string, flags uint16) sync.Locker {
 	switch {
 	case flags&wire.FlagBatch != 0:
@@ -181,8 +181,8 @@ func (o *object) attributeLock(method string, flags uint16) sync.Locker {
 	return nil
 }
 
-// enter waits until no other call runs, if the object is serial, and then for the lock of its
-// attributes, unless that is nil. Without an error leave has to follow.
+// enter takes the object's serial lock, if it has one, and then attribute, unless that is nil.
+// After success the caller must call leave.
 func (o *object) enter(call *servedCall, attribute sync.Locker) error {
 	if o.serial == nil && attribute == nil {
 		return nil
@@ -209,7 +209,7 @@ func (o *object) leave(attribute sync.Locker) {
 	}
 }
 
-// run does what a request asks for.  A panic is an exception, too.
+// run executes a request, and turns a panic into an exception.
 func (o *object) run(call *servedCall, r python.Request, flags uint16) (result any, err error) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -78,7 +78,7 @@ func TestMemoryPerClient(t *testing.T) {
 	}
 }
 
-// TestCallsPerClient has a client begin more calls through shared connections than it may.
+// TestCallsPerClient has a client begin more calls through multiplexed connections than it may.
 func TestCallsPerClient(t *testing.T) {
 	t.Parallel()
 	inBubble(t, DaemonOptions{MaxCallsPerClient: 5, ValidateHandshake: nameClients}, func(t *testing.T, ln *pipeListener, a *account, uri python.URI) {

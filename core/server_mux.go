@@ -8,29 +8,29 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// muxServer serves a connection on which clients make many calls at once.
+// muxServer is the server's end of a multiplexed connection.
 //
-// One goroutine at a time leads (Leader/Followers, see DESIGN.md): it reads requests, runs their
-// methods itself and writes replies in batches, which is by far the fastest for short methods. When
-// a method takes long, the daemon's watchdog hands the lead to another goroutine, and the first one
-// only finishes that call. From then on the method runs on goroutines of its own, until it is short
-// again.
+// One goroutine at a time is the leader (Leader/Followers, see DESIGN.md and [muxLeader]).  It
+// reads requests, runs their methods itself and writes replies in batches, which is by far the
+// fastest way for short methods.  If a method is slow, the daemon's [watchdog] starts a new leader,
+// and the old one only finishes that call.  The method then runs asynchronously, on workers, until
+// it is short again.
 type muxServer struct {
 	conn   *serverConn
 	out    wire.Combiner
 	calls  sync.WaitGroup // goroutines that lead or run methods
 	next   wire.PollNext  // belongs to the leader
-	async  atomic.Int32   // calls beside the leading goroutine, also those that it left
-	room   chan struct{}  // gets a token when beside is maxCallsConn again
-	bytes  wire.Budget    // of the requests of those calls
-	sample uint64         // a random number for each call beside, so that any order of methods is measured; belongs to the leader
+	async  atomic.Int32   // calls on workers and on replaced leaders
+	room   chan struct{}  // signaled when async drops to maxCallsConn
+	bytes  wire.Budget    // memory of those calls' requests
+	sample uint64         // random state for choosing calls to time, so that no call pattern evades it; belongs to the leader
 
 	packed  []byte   // the rest of the packed message that is being served; belongs to the leader
 	methods []target // by their numbers in packed messages; belongs to the leader
 
 	leaderStatus
-	done    []byte        // replies of the leading goroutine that are to be written; set before running
-	current *method       // of the call; nil if that is not known; set before running
+	done    []byte        // the leader's unwritten replies, for its successor; set before running
+	current *method       // method of the leader's call, or nil if unknown; set before running
 	ended   chan struct{} // closed when nobody reads any more
 	once    sync.Once
 }
@@ -47,12 +47,12 @@ func newMuxServer(c *serverConn) *muxServer {
 func (s *muxServer) serve() {
 	s.newLeader(1).run()
 	<-s.ended
-	s.conn.daemon.watchdog.remove(&s.leaderStatus) // from here on nobody takes the lead, so that calls only become fewer
+	s.conn.daemon.watchdog.remove(&s.leaderStatus) // no new leader from here on, so calls only shrinks
 	s.calls.Wait()
 }
 
-// end makes serve return once all calls have been answered, even those that wait for items which
-// nobody takes any more.
+// end lets serve return once all calls have finished.  It leaves the connection's streams, so that
+// calls which wait for their items finish too.
 func (s *muxServer) end() {
 	s.once.Do(func() {
 		close(s.ended)
@@ -60,8 +60,7 @@ func (s *muxServer) end() {
 	})
 }
 
-// pollsAfter reports whether the next request is to be polled for after this number of replies that
-// were written together.
+// pollsAfter reports whether to poll for the next request after a write of that many replies.
 func (s *muxServer) pollsAfter(replies int) bool {
 	if replies != 1 {
 		s.crowd()
@@ -76,19 +75,19 @@ func (s *muxServer) crowd() {
 	}
 }
 
-// isWaitedFor reports whether an error is that of a client which is idle because it waits for its
+// isWaitedFor reports whether err is an idle timeout of a client that is only waiting for its
 // calls.
 func (s *muxServer) isWaitedFor(err error) bool {
 	return wire.IsTimeout(err) && s.async.Load() > 0 && s.conn.In.Buffered() == 0 && !s.conn.daemon.draining.Load()
 }
 
-// keepaliveEvery is how often a client learns that the server lives: often enough for clients with a
-// short SilenceTimeout.
+// keepaliveEvery is the interval of the server's keepalives, short enough for clients with a short
+// SilenceTimeout.
 const keepaliveEvery = 50 * time.Millisecond
 
-// sendKeepalives tells the client that the server lives while nothing is read from the connection, not
-// even PING, as too much is under way.  The client would take the connection for dead otherwise,
-// and give up calls that run.
+// sendKeepalives pings the client until stop is called.  It is used while back-pressure keeps the
+// server from reading, and so from answering PING. The client would otherwise declare the
+// connection dead and fail its calls.
 func (s *muxServer) sendKeepalives() (stop func()) {
 	if !s.conn.wantsKeepalive {
 		return func() {}
@@ -96,7 +95,7 @@ func (s *muxServer) sendKeepalives() (stop func()) {
 	return s.out.Repeat(keepalivePing, keepaliveEvery, &s.calls)
 }
 
-// takeOver has another goroutine lead while the one that led runs a call that takes long.
+// takeOver starts a new leader if the current one is still running the call with that number.
 func (s *muxServer) takeOver(number uint64) {
 	if !s.running.CompareAndSwap(number, 0) {
 		return
@@ -104,11 +103,11 @@ func (s *muxServer) takeOver(number uint64) {
 	if s.current != nil {
 		s.current.speed.tookLong()
 	}
-	// The call may still read what it was sent: that memory is left to it.
+	// The slow call may still read its request, so it keeps the old buffers.
 	s.conn.In, s.conn.Body = s.conn.In.Split(), nil
 	l := s.newLeader(number + 1)
 	l.dp.out = append(l.dp.out, s.done...)
-	s.async.Add(1) // the call
+	s.async.Add(1) // the slow call
 	s.calls.Go(func() { s.conn.daemon.runMarked(l.run) })
 }
 

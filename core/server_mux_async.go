@@ -8,25 +8,25 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// maxCallsConn is how many calls of a connection run at once beside the goroutine that leads;
-// beyond it the next one waits, and all behind it.
+// maxCallsConn limits the asynchronous calls of one connection.  At the limit the leader stops
+// reading.
 const maxCallsConn = 1024
 
-// asyncCall is a call on a goroutine of its own.
+// asyncCall is a call that runs on a worker instead of the leader.
 type asyncCall struct {
 	dp      dispatcher
 	s       *muxServer
 	request incoming
-	bytes   []byte // memory of the message
-	permits int    // among the client's calls
-	timed   bool   // for the method's pace
-	work    func() // run, allocated once
+	bytes   []byte // the request's buffer
+	permits int    // taken from the client's quota of calls
+	timed   bool   // its duration feeds methodSpeed
+	work    func() // the method value run, allocated once
 }
 
 var asyncCalls sync.Pool
 
-// startAsync runs a call of a known method on a goroutine of its own; false means that the connection
-// has ended.
+// startAsync runs a call of a known method on a worker.  It returns false if the connection has
+// ended.
 func (s *muxServer) startAsync(r *incoming) bool {
 	if s.async.Add(1) > maxCallsConn && !s.awaitRoom() {
 		s.asyncDone()
@@ -45,14 +45,14 @@ func (s *muxServer) startAsync(r *incoming) bool {
 	}
 	a.s, a.dp.conn, a.dp.result.Replacer, a.request, a.permits = s, s.conn, s.conn.daemon.replacer(), *r, permits
 	a.dp.holdQuota()
-	if s.conn.Holds(r.Payload) { // a large one goes with its memory
+	if s.conn.Holds(r.Payload) { // a large request takes the connection's buffer along
 		a.bytes, s.conn.Body = s.conn.Body, nil
 		a.dp.lendMemory(a.bytes)
 	} else {
 		a.bytes = append(append(a.bytes[:0], r.Annotations...), r.Payload...)
 		a.request.Annotations, a.request.Payload = a.bytes[:len(r.Annotations)], a.bytes[len(r.Annotations):]
 		if r.direct {
-			from := cap(r.Payload) - cap(r.args.B) // one is a part of the other
+			from := cap(r.Payload) - cap(r.args.B) // args is a subslice of the payload
 			a.request.args.B = a.request.Payload[from : from+len(r.args.B)]
 		}
 	}
@@ -78,7 +78,7 @@ func (a *asyncCall) run() {
 	s.finish(&a.dp, a.dp.pack.Alone(a.dp.out, 0), !goesOn && len(a.dp.out) == 0)
 }
 
-// release is called when the call has ended, even with a bug's panic.
+// release returns the call's quotas and memory.  It runs even after a panic.
 func (a *asyncCall) release() {
 	s := a.s
 	s.bytes.Give(len(a.request.Annotations) + len(a.request.Payload))
@@ -95,7 +95,7 @@ func (a *asyncCall) release() {
 	s.calls.Done()
 }
 
-// finish sends the reply of a call beside the leading goroutine.
+// finish sends the reply of an asynchronous call.
 func (s *muxServer) finish(dp *dispatcher, reply []byte, fatal bool) {
 	if len(reply) > 0 && s.out.SendWith(reply, dp.large, dp.cut, s.async.Load() > 1) != nil || fatal {
 		s.end()
@@ -103,7 +103,7 @@ func (s *muxServer) finish(dp *dispatcher, reply []byte, fatal bool) {
 	}
 }
 
-// asyncDone is called when a call beside the leading goroutine has ended.
+// asyncDone records the end of an asynchronous call.
 func (s *muxServer) asyncDone() {
 	if s.async.Add(-1) == maxCallsConn {
 		select {
@@ -113,8 +113,8 @@ func (s *muxServer) asyncDone() {
 	}
 }
 
-// awaitRoom waits until there are no more than maxCallsConn calls, with the one that is about to
-// begin; false means that the connection has ended.
+// awaitRoom waits until there are at most maxCallsConn asynchronous calls, including the one about
+// to begin.  It returns false if the connection has ended.
 func (s *muxServer) awaitRoom() bool {
 	defer s.sendKeepalives()()
 	for s.async.Load() > maxCallsConn {

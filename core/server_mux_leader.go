@@ -203,8 +203,8 @@ func (l *muxLeader) flush() leadState {
 	return stillLeading
 }
 
-// nextPacked makes r the next call of the packed message that is being served. If the error is an
-// [wire.UnreadError], the call alone cannot be made.
+// nextPacked makes r the next call of the current packed message.  A [wire.UnreadError] fails only
+// that call.
 func (s *muxServer) nextPacked(dp *dispatcher, r *incoming) error {
 	number, rest, err := wire.CutCall(s.packed, &r.Message)
 	if s.packed = rest; err != nil {
@@ -223,7 +223,7 @@ func (s *muxServer) nextPacked(dp *dispatcher, r *incoming) error {
 	if known.version != s.conn.daemon.version.Load() || known.method == nil {
 		known.lookup(s.conn.daemon, known.target)
 	}
-	if dp.accept(r, known, r.Payload); !r.direct { // the ordinary road needs the ordinary request
+	if dp.accept(r, known, r.Payload); !r.direct { // the general path needs an unpacked request
 		dp.request = append(append(dp.request[:0], known.target...), r.Payload...)
 		r.Payload = dp.request
 	}

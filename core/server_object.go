@@ -17,7 +17,7 @@ type Metadata struct {
 	Methods   []string
 	Oneway    []string // those of Methods that send no reply
 	Attrs     []string
-	Contracts map[string]expose.Contract // of methods that have one; mostly empty from Python servers
+	Contracts map[string]expose.Contract // for methods that have one; usually empty from Python servers
 }
 
 // object is what a daemon has registered under an id.
@@ -27,16 +27,16 @@ type object struct {
 	attributes    map[string]*expose.Attribute
 	meta          Metadata
 	contracts     []byte             // annotation PCCT
-	cachesReplies bool               // some methods need that
-	outcome       replycache.Outcome // see [expose.Options]; nil if the object notes no calls
+	cachesReplies bool               // some method is Once
+	outcome       replycache.Outcome // see [expose.Options].Outcome; may be nil
 	serial        *sync.Mutex        // nil if calls may run at the same time
-	reading       sync.Locker        // held while an attribute is read; nil if none is to be
+	reading       sync.Locker        // held while an attribute is read; may be nil
 	writing       sync.Locker        // the same while one is set
-	observed      callKinds          // beside those of methods
-	instances     *instances         // of a factory; nil if the object serves all
-	idle          *idleTimer         // nil if the object stays
-	onIdle        func(id string)    // called when it does not; nil if nobody wants to know
-	pointer       any                // what was registered, if that is a pointer that means it alone
+	observed      callKinds          // observers of all that is not a method
+	instances     *instances         // nil unless a factory is registered
+	idle          *idleTimer         // nil without IdleTimeout
+	onIdle        func(id string)    // called when idle expires; may be nil
+	pointer       any                // see identity
 }
 
 // method is a method of an object, and what the daemon knows about it.
@@ -45,7 +45,7 @@ type method struct {
 	object   string       // id that the object is registered under
 	observer CallObserver // nil if nobody observes
 	speed    *methodSpeed
-	numbered *once.Memory // of calls with numbers; nil if the contract is not [expose.Once]
+	numbered *once.Memory // results by idempotency key; nil unless the contract is [expose.Once]
 }
 
 // newObject returns what is to be registered for obj, which may be a Factory.
@@ -105,7 +105,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 	return o
 }
 
-// named tells the methods which object they are of.
+// named records the object's id in its methods.
 func (o *object) named(id string) {
 	for _, m := range o.methods {
 		m.object = id
@@ -141,8 +141,8 @@ func errUnexposed(name string) error {
 	return python.AttributeError.New("attempt to access unexposed or unknown remote attribute '%s'", name)
 }
 
-// identity returns what makes obj recognizable when it is sent; nil if nothing does: values that
-// are no pointers, and pointers to nothing, of which Go may make one.
+// identity returns the key by which autoproxying recognizes obj, or nil if there is none.  Only
+// pointers have one, except those to zero-size values, which Go may make equal.
 func identity(obj any) any {
 	t := reflect.TypeOf(obj)
 	if t.Kind() != reflect.Pointer || t.Elem().Size() == 0 {

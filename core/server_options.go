@@ -9,42 +9,41 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// DaemonOptions set up a [Daemon]; the zero value is useful.
+// DaemonOptions configure a [Daemon].  The zero value is useful.
 type DaemonOptions struct {
-	// Advertise is the host:port in the URIs that the daemon hands out; a host alone keeps the
-	// listener's port.  Empty means the listener's own address, which must then not be an
-	// unspecified one (0.0.0.0 means nothing to others).
+	// Advertise is the host:port in the URIs that the daemon hands out.  A host alone keeps the
+	// listener's port.  Empty means the listener's address, which must then not be a wildcard such
+	// as 0.0.0.0.
 	Advertise string
-	// MaxMessageBytes bounds a request, annotations included, compressed or not.  Zero means 64
-	// MiB.  The client of a larger one gets a [python.MessageTooLargeError] with both sizes, and
-	// the method does not run.
+	// MaxMessageBytes limits a request with its annotations, before and after decompression.  Zero
+	// means 64 MiB. A larger request gets a [python.MessageTooLargeError] with both sizes, and its
+	// method does not run.
 	MaxMessageBytes int
-	// MaxConnections refuses further clients with Pyro's "no free workers, increase server
-	// threadpool size".  Zero means 10,000.  Beyond it there is room for an eighth more, for
-	// clients that have fewer connections than the average.  So one client cannot lock out the
+	// MaxConnections limits the open connections.  Further clients are refused with Pyro's "no free
+	// workers, increase server threadpool size".  Zero means 10,000.  An eighth more is reserved
+	// for clients with fewer connections than the average, so that one client cannot lock out the
 	// others.
 	MaxConnections int
-	// MaxConnectionsPerClient refuses further connections of one client in the same way.  A client
-	// is its principal if ValidateHandshake told one, or else the common name of its certificate,
-	// or else its host (of an IPv6 address the first 64 bits).  Zero means as many as
-	// MaxConnections.
+	// MaxConnectionsPerClient limits the connections of one client in the same way.  A client is
+	// identified by its principal if ValidateHandshake set one, else by its certificate's common
+	// name, else by its host (the /64 of an IPv6 address).  Zero means MaxConnections.
 	MaxConnectionsPerClient int
-	// MaxRate is how many calls a second a client may make.  What it sends beyond that is read
-	// later.  Zero means any number.  With or without it, a daemon that has more to do than it can
-	// serves all clients alike, however many connections each of them has.
+	// MaxRate is the rate limit of a client, in calls a second.  Excess requests are delayed, not
+	// rejected.  Zero means no limit.  Independently of it, an overloaded daemon serves clients by
+	// fair queueing, however many connections each has.
 	MaxRate int
-	// MaxMemoryPerClient is how many bytes the large requests of a client (32 KiB and more) may
-	// take together, from when they are read until their methods end.  Further ones are read later.
-	// Zero means 512 MiB.  One request alone may always have MaxMessageBytes.
+	// MaxMemoryPerClient limits the total bytes of a client's large requests (32 KiB and more),
+	// from when they are read until their methods return.  Further requests are delayed.  Zero
+	// means 512 MiB. A single request may always have MaxMessageBytes.
 	MaxMemoryPerClient int
-	// MaxCallsPerClient is how many calls of a client may run at once on connections that calls
-	// share, as those of Go programs do.  Further ones wait.  Zero means 16,384.
+	// MaxCallsPerClient limits a client's concurrent calls on multiplexed connections, such as
+	// those of Go programs.  Further calls wait.  Zero means 16,384.
 	MaxCallsPerClient int
-	// Compress makes replies of more than 100 bytes go by zlib where that makes them shorter, as
-	// Pyro5 with COMPRESSION.  Requests are understood either way.
+	// Compress compresses replies of more than 100 bytes with zlib if that makes them shorter, as
+	// Pyro5's COMPRESSION does.  Compressed requests are always accepted.
 	Compress bool
-	// MaxOneway bounds the oneway calls that run at once; beyond it the connection waits.  Zero
-	// means 1,000.  As with MaxConnections, there is some room more for clients that have few.
+	// MaxOneway limits the oneway calls that run concurrently.  At the limit, the connection waits.
+	// Zero means 1,000.  As with MaxConnections, some more are reserved for clients that have few.
 	MaxOneway int
 	// HandshakeTimeout is how long a new client may take until it is accepted: TLS, its CONNECT
 	// message and ValidateHandshake.  Zero means 10 s.
@@ -52,35 +51,36 @@ type DaemonOptions struct {
 	// IdleTimeout closes a connection that sends nothing for this time.  Zero means never, as in
 	// Pyro5.
 	IdleTimeout time.Duration
-	// DrainTimeout is how long Shutdown leaves idle connections open, so that requests already on
-	// their way are answered rather than cut off.  Zero means 250 ms.
+	// DrainTimeout is how long Shutdown leaves idle connections open, so that requests in transit
+	// are answered rather than cut off.  Zero means 250 ms.
 	DrainTimeout time.Duration
-	// ValidateHandshake sees what the client sent; the value it returns goes back to the client,
-	// its error refuses the client with that text.  ctx has a [CallInfo] and ends with
-	// HandshakeTimeout.  Package core/auth has validators.  Nil answers "hello".
+	// ValidateHandshake authenticates a client by its handshake.  The client gets the returned
+	// value, or is refused with the error's text. ctx has a [CallInfo] and ends after
+	// HandshakeTimeout.  Package core/auth has validators.  Nil accepts every client with "hello".
 	ValidateHandshake func(ctx context.Context, handshake any) (any, error)
-	// Forward is asked when a client wants to call an object that is not registered here, and
-	// returns who passes its calls on to another server (package failover has a Router).  Its error
-	// refuses the client.  Nil refuses them as Pyro5 does, with "unknown object".
+	// Forward makes the daemon a reverse proxy.  It is called when a client asks for an object that
+	// is not registered here, and returns the Forwarder for that client's calls (package failover
+	// has a Router).  Its error refuses the client.  Nil refuses such clients with "unknown
+	// object", as Pyro5 does.
 	Forward func(ctx context.Context, v *Visitor) (Forwarder, error)
-	// ClientGone is told of the end of a connection whose handshake had succeeded; its streams and
-	// session have ended by then.
+	// ClientGone is called when an accepted connection has ended, after its streams and session.
 	ClientGone func(c ClientInfo)
-	// ReplyAnnotations returns annotations for each reply; those that the method sets come first.
+	// ReplyAnnotations returns annotations for every reply.  Those that the method sets take
+	// precedence.
 	ReplyAnnotations func(ctx context.Context) Annotations
-	// CallFailed is told of each error of a method, also of those whose caller does not wait.
+	// CallFailed is called with every error of a method, including those of oneway calls.
 	CallFailed func(ctx context.Context, err error)
 	// Housekeeping is called every HousekeepingInterval while the daemon is served; zero means 2 s,
 	// as in Pyro5.
 	Housekeeping         func(ctx context.Context)
 	HousekeepingInterval time.Duration
-	// TLS makes clients connect by TLS 1.2 or later.  It needs a certificate; ClientAuth and
-	// ClientCAs ask clients for theirs. Server of a certs.Files follows files that change.  Nil
-	// means plain connections.
+	// TLS requires clients to use TLS 1.2 or later.  It needs a certificate; ClientAuth and
+	// ClientCAs enable mTLS. Server of a certs.Files reloads certificates when their files change.
+	// Nil means no TLS.
 	TLS *tls.Config
-	// TLSOptional also takes clients without TLS, which then need no certificate: for the time in
-	// which clients change over one by one.  The log names the host of each, once, and Observer
-	// hears of their connections ([ConnPlainOpened]).
+	// TLSOptional also accepts clients without TLS, and so without a certificate, while clients
+	// migrate one by one.  The host of each such client is logged once, and Observer gets
+	// [ConnPlainOpened].
 	TLSOptional bool
 	// Methods and attributes that are iterators (iter.Seq, iter.Seq2) are item streams for callers
 	// (Pyro5 docs, "Item streaming"). An iterator runs only while an item is asked for; it stops,
@@ -95,38 +95,38 @@ type DaemonOptions struct {
 	// MaxStreams bounds the item streams; beyond it methods that return an iterator fail.  Zero
 	// means 10,000.
 	MaxStreams int
-	// NoStreams gives callers of methods that return an iterator an error.
+	// NoStreams makes methods that return an iterator fail.
 	NoStreams bool
-	// NoPyro4 refuses clients of Pyro4, which speak protocol 48, as Pyro5's daemons do.  Otherwise
-	// they are served like those of Pyro5.
+	// NoPyro4 refuses Pyro4 clients (protocol 48), as Pyro5's daemons do.  By default they are
+	// served like Pyro5 clients.
 	NoPyro4 bool
-	// HMACKey is the key that messages of protocol 48 have to be signed with, Pyro4's _pyroHmacKey.
-	// It keeps nobody out who speaks protocol 502, which has no such thing: TLS and
-	// ValidateHandshake are for all.  Nil means that they must not be signed.
+	// HMACKey is Pyro4's _pyroHmacKey, with which messages of protocol 48 must be signed.  Nil
+	// means that they must be unsigned.  It does not restrict clients of protocol 502, which has no
+	// signatures; use TLS and ValidateHandshake for all clients.
 	HMACKey []byte
-	// Answers say where the answers of methods with the contract [expose.Once] are kept.
+	// Answers configure the reply cache for methods with the contract [expose.Once].
 	Answers AnswerOptions
-	// Formats are further serializers that clients may use, with protocol 502.  Their ids and names
+	// Formats are custom serializers that clients may use, with protocol 502.  Their ids and names
 	// must differ from each other, and from those of package python.
 	Formats []python.Serializer
 	// AcceptXML lets clients use the serializer "xml", which only programs of this project know.
 	AcceptXML bool
-	// AcceptPickle lets programs with Pyro4 use the serializers "pickle", "dill" and "cloudpickle"
-	// for plain data, URIs and proxies.  Nothing of a message is run, and one with an object of
-	// another class is refused with the name of that.  See docs/pyro4.md.
+	// AcceptPickle lets Pyro4 clients use the serializers "pickle", "dill" and "cloudpickle" for
+	// plain data, URIs and proxies.  Nothing in a message is executed, and a message with an object
+	// of any other class is rejected with that class's name.  See docs/pyro4.md.
 	AcceptPickle bool
 	// SerpentBytesRepr makes bytes in serpent replies arrive in Python as bytes, not as a base64
 	// dict.  The environment variable PYRO_SERPENT_BYTES_REPR turns it on too, as in Pyro5.
 	SerpentBytesRepr bool
 	// Logger gets errors that no caller sees; nil discards them.
 	Logger *slog.Logger
-	// Observer is told of calls and connections; nil costs nothing.
+	// Observer is notified of calls and connections.  Nil costs nothing.
 	Observer Observer
-	// PollTime is how long the daemon polls a socket for the next request of a busy client before
-	// it sleeps, on Linux and without TLS. That spares it being woken, which takes up to 40 µs on a
-	// virtual machine, and takes a part of a processor meanwhile. At most half of the processors
-	// poll at a time. A few waits in a row may be polled for four times as long, so that one delay
-	// does not end polling. Zero means not at all; 50 µs is a good choice.
+	// PollTime is how long the daemon busy-polls a socket for an active client's next request
+	// before it sleeps.  It applies on Linux, without TLS. Polling saves a wake-up, up to 40 µs on
+	// a virtual machine, and costs CPU time.  At most half of the processors poll at once.  A few
+	// consecutive waits may poll four times as long, so that one delay does not turn polling off.
+	// Zero disables it; 50 µs is a good choice.
 	PollTime time.Duration
 }
 
@@ -145,13 +145,12 @@ const (
 )
 
 const (
-	// messageTimeout is for each step of a message that a client began to send, or of a reply that
-	// it does not take.
+	// messageTimeout limits each step of reading a message that has begun, or of writing a reply.
 	messageTimeout = 30 * time.Second
-	// maxConnectBytes bounds CONNECT, which comes from clients that nobody has approved of yet.
+	// maxConnectBytes limits CONNECT, which comes from unauthenticated clients.
 	maxConnectBytes = 1 << 20
-	// maxRefusing is how many clients beyond MaxConnections are told so at once; others are just
-	// hung up on.
+	// maxRefusing is how many clients beyond MaxConnections are told the reason at a time.  Others
+	// are disconnected without one.
 	maxRefusing = 64
 	// daemonID is the id of the object that every daemon has.
 	daemonID = "Pyro.Daemon"

@@ -7,7 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// needsOrder reports whether a request has to be read in order.
+// needsOrder reports whether a request's dicts must be decoded with their key order preserved.
 func (o *object) needsOrder(r *python.Request, flags uint16) bool {
 	switch {
 	case flags&wire.FlagKeepSerialized != 0:
@@ -33,8 +33,8 @@ func (o *object) callNeedsOrder(call any) bool {
 	return false
 }
 
-// parseInOrder reads a request that needs it once more.  The calls of a batch that do not are left
-// as they would be without that.
+// parseInOrder decodes a request again, preserving the order of dicts.  In a batch, calls that do
+// not need the order get ordinary maps.
 func (o *object) parseInOrder(m wire.Message, s python.Serializer) (python.Request, error) {
 	r, err := python.InOrder(s).ParseRequest(m.Payload)
 	if m.Flags&wire.FlagBatch != 0 {

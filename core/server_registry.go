@@ -12,10 +12,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Register makes obj callable under id; an empty id means a new one, "obj_" and 32 hexadecimal
-// digits.  obj is any Go value, described by opts, an [expose.Servant], or an [expose.Factory] of
-// such.  An id that is taken, or reserved ("Pyro.Daemon"), is a DaemonError; with Force one that is
-// taken is not.
+// Register makes obj callable under id.  An empty id generates one: "obj_" and 32 hexadecimal
+// digits. obj is any Go value, described by opts, an [expose.Servant], or an [expose.Factory] of
+// either.  The error is a DaemonError if id is reserved ("Pyro.Daemon"), or if it is taken and
+// Force is not set.
 func (d *Daemon) Register(id string, obj any, opts expose.Options) (python.URI, error) {
 	if id == "" {
 		var random [16]byte
@@ -52,8 +52,8 @@ func (d *Daemon) Register(id string, obj any, opts expose.Options) (python.URI, 
 	return d.URI(id), nil
 }
 
-// Unregister ends the service of id.  Calls under way finish.  An unknown id is no error;
-// "Pyro.Daemon" stays.
+// Unregister removes the object id.  Calls in flight finish.  An unknown id is not an error, and
+// "Pyro.Daemon" cannot be removed.
 func (d *Daemon) Unregister(id string) {
 	if id == daemonID {
 		return
@@ -64,14 +64,14 @@ func (d *Daemon) Unregister(id string) {
 	d.version.Add(1)
 }
 
-// retireAll is for a daemon that serves no more.
+// retireAll retires every object of a stopped daemon.
 func (d *Daemon) retireAll() {
 	for id, o := range d.objects.Range {
 		d.retire(id.(string), o.(*object))
 	}
 }
 
-// retire is for what is not registered under that id any more.
+// retire releases what an object held under an id that it no longer has.
 func (d *Daemon) retire(id string, o *object) {
 	if o.idle != nil {
 		o.idle.stop()

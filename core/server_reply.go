@@ -39,7 +39,7 @@ func (d *Daemon) logPanic(call *servedCall, err error) (wasPanic bool) {
 	return wasPanic
 }
 
-// logUnseen reports the error of a call whose caller does not get it.
+// logUnseen logs the error of a oneway call.
 func (d *Daemon) logUnseen(call *servedCall, err error) {
 	if d.logPanic(call, err) {
 		return
@@ -48,7 +48,7 @@ func (d *Daemon) logUnseen(call *servedCall, err error) {
 		slog.String("method", call.info.Method), slog.Any("peer", call.info.Peer), call.traceID(), slog.Any("error", err))
 }
 
-// sourceOf is that of the method of a call; nil if there is none.
+// sourceOf returns the traceback line for the definition of the called method, or nil.
 func (d *Daemon) sourceOf(call *servedCall) []string {
 	if o := d.object(call.info.Object); o != nil {
 		if m, err := o.method(call.info.Method); err == nil {
@@ -77,7 +77,7 @@ func errResult(method string, err error) error {
 	return python.SerializeError.New("result of %s() cannot be sent: %v", method, err)
 }
 
-// replyHeader is that of a result; every one carries the correlation id.
+// replyHeader returns the header of a result, which always carries the correlation id.
 func (c *servedCall) replyHeader(m wire.Message) wire.Header {
 	return replyHeader(&m, c.info.CorrelationID)
 }
@@ -92,10 +92,10 @@ func replyHeader(m *wire.Message, correlationID [16]byte) wire.Header {
 	}
 }
 
-// replyError answers with an exception and reports whether the connection goes on.  It does not
-// after an exception that concerns the connection: stock clients drop theirs then, and stock
-// servers, too.  (A stock server even sends nothing if the class is CommunicationError; here the
-// client learns the reason.)  A SerializeError is about a value alone.
+// replyError answers with an exception, and reports whether the connection stays open.  After a
+// CommunicationError or SecurityError it does not, because stock clients and servers drop theirs
+// then.  (A stock server does not even send a CommunicationError; here the client learns the
+// reason.) A SerializeError concerns only a value, so the connection stays.
 func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Serializer, err error, a Annotations) bool {
 	e := traceback.Exception(err, dp.conn.daemon.sourceOf(call)...)
 	call.observation.ends(CallException)
@@ -133,11 +133,11 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 	return goesOn
 }
 
-// prepare appends the message of a value to c.out; nothing if that fails.
+// prepare appends a message with value to dp.out.  After an error, dp.out is unchanged.
 func (dp *dispatcher) prepare(h wire.Header, a Annotations, s python.Serializer, value any) (err error) {
 	start := len(dp.out)
 	defer func() {
-		if p := recover(); p != nil { // a method of the value, asked for its text
+		if p := recover(); p != nil { // from a method of the value, such as MarshalPython
 			err = traceback.OfPanic(p)
 		}
 		if err != nil {

@@ -11,22 +11,23 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// AnswerOptions say where a daemon keeps the answers of methods with the contract [expose.Once].
+// AnswerOptions configure a daemon's reply cache, which holds the replies of methods with the
+// contract [expose.Once].
 type AnswerOptions struct {
-	// Dir is a directory that servers of one machine share. Their answers survive them there: when
-	// one of them was killed or is stopped, the others tell its clients what became of their calls.
-	// Empty keeps answers in the memory of the process, which covers connections that break.
+	// Dir is a directory that the servers of one machine share, so that the cache survives a crash:
+	// if one server is killed or paused, the others tell its clients the outcomes of their calls.
+	// Empty keeps the cache in process memory, which covers broken connections only.
 	Dir string
-	// MaxBytes bounds the memory, or the file, for them; zero means 64 MiB. Without room for an
-	// answer, calls are refused before they run.
+	// MaxBytes limits the cache's memory or file.  Zero means 64 MiB. When the cache is full, calls
+	// are rejected before they run.
 	MaxBytes int
 	// Keeper is the host:port of another process with the same directory, for clients that know no
 	// other member of the group (pyro-cluster keeper).
 	Keeper string
 }
 
-// openReplyCache begins to keep the answers of a connection if the object has methods that need it, and
-// returns what the client is told: nil if there is nothing to tell.
+// openReplyCache opens the connection's cache session, if the client asks for one and the object
+// needs it.  It returns the data of annotation PCKA, or nil to send none.
 func (c *serverConn) openReplyCache(m wire.Message, o *object) []byte {
 	wanted, ok := m.Annotation(wire.AnnotationReplyCache)
 	if !ok || len(wanted) != 4 || !o.cachesReplies {
@@ -42,7 +43,7 @@ func (c *serverConn) openReplyCache(m wire.Message, o *object) []byte {
 	return append(s.Append(nil), c.daemon.opts.Answers.Keeper...)
 }
 
-// answerCached is answer for a call whose answer is kept.
+// answerCached is answer that also stores the reply in the reply cache.
 func (dp *dispatcher) answerCached(ctx context.Context, r *incoming) (goesOn bool) {
 	r.cached = true
 	defer func() { r.cached, r.call = false, 0 }()

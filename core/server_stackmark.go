@@ -6,25 +6,25 @@ import (
 	"sync/atomic"
 )
 
-// Shutdown of a daemon has to know whether it is called by a method or hook that the daemon itself
-// runs, since it would wait for that method or hook, and so for itself. The context does not say
-// so: it need not be the call's context, and a goroutine with the call's context need not hold up
-// the call. The answer is on the stack.
+// Shutdown must know whether its caller is a method or hook of the same daemon, because it would
+// then wait for itself.  The context cannot tell: it need not be the call's, and a goroutine that
+// has the call's context need not block the call.  The stack can.
 //
-// Functions of the program therefore run below frames that spell the number of their daemon in
-// binary, which costs some 30 ns for each goroutine and nothing for a call. (The technique is that
-// of github.com/jtolds/gls.) A goroutine that a method starts has a stack of its own: it may wait.
+// User code therefore runs below stack frames that spell its daemon's number in binary.  That costs
+// about 30 ns per goroutine and nothing per call.  (The technique is that of
+// github.com/jtolds/gls.) A goroutine that a method starts has its own stack, so Shutdown waits
+// there.
 
-// stackMark is the number of a daemon, which its functions run below.
+// stackMark is the number of a daemon, as spelled on the stack.
 type stackMark uint32
 
-// lastStackMark is the mark that was made last; they begin with 1.
+// lastStackMark is the latest mark.  The first is 1.
 var lastStackMark atomic.Uint32
 
 // newStackMark returns a mark that no other daemon of the process has.
 func newStackMark() stackMark { return stackMark(lastStackMark.Add(1)) }
 
-// run runs f, which runs functions of the program.
+// run calls f below the frames that spell m.
 func (m stackMark) run(f func()) { markNumber(uint32(m), f) }
 
 // The frames of a mark, from the outermost: markNumber, one of markZero and markOne for each bit
@@ -61,7 +61,7 @@ var (
 	entryEnd    = reflect.ValueOf(markEnd).Pointer()
 )
 
-// isOnStack reports whether the caller was called by a function that Run runs.
+// isOnStack reports whether the calling goroutine is inside m.run.
 func (m stackMark) isOnStack() bool {
 	pcs := make([]uintptr, 64)
 	for runtime.Callers(1, pcs) == len(pcs) {

@@ -44,13 +44,13 @@ func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 	return item, err
 }
 
-// watchDisconnectAfter is how long an iterator may take before somebody looks whether the client is still
-// there.
+// watchDisconnectAfter is how long an iterator may block before the connection is watched for a
+// disconnect.
 const watchDisconnectAfter = time.Second
 
-// watchDisconnect has ended called if the client closes the connection while the goroutine that reads
-// from it runs a method; else the method would not learn of it, nor would anybody as long as it
-// waits.  The method calls stop before it returns.  What came meanwhile was read ahead.
+// watchDisconnect calls ended if the client disconnects while the connection's only reader runs a
+// method.  Otherwise nobody would notice for as long as the method blocks.  The caller must call
+// stop before it reads again.  Bytes that arrive meanwhile stay in the read buffer.
 func (c *serverConn) watchDisconnect(ended func()) (stop func()) {
 	looked := make(chan struct{})
 	timer := time.AfterFunc(watchDisconnectAfter, func() {
@@ -65,12 +65,12 @@ func (c *serverConn) watchDisconnect(ended func()) (stop func()) {
 		}
 		c.Socket.SetReadDeadline(wire.LongAgo)
 		<-looked
-		c.Socket.SetReadDeadline(time.Time{}) // wait sets that of Shutdown again
+		c.Socket.SetReadDeadline(time.Time{}) // wait restores Shutdown's deadline
 	}
 }
 
-// replyStream answers with the id of a stream, at whose end is called; to clients that know no
-// streams it is an exception.
+// replyStream answers with the id of a new stream, and calls end when the stream ends.  Clients
+// without streams see the reply as an exception.
 func (dp *dispatcher) replyStream(call *servedCall, m wire.Message, s python.Serializer, o *object, iterator any, end func()) bool {
 	h := call.replyHeader(m)
 	h.Flags |= wire.FlagException | wire.FlagItemStream

@@ -14,29 +14,30 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// streamTable are the item streams of a daemon.  A stream ends with its iterator, with an error, by
-// Close, after Lifetime, and Linger after the client that used it last has gone.
+// streamTable holds a daemon's item streams.  A stream ends when its iterator ends or fails, when
+// the client closes it, when its lifetime is over, or linger after its last client has
+// disconnected.
 type streamTable struct {
 	limit    int
-	lifetime time.Duration // zero: without a bound
+	lifetime time.Duration // zero means no limit
 	linger   time.Duration // negative: not at all
 
 	runMarked func(f func())                        // runs an iterator
-	onPanic   func(call context.Context, err error) // is told of an iterator that panics when it is stopped
+	onPanic   func(call context.Context, err error) // called if an iterator panics while it is being stopped
 
 	mu     sync.Mutex // guards what follows
 	all    map[string]*servedStream
 	closed bool
 }
 
-// streamOwner is a connection whose client asks for items.
+// streamOwner represents a connection that reads streams.
 type streamOwner struct{ gone atomic.Bool }
 
 // streamSource is where the items of a stream come from.
 type streamSource struct {
-	call     context.Context // of the method that returned the iterator
+	call     context.Context // context of the method that returned the iterator
 	iterator any             // see package iterator
-	serial   *sync.Mutex     // held while the iterator runs; nil if that may be at any time
+	serial   *sync.Mutex     // the object's serial lock, or nil
 	onEnd    func()          // called once, when the stream has ended
 }
 
@@ -45,21 +46,21 @@ type servedStream struct {
 	streamSource
 	streams  *streamTable
 	id       string
-	lifetime *time.Timer // nil without a bound
+	lifetime *time.Timer // nil without a limit
 
-	running sync.Mutex // held while the iterator runs, and locked before Source.Serial
+	running sync.Mutex // held while the iterator runs; taken before serial
 	next    func() (any, error, bool)
 	stop    func()
 	closed  atomic.Bool
 
-	// Guarded by the mutex of all streams:
+	// Guarded by streamTable.mu:
 	client *streamOwner // nil while the stream lingers
-	linger *time.Timer  // nil unless client is
+	linger *time.Timer  // runs while client is nil
 }
 
 // open makes a stream of an iterator, and returns its id.
 func (s *streamTable) open(c *streamOwner, source streamSource) (id string, err error) {
-	next, stop := iter.Pull2(func(yield func(any, error) bool) { // on a stack of its own
+	next, stop := iter.Pull2(func(yield func(any, error) bool) { // a coroutine has its own stack, which needs the mark
 		s.runMarked(func() { iterator.Of(source.iterator)(yield) })
 	})
 	stream := &servedStream{streamSource: source, streams: s, id: newStreamID(), next: next, stop: stop, client: c}
@@ -101,7 +102,7 @@ func newStreamID() string {
 // errStreamEnded is the answer to a client that asks for an item of a stream that is not there.
 func errStreamEnded() error { return python.PyroError.New("item stream terminated") }
 
-// claim finds a stream, which then belongs to c if it has lost its client; nil if there is none.
+// claim returns the stream with that id, or nil.  If the stream lingers, c becomes its owner.
 func (s *streamTable) claim(c *streamOwner, id string) *servedStream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,8 +114,8 @@ func (s *streamTable) claim(c *streamOwner, id string) *servedStream {
 	return stream
 }
 
-// nextItem runs the iterator until it yields.  After an error, which is StopIteration behind the last
-// item, End has to follow.
+// nextItem runs the iterator until it yields.  The error is StopIteration after the last item.
+// After any error the caller must end the stream.
 func (stream *servedStream) nextItem() (item any, err error) {
 	stream.running.Lock()
 	defer stream.release()
@@ -145,14 +146,14 @@ func (stream *servedStream) release() {
 	}
 }
 
-// stopIfFree stops the iterator unless somebody runs it, who does it then.
+// stopIfFree stops the iterator, unless it is running: then release does.
 func (stream *servedStream) stopIfFree() {
 	if !stream.running.TryLock() {
 		return
 	}
 	defer stream.running.Unlock()
 	defer func() {
-		if p := recover(); p != nil { // an iterator that goes on after the end of its loop
+		if p := recover(); p != nil { // an iterator that yields after yield has returned false
 			stream.streams.onPanic(stream.call, traceback.OfPanic(p))
 		}
 	}()
@@ -190,8 +191,8 @@ func (s *streamTable) endByID(id string) {
 	}
 }
 
-// leave is called when a connection has ended, also while calls from it run: its streams end after
-// a while, unless another connection asks for their items.
+// leave is called when a connection has ended, even if its calls still run.  Its streams end after
+// linger, unless another connection claims them.
 func (s *streamTable) leave(c *streamOwner) {
 	c.gone.Store(true)
 	var ended []*servedStream
@@ -222,7 +223,7 @@ func (s *streamTable) expire(stream *servedStream) {
 	}
 }
 
-// close ends all streams, and those that may come.
+// close ends all streams and rejects new ones.
 func (s *streamTable) close() {
 	s.mu.Lock()
 	s.closed = true

@@ -7,11 +7,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// answerUnread answers a request that could not be read: the client gets an exception that says
-// why, and that the method did not run. It reads the rest of the request first, since a client that
-// still writes would find the connection closed instead. On a plain connection it answers only
-// messages that are too large: other mistakes end the connection, as with Pyro5. False means that
-// nothing was answered and the connection has to end.
+// answerUnread answers a request that could not be read with an exception that gives the reason and
+// marks the call as not executed.  It first discards the rest of the request, since a client that
+// is still writing would otherwise see a closed connection.  On a plain connection it answers only
+// oversized messages; other errors close the connection, as in Pyro5.  It returns false if nothing
+// was answered and the connection must end.
 func (dp *dispatcher) answerUnread(err error) bool {
 	e, ok := errors.AsType[*wire.UnreadError](err)
 	if !ok || e.Type != wire.MsgInvoke || e.Left > wire.MaxSendBytes || !wire.IsTooLarge(err) && dp.conn.sendNotice.Load() == nil {

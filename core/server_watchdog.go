@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// methodSpeed says whether a method is short enough to be run by the goroutine that reads requests.
+// methodSpeed tracks whether a method is short enough for the leader to run it inline.
 //
-// calls counts the measured calls up from -calmCalls, where each long one sets it back to. The
-// method counts as short once it is 0 or more.
+// A slow call sets calls to -calmCalls, and each timed short call adds one.  The method counts as
+// short while calls is not negative.
 type methodSpeed struct{ calls atomic.Int32 }
 
 const (
@@ -18,11 +18,11 @@ const (
 	calmCalls = 64
 )
 
-// timedCalls says how often a call beside the leading goroutine is measured: one in TimedCalls,
-// since looking at the clock takes a part of a short call.
+// timedCalls is the sampling rate: one in timedCalls asynchronous calls is timed, because reading
+// the clock is a noticeable part of a short call.
 const timedCalls = 4
 
-// newMethodSpeed returns the pace of a method that has not run yet.
+// newMethodSpeed returns the state of a method that has not run yet.
 func newMethodSpeed(isLong bool) *methodSpeed {
 	p := new(methodSpeed)
 	if isLong {
@@ -34,10 +34,10 @@ func newMethodSpeed(isLong bool) *methodSpeed {
 // isShort reports whether the method counts as short.
 func (p *methodSpeed) isShort() bool { return p.calls.Load() >= 0 }
 
-// tookLong is for what the watchdog found.
+// tookLong records a slow call.
 func (p *methodSpeed) tookLong() { p.calls.Store(-calmCalls) }
 
-// took is for what was measured.
+// took records the duration of a timed call.
 func (p *methodSpeed) took(d time.Duration) {
 	if d > shortCall {
 		p.tookLong()
@@ -46,42 +46,41 @@ func (p *methodSpeed) took(d time.Duration) {
 	}
 }
 
-// leaderStatus is what a connection and the watchdog tell each other.
+// leaderStatus is the state that a [muxServer] shares with the watchdog.
 type leaderStatus struct {
-	// running is the number of the call that the leading goroutine runs; 0 if it runs none. Both
-	// that goroutine and the one that takes over try to set it back to 0: the one that succeeds
-	// leads.
+	// running is the number of the call that the leader runs, or 0.  The leader and the watchdog
+	// both try to swap it back to 0.  If the watchdog wins, it starts a new leader.
 	running atomic.Uint64
-	// crowded is set when several requests were answered together since the watchdog looked.
+	// crowded is set if several requests were answered together since the last check.
 	crowded atomic.Bool
-	// onStall is called when a call takes long.
+	// onStall is called if a call spans two checks.
 	onStall func(number uint64)
 
-	seen    uint64      // Running at the last look
+	seen    uint64      // running at the last check
 	watched atomic.Bool // changes under the lock of the watchdog
 }
 
-// watchdog finds calls that keep the goroutine that leads a connection from reading the next
-// request. It looks only at connections on which a call ran since it looked last, and runs only
-// while there are any: a thousand idle clients cost it nothing.
+// watchdog finds slow calls that keep a connection's leader from reading the next request.  It
+// checks only connections that ran a call since the last check, and its goroutine runs only while
+// there are any, so idle clients cost nothing.
 type watchdog struct {
-	// group has the goroutines of the daemon.
+	// group counts the daemon's goroutines.
 	group *sync.WaitGroup
 
 	mu     sync.Mutex // guards what follows
 	active bool
-	conns  []*leaderStatus // those that are watched
+	conns  []*leaderStatus // the watched connections
 }
 
 const (
 	watchInterval = time.Millisecond
-	calmInterval  = 10 * time.Millisecond // while clients make one call at a time: a timer that is about to fire costs each of their calls a few µs
+	calmInterval  = 10 * time.Millisecond // for clients that make one call at a time: an imminent timer costs each call a few µs
 )
 
-// isWatched reports whether the watchdog looks at Running.
+// isWatched reports whether the watchdog checks l.
 func (l *leaderStatus) isWatched() bool { return l.watched.Load() }
 
-// add is called by the leader after it has set Running, if the connection is not watched.
+// add watches a connection.  The leader calls it after setting running.
 func (w *watchdog) add(l *leaderStatus) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -92,11 +91,11 @@ func (w *watchdog) add(l *leaderStatus) {
 	w.conns = append(w.conns, l)
 	if !w.active {
 		w.active = true
-		w.group.Go(w.watch) // the connection is a part of it as well
+		w.group.Go(w.watch) // safe: the connection holds the WaitGroup
 	}
 }
 
-// remove makes sure that nobody takes the lead of a connection any more.
+// remove stops watching a connection for good, so that no new leader is started.
 func (w *watchdog) remove(l *leaderStatus) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -119,8 +118,8 @@ func (w *watchdog) watch() {
 	}
 }
 
-// check takes the lead from goroutines whose call was there the last time, too. It reports whether
-// there are calls, and whether some may wait for others.
+// check replaces the leaders that were running the same call at the last check.  It reports whether
+// any call is running, and whether any connection is crowded.
 func (w *watchdog) check() (calls, crowded bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -131,7 +130,8 @@ func (w *watchdog) check() (calls, crowded bool) {
 		}
 		number := l.running.Load()
 		if number == 0 {
-			// A leader that sets Running from now on sees that it is not watched, or is seen here.
+			// A leader that sets running from now on either sees that it is not watched, or is seen
+			// here.
 			l.watched.Store(false)
 			if number = l.running.Load(); number == 0 {
 				return true
@@ -148,8 +148,8 @@ func (w *watchdog) check() (calls, crowded bool) {
 	return calls, crowded
 }
 
-// stop reports whether to stop watching, since no call has run since the last look.  So a call that
-// comes alone wakes the process twice.
+// stop reports whether the goroutine should end, because no connection is watched.  A lone call
+// thus wakes the process twice.
 func (w *watchdog) stop() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

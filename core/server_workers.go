@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// workerPool runs functions on goroutines that it uses again.  The stack of a new goroutine is small,
-// and to grow it for a method and shrink it afterwards costs as much as a short method itself.
-// Workers is safe for concurrent use.
+// workerPool runs functions on reused goroutines.  A new goroutine's stack is small, and growing it
+// costs as much as a short method.  It is safe for concurrent use.
 type workerPool struct {
-	mark stackMark // that the functions run below
+	mark stackMark // the functions run below it
 
 	mu     sync.Mutex    // guards what follows
-	idle   []chan func() // one for each goroutine that waits; the latest to finish is the last
-	timer  *time.Timer   // calls dismiss; nil if that is not planned
+	idle   []chan func() // a stack with one channel for each idle worker
+	timer  *time.Timer   // calls stopIdle; nil if not armed
 	closed bool
 }
 
-// workerIdleTime is how long a goroutine waits for another function at most.
+// workerIdleTime is the longest that an idle worker is kept.
 const workerIdleTime = 250 * time.Millisecond
 
-// start runs f on a goroutine that runs nothing else meanwhile.  It does not wait.
+// start runs f on an idle worker or a new one.  It does not block.
 func (w *workerPool) start(f func()) {
 	w.mu.Lock()
 	if len(w.idle) == 0 {
@@ -44,7 +43,7 @@ func (w *workerPool) work(f func()) {
 	}
 }
 
-// park offers a goroutine for the next function.  It returns false if that is to end instead.
+// park adds a worker to the idle ones.  It returns false if the pool is closed.
 func (w *workerPool) park(next chan func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -57,7 +56,7 @@ func (w *workerPool) park(next chan func()) bool {
 	return true
 }
 
-// stopIdle ends the goroutines that wait.
+// stopIdle ends the idle workers.
 func (w *workerPool) stopIdle() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -70,8 +69,8 @@ func (w *workerPool) stopIdle() {
 	w.idle, w.timer = nil, nil
 }
 
-// close ends the goroutines that wait, and the others as soon as their functions have returned.  It
-// does not wait, so one of those functions may call it.  Go still works afterwards.
+// close ends the idle workers, and the others when their functions return.  It does not wait, so
+// such a function may call it. start still works afterwards.
 func (w *workerPool) close() {
 	w.mu.Lock()
 	w.closed = true

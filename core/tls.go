@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 )
 
-// serverTLS makes a connection speak TLS, from its first read or write on.  With TLSOptional that
-// is for chooseTLS.
+// serverTLS wraps nc in TLS if the daemon requires it.  With TLSOptional, [dial.AcceptTLS] decides
+// later.
 func (d *Daemon) serverTLS(nc net.Conn) net.Conn {
 	if d.opts.TLS == nil || d.opts.TLSOptional {
 		return nc
@@ -18,7 +18,7 @@ func (d *Daemon) serverTLS(nc net.Conn) net.Conn {
 	return tls.Server(nc, d.opts.TLS)
 }
 
-// PeerCertificate is the certificate that the client showed and that was verified; nil without one.
+// PeerCertificate returns the client's verified certificate, or nil.
 func (i *CallInfo) PeerCertificate() *x509.Certificate {
 	if i == nil || i.TLS == nil || len(i.TLS.VerifiedChains) == 0 {
 		return nil

@@ -21,8 +21,8 @@ const (
 	annotationTraceState  = "PCTS"
 )
 
-// TraceContext is the place of a call in a distributed trace (W3C Trace Context,
-// https://www.w3.org/TR/trace-context/).  The zero value is none.
+// TraceContext holds the headers of W3C Trace Context (https://www.w3.org/TR/trace-context/), which
+// place a call in a distributed trace.  The zero value means no trace.
 type TraceContext struct {
 	Parent string // header traceparent
 	State  string // header tracestate; empty if there is none
@@ -58,8 +58,8 @@ func (t TraceContext) Valid() bool {
 	return true
 }
 
-// Sendable returns t as it may travel: none if it is not valid, and without a State that is too
-// long or has other than ASCII characters.
+// Sendable returns what may be propagated of t: the zero value if t is not valid, and no State if
+// that is too long or not ASCII.
 func (t TraceContext) Sendable() TraceContext {
 	if !t.Valid() {
 		return TraceContext{}
@@ -70,35 +70,35 @@ func (t TraceContext) Sendable() TraceContext {
 	return t
 }
 
-// traceFromMap returns the trace context in annotations; zero if there is none, or none that is valid.
+// traceFromMap returns the trace context in annotations, or zero if it is missing or invalid.
 func traceFromMap(annotations map[string][]byte) TraceContext {
 	return TraceContext{Parent: string(annotations[annotationTraceParent]), State: string(annotations[annotationTraceState])}.Sendable()
 }
 
-// traceFromWire is In for annotations as a message has them.
+// traceFromWire is traceFromMap for annotations in wire format.
 func traceFromWire[T string | []byte](annotations T) TraceContext {
 	parent, _ := wire.FindAnnotation(annotations, annotationTraceParent)
 	state, _ := wire.FindAnnotation(annotations, annotationTraceState)
 	return TraceContext{Parent: string(parent), State: string(state)}.Sendable()
 }
 
-// WithTraceContext returns a context whose calls carry t, to servers of any kind: in annotations
-// PCTP and PCTS.  As the standard demands, a Parent that is no traceparent counts as none, and a
-// State without a Parent, of more than 4 KiB or with other than ASCII characters is left out.  With
-// the zero value calls carry none.
+// WithTraceContext returns a context whose calls propagate t to any kind of server, in the
+// annotations PCTP and PCTS. As the standard requires, an invalid Parent counts as none, and State
+// is dropped if there is no Parent, or if it exceeds 4 KiB or is not ASCII. The zero value turns
+// propagation off.
 func WithTraceContext(ctx context.Context, t TraceContext) context.Context {
 	ctx, out := extendCallMeta(ctx)
 	out.setTrace(t)
 	return ctx
 }
 
-// TraceContextFrom returns what calls with ctx carry: what [WithTraceContext] set, or in a method
-// that of the call it serves; zero if there is none.
+// TraceContextFrom returns the trace context that calls with ctx propagate: the one from
+// [WithTraceContext], or inside a method that of the served call.  It is zero if there is none.
 func TraceContextFrom(ctx context.Context) TraceContext {
 	return traceFromWire(callMetaFrom(ctx).annotations)
 }
 
-// traceID is for logs; the zero Attr, which they leave out, if there is none.
+// traceID returns the log attribute "trace_id", or the zero Attr, which handlers omit.
 func (c *servedCall) traceID() slog.Attr {
 	if id := traceFromMap(c.info.Annotations).TraceID(); id != "" {
 		return slog.String("trace_id", id)

@@ -1,5 +1,5 @@
-// Package auth has checks of clients for [core.DaemonOptions.ValidateHandshake]: where they come
-// from, what they know, what they can sign, what certificate they show.
+// Package auth authenticates clients for [core.DaemonOptions.ValidateHandshake]: by address, shared
+// secret, password, signed token or mTLS certificate.
 //
 //	users, err := auth.NewPasswords(auth.PasswordOptions{File: "users"})
 //	...
@@ -32,21 +32,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
-// Check judges a new client, by its handshake and by the [core.CallInfo] of ctx.  Its error refuses
-// the client, who gets the text.  A check that knows who the client is says so by
+// Check authenticates a new client by its handshake and the [core.CallInfo] of ctx.  An error
+// refuses the client, which gets its text.  A check that identifies the client calls
 // [core.SetPrincipal].
 type Check func(ctx context.Context, handshake any) error
 
-// Denied is the refusal of a client who is not told why: the text is "access denied" for all
-// reasons.  The client has a [core.ErrNotAdmitted].
+// Denied is a refusal that hides its reason from the client, which sees only "access denied".  A Go
+// client's error matches [core.ErrAccessDenied] and [core.ErrNotAdmitted].
 type Denied struct {
 	Reason string // for the log
 }
 
-// Error is what the client is told.
+// Error returns the text for the client.
 func (*Denied) Error() string { return "access denied" }
 
-// LogValue is what the log is told.
+// LogValue returns the text for the log, with the reason.
 func (d *Denied) LogValue() slog.Value { return slog.StringValue(d.Error() + ": " + d.Reason) }
 
 func denied(format string, args ...any) error { return &Denied{fmt.Sprintf(format, args...)} }
@@ -58,7 +58,7 @@ func Require(checks ...Check) func(ctx context.Context, handshake any) (any, err
 	return func(ctx context.Context, handshake any) (any, error) { return "hello", check(ctx, handshake) }
 }
 
-// All passes clients that pass each of the checks, which are made in this order until one fails.
+// All accepts clients that pass every check.  It stops at the first failure.
 func All(checks ...Check) Check {
 	return func(ctx context.Context, handshake any) error {
 		for _, check := range checks {
@@ -70,8 +70,8 @@ func All(checks ...Check) Check {
 	}
 }
 
-// Any passes clients that pass one of the checks, which are made in this order until one succeeds.
-// Without checks nobody passes.
+// Any accepts clients that pass at least one check.  It stops at the first success, and accepts
+// nobody if there are no checks.
 func Any(checks ...Check) Check {
 	return func(ctx context.Context, handshake any) error {
 		principal := principalOf(ctx)
@@ -103,8 +103,8 @@ func principalOf(ctx context.Context) string {
 	return ""
 }
 
-// From passes clients with an address in one of the networks ("10.0.0.0/8", "2001:db8::/32", or an
-// address alone); the word "unix" stands for those of unix sockets.
+// From accepts clients whose address is in one of the networks: "10.0.0.0/8", "2001:db8::/32", a
+// single address, or "unix" for Unix sockets.
 func From(networks ...string) (Check, error) {
 	var prefixes []netip.Prefix
 	unix := false
@@ -151,9 +151,9 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	return p.Masked(), nil
 }
 
-// Secret passes clients that know one of the secrets: several while one replaces another.  What a
-// secret has before its first colon is the client's name, and becomes its principal:
-// "billing:9fK2…" is that of billing.
+// Secret accepts clients that know one of the shared secrets.  Several allow rotation.  The part of
+// a secret before its first colon becomes the client's principal: "billing:9fK2…" identifies
+// billing.
 func Secret(secrets ...string) (Check, error) {
 	if len(secrets) == 0 || slices.Contains(secrets, "") {
 		return nil, errors.New("auth: the secret is empty")
@@ -164,7 +164,7 @@ func Secret(secrets ...string) (Check, error) {
 	}
 	return func(ctx context.Context, handshake any) error {
 		given, ok := field(handshake, "secret")
-		// Hashes have one length, so that the time tells nothing, not even the secret's length.
+		// Comparing hashes takes constant time, and hides even the secret's length.
 		hash, known := sha256.Sum256([]byte(given)), 0
 		for _, h := range hashes {
 			known |= subtle.ConstantTimeCompare(hash[:], h[:])
@@ -191,10 +191,10 @@ func SecretName(secret string) string {
 	return textfile.Trim(name)
 }
 
-// Certificate passes clients that show a certificate with one of the names: a DNS name, an e-mail
-// address, a URI, or, of a certificate without any of these, its common name.  The name becomes the
-// client's principal.  The daemon's TLS configuration decides which authorities are trusted;
-// without a client's certificate there, nobody passes.
+// Certificate accepts mTLS clients whose certificate has one of the names: a DNS name, an e-mail
+// address, a URI, or its common name if it has none of these.  The name becomes the client's
+// principal.  The daemon's TLS configuration decides which CAs are trusted; if it asks for no
+// client certificate, nobody passes.
 func Certificate(names ...string) Check {
 	names = slices.Clone(names)
 	return func(ctx context.Context, _ any) error {
@@ -231,8 +231,8 @@ func NameOf(cert *x509.Certificate) string {
 	return cmp.Or(names...)
 }
 
-// Named passes everybody.  It makes the name of a client's certificate its principal ([NameOf]),
-// unless an earlier check knew who the client is.
+// Named accepts everybody.  It makes the name of the client's certificate its principal ([NameOf]),
+// unless an earlier check has set one.
 func Named(ctx context.Context, _ any) error {
 	if principalOf(ctx) == "" {
 		core.SetPrincipal(ctx, NameOf(core.CallInfoFrom(ctx).PeerCertificate()))
@@ -240,7 +240,7 @@ func Named(ctx context.Context, _ any) error {
 	return nil
 }
 
-// field returns a text of the handshake: of a dict the item, of anything else the text that it is.
+// field returns the named text of a dict handshake, or the handshake itself if it is a text.
 func field(handshake any, name string) (string, bool) {
 	if dict, ok := handshake.(map[string]any); ok {
 		return text(dict[name])

@@ -25,8 +25,8 @@ const (
 	maxIterations     = 10_000_000
 	saltBytes         = 16
 	maxPassword       = 1 << 10
-	// maxHashing is how many passwords are hashed at a time: who guesses gets no more of the
-	// processors.
+	// maxHashing limits concurrent password hashes, and so the processors that a brute-force
+	// attempt can occupy.
 	maxHashing = 2
 
 	hashScheme = "pbkdf2-sha256"
@@ -37,22 +37,22 @@ var hashEncoding = base64.NewEncoding("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmno
 
 // PasswordOptions set up [Passwords].
 type PasswordOptions struct {
-	// File has a line for each user, NAME:HASH; empty lines and those that begin with # mean
-	// nothing.  A hash is what [HashPassword] and Python's passlib (passlib.hash.pbkdf2_sha256)
-	// write.  Changes of the file hold from the next client on; while it cannot be read, what was
-	// read before does.  Once it has only comments, nobody is admitted.
+	// File has a line NAME:HASH for each user.  Empty lines and lines that begin with # are
+	// ignored.  Hashes are those of [HashPassword] and Python's passlib.hash.pbkdf2_sha256.  A
+	// change of the file applies to the next client.  While it is unreadable, the previous content
+	// stays valid.  Once it has only comments, nobody is admitted.
 	File string
-	// Logger gets what is wrong with a file that changed; nil discards it.
+	// Logger gets the errors of reloading the file.  Nil discards them.
 	Logger *slog.Logger
 }
 
-// Passwords checks users and their passwords ("user" and "password" in the handshake).  A password
-// is hashed when a user comes with it for the first time; to try many takes the guesser's time, not
-// all of the server's.
+// Passwords authenticates users by "user" and "password" in the handshake.  A correct password is
+// cached, so only its first use costs a slow hash.  Concurrent hashes are limited, so guessing
+// cannot occupy the whole server.
 type Passwords struct {
 	opts    PasswordOptions
 	hashing chan struct{} // a token for each hash that is being computed
-	memory  [32]byte      // key of what is remembered of passwords that were right
+	memory  [32]byte      // key for the cache of correct passwords
 
 	mu     sync.Mutex // protects what follows
 	seen   fs.FileInfo
@@ -87,7 +87,7 @@ func NewPasswords(opts PasswordOptions) (*Passwords, error) {
 	return p, nil
 }
 
-// HashPassword returns what stands behind the name in a file of [PasswordOptions].
+// HashPassword returns the HASH for a line of [PasswordOptions].File.
 func HashPassword(password string) (string, error) {
 	if password == "" || len(password) > maxPassword {
 		return "", fmt.Errorf("auth: password of %d bytes: want 1 to %d", len(password), maxPassword)
@@ -124,7 +124,7 @@ func (p *Passwords) Check(ctx context.Context, handshake any) error {
 	u := p.current()
 	h, known := u.hashes[name]
 	if !known {
-		h = u.slow // so that the time does not tell which users there are
+		h = u.slow // so that timing does not reveal which users exist
 	}
 	mac := sign(p.memory[:], name+"\x00"+password)
 	if known && u.remembers(name, mac) {
@@ -143,7 +143,7 @@ func (p *Passwords) Check(ctx context.Context, handshake any) error {
 	return nil
 }
 
-// hash computes a hash when it is its turn, or fails when ctx ends before.
+// hash computes a hash once fewer than maxHashing are running.  It fails if ctx ends first.
 func (p *Passwords) hash(ctx context.Context, h hash, password string) ([]byte, error) {
 	select {
 	case p.hashing <- struct{}{}:
@@ -186,8 +186,7 @@ func (p *Passwords) current() *users {
 	return p.users
 }
 
-// readLocked reads the file, and looks at it before that, so that a change meanwhile is seen the
-// next time.
+// readLocked reads the file.  It stats it first, so that a concurrent change is seen the next time.
 func (p *Passwords) readLocked() error {
 	info, err := os.Stat(p.opts.File)
 	if err != nil {

@@ -21,8 +21,8 @@ const (
 	defaultSkew = 30 * time.Second
 	minKeyBytes = 16
 	maxToken    = 512
-	// maxRemembered bounds the tokens that are remembered at a time, some 100 bytes each.  Only who
-	// has a key makes more.
+	// maxRemembered limits the replay cache, at about 100 bytes a token.  Only holders of a key can
+	// fill it.
 	maxRemembered = 1 << 18
 )
 
@@ -42,7 +42,7 @@ func (s Signer) Credentials(context.Context) (any, error) {
 	return map[string]any{"token": token}, err
 }
 
-// Token returns a token that is good now, and once.
+// Token returns a single-use token that is valid now.
 func (s Signer) Token() (string, error) { return s.TokenFor("") }
 
 // TokenFor is Token for one server, which checks it with [ForAudience].  That server cannot replay
@@ -79,9 +79,9 @@ type TokenOptions struct {
 	Skew time.Duration
 }
 
-// Tokens checks tokens of clients ("token" in the handshake): each is good once, and only around
-// the time at which it was made.  That holds for one server; another one with the same keys does
-// not know which tokens were used.
+// Tokens checks signed tokens ("token" in the handshake).  Each is valid once, and only close to
+// the time at which it was made.  Replay protection is per server: another server with the same
+// keys does not know which tokens were used.
 type Tokens struct {
 	keys map[string][]byte
 	skew time.Duration

@@ -1,4 +1,5 @@
-// Package certs reads the certificates of one side of TLS from files that may change.
+// Package certs loads the TLS certificates of a client or server from files, and reloads them when
+// the files change.
 package certs
 
 import (
@@ -21,27 +22,28 @@ import (
 // Options name the PEM files; Pyro5's settings that mean the same are in
 // brackets.
 type Options struct {
-	// Cert is the own certificate, followed by those of authorities in between [SSL_SERVERCERT,
-	// SSL_CLIENTCERT].  A server needs one; empty means a client that shows none.
+	// Cert is this side's certificate, followed by intermediate CAs [SSL_SERVERCERT,
+	// SSL_CLIENTCERT].  A server needs one.  A client without one presents none.
 	Cert string
 	// Key is the private key of Cert, without a passphrase [SSL_SERVERKEY, SSL_CLIENTKEY].  Empty
 	// means that Cert holds it, too.
 	Key string
-	// CA is a file, or a directory of files, with the authorities that sign certificates of the
-	// other side [SSL_CACERTS].  Empty means the system's for a client, and for a server that it
-	// asks clients for no certificate; with it clients must show one [SSL_REQUIRECLIENTCERT].
+	// CA is a file, or a directory of files, with the CAs that sign the peer's certificates
+	// [SSL_CACERTS].  On a server it enables mTLS: clients must present a certificate
+	// [SSL_REQUIRECLIENTCERT].  If it is empty, a client uses the system's CAs, and a server asks
+	// for no certificate.
 	CA string
-	// CheckCert, if not nil, judges the own certificate.  One that it refuses is not used: the last
-	// good one holds.
+	// CheckCert, if not nil, validates this side's certificate.  If it fails, the last good one
+	// stays in use.
 	CheckCert func(*x509.Certificate) error
-	// Logger gets what is wrong with files that changed; nil discards it.
+	// Logger gets the errors of reloading.  Nil discards them.
 	Logger *slog.Logger
 }
 
-// Files are certificates in files that may change: each handshake uses what the files hold then,
-// so that a certificate is renewed, and an authority added or dropped, without a restart.
-// Connections that are open stay.  While changed files cannot be used (a certificate without its
-// key, say) the last good ones hold.  Safe for concurrent use.
+// Files are certificates that reload.  Each handshake uses the files' current content, so
+// certificates and CAs can be rotated without a restart.  Open connections are not affected.  While
+// the files are unusable (a certificate without its key, say), the last good ones stay in use.
+// Files is safe for concurrent use.
 type Files struct {
 	opts Options
 
@@ -71,8 +73,8 @@ func Open(opts Options) (*Files, error) {
 	return f, nil
 }
 
-// Config returns the configuration of the next handshake, for core.ProxyOptions.TLSSource.  It is
-// not to be changed.
+// Config returns the configuration for the next handshake, as core.ProxyOptions.TLSSource needs it.
+// The caller must not modify it.
 func (f *Files) Config() *tls.Config {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,9 +93,8 @@ func (f *Files) Server() *tls.Config {
 	}
 }
 
-// Certificates returns those of the next handshake, for example to tell when they expire: the own
-// one, followed by those of authorities in between, and the authorities in [Options].CA.
-// They are not to be changed.
+// Certificates returns the certificates of the next handshake, for example to check when they
+// expire: this side's chain, and the CAs in [Options].CA. The caller must not modify them.
 func (f *Files) Certificates() (own, authorities []*x509.Certificate) {
 	config := f.Config()
 	f.mu.Lock()
@@ -151,15 +152,14 @@ func (f *Files) stat() ([]fs.FileInfo, error) {
 	return infos, nil
 }
 
-// readLocked reads the files.  They are looked at before that, so that a change meanwhile is seen
-// the next time.
+// readLocked reads the files.  It stats them first, so that a concurrent change is seen the next
+// time.
 func (f *Files) readLocked() error {
 	seen, err := f.stat()
 	if err != nil {
 		return err
 	}
-	// No session is resumed: a resumed one would outlive the authority that its client was trusted
-	// for.
+	// No session resumption: a resumed session would outlive the removal of its client's CA.
 	c := &tls.Config{MinVersion: tls.VersionTLS12, SessionTicketsDisabled: true}
 	if f.opts.Cert != "" {
 		pair, err := readKeyPair(f.opts.Cert, f.opts.Key)

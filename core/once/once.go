@@ -1,9 +1,9 @@
-// Package once remembers the results of calls that have numbers, so that each runs once.  Every
-// [core.Daemon] does it for methods with the contract [expose.Once].
+// Package once deduplicates calls by their idempotency keys.  Every [core.Daemon] uses it for
+// methods with the contract [expose.Once].
 //
-// An agent whose host has died begins again at another one, and makes calls again that it has made
-// already.  These have the numbers that they had.  A call that comes again gets the first result.
-// One that the agent has left behind is refused: it comes from a host that has lost the agent.
+// An agent whose host has died restarts on another one, and repeats calls with the same keys.  A
+// repeated call gets the first result.  A call below the session's floor is rejected, because it
+// comes from a host that has lost the agent.
 package once
 
 import (
@@ -23,15 +23,15 @@ const (
 	maxBytes    = 64 << 20  // of results
 )
 
-// Annotation is the id of the annotation that has the number of a call: session, sequence number
+// Annotation is the id of the annotation with a call's idempotency key: session, sequence number
 // and floor, big-endian.
 const Annotation = "PCSQ"
 
-// Number is what tells a call from all others, and is the same each time that the call is sent.
+// Number is an idempotency key.  It is unique to a call, and the same in each attempt.
 type Number struct {
 	Session  [16]byte // random
 	Sequence uint64   // in the session, from 1
-	Floor    uint64   // nobody sends calls of the session again whose numbers are less
+	Floor    uint64   // calls of the session with lower numbers are never sent again
 }
 
 const numberBytes = len(Number{}.Session) + 8 + 8
@@ -46,8 +46,8 @@ func Parse(data []byte) (n Number, err error) {
 	return n, nil
 }
 
-// Memory has the results of the numbered calls of an object.  The zero value is ready, and safe for
-// concurrent use.
+// Memory holds the results of an object's calls by idempotency key.  The zero value is ready, and
+// safe for concurrent use.
 type Memory struct {
 	mu       sync.Mutex // guards what follows
 	sessions map[[16]byte]*list.Element
@@ -63,7 +63,7 @@ type session struct {
 	bytes int // of their results
 }
 
-// result is what a call came to.  done is closed when value and err are there.
+// result is the outcome of a call. done is closed once value and err are set.
 type result struct {
 	done  chan struct{}
 	value []byte // encoded, since the object may change what it has returned
@@ -71,8 +71,8 @@ type result struct {
 	bytes int // of value, as far as they are counted; guarded by Memory.mu
 }
 
-// Run returns what a call came to, whose number is in an annotation.  It runs the method if the
-// call is new.
+// Run returns the result of the call whose idempotency key is in number, the data of [Annotation].
+// It runs method only if the key is new.
 func (m *Memory) Run(ctx context.Context, number []byte, method func(context.Context) (any, error)) (any, error) {
 	n, err := Parse(number)
 	if err != nil {
@@ -97,8 +97,8 @@ func (m *Memory) Run(ctx context.Context, number []byte, method func(context.Con
 	return python.Msgpack{}.ParseValue(r.value)
 }
 
-// finish runs the method.  It may panic, which is a result like any other: the daemon tells it to
-// the first caller.
+// finish runs the method.  If that panics, the first caller gets the panic from the daemon, and
+// repeated calls get a RuntimeError.
 func (r *result) finish(ctx context.Context, method func(context.Context) (any, error)) {
 	r.err = python.RuntimeError.New("the method has panicked")
 	defer close(r.done)
@@ -154,7 +154,8 @@ func (m *Memory) sessionLocked(id [16]byte, now time.Time) *session {
 	return s
 }
 
-// forgetLocked ends sessions that are old, or too many.  The latest one stays.
+// forgetLocked evicts idle sessions, and the least recently used ones beyond the limits.  The
+// latest one stays.
 func (m *Memory) forgetLocked(now time.Time) {
 	for first := m.order.Front(); first != m.order.Back(); first = m.order.Front() {
 		s := first.Value.(*session)

@@ -1,7 +1,7 @@
-// Package pipeline sends requests that others have encoded to an object, many at a time.  The
-// object's server answers them one after the other, in the order in which they were sent.
+// Package pipeline pipelines encoded requests to one object: it sends many without waiting, and the
+// server answers them in the order in which they were sent.
 //
-// It is for programs that put calls of many clients in one order.  Others use [core.Proxy].
+// It is for programs that impose one order on the calls of many clients.  Others use [core.Proxy].
 package pipeline
 
 import (
@@ -25,8 +25,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// annotationForwarded is in the CONNECT of a node that passes calls on.  A node that gets it passes
-// nothing on, so that no call goes in circles.
+// annotationForwarded marks the CONNECT of a node that forwards calls.  The receiver does not
+// forward again, which prevents loops.
 const annotationForwarded = "PCFW"
 
 // defaultSilence is how long a server may take nothing of what is sent to it.
@@ -145,8 +145,8 @@ func (c *Conn) handshake(data any) error {
 // Metadata returns what the object offers.
 func (c *Conn) Metadata() core.Metadata { return c.meta }
 
-// Send sends requests.  If it fails the server may have got some of them, and the connection is of
-// no more use.
+// Send sends requests.  After an error the server may have received some of them, and the
+// connection is unusable.
 func (c *Conn) Send(requests ...*Request) error {
 	c.unanswered.Add(int64(len(requests)))
 	out := c.wire.Out[:0]
@@ -155,8 +155,8 @@ func (c *Conn) Send(requests ...*Request) error {
 		if out, err = c.appendRequest(out, r); err != nil {
 			return fmt.Errorf("pipeline: send %s: %w", r.Method(), err)
 		}
-		// A server that waits for several sockets at once does not see that a record of TLS had
-		// more than one request.
+		// A server that selects on several sockets does not notice a second request in the same TLS
+		// record.
 		if c.secure || len(out) >= wire.FlushBytes {
 			if _, err := c.wire.Write(out); err != nil {
 				return fmt.Errorf("pipeline: send: %w", err)

@@ -30,8 +30,8 @@ func (r *Request) argumentBytes() []byte {
 	return r.argument.payload
 }
 
-// NewRequest returns a call of a method.  It is encoded by marshal, which tells the most of
-// Python's types apart and which every server has.
+// NewRequest returns a call of a method.  It is encoded with marshal, which every server has and
+// which preserves the most Python types.
 func NewRequest(method string, args ...any) (*Request, error) {
 	return NewRequestIn(python.Marshal{}, method, args...)
 }
@@ -47,11 +47,11 @@ func NewRequestIn(s python.Serializer, method string, args ...any) (*Request, er
 	return &Request{relay: r}, err
 }
 
-// ParseRequest returns the request in a message, as [core.Forwarded.Message] returns it.  The
-// message belongs to the request from then on.
+// ParseRequest returns the request in a message from [core.Forwarded.Message], and takes ownership
+// of the message.
 //
-// The server is always asked for an answer.  A stock server would run a oneway call beside those
-// that follow it, and so in no certain order.
+// The request always asks for a reply.  A stock server would run a oneway call concurrently with
+// those that follow it, and so out of order.
 func ParseRequest(message []byte) (*Request, error) {
 	m, rest, err := wire.ParseMessage(message, len(message))
 	if err == nil && (len(rest) > 0 || m.Type != wire.MsgInvoke) {
@@ -65,8 +65,8 @@ func ParseRequest(message []byte) (*Request, error) {
 		return nil, fmt.Errorf("pipeline: request: %w", err)
 	}
 	m.Flags &^= wire.FlagOneway
-	// These are about one attempt at a call: until when its client waits, and the number that it has
-	// on the client's connection.
+	// These belong to one attempt: the client's deadline, and the call's id on the client's
+	// connection.
 	m.Annotations = without(m.Annotations, wire.AnnotationDeadline, wire.AnnotationCallID)
 	m.Seq = 0
 	r, err := relay.Read(m, s, time.Time{})
@@ -98,7 +98,7 @@ func (r *Request) Method() string { return r.relay.Method() }
 // reads an attribute.
 func (r *Request) Methods() []string { return r.relay.Methods() }
 
-// Bytes returns the size of the request, about.
+// Bytes returns the approximate size of the request.
 func (r *Request) Bytes() int {
 	return wire.HeaderBytes + len(r.relay.Annotations) + len(r.relay.Payload) + len(r.argumentBytes())
 }
@@ -126,8 +126,9 @@ func Annotate(message []byte, id string, data []byte) ([]byte, error) {
 // afterArgument ends a request in marshal: it is the empty dict of keyword arguments.
 const afterArgument = "{0"
 
-// appendHead appends all that comes before r.argumentBytes() in the message for an object.  Nothing in it
-// can be the target of a marshal reference, so those inside of the argument keep their numbers.
+// appendHead appends all that comes before r.argumentBytes() in the message for an object.  Nothing
+// in it can be the target of a marshal reference, so those inside of the argument keep their
+// numbers.
 func (r *Request) appendHead(dst []byte, object string) ([]byte, error) {
 	start := len(dst)
 	dst, _ = wire.BeginMessage(dst, nil) // it fails only for annotations

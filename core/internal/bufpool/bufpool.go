@@ -1,16 +1,15 @@
-// Package bufpool keeps the memory of large messages for the next ones.  To have it allocated and
-// cleared anew costs more than to send it.
+// Package bufpool reuses the buffers of large messages.  Allocating and zeroing such a buffer costs
+// more than sending it.
 package bufpool
 
 import "sync"
 
-// largeBuffers keeps buffers of large messages for the next ones.
 var largeBuffers sync.Pool
 
 // maxLargeBuffer is the size above which a buffer is left to the garbage collector.
 const maxLargeBuffer = 16 << 20
 
-// GetLarge returns an empty buffer with room for n bytes if one is kept, else nil.
+// GetLarge returns an empty pooled buffer with room for n bytes, or nil.
 func GetLarge(n int) []byte {
 	p, _ := largeBuffers.Get().(*[]byte)
 	switch {
@@ -26,7 +25,8 @@ func GetLarge(n int) []byte {
 // keepBufferBytes is the size past which a buffer is not kept by its connection.
 const keepBufferBytes = 64 << 10
 
-// KeepLarge keeps a large buffer that nobody uses any more, and returns what its owner has instead.
+// KeepLarge takes a buffer whose content is no longer needed, and returns what its owner keeps: the
+// emptied buffer if it is small, and nil if it went to the pool.
 func KeepLarge(b []byte) []byte {
 	if cap(b) <= keepBufferBytes {
 		return b[:0]
@@ -39,8 +39,8 @@ func KeepLarge(b []byte) []byte {
 // have.
 const keepSmallBytes = 2 << 10
 
-// KeepSmall is KeepLarge for an owner of which there may be thousands, such as calls that wait for
-// an event.  It has nothing instead of a buffer that grew.
+// KeepSmall is KeepLarge for owners that exist by the thousand, such as calls that wait for an
+// event.  It returns nil for any buffer that has grown.
 func KeepSmall(b []byte) []byte {
 	if b = KeepLarge(b); cap(b) > keepSmallBytes {
 		return nil
@@ -48,8 +48,7 @@ func KeepSmall(b []byte) []byte {
 	return b
 }
 
-// putLarge is a function of its own, so that the memory for its pointer is not allocated for small
-// buffers.
+// putLarge is not inlined, so that b escapes to the heap only for large buffers.
 //
 //go:noinline
 func putLarge(b []byte) {

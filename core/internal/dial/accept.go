@@ -11,9 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// AcceptTLS does the handshake of TLS as a server, if there is one, under the deadline that is set.
-// A client of Pyro that speaks without TLS is told so.  The connection goes over raw.  If TLS is
-// optional, the client decides.
+// AcceptTLS does the server's TLS handshake, if the connection uses TLS, under the current
+// deadline. raw is the underlying socket.  If TLS is optional, the client's first byte decides.
+// Otherwise a Pyro client without TLS gets a refusal that says so.
 func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Config, optional bool) (*tls.ConnectionState, error) {
 	if config != nil && optional {
 		if err := chooseTLS(c, raw, config); err != nil {
@@ -41,8 +41,8 @@ func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Conf
 // with HeaderTag.
 const recordHandshake = 0x16
 
-// chooseTLS makes a connection speak TLS if the client does.  One without TLS stays as it is, so
-// that its calls cost what they cost without the choice.
+// chooseTLS wraps the connection in TLS if the client begins a TLS handshake.  Other connections
+// stay unwrapped, so that their calls pay nothing for the option.
 func chooseTLS(c *wire.Conn, raw net.Conn, config *tls.Config) error {
 	first, err := c.In.Peek(1)
 	if err != nil || first[0] != recordHandshake {
@@ -61,6 +61,6 @@ func refusePlain(nc net.Conn) {
 		return
 	}
 	if out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnectFail, Serializer: MarshalID}, nil, payload); err == nil {
-		nc.Write(out) // as far as the client takes it
+		nc.Write(out) // best effort
 	}
 }

@@ -1,5 +1,5 @@
-// Package dial connects clients to servers: to whichever address of a host answers, and by TLS.  It
-// also says where a server is to be found.
+// Package dial establishes connections, for both ends: dialing, TLS, the payloads of CONNECT and
+// its answers, and the address that a server advertises.
 package dial
 
 import (
@@ -12,16 +12,15 @@ import (
 	"time"
 )
 
-// stagger is how long one address of a name may take before the next one is tried beside it
-// (RFC 8305, section 5: at least 100 ms).
+// stagger is the delay before the next address of a name is tried in parallel (RFC 8305, section 5:
+// at least 100 ms).
 const stagger = 100 * time.Millisecond
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Host connects to host:port.  A name with several addresses stands for several servers, or for
-// one that is reached in several ways: the addresses are tried in a random order, each a little
-// later than the one before, and the first that answers is taken.  Go's own dialer waits for each
-// of them in turn, which takes seconds if the first one is the address of a machine that is down.
+// Host connects to host:port.  It races the addresses of a name in random order with staggered
+// starts, as in Happy Eyeballs (RFC 8305), and takes the first that answers.  Go's dialer tries
+// them in turn, which takes seconds if the first belongs to a machine that is down.
 func Host(ctx context.Context, network, address string) (net.Conn, error) {
 	var dialer net.Dialer
 	host, port, err := net.SplitHostPort(address)
@@ -40,9 +39,9 @@ func Host(ctx context.Context, network, address string) (net.Conn, error) {
 	return first(ctx, dialer.DialContext, addresses)
 }
 
-// first returns the first connection to one of the addresses, of which there is at least one.
-// If all fail the error is that of one which may yet answer, rather than of one that refused.  Of
-// several that refused it is always the same one, whatever the order.
+// first returns the first connection to any of addresses, which must not be empty.  If all fail, it
+// prefers any other error to "connection refused", since that server may yet answer.  Among
+// refusals it picks the same one whatever the order.
 func first(ctx context.Context, dial dialFunc, addresses []string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type outcome struct {

@@ -32,11 +32,11 @@ func ParseRequest(v any, withObject bool) (handshake, object any, err error) {
 	return dict["handshake"], dict["object"], nil
 }
 
-// MarshalID is the serializer of what is said before the client's is known.
+// MarshalID is the serializer of refusals that are sent before the client's serializer is known.
 const MarshalID = 2
 
-// AppendRefusal encodes the text for a client with that serializer.  Before the serializer is known
-// it is marshal: a short ASCII string that is remembered, in the one form that Pyro5 sends.
+// AppendRefusal encodes the text of a CONNECTFAIL. In marshal it uses the exact form that Pyro5
+// sends: a short ASCII string with the reference flag.
 func AppendRefusal(dst []byte, serializerID uint8, text string) ([]byte, error) {
 	if serializerID == MarshalID && len(text) < 256 && wire.IsASCII(text) {
 		return append(append(dst, 'z'|0x80, byte(len(text))), text...), nil
@@ -56,7 +56,7 @@ func Metadata(methods, oneway, attrs []string) python.Dict {
 		{Key: "attrs", Value: textSet(attrs)},
 	}
 	if len(oneway) > 0 {
-		d = append(d, python.Pair{Key: "oneways", Value: textSet(oneway)}) // where Java's Pyrolite looks, which would wait for an answer without it
+		d = append(d, python.Pair{Key: "oneways", Value: textSet(oneway)}) // Java's Pyrolite reads this key, and would otherwise wait for replies
 	}
 	return d
 }

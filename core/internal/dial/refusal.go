@@ -11,13 +11,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// What servers tell clients that need not try again, where TLS does not.  Other refusals may have
-// reasons that pass.
+// Reasons of refusals.  The first two are permanent.
 const (
 	ReasonDenied = "access denied"
 	ReasonNoTLS  = "this server requires TLS (SSL)"
 
-	// These two pass.
+	// These two are temporary.
 	ReasonDraining = "server is shutting down"
 	ReasonFull     = "no free workers, increase server threadpool size"
 )
@@ -28,8 +27,8 @@ var (
 	ErrTLSRequired  = errors.New("core: " + ReasonNoTLS)
 )
 
-// IsFinal reports whether a client that could not connect for this reason need not try again before
-// somebody changes credentials, certificates or settings.
+// IsFinal reports whether a failure to connect is permanent, until credentials, certificates or
+// settings change.
 func IsFinal(err error) bool {
 	if e, ok := errors.AsType[*RefusedError](err); ok {
 		return e.Final || e.Is(ErrAccessDenied) || e.Is(ErrTLSRequired)
@@ -46,7 +45,7 @@ func IsFinal(err error) bool {
 type RefusedError struct {
 	Endpoint string
 	Reason   string
-	Final    bool // the reason is known not to pass
+	Final    bool // the reason is known to be permanent
 }
 
 func (e *RefusedError) Error() string {

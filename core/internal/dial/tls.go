@@ -116,7 +116,7 @@ func ModernTLS(c *tls.Config) *tls.Config {
 	return c
 }
 
-// BeneathTLS returns the connection that one by TLS goes over, and any other as it is.
+// BeneathTLS returns the connection underneath a TLS connection, or nc itself.
 func BeneathTLS(nc net.Conn) net.Conn {
 	if tc, ok := nc.(*tls.Conn); ok {
 		return tc.NetConn()

@@ -9,14 +9,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Is reports whether values of a type are sent item by item: functions that range takes and
-// that yield one or two values.
+// Is reports whether values of type t are sent as item streams: range-over-func iterators that
+// yield one or two values.
 func Is(t reflect.Type) bool {
 	return t != nil && t.Kind() == reflect.Func && (t.CanSeq() || t.CanSeq2())
 }
 
-// Of makes one iterator of all kinds of them.  The second value that an iterator yields is an
-// error, or makes a tuple with the first.
+// Of converts any iterator that [Is] accepts to one type.  A second yielded value is either an
+// error, or forms a tuple with the first.
 func Of(v any) iter.Seq2[any, error] {
 	switch v := v.(type) {
 	case iter.Seq2[any, error]:

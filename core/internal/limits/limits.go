@@ -1,8 +1,8 @@
-// Package limits has the limits on values in messages, which hold for every format, and the errors
-// of messages that go beyond them or are cut off.
+// Package limits defines the limits on values in messages, for every format, and the errors for
+// messages that exceed them or are truncated.
 //
-// They hold for reading, where the bytes may come from anybody, and for writing, where they turn a
-// value that contains itself into an error.
+// In decoding they guard against untrusted input.  In encoding they turn a cyclic value into an
+// error.
 package limits
 
 import (

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// barrier lets a goroutine wait until the runtime has looked for what has arrived from the network.
-// The goroutine sends itself a byte through a pipe, and waits for it in the same way as connections
-// wait: the runtime finds it together with all that has arrived before.
+// barrier blocks a goroutine until the runtime's network poller has run.  The goroutine sends
+// itself a byte through a pipe and waits for it as connections wait, so the poller finds it
+// together with everything that arrived earlier.
 type barrier struct {
 	r, w *os.File
 	raw  syscall.RawConn
@@ -17,7 +17,7 @@ type barrier struct {
 	sent bool
 }
 
-// newBarrier returns one that lets everybody pass at once if there is no pipe to be had.
+// newBarrier returns a barrier, which never blocks if no pipe is available.
 func newBarrier() *barrier {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -30,7 +30,7 @@ func newBarrier() *barrier {
 	return &barrier{r: r, w: w, raw: raw}
 }
 
-// pass waits.  One goroutine at a time does.
+// pass waits for the poller.  Only one goroutine at a time may call it.
 func (b *barrier) pass() {
 	if b.raw != nil {
 		b.sent = false

@@ -1,6 +1,6 @@
 package quota
 
-// Call is a call that runs beside its connection.  Somebody has to call End.
+// Call is a running oneway call.  Its owner must call End.
 type Call struct {
 	t  *Table
 	at *client
@@ -12,8 +12,8 @@ type waiter struct {
 	ready chan struct{}
 }
 
-// Begin waits until the client may begin one more call beside its connections.  False means that
-// done was closed before.
+// Begin waits until the client may start another oneway call.  It returns false if done is closed
+// first.
 func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
 	t := c.t
 	t.mu.Lock()
@@ -39,7 +39,7 @@ func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
 	if w.begun {
 		return Call{t, at}, true
 	}
-	w.begun = true // whoever finds it passes it over
+	w.begun = true // End skips it
 	return Call{}, false
 }
 
@@ -48,8 +48,7 @@ func (t *Table) mayBeginLocked(at *client) bool {
 	return t.calls < t.opts.Calls || t.calls < t.opts.Calls+t.opts.Calls/spare && at.oneway*len(t.clients) < t.calls
 }
 
-// End is called when the call has ended.  Of the clients that wait, the one with the fewest calls
-// is next.
+// End releases the call's share.  Of the waiting clients, the one with the fewest calls goes next.
 func (c Call) End() {
 	t := c.t
 	t.mu.Lock()

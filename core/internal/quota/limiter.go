@@ -6,8 +6,7 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// limiter is what a client may have of something, through all its connections together.  Those who
-// wait for it get it in the order in which they came.
+// limiter is a weighted FIFO semaphore that all connections of a client share.
 type limiter struct {
 	limit int
 	left  *semaphore.Weighted
@@ -17,8 +16,8 @@ func newLimiter(limit int) *limiter { return &limiter{limit, semaphore.NewWeight
 
 func (r *limiter) give(n int) { r.left.Release(int64(n)) }
 
-// take waits until there is room for n, and returns how much was taken: no more than there is in
-// all, and nothing if ctx ended.
+// take acquires n, or the whole limit if that is less, and returns the amount.  It returns 0 if ctx
+// ends first.
 func (c *Conn) take(ctx context.Context, r *limiter, n int) int {
 	n = min(n, r.limit)
 	if r.left.TryAcquire(int64(n)) {
@@ -40,11 +39,11 @@ func (c *Conn) take(ctx context.Context, r *limiter, n int) int {
 // have to be given back.
 func (c *Conn) TakeMemory(ctx context.Context, n int) int { return c.take(ctx, c.usage.memory, n) }
 
-// GiveMemory may be called after Leave, as EndBeside.
+// GiveMemory returns what TakeMemory took.  Like EndAsync, it may be called after Leave.
 func (c *Conn) GiveMemory(n int) { c.usage.memory.give(n) }
 
-// BeginAsync waits until the client may have one more call run beside a shared connection.  It
-// returns what EndBeside has to be told.
+// BeginAsync waits until the client may start another asynchronous call on a multiplexed
+// connection.  Pass the result to EndAsync.
 func (c *Conn) BeginAsync(ctx context.Context) int { return c.take(ctx, c.usage.calls, 1) }
 
 // EndAsync is called when such a call has ended.

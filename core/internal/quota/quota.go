@@ -1,27 +1,24 @@
-// Package quota divides a daemon between its clients, so that one of them cannot take what the
-// others need.
+// Package quota limits each client of a daemon and schedules clients fairly, so that one cannot
+// starve the others.
 //
-// A [Table] knows each client by its name, if the handshake has found one, or else by its host.
-// All connections of a client count together.
+// A [Table] identifies a client by the name from its handshake, or else by its host.  All
+// connections of a client count together.
 //
-// Connections are admitted up to a limit.  Beyond it there is some room for clients that have fewer
-// connections than the average.  The same holds for calls that run beside their connection.
+// Connections and oneway calls have a limit for the whole daemon, with a reserve beyond it for
+// clients that use less than the average.  Request memory, asynchronous calls and the call rate
+// have a limit for each client.
 //
-// The memory for requests and the calls that run beside shared connections have a limit for each
-// client.
+// # Fair queueing
 //
-// Calls are served in turns: a turn is what a connection does with the bytes of one read.  In a
-// daemon that has more to do than it can, a client with a thousand connections would get a thousand
-// turns for one of a client with a single connection.  So as soon as a client has more than
-// [quantum] connections and is not alone, turns are dealt out in rounds.  In each round every
-// client gets the same number, and those who want more wait for the next one.  Clients that are
-// idle cost the others nothing: when a client has been the only one with turns for some rounds, it
-// waits no more.
+// A turn is the work that a connection does with the bytes of one read.  In an overloaded daemon, a
+// client with a thousand connections would get a thousand times the turns of a client with one.  So
+// as soon as a client has more than [quantum] connections and is not alone, turns are scheduled
+// round-robin: every client gets the same number in a round, and then waits for the next.  Idle
+// clients cost nothing: a client that has been the only active one for some rounds stops waiting.
 //
-// A round must not end before the requests of the others have been seen.  The Go runtime looks for
-// what has arrived from the network when a processor has nothing else to do, or every 10 ms.  With
-// turns alone it would always have something else to do: requests that were read and wait.  So
-// whoever ends a round first waits until the runtime has looked, see [barrier].
+// A round must not end before the other clients' requests have been seen.  The Go runtime polls the
+// network only when a processor is idle, or every 10 ms, and under overload no processor is idle.
+// So the connection that ends a round first waits for the poller, see [barrier].
 package quota
 
 import (
@@ -35,71 +32,71 @@ import (
 
 const (
 	quantum   = 16                    // turns of a client in a round
-	idle      = 64                    // rounds in which only one client had turns, after which it has all others
+	idle      = 64                    // rounds with a single active client after which it stops waiting
 	spare     = 8                     // 1/spare of the connections are kept for small clients
-	longWait  = 50 * time.Millisecond // from which on a client is told that the daemon lives
-	maxCredit = time.Second           // how long a client may save up calls that it does not make
+	longWait  = 50 * time.Millisecond // shortest wait for which Conn.OnWait is called
+	maxCredit = time.Second           // burst of the rate limit
 )
 
-// Options say what clients may have.
+// Options are the limits of a [Table].
 type Options struct {
 	Conns     int // connections of all clients
 	PerClient int // connections of one client; zero means as many as there are
-	Calls     int // that run beside the connections of all clients
+	Calls     int // oneway calls of all clients
 	Rate      int // calls a second of one client; zero means any number
 	Memory    int // bytes for large requests of one client
-	Async     int // calls of one client that run beside its shared connections
+	Async     int // asynchronous calls of one client on multiplexed connections
 
-	Done   <-chan struct{} // ends all waiting for the rate
-	Slowed func()          // is called when a connection waits for more than its turn
+	Done   <-chan struct{} // ends all waits for the rate limit
+	Slowed func()          // called when a connection is throttled by a limit
 }
 
 // Table has the clients of a daemon.
 type Table struct {
 	opts    Options
-	crowded atomic.Bool // turns are dealt out in rounds
+	crowded atomic.Bool // turns are scheduled in rounds
 
 	mu       sync.Mutex // protects what follows
 	clients  map[string]*client
 	conns    int
 	large    int       // clients with more than quantum connections
-	calls    int       // that run beside connections
-	starting []*client // with connections that wait to begin such a call
+	calls    int       // running oneway calls
+	starting []*client // clients that wait to start one
 	round    uint64
-	latest   *client   // that had a turn, by now without others
-	since    uint64    // the round in which it had the first of those
-	queue    []*client // that wait for the next round
-	leading  bool      // a connection that waits is about to end the round
+	latest   *client   // the client that had the latest turn
+	since    uint64    // the round since which no other client has had one
+	queue    []*client // clients that wait for the next round
+	leading  bool      // a waiting connection is about to end the round
 
-	barrier *barrier // of the goroutine that ends the round; nil until one is needed
+	barrier *barrier // used by that connection; made on demand
 }
 
 // client is what all connections of a client have in common.
 type client struct {
 	name    string
 	conns   int
-	oneway  int       // calls that run beside its connections
-	round   uint64    // the last one in which it had turns,
-	turns   int       // and how many
-	waiting []*Conn   // for a turn, the first one first
-	paid    time.Time // until when its calls are paid for
+	oneway  int       // running oneway calls
+	round   uint64    // the latest round in which it had turns
+	turns   int       // its turns in that round
+	waiting []*Conn   // FIFO of connections that wait for a turn
+	paid    time.Time // time up to which its rate limit is used up
 	usage   *usage
 
-	starting []*waiter // to begin a call, the first one first
+	starting []*waiter // FIFO of connections that wait to start a oneway call
 }
 
-// usage is what the connections of a client use without the table's lock.
+// usage is the state of a client that its connections use without the table's lock.
 type usage struct {
 	memory *limiter // for large requests
-	calls  *limiter // that run beside shared connections
+	calls  *limiter // for asynchronous calls
 	served atomic.Uint64
 }
 
-// Conn is a connection.  A nil one is none that was admitted: it has no limits, and begins no
+// Conn is an admitted connection.  A nil Conn is a refused one: it has no limits, and starts no
 // calls.
 type Conn struct {
-	// OnWait is called when a wait takes long that is not for a turn, and what it returns is called
-	// when that ends.  It may be nil.
+	// OnWait, if not nil, is called when a limit blocks the connection, and its result when the
+	// wait is over.  Waits for a turn do not count.
 	OnWait func() (stop func())
 
 	usage *usage // set before the first call
@@ -120,12 +117,12 @@ func (t *Table) Close() {
 	}
 }
 
-// hostOf returns the host of an address.  The owner of an IPv6 address mostly has all addresses
-// with the same first 64 bits.
+// hostOf returns the host of an address.  For IPv6 that is the /64 prefix, which usually has a
+// single owner.
 func hostOf(peer net.Addr) string {
 	tcp, ok := peer.(*net.TCPAddr)
 	if !ok {
-		return "" // the programs of this machine
+		return "" // a Unix socket
 	}
 	ip := tcp.AddrPort().Addr().Unmap()
 	if ip.Is4() || ip.IsLoopback() {
@@ -156,8 +153,8 @@ func (t *Table) Add(peer net.Addr) *Conn {
 	return c
 }
 
-// Rename is called when the handshake has found the client's name, which may be empty.  False means
-// that it has too many connections.
+// Rename moves the connection to the client that the handshake has named, unless name is empty.  It
+// returns false if that client has too many connections.
 func (c *Conn) Rename(name string) bool {
 	if c == nil || name == "" {
 		return true
@@ -174,7 +171,7 @@ func (c *Conn) Rename(name string) bool {
 	return true
 }
 
-// named begins the names of clients that the handshake has named.  No host is called like that.
+// named prefixes the keys of named clients, so that they cannot collide with hosts.
 const named = "name "
 
 // Leave is called when the connection has ended.  calls counts the calls served since its last
@@ -240,8 +237,8 @@ func (t *Table) forgetLocked(at *client) {
 	delete(t.clients, at.name)
 }
 
-// Turn returns when the connection may go on with what it has read.  calls counts the calls served
-// since the last time.
+// Turn blocks until the connection may process what it has read. calls is the number of calls
+// served since the last Turn.
 func (c *Conn) Turn(calls int) {
 	if c == nil {
 		return
@@ -250,14 +247,14 @@ func (c *Conn) Turn(calls int) {
 		c.usage.served.Add(uint64(calls))
 	}
 	if c.t.opts.Rate > 0 {
-		c.throttle(max(calls, 1)) // a new connection for each call is no way around it
+		c.throttle(max(calls, 1)) // a new connection counts as a call
 	}
 	if c.t.crowded.Load() {
 		c.takeTurn()
 	}
 }
 
-// throttle waits until the client's calls are paid for: each second pays for Rate of them.
+// throttle charges calls to the client's rate limit, a token bucket, and sleeps off any debt.
 func (c *Conn) throttle(calls int) {
 	c.t.mu.Lock()
 	at, now := c.client, time.Now()
@@ -322,9 +319,8 @@ func (c *Conn) takeTurn() {
 	}
 }
 
-// endRound ends a round and gives those who wait their turns in the next one.  The connection that
-// calls it waits, too.  If somebody still waits afterwards, one of those gets the duty to end that
-// round.
+// endRound starts the next round and grants turns to waiting connections.  Its caller is one of
+// them.  If some must still wait, one of those is told to end that round.
 func (t *Table) endRound() {
 	if t.barrier == nil {
 		t.barrier = newBarrier()
@@ -337,7 +333,7 @@ func (t *Table) endRound() {
 	for _, at := range t.queue {
 		n := min(quantum, len(at.waiting))
 		for _, c := range at.waiting[:n] {
-			c.turn <- true // there is room for it
+			c.turn <- true // does not block
 		}
 		at.round, at.turns = t.round, n
 		if at.waiting = append(at.waiting[:0], at.waiting[n:]...); len(at.waiting) > 0 {
@@ -351,15 +347,15 @@ func (t *Table) endRound() {
 	}
 }
 
-// Client is what a client has of a daemon.
+// Client is one client's usage.  It has the fields of core.Client.
 type Client struct {
-	Name        string // that its handshake or certificate told; empty if none did
-	Host        string // address of a client without a name; empty for programs that come by a Unix socket
+	Name        string // from the handshake or certificate; may be empty
+	Host        string // address of a client without a name; empty for a Unix socket
 	Connections int
-	Calls       uint64 // while it had connections without a pause
+	Calls       uint64 // served since it last had no connection
 }
 
-// Clients returns those who are connected, in no order.
+// Clients returns the connected clients, in no order.
 func (t *Table) Clients() []Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -13,12 +13,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Pipe joins two connections that carry many calls at once: what the client sends goes on to the
-// server, and what that answers goes back, PING and notices included.  Messages pass as they are,
-// many with one system call.  Their numbers stay, so nobody has to know whose a reply is.
+// Pipe joins two multiplexed connections and copies messages in both directions, including PINGs
+// and notices, many per system call.  Sequence numbers stay as they are, so it need not track
+// calls.
 //
-// When one of the connections ends, so does the other, and the client concludes what it would from
-// a server that dies.
+// When one connection ends, it closes the other, and the client sees what it would see of a crashed
+// server.
 type Pipe struct {
 	Client, Server *wire.Conn
 	Object         string // the id by which the client knows the object
@@ -31,8 +31,8 @@ type Pipe struct {
 // Pending returns how many calls have no answer.
 func (p *Pipe) Pending() int64 { return p.pending.Load() }
 
-// Run passes messages on until a connection has ended.  Wait returns when the client has sent
-// something.  A timeout of it ends the pipe, unless calls are under way.
+// Run copies messages until a connection ends. wait blocks until the client has sent something; its
+// timeout ends the pipe unless calls are in flight.
 func (p *Pipe) Run(wait func() error) {
 	var replies sync.WaitGroup
 	replies.Go(func() {

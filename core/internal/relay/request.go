@@ -1,5 +1,5 @@
-// Package relay copies requests and replies between two connections, for servers that pass calls
-// on. It reads no arguments and no results.
+// Package relay copies requests and replies between two connections, for servers that forward
+// calls.  It decodes neither arguments nor results.
 package relay
 
 import (
@@ -58,9 +58,9 @@ func (r *Request) Methods() []string {
 	return methods
 }
 
-// Rewrite makes the request one that every server reads as this program has read it.  Parsers
-// differ about odd ones, such as JSON that names two methods.  Requests that look as Pyro writes
-// them stay as they are, but for batches, whose methods are anywhere in them.
+// Rewrite normalizes the request, so that every server reads it as this program did.  Parsers
+// disagree about ambiguous requests, such as JSON that names two methods.  A request that looks as
+// Pyro writes it stays unchanged, unless it is a batch, whose method names can be anywhere.
 func (r *Request) Rewrite() error {
 	if r.isBlob() || !r.target.odd && r.Flags&wire.FlagBatch == 0 {
 		return nil
@@ -135,8 +135,8 @@ func (r *Request) AppendReply(dst []byte, m wire.Message, native bool) ([]byte, 
 	return dst, wire.FinishMessage(dst[start:], &h)
 }
 
-// Transcode makes the payload of a reply one in the client's format.  It is in msgpack if the reply
-// was made of what an object has noted of its calls.
+// Transcode converts a reply's payload to the client's format.  A reply that was rebuilt from an
+// object's own records is in msgpack.
 func (r *Request) Transcode(m *wire.Message) error {
 	if m.Serializer == r.Format.ID() {
 		return nil

@@ -5,18 +5,17 @@ import "strings"
 // Caller numbers the calls that a client makes on one connection. It belongs to one goroutine at a
 // time.
 type Caller struct {
-	Needed bool // the object has methods whose answers are to be kept
-	Kept   bool // the server has room for answers; if not, calls that need it are not to be made
+	Needed bool // the object has methods whose replies must be cached
+	Kept   bool // the server has room; otherwise such calls must not be sent
 
 	session   Token
-	keeper    string // address of another process that may know the answers, or routed; mostly empty
+	keeper    string // address of another process that may know the replies, or routed; usually empty
 	calls     uint64
-	slots     uint16   // that were used
-	abandoned []uint16 // slots with answers that somebody may still ask for; they are used again when there are no others
+	slots     uint16   // number of slots ever used
+	abandoned []uint16 // slots whose replies may still be asked for; reused last
 }
 
-// NewCaller reads what the server says about the answers that it keeps: a token and the address of
-// a keeper, or nothing.
+// NewCaller parses the server's annotation PCKA: a token and a keeper's address, or nothing.
 func NewCaller(data []byte) (c Caller) {
 	c.Needed = true
 	if len(data) >= TokenBytes {
@@ -26,9 +25,9 @@ func NewCaller(data []byte) (c Caller) {
 	return c
 }
 
-// Slot is one of a session, for calls that are made one after the other.
+// Slot is the client's view of one slot of a session.  It carries one call at a time.
 type Slot struct {
-	// Call is the last one; 0 if its answer is not kept.
+	// Call is the id of the latest call, or 0 if its reply is not cached.
 	Call uint64
 	// Abandoned is set when the caller gave up. The next call goes to another slot, as somebody may ask
 	// for the answer.
@@ -38,7 +37,7 @@ type Slot struct {
 	taken bool
 }
 
-// Next returns the next call in p.
+// Next assigns and returns the id of the next call in p.
 func (c *Caller) Next(p *Slot) uint64 {
 	if p.Abandoned {
 		c.abandoned = append(c.abandoned, p.index)
@@ -57,7 +56,7 @@ func (c *Caller) Next(p *Slot) uint64 {
 	return p.Call
 }
 
-// Name returns what programs know a call by; nothing if its answer is not kept.
+// Name returns the text of a call's core.CallID, or "" for 0.
 func (c *Caller) Name(call uint64) string {
 	switch {
 	case call == 0:
@@ -68,12 +67,11 @@ func (c *Caller) Name(call uint64) string {
 	return ID{c.session, call}.String() + "@" + c.keeper
 }
 
-// routed stands in slot of the address of a keeper if the client reaches the server through a
-// router.
+// routed replaces the keeper's address if the client reaches the server through a router.
 const routed = "*"
 
-// Routed returns what the client of a router is told, whose calls pass as they are on the
-// connection of c.
+// Routed returns the annotation PCKA for a router's client whose calls are piped through c's
+// connection.
 func (c *Caller) Routed() []byte {
 	if !c.Kept {
 		return []byte{}

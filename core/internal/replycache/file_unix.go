@@ -19,7 +19,7 @@ type file struct {
 	f    *os.File // holds the lock of the owner
 	path string
 
-	// Since when, and until when, somebody asks for a call whose owner lives.
+	// First and latest time of the current series of queries while the owner is alive.
 	asked, last time.Time
 }
 
@@ -144,8 +144,8 @@ func (t *file) isDead() bool {
 	return true
 }
 
-// unreachableAfter is for how long clients ask in vain for a call whose owner lives, until it is taken for
-// one that hangs: they do not reach it.
+// unreachableAfter is how long clients may keep asking about a live owner's call before it is
+// treated as hung: they evidently cannot reach it.
 const unreachableAfter = time.Second
 
 // answersFor reports whether this process has to answer for the owner.
@@ -161,8 +161,8 @@ func (t *file) answersFor() bool {
 	return now.UnixNano()-t.header().heartbeat.Load() > int64(hangsAfter) || now.Sub(t.asked) > unreachableAfter
 }
 
-// ask is [Store.Ask] for a call of another process. If that process hangs, it runs no more calls of
-// this table from now on, but for those that have begun. If it lives, it may still run the call.
+// ask is [Store.Ask] for a call of another process.  If that process hangs, ask fences it, so that
+// it starts no more calls in this table.  If it is alive, it may still run the call.
 func (t *file) ask(id ID) Answer {
 	if !t.answersFor() {
 		if a := t.look(id); a.State != NeverRuns {
@@ -200,7 +200,7 @@ func (t *file) look(id ID) Answer {
 	return a
 }
 
-// isOver reports whether nobody may ask for the answers any more, as the owner died long ago.
+// isOver reports whether the owner has been dead for longer than the retention time.
 func (t *file) isOver() bool {
 	h, now := t.header(), time.Now().Unix()
 	if !t.isDead() {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// ID names a call for whoever has to find out what became of it.
+// ID identifies a call across servers.
 type ID struct {
 	Token
 	Call uint64
@@ -15,10 +15,11 @@ type ID struct {
 // Token names a session. It has 16 random bytes, so nobody can guess it.
 type Token struct {
 	table   [16]byte
-	session uint64 // its slot in the table, in the low 16 bits, and how many sessions that slot had
+	session uint64 // low bits: index of its entry; high bits: how often that entry was used
 	shared  bool   // the table is a file that others may read
 
-	// Noted says that the object notes its calls itself, where all members of its group can look.
+	// Noted says that the object records its outcomes itself, where all members of its group can
+	// read them.
 	Noted bool
 }
 
@@ -77,11 +78,10 @@ func ParseID(text string) (ID, error) {
 	return ID{}, fmt.Errorf("%q is no call id", text)
 }
 
-// A call is its slot in the session, in the high 16 bits, and a number. The calls in one slot
-// have numbers that grow.
+// The id of a call has its slot in the high 16 bits, and a number that grows within the slot.
 const numberBits = 48
 
-// CallAt returns the call with that number, which is not 0, in a slot below [MaxPlaces].
+// CallAt returns the id of a call. number must not be 0, and slot must be below [MaxSlots].
 func CallAt(slot uint16, number uint64) uint64 { return uint64(slot)<<numberBits | number }
 
 func splitCall(call uint64) (slot uint, number uint64) {

@@ -7,10 +7,10 @@ import (
 	"syscall"
 )
 
-// newMemory returns memory of that size, all zeros, of which only what is used takes slot.
+// newMemory returns zeroed memory of that size.  Only pages that are touched use physical memory.
 func newMemory(size int) *memory {
 	data, err := syscall.Mmap(-1, 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
-	if err != nil { // as when the system bounds the addresses of a process
+	if err != nil { // for example under a limit on the address space
 		return &memory{make([]byte, size)}
 	}
 	return mapped(data)

@@ -10,12 +10,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Outcome asks an object that notes its calls what became of one: whether it ran, and with which
-// result.  One that did not run never will.
+// Outcome asks an object that records its calls whether one ran, and with which result.  A call
+// that did not run never will.
 type Outcome func(ctx context.Context, call string) (result any, ran bool, err error)
 
-// Resolve is Ask for a client, which names the call.  What the store does not know, the object may:
-// noted is nil if it does not note its calls.
+// Resolve is Ask for a call that a client names.  If the store does not know the outcome, it asks
+// noted, which is nil unless the object records its calls.
 func (s *Store) Resolve(ctx context.Context, name string, noted Outcome) (Answer, error) {
 	id, err := ParseID(name)
 	if err != nil {
@@ -45,11 +45,10 @@ func (s *Store) Resolve(ctx context.Context, name string, noted Outcome) (Answer
 	return Answer{Answered, append(head[:], value...)}, nil
 }
 
-// isException looks at the flags of a reply, which protocols 502 and 48 have in the same slot.
+// isException checks the flags of a reply, which protocols 502 and 48 have at the same offset.
 func isException(reply []byte) bool { return len(reply) > 9 && reply[9]&wire.FlagException != 0 }
 
-// Read returns the message that an answer is.  The answer to a client of protocol 48 is signed with
-// key, unless that is nil.
+// Read parses a cached reply.  A reply in protocol 48 must be signed with key, unless that is nil.
 func Read(answer []byte, limit int, key []byte) (wire.Message, error) {
 	w := wire.Conn{In: wire.NewBuffer(bytes.NewReader(answer)), Limit: limit}
 	if len(answer) >= wire.PrefixBytes && wire.IsVersion48(answer) {
@@ -62,8 +61,8 @@ func Read(answer []byte, limit int, key []byte) (wire.Message, error) {
 	return m, err
 }
 
-// Parse returns what an answer has: the value that the method returned, still encoded, or the
-// exception that it raised.  more are the serializers of the program.
+// Parse returns the still encoded result in a cached reply, or its exception. more are the custom
+// serializers.
 func Parse(m wire.Message, pyro4 bool, more []python.Serializer) (s python.Serializer, value []byte, raised *python.Exception, err error) {
 	s, ok := python.SerializerByID(m.Serializer)
 	if pyro4 {
@@ -89,7 +88,7 @@ func Parse(m wire.Message, pyro4 bool, more []python.Serializer) (s python.Seria
 	return s, nil, raised, nil
 }
 
-// Method is that of Pyro.Daemon by which clients call [Store.Resolve].
+// Method is the method of Pyro.Daemon through which clients call [Store.Resolve].
 const Method = "resolve_call"
 
 // Result returns a as the result of Method.

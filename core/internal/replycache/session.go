@@ -27,11 +27,11 @@ type Session struct {
 	table  *table
 	entry  *entry
 	keep   time.Duration
-	until  time.Time                         // when it is over; zero as long as the connection is open
+	until  time.Time                         // end of the retention; zero while the connection is open
 	blocks [maxBlocks]atomic.Pointer[record] // the first record of each; nil if there is none yet
 }
 
-// Name returns what the client asks by for a call, and nothing for 0.
+// Name returns the text of a call's [ID], or "" for 0.
 func (s *Session) Name(call uint64) string {
 	if call == 0 {
 		return ""
@@ -72,7 +72,7 @@ type Call struct {
 	number uint64
 }
 
-// Answer keeps the answer of the call, which consists of these parts.
+// Answer stores the call's reply, which is the concatenation of the three parts.
 func (c Call) Answer(a, b, d []byte) {
 	n, state, to := len(a)+len(b)+len(d), uint64(stateSmall), c.r.small[:]
 	if n > len(to) {
@@ -149,7 +149,7 @@ func (s *Session) End() {
 	}
 }
 
-// ask returns what became of a call, and makes sure that one that has not begun never does.
+// askLocked returns the state of a call, and ensures that one that has not begun never does.
 func (s *Session) askLocked(call uint64) Answer {
 	slot, number := splitCall(call)
 	if slot >= MaxSlots || number == 0 {

@@ -23,15 +23,15 @@ const (
 	minBytes        = 1 << 20
 	maxBytes        = 1 << 30
 
-	// maxKeep bounds how long a client may have its answers kept.
+	// maxKeep limits the retention that a client can ask for.
 	maxKeep = time.Hour
 )
 
-// Store keeps the answers of a daemon.
+// Store is a daemon's reply cache.
 type Store struct {
 	opts Options
 
-	mu      sync.Mutex // guards what follows, and what belongs to tables and sessions, but for what their comments say
+	mu      sync.Mutex // guards what follows, and tables and sessions unless their comments say otherwise
 	tables  map[[16]byte]*table
 	current *table             // for new sessions; nil before the first
 	others  map[[16]byte]*file // tables of other processes that were read
@@ -50,7 +50,7 @@ func NewStore(opts Options) (*Store, error) {
 	return &Store{opts: opts, tables: make(map[[16]byte]*table), others: make(map[[16]byte]*file)}, nil
 }
 
-// table is one of this process.
+// table is a table that this process owns.
 type table struct {
 	*memory
 	id          [16]byte
@@ -58,8 +58,8 @@ type table struct {
 	pages       *pages
 	ready       []bool // pieces of the file that have blocks on the disk
 	sessions    map[uint64]*Session
-	freeEntries []uint64 // of entries that are free, each with the session before
-	fresh       uint64   // slots from here on were never used
+	freeEntries []uint64 // ids of the last sessions of entries that are free
+	fresh       uint64   // first entry that was never used
 }
 
 // Open begins a session.  keep is how long its answers are kept after its end.
@@ -90,7 +90,7 @@ func (s *Store) Open(keep time.Duration) (*Session, error) {
 	} else {
 		t.fresh++
 	}
-	id += maxSessions // the slot stays, and the session is another one
+	id += maxSessions // same entry, new session id
 	session := &Session{Token: Token{table: t.id, session: id, shared: t.file != nil}, store: s, table: t, entry: t.entry(id), keep: keep}
 	t.sessions[id] = session
 	session.entry.session.Store(id)
@@ -129,7 +129,7 @@ func (t *table) takeLocked(n uint32) (page uint32, b []byte) {
 	return page, t.block(page, n)
 }
 
-// prepare makes sure that the disk has room for a block. Without that, writing to it would end the
+// prepare allocates disk space for a block.  Without it, a write to the mapping would kill the
 // process when the disk is full.
 func (t *table) prepare(page, n uint32) bool {
 	start := headBytes + int(page-1)*pageBytes
@@ -152,10 +152,10 @@ func (t *table) dropLocked(r *record) {
 	}
 }
 
-// sweepEvery is how often sessions that are over are looked for.
+// sweepEvery is the least interval between searches for expired sessions.
 const sweepEvery = time.Second
 
-// sweepLocked forgets the sessions that are over, and the tables that have none any more.
+// sweepLocked removes expired sessions, and old tables that have become empty.
 func (s *Store) sweepLocked(now bool) {
 	t := time.Now()
 	if !now && t.Sub(s.swept) < sweepEvery {
@@ -224,16 +224,16 @@ func (s *Store) Ask(id ID) Answer {
 }
 
 const (
-	// runEvery is how often answers that nobody may ask for any more are removed.
+	// runEvery is how often Run sweeps.
 	runEvery = 10 * time.Second
-	// heartbeatEvery is how often a process with a file shows that it lives.
+	// heartbeatEvery is how often the owner of a file writes its heartbeat.
 	heartbeatEvery = 50 * time.Millisecond
-	// hangsAfter is how long it may fail to do so until others answer for it.  Clients with a
+	// hangsAfter is the age of a heartbeat at which others answer for the owner.  Clients with a
 	// short SilenceTimeout ask after 200 ms.
 	hangsAfter = 150 * time.Millisecond
 )
 
-// Run removes such answers, and shows that the process lives, until ctx ends.
+// Run sweeps and writes heartbeats until ctx ends.
 func (s *Store) Run(ctx context.Context) {
 	every := runEvery
 	if s.opts.Dir != "" {
@@ -264,7 +264,7 @@ func (s *Store) heartbeat(now time.Time) {
 	}
 }
 
-// Sweep forgets what is over.
+// Sweep removes expired sessions and files.
 func (s *Store) Sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 
 	firstSlots = pageBytes / recordBytes
 	maxBlocks  = 10
-	// MaxSlots bounds the calls of a session whose answers are kept.
+	// MaxSlots limits the slots of a session.
 	MaxSlots = firstSlots << (maxBlocks - 1)
 
 	headBytes = pageBytes + maxSessions*entryBytes // before the blocks
@@ -78,7 +78,7 @@ type memory struct {
 
 func (m *memory) header() *header { return (*header)(unsafe.Pointer(&m.data[0])) }
 
-// entry returns the slot in the table of a session.
+// entry returns a session's entry in the table.
 func (m *memory) entry(session uint64) *entry {
 	i := int(session % maxSessions)
 	return (*entry)(unsafe.Pointer(&m.data[pageBytes+i*entryBytes]))
@@ -110,7 +110,7 @@ func recordAt(first *record, i uint) *record {
 	return (*record)(unsafe.Add(unsafe.Pointer(first), i*recordBytes))
 }
 
-// record returns that of a slot; nil if the session has no such block yet.
+// record returns the record of a slot, or nil if its block does not exist yet.
 func (m *memory) record(e *entry, slot uint) *record {
 	block, i := blockOf(slot)
 	if block >= maxBlocks {
@@ -148,13 +148,13 @@ func (m *memory) read(r *record, number uint64) Answer {
 		default:
 			return Answer{State: Lost}
 		}
-		if r.word.CompareAndSwap(w, w) { // and not just a load, which could come before the reads above
+		if r.word.CompareAndSwap(w, w) { // a plain load could be reordered before the reads above
 			return a
 		}
 	}
 }
 
-// State is what is known of a call, in words that travel to the client.
+// State is the state of a call.  Its text is sent to clients, and must not change.
 type State string
 
 // The states.

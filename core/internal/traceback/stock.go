@@ -7,19 +7,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// IsUnknownObject reports whether a stock server says that it does not have the object.  The same
-// exception of a call that the method made itself passed through Pyro5's client there, as its
-// traceback tells; without a traceback nothing is known.
+// IsUnknownObject reports whether a stock server says that it does not have the called object.  The
+// same exception may come from a nested call that the method made; then the traceback passes
+// through Pyro5's client.  Without a traceback the result is false.
 func IsUnknownObject(e *python.Exception) bool {
 	return e.Class == python.DaemonError && e.Text() == "unknown object" && len(e.Traceback) > 0 &&
 		!slices.ContainsFunc(e.Traceback, func(line string) bool { return strings.Contains(line, "_pyroInvoke") })
 }
 
-// IsUnreadRequest reports whether a stock server raised e when it read the request.  The line of
-// its traceback tells at which the server's own code, whose frame is the outermost, was left: in
-// reading, in the method, or in writing the result.
+// IsUnreadRequest reports whether a stock server raised e while it decoded the request.  The
+// outermost frame of the traceback is the server's own, and its source line shows whether it was
+// decoding, running the method, or encoding the result.
 func IsUnreadRequest(e *python.Exception) bool {
-	start := 0 // of the last traceback: those before are of exceptions that led to this one
+	start := 0 // of the last traceback; earlier ones belong to chained exceptions
 	for i, line := range e.Traceback {
 		if strings.Contains(line, "(most recent call last)") {
 			start = i + 1

@@ -1,5 +1,5 @@
-// Package traceback makes exceptions, with tracebacks as Python has them, of what Go's methods
-// return and panic with.  And it reads from the tracebacks of stock servers whether a method ran.
+// Package traceback converts the errors and panics of Go methods into exceptions with Python-style
+// tracebacks.  It also infers from a stock server's traceback whether the method ran.
 package traceback
 
 import (

@@ -22,7 +22,7 @@ const (
 	AnnotationDrain     = "PCDR"
 
 	AbilityMux       = 1 << 0 // all of the above
-	AbilityKeepalive = 1 << 1 // a PING of number 65,535 from the server needs no answer: it lives, but reads nothing for now
+	AbilityKeepalive = 1 << 1 // the server may send PINGs with number 65,535 while it does not read
 
 	AbilityPacked = 1 << 2 // small calls, and their results, travel in packed messages
 )
@@ -41,8 +41,8 @@ func (m Message) HasAbility(ability byte) bool {
 	return ok && len(data) > 0 && data[0]&ability != 0
 }
 
-// AbilitiesOf is annotation PCAB of an end that takes messages of up to maxMessageBytes, and
-// compresses its own or not.
+// AbilitiesOf returns the annotation PCAB for an end with this message limit and compression
+// setting.
 func AbilitiesOf(maxMessageBytes int, compresses bool) []byte {
 	if maxMessageBytes < MaxPacked || compresses {
 		return MuxAbilities

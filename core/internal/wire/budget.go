@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 )
 
-// Budget bounds the memory for requests that wait for their methods: together they have no more
-// than one alone may have.
+// Budget limits the total memory of the requests whose methods have not returned.  A single request
+// always fits.
 type Budget struct {
 	used atomic.Int64
 

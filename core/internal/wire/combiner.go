@@ -10,27 +10,29 @@ import (
 )
 
 // Combiner lets many goroutines write to one connection with few system calls (flat combining, see
-// core/DESIGN.md): a goroutine that finds another one writing leaves its bytes with that one.
+// core/DESIGN.md): a goroutine that finds another one writing leaves its bytes for that one to
+// write.
 type Combiner struct {
 	to messageWriter // one at a time
 
 	mu      sync.Mutex
-	room    sync.Cond // wakes those who wait for waiting to be written
+	room    sync.Cond // signaled when waiting has been written
 	waiting []byte
 	spare   []byte
 	busy    bool
-	err     error // ends everything
+	err     error // first write error; sticky
 }
 
 // maxCombined bounds the bytes that wait to be written: beyond it senders wait, so that a peer that
 // does not read slows them down.
 const maxCombined = 4 << 20
 
-// LargeWaits is how often a sender of a large payload waits for its turn before it queues a copy
+// LargeWaits is how many writes the sender of a large payload waits for before it queues a copy
 // instead.
 const LargeWaits = 2
 
-// messageWriter is what a [Conn] does.  It is no function, whose wrapper would need stack.
+// messageWriter is implemented by [Conn].  It is an interface because a method value's wrapper
+// would need more stack.
 type messageWriter interface {
 	Write(b []byte) (n int, err error)
 	WriteLarge(b, large []byte, cut int) error // with large in b at cut
@@ -45,7 +47,8 @@ func (c *Combiner) Init(to messageWriter) {
 // Send writes b, or has it written, with large in it at cut unless that is nil.
 func (c *Combiner) Send(b, large []byte, cut int) error { return c.SendWith(b, large, cut, false) }
 
-// SendWith is Send that may let others who are about to send come first, so that it writes for all.
+// SendWith is Send.  With gather it first yields the processor, so that one write carries other
+// senders' bytes too.
 func (c *Combiner) SendWith(b, large []byte, cut int, gather bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,7 +83,7 @@ func (c *Combiner) SendWith(b, large []byte, cut int, gather bool) error {
 		c.room.Broadcast()
 	}
 	c.busy = false
-	c.room.Signal() // a goroutine that has large bytes
+	c.room.Signal() // a sender of a large payload may be waiting
 	return c.err
 }
 
@@ -106,8 +109,8 @@ func (c *Combiner) writeLocked(b, large []byte, cut int) {
 	}
 }
 
-// Repeat sends a message from time to time until stop is called.  Group has the goroutine that
-// does.  Errors are left to others who send.
+// Repeat sends message periodically, on a goroutine in group, until stop is called.  Other senders
+// report write errors.
 func (c *Combiner) Repeat(message []byte, every time.Duration, group *sync.WaitGroup) (stop func()) {
 	ended := make(chan struct{})
 	group.Go(func() {

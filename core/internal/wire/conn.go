@@ -19,23 +19,22 @@ const (
 	FlushBytes     = 48 << 10 // replies are written when there are so many, even if more requests wait; one more fits into a buffer that is kept
 )
 
-// Conn is a connection that speaks messages.  One goroutine at a time may read, one may write.
+// Conn reads and writes messages on a socket.  One goroutine at a time may read, and one may write.
 type Conn struct {
 	Socket net.Conn
 	In     *Buffer
-	Limit  int    // of a message
-	Body   []byte // of a message that is larger than the read buffer; kept for the next
-	Out    []byte // kept for the next message to write
+	Limit  int    // largest message body
+	Body   []byte // buffer for bodies that exceed the read buffer; reused
+	Out    []byte // buffer for the next message to write; reused
 	Pyro4  *Pyro4 // nil if it speaks protocol 502
 
-	// Memory, if not nil, is asked for room before a large message is read, and told when Trim
-	// gives that back.
+	// Memory, if not nil, is the quota from which a large message is taken before it is read.  Trim
+	// gives it back.
 	Memory Memory
-	Taken  int // of Memory for the message in Body; who takes over Body takes it over, too
+	Taken  int // quota held for Body; whoever takes Body over takes this too
 
-	// A peer gets stepTimeout for each step of a message it began to send or does not take; zero
-	// means no bound.  The ends of calls that clients make bound their reads and writes by the
-	// call's context instead.
+	// StepTimeout limits each step of reading a message that has begun, and of writing one.  Zero
+	// means no limit; clients use the call's context instead.
 	StepTimeout  time.Duration
 	ReadBounded  bool    // a read deadline is set
 	writeBounded Instant // the write deadline; 0 if none was set
@@ -44,7 +43,7 @@ type Conn struct {
 	pushed net.Conn       // what pusher writes to; the connection may get another socket
 }
 
-// Memory is the memory for messages that somebody may have.
+// Memory is a quota of memory for messages.
 type Memory interface {
 	// TakeMemory waits until there is room for n bytes, and returns how many have to be given back.
 	TakeMemory(n int) int
@@ -102,8 +101,8 @@ func (w *Conn) ReadStarted() (m Message, err error) {
 	return m, err
 }
 
-// readHeader judges the first bytes alone, so that a client of another protocol gets its answer
-// without sending 40 bytes.
+// readHeader checks the prefix first, so that a client of another protocol is rejected without
+// having to send 40 bytes.
 func (w *Conn) readHeader() (Header, error) {
 	if w.In.Buffered() < HeaderBytes {
 		if err := w.boundStep(); err != nil {
@@ -185,13 +184,13 @@ func (w *Conn) readBody(n int) ([]byte, error) {
 	return b, nil
 }
 
-// Holds reports whether a payload is the end of w.body, rather than of the read buffer, or
-// inflated.
+// Holds reports whether payload is the tail of w.Body, rather than part of the read buffer or
+// decompressed.
 func (w *Conn) Holds(payload []byte) bool {
 	return len(payload) > 0 && len(payload) <= len(w.Body) && &payload[len(payload)-1] == &w.Body[len(w.Body)-1]
 }
 
-// MemoryOf returns w.body if a payload is in it; nil of small ones.
+// MemoryOf returns w.Body if it holds payload and payload is large, and otherwise nil.
 func (w *Conn) MemoryOf(payload []byte) []byte {
 	if len(payload) < LargeBytes || !w.Holds(payload) {
 		return nil
@@ -199,7 +198,7 @@ func (w *Conn) MemoryOf(payload []byte) []byte {
 	return w.Body
 }
 
-// readLarge reads n bytes into w.body.
+// readLarge reads n bytes into w.Body.
 func (w *Conn) readLarge(n int) ([]byte, error) {
 	w.Body = w.Body[:0]
 	if cap(w.Body) < n {
@@ -235,7 +234,7 @@ func NextStep(n, have int) int {
 	return n
 }
 
-// boundStep gives the peer stepTimeout for what is read next.
+// boundStep gives the peer StepTimeout for the next read.
 func (w *Conn) boundStep() error {
 	if w.StepTimeout <= 0 {
 		return nil
@@ -253,7 +252,7 @@ func (w *Conn) endSteps() error {
 	return w.Socket.SetReadDeadline(time.Time{})
 }
 
-// Torn makes the end of a connection inside a message recognizable.
+// Torn turns io.EOF inside a message into io.ErrUnexpectedEOF.
 func Torn(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
@@ -291,8 +290,8 @@ func (w *Conn) Push(b []byte) int {
 	return w.pusher.Push(b)
 }
 
-// Scatters reports whether a connection takes several pieces of memory with one system call, and
-// can go on writing after a deadline: TLS cannot.
+// Scatters reports whether nc supports vectored writes, and can continue writing after a deadline.
+// TLS does neither.
 func Scatters(nc net.Conn) bool {
 	switch nc.(type) {
 	case *net.TCPConn, *net.UnixConn:
@@ -330,8 +329,8 @@ func (w *Conn) WriteLarge(b, large []byte, cut int) error {
 	}
 }
 
-// boundWrite gives the peer between one and two times stepTimeout: a deadline is not set anew for
-// every message, which would cost as much as the rest of writing it.
+// boundWrite keeps the write deadline between one and two StepTimeouts ahead.  Setting it for every
+// message would cost as much as the rest of the write.
 func (w *Conn) boundWrite() error {
 	if w.StepTimeout <= 0 {
 		return nil
@@ -358,8 +357,8 @@ func lengths(b []byte) uint64 {
 	return uint64(binary.BigEndian.Uint32(b[12:])) + uint64(binary.BigEndian.Uint32(b[16:]))
 }
 
-// TakeAhead makes m the next message if all of it was read ahead and there is nothing special about
-// it: what readMessage would do, in a fraction of the time.
+// TakeAhead is the fast path of ReadMessage: it parses the next message in place if all of it is
+// buffered, uncompressed and without unusual annotations.
 func (w *Conn) TakeAhead(m *Message) bool {
 	b := w.In.b[w.In.r:w.In.w]
 	if len(b) < HeaderBytes || w.ReadBounded {

@@ -1,9 +1,9 @@
-// Package wire has the messages of Pyro's protocol, and the connections that carry them.
+// Package wire implements the messages of Pyro's protocol and the connections that carry them.
 //
-// frame.go draws a message of protocol 502, Pyro5's, and reads and writes it: pure functions over
-// bytes. pyro4.go translates messages of protocol 48, Pyro4's. [Conn] reads and writes messages
-// over a socket, with a [Buffer] for what was read ahead.
+// frame.go encodes and decodes protocol 502 (Pyro5) with pure functions over bytes, and packed.go
+// our packed messages. pyro4.go translates protocol 48 (Pyro4).  [Conn] reads and writes messages
+// on a socket, through a [Buffer].
 //
-// A message that was read is valid until the next read. Memory for it follows the bytes that
-// arrived, not the length that its header claims.
+// A message is valid until the next read.  Memory grows with the bytes that arrive, not with the
+// length that a header claims.
 package wire

@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Error is a message that breaks the protocol, or a server that refuses one.  errors.Is finds its
-// class, but it is no *python.Exception, because nobody raised it.
+// Error is a protocol violation, or a server's rejection of a message. errors.Is matches its class,
+// but it is not a *python.Exception, because no remote code raised it.
 type Error struct {
 	Class python.ExceptionClass
 	Text  string

@@ -67,7 +67,7 @@ const (
 //     this project always sends it.
 //   - PCNX, in a RESULT with an exception: the server did not run the method.  No data.
 //   - PCKA, in CONNECT: for how many milliseconds after the end of the connection the client wants
-//     answers of calls kept, as a number of 4 bytes.  In CONNECTOK: they are, see package answers;
+//     replies cached, as a number of 4 bytes.  In CONNECTOK: they are, see package replycache;
 //     without data: there is no room for them.
 //   - PCID, in INVOKE: the call's number in the session that PCKA of the CONNECTOK names, 8 bytes.
 //   - PCMX, in CONNECTOK: how many bytes a message to the server may have behind its header,
@@ -99,17 +99,16 @@ type Header struct {
 	CorrelationID  [16]byte
 }
 
-// Message is a whole one.  Its slices belong to whoever made it: a reader's are valid until it
-// reads again.
+// Message is a complete message.  The slices of one that was read are valid until the next read.
 type Message struct {
 	Header
 	Annotations []byte // well-formed chunks
 	Payload     []byte // inflated
-	Size        int    // bytes that were read, if it was
+	Size        int    // size on the wire, if it was read
 }
 
-// checkPrefix judges the first six bytes, with the texts of Pyro5 (which clients get to see in
-// CONNECTFAIL).
+// checkPrefix checks the first six bytes.  Its error texts are Pyro5's, because clients see them in
+// CONNECTFAIL.
 func checkPrefix(b []byte) error {
 	if string(b[:4]) != HeaderTag {
 		return Errorf("invalid data")
@@ -326,8 +325,8 @@ func AnnotationsBytes(a map[string][]byte) (n int) {
 	return n
 }
 
-// FinishMessage fills in the header of the message that is all of b, of which h.annotationsLen
-// bytes are annotations.
+// FinishMessage fills in the header of the message in b, whose annotations take h.AnnotationsLen
+// bytes.
 func FinishMessage(b []byte, h *Header) error { return FinishMessageParts(b, 0, h) }
 
 // FinishMessageParts is FinishMessage for a message whose payload is only partly in b.
@@ -364,7 +363,7 @@ func AppendMessage(dst []byte, h Header, a map[string][]byte, payload []byte) ([
 	return dst, nil
 }
 
-// TooLarge has the text of Pyro5, which calls it a ProtocolError; the class below that says more.
+// TooLarge returns a MessageTooLargeError, a subclass of Pyro5's ProtocolError, with Pyro5's text.
 func TooLarge(n int64, limit int) error {
 	return &Error{python.MessageTooLargeError, fmt.Sprintf("message too large (%d, max=%d)", n, limit)}
 }
@@ -388,7 +387,7 @@ func inflate(data []byte, limit int) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// ErrMessageType is an answer that does not fit.
+// ErrMessageType returns the error for a message of an unexpected type.
 func ErrMessageType(got uint8, want string) error {
 	return Errorf("invalid msg type %d received (expected: %s)", got, want)
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Resumed is a connection of which something was read already.
+// Resumed is a connection that first replays bytes that were already read from it.
 type Resumed struct {
 	net.Conn
 	Left []byte // what was read, and is read again
@@ -21,8 +21,8 @@ func (c *Resumed) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// HangUp ends the sending side and waits a little for the client's end: a connection that is closed
-// with bytes unread is reset, and the client may lose what it was told.
+// HangUp half-closes nc and briefly drains it.  Closing a socket with unread bytes resets it, and
+// the client may lose the last message.
 func HangUp(nc net.Conn) {
 	if half, ok := nc.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {
 		nc.SetReadDeadline(time.Now().Add(lingerTimeout))

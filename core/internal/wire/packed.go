@@ -6,10 +6,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 )
 
-// Small calls of a shared connection that are written together travel in one message, a packed one,
-// and so do their results: most of what a message of its own says is the same for all of them, and
-// making and reading it takes longer than the call. Both ends agree on it with flag 4 of annotation
-// PCAB.
+// Small calls of a multiplexed connection that are written together travel in one message, a packed
+// one, and so do their results: most of what a message of its own says is the same for all of them,
+// and making and reading it takes longer than the call. Both ends agree on it with flag 4 of
+// annotation PCAB.
 //
 // A packed message is an INVOKE or a RESULT with FlagPacked. The payload of the former is a
 // sequence of calls:
@@ -51,12 +51,12 @@ const (
 		"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00" + "\x00\x00\x4d\xc5"
 )
 
-// Packer knows where the packed message at the end of a buffer is. The zero value says that there
-// is none.
+// Packer tracks the packed message at the end of a buffer.  The zero value means that there is
+// none.
 type Packer struct{ start, End int }
 
-// Begin returns b with all that has to stand before the next part of a packed message, and where
-// that message starts: it is the one at the end of b, if there is room in it.
+// Begin prepares b for another part, and returns where its packed message starts.  It appends
+// header, unless the message at the end of b has room.
 func (p *Packer) Begin(b []byte, header string) (_ []byte, start int) {
 	if !p.hasRoom(b) {
 		return append(b, header...), len(b)
@@ -102,8 +102,8 @@ func (p *Packer) Call(b []byte, seq uint16, method, n int, args, annotations []b
 	return b, len(b) - head
 }
 
-// Value makes what is in b from value on a part of the packed message that begins at start. Its
-// head has room before it. The length of the message is left to Seal.
+// Value writes the head of the result b[value:], for which the caller has left room, and makes it
+// part of the packed message at start.  Seal writes the message's length.
 func (p *Packer) Value(b []byte, seq uint16, start, value int) {
 	binary.BigEndian.PutUint32(b[value-PackedValueBytes:], uint32(seq)<<16|uint32(len(b)-value))
 	*p = Packer{start, len(b)}
@@ -122,10 +122,9 @@ func (p *Packer) Alone(b []byte, start int) []byte {
 	return reply
 }
 
-// AppendCall appends a call to the payload of a packed message: one of n arguments, whose values
-// are args, for whose reply the caller waits timeout milliseconds, or 0 for no end. The id is that
-// of a call whose answer the server keeps, or 0. The annotations are others than those two, as in a
-// message.
+// AppendCall appends a call to the payload of a packed message. args are its n encoded arguments,
+// and annotations are in wire format. timeout (PCDL, in milliseconds) and id (PCID) are added
+// unless they are 0.
 func AppendCall(b []byte, seq uint16, method, n int, args, annotations []byte, timeout int64, id uint64) []byte {
 	first := uint64(seq)<<48 | uint64(method)<<32
 	head := len(b)
@@ -188,8 +187,7 @@ func CutValue(b []byte) (seq uint16, value, rest []byte, err error) {
 	return uint16(head >> 16), b[PackedValueBytes:size], b[size:], nil
 }
 
-// Last returns the value that was appended to b last, if that came into a packed message, and all
-// of it is in b from start on.
+// Last returns the value that was appended to b from start on, if it went into a packed message.
 func (p *Packer) Last(b []byte, start int) (value []byte, ok bool) {
 	if p.End != len(b) || len(b) == start {
 		return nil, false
@@ -200,8 +198,8 @@ func (p *Packer) Last(b []byte, start int) (value []byte, ok bool) {
 	return b[start+PackedValueBytes:], true
 }
 
-// ResultHeader returns the header of a RESULT in msgpack with a payload of n bytes, as a value has
-// that came in a packed message.
+// ResultHeader returns the header that makes an n-byte value from a packed message a RESULT of its
+// own.
 func ResultHeader(n int) (h [HeaderBytes]byte) {
 	copy(h[:], PackedResult)
 	h[9] = 0 // the flags

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	timeout    = 4  // a wait is polled for up to so many times PollTime
-	slowInRow  = 4  // so many waits in a row that take longer than PollTime end polling for a while
-	maxPollGap = 10 // that while is at most so many waits, as a power of two
-	fewWaits   = 8  // of all connections, from one wait of a connection to its next
-	fewInRow   = 4  // so often there have to be few
+	timeout    = 4  // a poll lasts at most this multiple of PollTime
+	slowInRow  = 4  // consecutive waits longer than PollTime that suspend polling
+	maxPollGap = 10 // log2 of the most waits for which it is suspended
+	fewWaits   = 8  // most waits in the process between two of one connection
+	fewInRow   = 4  // how often in a row that must hold
 
 	muteAfter  = 2       // waits in a row that ended without sleeping
 	mutedBytes = 1 << 20 // more than most messages have; the kernel lets the socket hold that much
@@ -29,25 +29,23 @@ var pollers atomic.Int32
 // waits counts how often any connection of the process was about to wait.
 var waits atomic.Uint32
 
-// poller waits for bytes by asking again and again, for a moment. Where two programs call each
-// other one call at a time, sleeping and waking takes longer than anything else: up to 40 µs on a
-// virtual machine. Between two polls it yields the processor, as the other program may need this
-// very one.
+// poller busy-polls a socket for a moment.  When two programs exchange one call at a time, sleeping
+// and waking dominates the latency: up to 40 µs on a virtual machine.  It yields the processor
+// between polls, since the peer may need the same one.
 //
-// It gives up for longer and longer when messages do not come in time.  A few may come late,
-// though: after any delay the other program has gone to sleep, and needs longer for one answer.
-// If this one went to sleep then as well, each would find the other too slow from there on.
+// It backs off exponentially when messages do not arrive in time, but tolerates a few late ones.
+// After any delay the peer has gone to sleep and answers once more slowly.  If this side then slept
+// too, each would find the other too slow from there on.
 //
-// While polling works, the socket is muted.  Each message would otherwise wake the thread of the Go
-// runtime that waits for the network, for nothing, and that thread takes the processor from one of
-// the two programs.  A muted socket has a high low-water mark (SO_RCVLOWAT, see socket(7)): it
-// wakes nobody for a small message, yet a read that does not wait gets it.  So no goroutine may
-// wait for a socket before unmute was called.
+// While polling works, the socket is muted.  Otherwise every message would needlessly wake the Go
+// runtime's network poller, whose thread takes a processor from one of the two programs.  A muted
+// socket has a high low-water mark (SO_RCVLOWAT, see socket(7)): a small message wakes nobody, but
+// a non-blocking read still gets it.  So no goroutine may block on the socket before unmute.
 type poller struct {
 	conn syscall.RawConn // nil if the connection cannot be polled
 	buf  []byte
 	n    int
-	time time.Duration         // within which a message is in time
+	time time.Duration         // PollTime
 	read func(fd uintptr) bool // kept, so that it is not allocated anew
 
 	slow int // waits in a row that took longer than time

@@ -12,8 +12,8 @@ type PollNext struct {
 // makes many calls at once.  A program with one processor serves no other connection meanwhile.
 const maxInRow = 64
 
-// After reports whether to poll after a write that had this number of replies: the client makes one
-// call at a time, or nobody else calls.  Beside says that calls run beside the leading goroutine.
+// After reports whether to poll after a write with that many replies: yes if the client makes one
+// call at a time, or if no other client calls. async says that asynchronous calls are running.
 func (n *PollNext) After(replies int, async bool) bool {
 	if replies == 1 {
 		return n.Busy

@@ -103,7 +103,7 @@ func (w *Conn) readHeader48() (Header, error) {
 	return h, unread(h, h.BodyLen(), err)
 }
 
-// hasRequest48 is hasRequest.
+// hasRequest48 is HasRequest for protocol 48.
 func (w *Conn) hasRequest48() bool {
 	if w.In.Buffered() < header48Bytes {
 		return false
@@ -116,7 +116,7 @@ func (w *Conn) hasRequest48() bool {
 	return err == nil && h.BodyLen() <= int64(w.In.Buffered()-header48Bytes)
 }
 
-// checkPrefix48 is checkPrefix.
+// checkPrefix48 is checkPrefix for protocol 48.
 func checkPrefix48(b []byte) error {
 	switch err := checkPrefix(b); {
 	case err == nil:
@@ -128,7 +128,7 @@ func checkPrefix48(b []byte) error {
 	}
 }
 
-// ParseHeader parses the first 24 bytes of a message and checks the sizes in it.  What it returns
+// parseHeader parses the first 24 bytes of a message and checks the sizes in it.  What it returns
 // has the flags and the serializer of protocol 502, but the length of annotations in this one.
 func (p *Pyro4) parseHeader(b []byte, limit int) (Header, error) {
 	if err := checkPrefix48(b); err != nil {
@@ -194,8 +194,8 @@ func flagsTo48(flags uint16) uint16 {
 	return f
 }
 
-// ParseBody makes the message of a header and the bytes behind it, which it refers to, if HMAC says
-// that it is right.  It is valid until the next one is parsed.
+// parseBody verifies the HMAC, and returns the message of a header and its body.  The message
+// refers to body, and is valid until the next one is parsed.
 func (p *Pyro4) parseBody(h Header, body []byte, limit int) (Message, error) {
 	if int64(len(body)) != h.BodyLen() {
 		return Message{}, Errorf("payload length doesn't match message header")

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	MinReadBuffer = 512      // of a connection with little to read
-	MaxReadBuffer = 64 << 10 // of a busy one
-	calmReads     = 64       // so many small reads in a row make a connection calm again
+	MinReadBuffer = 512      // for a connection with little traffic
+	MaxReadBuffer = 64 << 10 // for a busy connection
+	calmReads     = 64       // consecutive small reads after which the buffer shrinks
 )
 
 // Buffer is a bufio.Reader whose buffer is large while a connection is busy and small when it is
@@ -26,9 +26,8 @@ type Buffer struct {
 	PollTime time.Duration // see DaemonOptions.PollTime
 	poller   *poller       // nil before the first Poll
 
-	// Turn, if not nil, is called after each read.  It returns when the connection may go on with
-	// what was read.  It is told Calls: how many calls were served since the last time, by those
-	// who serve them.
+	// Turn, if not nil, is called with Calls after each read, and blocks until the connection may
+	// process the bytes.  The server counts its calls in Calls, which Turn's caller resets.
 	Turn  func(calls int)
 	Calls int
 }
@@ -88,7 +87,7 @@ func (rb *Buffer) Fill(n int) error {
 	return io.ErrNoProgress
 }
 
-// Poll reads what comes soon, if nothing was read ahead.
+// Poll busy-polls for up to PollTime if the buffer is empty.
 func (rb *Buffer) Poll() {
 	if rb.PollTime <= 0 || rb.Buffered() > 0 {
 		return
@@ -131,7 +130,7 @@ func (rb *Buffer) FillAfter(send func()) error {
 	return err
 }
 
-// Room is where bytes can be read to, by others who then add them.
+// Room returns free space to read into.  Report the bytes read with Add.
 func (rb *Buffer) Room() []byte {
 	rb.makeRoom(HeaderBytes)
 	return rb.b[rb.w:]
@@ -174,7 +173,7 @@ func (rb *Buffer) resize(size int) {
 	rb.b, rb.r, rb.calm = b, 0, 0
 }
 
-// adapt looks at what was read.
+// adapt grows the buffer after a read that filled it, and counts small reads.
 func (rb *Buffer) adapt() {
 	switch {
 	case rb.w == len(rb.b) && len(rb.b) < MaxReadBuffer:
@@ -186,7 +185,7 @@ func (rb *Buffer) adapt() {
 	}
 }
 
-// Split returns a buffer with what was read ahead; the old one keeps its memory.
+// Split returns a new Buffer with a copy of the unread bytes.  Slices of the old one stay valid.
 func (rb *Buffer) Split() *Buffer {
 	next := &Buffer{src: rb.src, fast: rb.fast, b: make([]byte, len(rb.b)), PollTime: rb.PollTime, poller: rb.poller, Turn: rb.Turn, Calls: rb.Calls}
 	next.w = copy(next.b, rb.b[rb.r:rb.w])

@@ -9,14 +9,14 @@ import (
 // NoticeSeq is the sequence number of the messages that a server sends without being asked.
 const NoticeSeq = 0xffff
 
-// Reply is the memory for the reply to one call of a shared connection.
+// Reply is the memory for the reply to one call of a multiplexed connection.
 type Reply struct {
 	Head Header
 	Body []byte // annotations and payload; the payload alone if the reply was packed
 	Bad  error  // why the body was skipped
 }
 
-// Calls are the calls under way on a shared connection, as a [ReplyReader] sees them.
+// Calls are the calls in flight on a multiplexed connection, as a [ReplyReader] sees them.
 type Calls interface {
 	// Expected returns the memory for the reply with the number seq, or nil if no call has that
 	// number.
@@ -27,11 +27,11 @@ type Calls interface {
 	Draining()
 }
 
-// ReplyReader reads the replies of a shared connection.  It works in steps of one read each, and
-// keeps its place between them.  So a goroutine can stop reading in the midst of a reply, and
-// another one can go on.  One goroutine at a time may call Step.
+// ReplyReader reads the replies of a multiplexed connection.  It is a state machine that does one
+// read per step, so one goroutine can stop in the middle of a reply and another can continue.  One
+// goroutine at a time may call Step.
 type ReplyReader struct {
-	// Heard grows whenever bytes have come.  Any goroutine may look at it.
+	// Heard is incremented whenever bytes arrive.  Any goroutine may read it.
 	Heard atomic.Uint64
 
 	conn  *Conn
@@ -53,7 +53,7 @@ func (r *ReplyReader) IsPacked(h *Header) bool {
 }
 
 // Step reads at most once, delivers the replies that are complete then, and returns how many they
-// were.  With poll it polls for a moment before it waits.  After a time-out it can be called again.
+// were.  With poll it polls for a moment before it waits.  After a timeout it can be called again.
 func (r *ReplyReader) Step(poll bool) (n int, err error) {
 	switch {
 	case r.skip > 0:
@@ -133,7 +133,7 @@ func (r *ReplyReader) deliver(h *Header, body []byte) (n int, err error) {
 		return n, err
 	case h.Seq == NoticeSeq && h.Type == MsgResult:
 		r.calls.Draining()
-	case h.Seq == NoticeSeq && h.Type == MsgPing: // the server lives, but does not read at present
+	case h.Seq == NoticeSeq && h.Type == MsgPing: // a keepalive
 	default:
 		err = r.answer(h, body)
 	}

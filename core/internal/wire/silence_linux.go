@@ -7,13 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// minUserTimeout is the least time after which the system ends a connection.  A server that reads
-// nothing while it runs a method, as Pyro's multiplex server does, must not lose who sends it much.
+// minUserTimeout is the least TCP_USER_TIMEOUT. A server that does not read while it runs a method,
+// like Pyro's multiplex server, must not lose clients that send much.
 const minUserTimeout = 10 * time.Second
 
-// BoundSilence has the system end a connection whose other side does not acknowledge what is sent,
-// or takes nothing, for the given time, in place of about a quarter of an hour.  Ten seconds are
-// the least.
+// BoundSilence sets TCP_USER_TIMEOUT to limit, but at least 10 s.  The kernel then closes a
+// connection whose peer acknowledges or accepts nothing for that long, instead of after about 15
+// minutes.
 func BoundSilence(nc net.Conn, limit time.Duration) {
 	t, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -26,8 +26,8 @@ func BoundSilence(nc net.Conn, limit time.Duration) {
 	}
 }
 
-// Sending tells how far the system of the other side has taken what was sent: the bytes that it
-// ever acknowledged, and how many are still to come.  Zeros mean that nobody knows.
+// Sending returns how many bytes the peer's kernel has ever acknowledged, and how many are still
+// queued.  Zeros mean that this is unknown.
 func Sending(nc net.Conn) (acknowledged uint64, left int) {
 	t, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -41,7 +41,7 @@ func Sending(nc net.Conn) (acknowledged uint64, left int) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			acknowledged = info.Bytes_acked
 		}
-		left, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) // TCP_INFO counts what is under way in packets
+		left, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) // TCP_INFO counts what is in flight in packets
 	})
 	return acknowledged, left
 }

@@ -9,25 +9,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
-// MaxAsk is up to how many bytes a request is sent by an asker.
+// MaxAsk is the size of the largest request that an [Asker] sends.
 const MaxAsk = 32 << 10
 
-// Asker sends a request and waits for what comes in answer, with three system calls: a look at
-// whether the connection is still good, a write, and a read when something has come.  Reading
-// first, as a connection's Read does, would be in vain.
+// Asker does one request and reply with three system calls: a peek that checks whether the
+// connection is stale, a write, and a read once bytes have arrived.  It saves the read that
+// net.Conn would try first, which cannot succeed yet.
 //
-// All of it happens in one Read of a raw connection.  That one forgets what the runtime knew of
-// bytes that came before, and nothing came between then and the look, so that the wait cannot miss
-// anything.
+// All three happen within one Read of the raw connection.  That resets the runtime's readiness
+// state, and the peek shows that nothing has arrived since, so the wait cannot miss a wake-up.
 type Asker struct {
 	conn syscall.RawConn
 	step func(fd uintptr) bool // kept, so that it is not allocated anew
 
 	out, in []byte
 	looked  bool
-	stale   bool // something came, or the end, before the request was sent
-	sent    int  // of out
-	got     int  // in in
+	stale   bool // bytes or EOF arrived before the request was sent
+	sent    int  // bytes written
+	got     int  // bytes read
 }
 
 // NewAsker returns nil for connections without a file descriptor, and those with TLS.
@@ -67,14 +66,13 @@ func (a *Asker) next(fd uintptr) bool {
 	return err != nil || n < len(a.out)
 }
 
-// QuietCheck returns a function that reports whether an idle connection is as it should be: open,
-// and nothing to read.  It looks at the first byte without waiting and without taking it (one
-// system call, under a microsecond), so that a connection that the server closed since its last
-// call is replaced before anything is written to it: a failure then would leave the outcome of the
-// call open.  It is nil for connections without a file descriptor.
+// QuietCheck returns a function that reports whether an idle connection is open and has nothing to
+// read.  It does a non-blocking peek, which takes under a microsecond.  A connection that the
+// server has closed can thus be replaced before anything is written; a failure after that would
+// leave the call's outcome unknown.  The result is nil for connections without a file descriptor.
 func QuietCheck(nc net.Conn) func() bool {
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok {
-		nc = t.NetConn() // TLS: bytes at rest are an alert that announces the end, or nothing that is missed
+		nc = t.NetConn() // on an idle TLS connection, bytes are close_notify or dispensable
 	}
 	sc, ok := nc.(syscall.Conn)
 	if !ok {

@@ -6,8 +6,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// UnreadError is why a message was not taken although its end is known, so that the connection can
-// go on behind it.
+// UnreadError is the error of a rejected message whose length is known, so that the connection can
+// skip it and continue.
 type UnreadError struct {
 	Header
 	Left int64 // bytes of the message that are still to be read
