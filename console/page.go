@@ -22,7 +22,7 @@ type Node interface {
 	Send(ctx context.Context, node string, body []byte) ([]byte, error)
 	// ReadEvents returns events of a durable topic, starting at the offset from.
 	ReadEvents(ctx context.Context, topic string, from uint64, maxBytes int) ([]fsm.Event, error)
-	// Health returns this node's view of all nodes' health; see [naming.Admin].
+	// Health returns this node's view of all nodes' health; see [nameserver.Admin].
 	Health(ctx context.Context) (self string, nodes []naming.NodeHealth, err error)
 	TransferLeadership(ctx context.Context, to string) error
 	RemoveNode(ctx context.Context, id string) error

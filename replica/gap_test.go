@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -48,7 +49,7 @@ func TestEmptiedLog(t *testing.T) {
 // replicas that no call is missing.  Other topics keep their offsets.
 func TestLogRestartsWithoutEvents(t *testing.T) {
 	t.Parallel()
-	s := events.NewStandalone(nil)
+	s := broker.NewStandalone(nil)
 	for name, settings := range map[string]string{topicOf("bank"): events.ObjectLog, "orders": ""} {
 		for _, c := range []fsm.Command{
 			{Kind: fsm.KindPutTopic, Name: name, Settings: settings},

@@ -11,13 +11,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 )
 
 // openLogs returns the journals of an object at an event server of the test.
 func openLogs(t *testing.T) (log, snapshots topicLog) {
 	t.Helper()
-	b := events.NewBroker(events.BrokerOptions{})
-	s := events.NewStandalone(b.Changes)
+	b := broker.New(broker.Options{})
+	s := broker.NewStandalone(b.Changes)
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{DrainTimeout: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)

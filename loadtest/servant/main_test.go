@@ -27,6 +27,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // patience bounds every wait: far more than anything takes on a busy machine.
@@ -179,7 +180,7 @@ func as(ctx context.Context, id ledger.ID) context.Context { return core.WithCor
 
 // store is the store of a name server: a real state machine behind a lock.
 type store struct {
-	naming.Store // for what these tests do not call
+	nameserver.Store // for what these tests do not call
 
 	mu    sync.Mutex
 	state *fsm.State
@@ -195,7 +196,7 @@ func (s *store) View(ctx context.Context) (*fsm.View, error) {
 func (s *store) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c, err := naming.Prepare(s.state.View(), c)
+	c, err := nameserver.Prepare(s.state.View(), c)
 	if err != nil {
 		return fsm.Result{}, err
 	}
@@ -214,7 +215,7 @@ func (s *store) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
 // nameServer runs a name server, and returns its address.
 func nameServer(t *testing.T) (node string, client *naming.Client) {
 	t.Helper()
-	p := serveObject(t, naming.ObjectID, naming.NewServer(&store{state: fsm.New()}, naming.ServerOptions{}).Servant())
+	p := serveObject(t, naming.ObjectID, nameserver.NewServer(&store{state: fsm.New()}, nameserver.ServerOptions{}).Servant())
 	node = net.JoinHostPort(p.URI().Host, strconv.Itoa(p.URI().Port))
 	client, err := naming.NewClient([]string{node}, naming.ClientOptions{})
 	if err != nil {

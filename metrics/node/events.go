@@ -3,14 +3,14 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 )
 
 // Events are the metrics of a node's event broker.
-type Events struct{ broker *events.Broker }
+type Events struct{ broker *broker.Broker }
 
 // NewEvents registers the metrics of an event broker with reg.  Each node needs its own registry.
-func NewEvents(reg prometheus.Registerer, b *events.Broker) (*Events, error) {
+func NewEvents(reg prometheus.Registerer, b *broker.Broker) (*Events, error) {
 	e := &Events{b}
 	return e, reg.Register(e)
 }
@@ -42,7 +42,7 @@ func (e *Events) Collect(c chan<- prometheus.Metric) {
 	total(c, forwarded, s.Forwarded)
 	total(c, delivered, s.DeliveredStreams, "stream")
 	total(c, delivered, s.DeliveredCallbacks, "callback")
-	for i, reason := range events.DropReasons {
+	for i, reason := range broker.DropReasons {
 		total(c, dropped, s.Dropped[i], reason)
 	}
 	gauge(c, listening, float64(s.Streams), "stream")

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
 )
@@ -18,7 +18,7 @@ import (
 func TestLags(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := events.NewStandalone(nil)
+		s := broker.NewStandalone(nil)
 		reg := prometheus.NewPedanticRegistry()
 		m, err := New(reg, func() bool { return true })
 		if err != nil {

@@ -8,11 +8,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-func mustApply(t *testing.T, s *events.Standalone, commands ...fsm.Command) {
+func mustApply(t *testing.T, s *broker.Standalone, commands ...fsm.Command) {
 	t.Helper()
 	for _, c := range commands {
 		if r, err := s.Apply(t.Context(), c); err != nil || r.Code != fsm.OK {
@@ -31,7 +31,7 @@ func appendTo(topic string, sizes ...int) fsm.Command {
 
 // standalone is a source of figures without any of raft but the state.
 type standalone struct {
-	*events.Standalone
+	*broker.Standalone
 	state string
 }
 
@@ -51,7 +51,7 @@ func count(got map[string]float64, name string) (series int, sum float64) {
 // has one.
 func TestManyTopics(t *testing.T) {
 	t.Parallel()
-	s := events.NewStandalone(nil)
+	s := broker.NewStandalone(nil)
 	for i := range 1000 {
 		name := fmt.Sprintf("t%d", i)
 		mustApply(t, s, fsm.Command{Kind: fsm.KindPutTopic, Name: name}, appendTo(name, 10, 10))
