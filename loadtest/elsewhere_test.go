@@ -56,6 +56,7 @@ cd "$(dirname "$0")"
 echo "$1 $2" >>actions
 case $1 in
 start)
+	: >out
 	setsid %s loadtest serve --alone --host 127.0.0.1 --port $2 --ledger ledger >out 2>&1 </dev/null &
 	echo $! >pid
 	until grep -q serving out; do sleep 0.02; done;;
@@ -128,22 +129,35 @@ func TestExecute(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name, command string
-		timeout       time.Duration
 		want          string // in the error; empty for none
 	}{
-		{"well", "echo all right", time.Minute, ""},
-		{"leaves something running", "sleep 3 &", time.Minute, ""},
-		{"silent", "exit 3", time.Minute, "exit 3: exit status 3, without output"},
-		{"too long", "echo begun; sleep 1000 | cat", 300 * time.Millisecond, "not done after 300ms (--fault-timeout): begun"},
-		{"talkative", "yes | head -c 100000; echo the end; exit 1", time.Minute, "; the end"},
+		{"well", "echo all right", ""},
+		{"leaves something running", "sleep 3 &", ""},
+		{"silent", "exit 3", "exit 3: exit status 3, without output"},
+		{"talkative", "yes | head -c 100000; echo the end; exit 1", "; the end"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			err := execute(t.Context(), tt.command, tt.timeout)
+			err := execute(t.Context(), tt.command, time.Minute)
 			if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || len(err.Error()) > 2*maxOutput) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})
+	}
+}
+
+// TestExecuteTimeout: the error names the timeout, and has the output so far.
+func TestExecuteTimeout(t *testing.T) {
+	t.Parallel()
+	for timeout := 300 * time.Millisecond; ; timeout *= 3 { // a busy machine may not have started the shell yet
+		err := execute(t.Context(), "echo begun; sleep 1000 | cat", timeout)
+		want := fmt.Sprintf("not done after %v (--fault-timeout): begun", timeout)
+		if err != nil && strings.Contains(err.Error(), want) {
+			return
+		}
+		if timeout > 20*time.Second {
+			t.Fatalf("got %v, want %q", err, want)
+		}
 	}
 }
 

@@ -403,8 +403,9 @@ func TestRateNotKept(t *testing.T) {
 func TestFaultThatCannotBeApplied(t *testing.T) {
 	t.Parallel()
 	rep, _ := runOf(t, config(t, func(s *Settings) {
-		s.Spawn, s.Callers, s.Rate, s.Timeout, s.Duration = "nodes=1,replicas=2", 2, "50", 300*time.Millisecond, 10*time.Second
-		s.Fault = []string{"kill:replica1@200ms", "kill:replica1@400ms"}
+		s.Spawn, s.Callers, s.Rate, s.Timeout, s.Duration = "nodes=1,replicas=2", 2, "50", time.Minute, 10*time.Second
+		// Only faults of the same instant wait for each other.
+		s.Fault = []string{"kill:replica1@200ms", "stop:replica1@200ms"}
 	}))
 	if rep.OK || !strings.Contains(strings.Join(rep.Problems, ";"), "replica1 does not run") {
 		t.Errorf("ok %v, problems %q, want a failure that says why", rep.OK, rep.Problems)
@@ -416,7 +417,7 @@ func TestTargetThatIsGone(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	rep, _ := runOf(t, config(t, func(s *Settings) {
-		s.Spawn, s.Callers, s.Timeout, s.Duration, s.Settle = "nodes=1,replicas=1", 2, 200*time.Millisecond, 2*time.Second, 100*time.Millisecond
+		s.Spawn, s.Callers, s.Timeout, s.Duration, s.Settle = "nodes=1,replicas=1", 2, 3*time.Second, 4*time.Second, 100*time.Millisecond
 		s.Fault = []string{"kill:replica@500ms"}
 	}))
 	last := rep.Phases[len(rep.Phases)-1]

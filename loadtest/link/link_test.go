@@ -178,11 +178,14 @@ func TestBackpressureOfLateBytes(t *testing.T) {
 	p.Slow(time.Hour)
 	c := dial(t, p)
 	block, sent := make([]byte, 1<<20), 0
-	for {
+	for limit := time.Now().Add(patience); ; {
 		c.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
 		n, err := c.Write(block)
 		sent += n
 		if errors.Is(err, os.ErrDeadlineExceeded) {
+			if sent < lineBytes && time.Now().Before(limit) {
+				continue // on a busy machine the proxy may just not have run
+			}
 			break
 		}
 		if err != nil || sent > 64<<20 {
