@@ -25,6 +25,8 @@ type Cluster struct {
 	Logs    string // a directory for files with all that the nodes print; empty means none
 	// Flags are more flags for the nodes that are launched from now on.
 	Flags []string
+	// NodeFlags, if not nil, returns further flags for node i, each time that it is launched.
+	NodeFlags func(i int) []string
 	// Front, if not nil, gets node i's addresses for clients and for other nodes, and returns the
 	// addresses that it should advertise instead.
 	Front func(i int, clients, nodes string) (frontClients, frontNodes string, err error)
@@ -82,7 +84,11 @@ func (c *Cluster) Start(ctx context.Context, size int) error {
 
 // Launch starts node i, which is down, and does not wait.
 func (c *Cluster) Launch(i int) error {
-	p, err := c.launch(filepath.Base(c.DataDir(i)), c.DataDir(i), c.hosts[i], c.front[i])
+	var flags []string
+	if c.NodeFlags != nil {
+		flags = c.NodeFlags(i)
+	}
+	p, err := c.launch(filepath.Base(c.DataDir(i)), c.DataDir(i), c.hosts[i], c.front[i], flags...)
 	c.nodes[i] = p
 	return err
 }
@@ -105,7 +111,7 @@ func (c *Cluster) LaunchCopy(dir string) (*Process, error) {
 	return c.launch("copy", dir, host, front{net.JoinHostPort(host, strconv.Itoa(c.port)), net.JoinHostPort(host, strconv.Itoa(c.port+2))})
 }
 
-func (c *Cluster) launch(name, dir, host string, own front) (*Process, error) {
+func (c *Cluster) launch(name, dir, host string, own front, flags ...string) (*Process, error) {
 	var peers []string
 	for _, f := range c.front {
 		peers = append(peers, f.nodes)
@@ -118,7 +124,7 @@ func (c *Cluster) launch(name, dir, host string, own front) (*Process, error) {
 		"--port", strconv.Itoa(c.port), "--udp-port", strconv.Itoa(c.port + 1), "--raft-port", strconv.Itoa(c.port + 2),
 		"--http-port", strconv.Itoa(c.port + 3), "--advertise", own.clients, "--raft-advertise", own.nodes,
 		"--expect", strconv.Itoa(len(c.hosts)), "--join", strings.Join(peers, ","), "--profile", profile}
-	args = append(append([]string{c.Program}, args...), c.Flags...)
+	args = slices.Concat([]string{c.Program}, args, c.Flags, flags)
 	cmd := exec.Command(args[0], args[1:]...)
 	if c.Machines != nil {
 		cmd = c.Command(host, args...)
