@@ -11,13 +11,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/audit"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // rules returns the cluster's ACL, as far as this node has applied the log.
 func (n *Node) rules() (text string, revision uint64) {
 	if raft := n.raft.Load(); raft != nil {
-		if d, ok := raft.LocalView().Document(naming.RulesDocument); ok {
+		if d, ok := raft.LocalView().Document(nameserver.RulesDocument); ok {
 			return d.Text, d.Modified
 		}
 	}

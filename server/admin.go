@@ -93,7 +93,7 @@ func (o operator) SignIn(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%s://%s/sign-in?ticket=%s", scheme, o.node.HTTPAddr(), ticket), nil
 }
 
-// Conditions implements [naming.Diagnoser].
+// Conditions implements [nameserver.Diagnoser].
 func (o operator) Conditions(ctx context.Context) ([]naming.Condition, []string) {
 	return o.node.monitor.Conditions(ctx)
 }

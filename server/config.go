@@ -139,7 +139,7 @@ type Config struct {
 	// ReplaceDeadNodesDryRun only logs which node would be removed.
 	ReplaceDeadNodesDryRun bool
 	// Autoclean is the interval at which names with an unreachable server are removed, like Pyro5's
-	// NS_AUTOCLEAN.  It is at least [naming.MinAutoclean].  Zero keeps all names.
+	// NS_AUTOCLEAN.  It is at least [nameserver.MinAutoclean].  Zero keeps all names.
 	Autoclean time.Duration
 	// Backup enables scheduled backups.  Nil disables them.
 	Backup *BackupConfig

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/audit"
@@ -23,7 +23,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/webauth"
 	"github.com/pyro-cluster/pyro-cluster/internal/webui"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -44,7 +44,7 @@ type Node struct {
 	metrics   *nodeMetrics
 	monitor   *monitor.Monitor
 	spans     *nodetrace.Node // nil without a TracerProvider
-	events    *events.Broker
+	events    *broker.Broker
 	conductor *conductor.Service
 	aclKnown  authz.Known
 	guard     *acl.Guard
@@ -52,7 +52,7 @@ type Node struct {
 
 	// These are set by Run, before the goroutines that use them start.
 	audit  *audit.Log // nil without an audit log
-	names  *naming.Server
+	names  *nameserver.Server
 	router *failover.Router
 
 	raft     atomic.Pointer[cluster.Node]    // nil until it is open
@@ -91,7 +91,7 @@ func New(cfg Config) (*Node, error) {
 	n.dial = core.ProxyOptions{TLSSource: cfg.DialTLS, TLSCommonName: cfg.DialTLSCommonName}
 	n.aclKnown.CatchUp = n.catchUp
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.auditDecision, Ready: n.aclKnown.Check, Logger: n.log})
-	n.events = events.NewBroker(events.BrokerOptions{Proxy: n.dial, Guard: n.guard, Logger: n.log})
+	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})
 	n.conductor = conductor.New(conductor.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})
 	if b := cfg.Backup; b != nil {
 		n.saver = &backups.Saver{Dir: b.Dir, Every: b.Interval, Keep: b.Keep, Logger: n.log}

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 const (
@@ -136,7 +137,7 @@ func (n *Node) clusterOptions() cluster.Options {
 		NodeURI:           n.cfg.NodeURI,
 		TLSOptional:       n.cfg.NodeTLSOptional,
 		Insecure:          n.cfg.Insecure,
-		Prepare:           naming.Prepare,
+		Prepare:           nameserver.Prepare,
 		Ready:             n.checkReady,
 		Logger:            n.log,
 		Observer:          n.metrics.node.Observer(),

@@ -9,10 +9,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/support"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -31,7 +33,7 @@ func keepaliveTimeout(p cluster.Profile) time.Duration {
 // serveClients registers the node's objects and starts accepting Pyro clients.
 func (n *Node) serveClients(ctx context.Context, group *services) error {
 	raft := n.raft.Load()
-	n.names = naming.NewServer(raft, naming.ServerOptions{
+	n.names = nameserver.NewServer(raft, nameserver.ServerOptions{
 		URI: n.uri, Guard: n.guard, Leader: raft.LeaderAddress, Consistency: n.cfg.Consistency,
 		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Logger: n.log,
 	})
@@ -43,13 +45,13 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	if err := n.openGateway(routed); err != nil {
 		return err
 	}
-	adminServant := naming.AdminServant(n.names.Guarded(operator{admin{raft}, n}))
-	adminServant.Methods = append(adminServant.Methods, naming.IdentifyMethod(n.policy.Identify))
+	adminServant := nameserver.AdminServant(n.names.Guarded(operator{admin{raft}, n}))
+	adminServant.Methods = append(adminServant.Methods, nameserver.IdentifyMethod(n.policy.Identify))
 	for id, servant := range map[string]*expose.Servant{
 		naming.ObjectID:    n.names.Servant(),
 		naming.AdminID:     adminServant,
 		events.ObjectID:    n.events.Servant(),
-		events.BusID:       n.events.Bus(),
+		broker.BusID:       n.events.Bus(),
 		conductor.ObjectID: n.conductor.Servant(),
 		support.ObjectID:   support.Servant(n.cfg.Support.Log, n.cfg.Support.Settings, n.metrics.registry, n.aclKnown.CheckAdmin(n.guard)),
 	} {
@@ -74,17 +76,17 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 	group.Go(func() { n.conductor.Run(ctx, raft) })
 	group.Go(func() { n.monitor.Run(ctx, raft) })
 	group.Go(func() {
-		prober := naming.Prober{Store: raft, Leader: raft, Proxy: n.dial, Logger: n.log}
+		prober := nameserver.Prober{Store: raft, Leader: raft, Proxy: n.dial, Logger: n.log}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
 			group.cancel(fmt.Errorf("probe members: %w", err))
 		}
 	})
 	group.Go(func() {
-		reaper := naming.Reaper{Store: raft, Leader: raft, After: max(n.cfg.RemoveDeadMembers, 0), Proxy: n.dial, Logger: n.log}
+		reaper := nameserver.Reaper{Store: raft, Leader: raft, After: max(n.cfg.RemoveDeadMembers, 0), Proxy: n.dial, Logger: n.log}
 		reaper.Run(ctx)
 	})
 	group.Go(func() {
-		cleaner := naming.Cleaner{Store: raft, Leader: raft, Every: n.cfg.Autoclean, Proxy: n.dial, Logger: n.log}
+		cleaner := nameserver.Cleaner{Store: raft, Leader: raft, Every: n.cfg.Autoclean, Proxy: n.dial, Logger: n.log}
 		cleaner.Run(ctx)
 	})
 	if n.saver != nil {
@@ -94,7 +96,7 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 	}
 	if n.udp != nil {
 		group.Go(func() {
-			if err := naming.Respond(ctx, n.udp, n.uri, n.isReady); err != nil && ctx.Err() == nil {
+			if err := nameserver.Respond(ctx, n.udp, n.uri, n.isReady); err != nil && ctx.Err() == nil {
 				// This is not fatal: clients that know the address need no broadcasts.
 				n.log.Warn("broadcast lookups are not answered", "error", err)
 			}

@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // The fields that several messages mention.
@@ -150,8 +150,8 @@ func (c *Config) checkServices() error {
 	switch {
 	case c.NoRouter && len(c.Route) > 0:
 		return invalid("Route", textf("%s with %s", field("Route"), field("NoRouter")), textf("leave out one of them"))
-	case c.Autoclean != 0 && c.Autoclean < naming.MinAutoclean:
-		return badValue("Autoclean", c.Autoclean, "give a time of at least %v, or 0 to keep all names", naming.MinAutoclean)
+	case c.Autoclean != 0 && c.Autoclean < nameserver.MinAutoclean:
+		return badValue("Autoclean", c.Autoclean, "give a time of at least %v, or 0 to keep all names", nameserver.MinAutoclean)
 	}
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 func newBackup(g *globals) *cobra.Command {
@@ -84,7 +83,7 @@ func (g *globals) saveBackup(cmd *cobra.Command, path string, events bool) (info
 	for range backupTries {
 		begun := false
 		write := func(w io.Writer) error {
-			err := naming.Backup(cmd.Context(), c, w, events)
+			err := c.Backup(cmd.Context(), w, events)
 			if file, ok := w.(io.Seeker); ok {
 				at, _ := file.Seek(0, io.SeekCurrent)
 				begun = at > 0

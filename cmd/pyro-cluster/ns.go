@@ -422,7 +422,7 @@ func newNSJoin(g *globals) *cobra.Command {
 With --lease it goes on until it is stopped, and the member leaves then.  If it is killed, or its machine dies, the member leaves when the lease ends:
 run it beside a server that cannot renew a lease itself.
 
-A server whose methods promise something else than those of the group is refused (docs/contracts.md).  The server is asked for that if it runs
+A server whose methods promise something else than those of the group is refused (docs/failover.md).  The server is asked for that if it runs
 already, and counts only if it says something about its methods.`,
 		Example: `  pyro-cluster ns join bank PYRO:bank@db1.example.org:7000 --member db1
   pyro-cluster ns join bank PYRO:bank@db2.example.org:7000 --member db2 --zone east

@@ -22,8 +22,6 @@ import (
 
 // TestSecureNode runs a node that lets in only who shows a certificate and knows the secret, and a
 // group of one that speaks TLS, too.
-//
-// spec: H7 X4
 func TestSecureNode(t *testing.T) {
 	t.Parallel()
 	ours, theirs := testcert.New(t, "ours"), testcert.New(t, "theirs")
@@ -196,8 +194,6 @@ func serveUntilEnd(t *testing.T, d *core.Daemon) {
 
 // TestLocalByDefault: what nobody was told to open to others is bound to localhost, and 0.0.0.0 is
 // never published.
-//
-// spec: X5
 func TestLocalByDefault(t *testing.T) {
 	t.Parallel()
 	root := newRoot(environment{})
@@ -217,8 +213,6 @@ func TestLocalByDefault(t *testing.T) {
 }
 
 // TestCallWithHandshake calls an object of a server that asks for something else than the nodes do.
-//
-// spec: H7
 func TestCallWithHandshake(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -39,8 +39,6 @@ func uriOf(t *testing.T, line string) python.URI {
 
 // TestDatagramsOnLoopback: on loopback a node answers no datagrams unless told to, as Pyro5's name
 // server.
-//
-// spec: D2
 func TestDatagramsOnLoopback(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -98,7 +96,6 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// spec: H11 T1
 func TestServerAlone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

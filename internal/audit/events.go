@@ -5,7 +5,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // Judged writes what a caller was refused, and what an administrator was allowed.  It is for
@@ -37,7 +37,7 @@ func (l *Log) Changed(changes []fsm.Change) {
 			continue
 		case c.Kind == fsm.ChangeRestored:
 			r = Record{Event: "snapshot", Revision: c.Revision, Reason: "other nodes have the changes since the line before"}
-		case r.Event == "", c.Kind == fsm.ChangeDocument && c.Name != naming.RulesDocument:
+		case r.Event == "", c.Kind == fsm.ChangeDocument && c.Name != nameserver.RulesDocument:
 			continue
 		case c.Member != nil:
 			r.URI = c.Member.URI

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
@@ -23,7 +24,7 @@ import (
 
 // fakeNode is a leader with a real state.  Tests set its fields before the monitor runs.
 type fakeNode struct {
-	*events.Standalone
+	*broker.Standalone
 	t         *testing.T
 	id        string
 	opts      Options
@@ -41,7 +42,7 @@ func (fakeObserver) ObserveConn(core.ConnEvent) {}
 
 func newFakeNode(t *testing.T, id string) *fakeNode {
 	return &fakeNode{
-		Standalone: events.NewStandalone(nil), t: t, id: id, stats: cluster.Stats{State: "leader"},
+		Standalone: broker.NewStandalone(nil), t: t, id: id, stats: cluster.Stats{State: "leader"},
 		opts: Options{Refusals: &Refusals{Observer: fakeObserver{}}, Replicated: func() conductor.Stats { return conductor.Stats{} }, Subscriptions: func() []events.Problem { return nil }},
 	}
 }

@@ -31,7 +31,7 @@ func (m *Monitor) Message(others messageFunc) messageFunc {
 	}
 }
 
-// Conditions implements [naming.Diagnoser].  It asks the other nodes because a client may reach
+// Conditions implements [nameserver.Diagnoser].  It asks the other nodes because a client may reach
 // only this one, as through a load balancer, while only the leader knows about objects.
 func (m *Monitor) Conditions(ctx context.Context) (conditions []naming.Condition, checked []string) {
 	r := m.latest.Load()

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	pyroevents "github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
@@ -105,14 +106,14 @@ func TestLoad(t *testing.T) {
 func TestEvents(t *testing.T) {
 	t.Parallel()
 	log := slog.New(slog.NewTextHandler(t.Output(), nil))
-	broker := pyroevents.NewBroker(pyroevents.BrokerOptions{Logger: log})
+	eventBroker := broker.New(broker.Options{Logger: log})
 	ctx, cancel := context.WithCancel(context.Background())
 	ran := make(chan struct{}, 2)
 	go func() {
-		broker.Run(ctx, pyroevents.NewStandalone(broker.Changes))
+		eventBroker.Run(ctx, broker.NewStandalone(eventBroker.Changes))
 		ran <- struct{}{}
 	}()
-	e, err := newEvents(broker.Servant(), conductor.New(conductor.Options{Logger: log}).Servant(), func(v any) any { return v }, log)
+	e, err := newEvents(eventBroker.Servant(), conductor.New(conductor.Options{Logger: log}).Servant(), func(v any) any { return v }, log)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,11 +176,11 @@ func TestEventsOfPeople(t *testing.T) {
 	rules := func() (string, uint64) {
 		return `rules: [{who: ann, may: subscribe}, {who: joe, may: subscribe, may not: "subscribe:secret.plans"}]`, 1
 	}
-	broker := pyroevents.NewBroker(pyroevents.BrokerOptions{Guard: acl.NewGuard(rules, acl.GuardOptions{}), Logger: log})
+	eventBroker := broker.New(broker.Options{Guard: acl.NewGuard(rules, acl.GuardOptions{}), Logger: log})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { broker.Run(ctx, pyroevents.NewStandalone(broker.Changes)) })
-	e, err := newEvents(broker.Servant(), conductor.New(conductor.Options{Logger: log}).Servant(), func(v any) any { return v }, log)
+	running.Go(func() { eventBroker.Run(ctx, broker.NewStandalone(eventBroker.Changes)) })
+	e, err := newEvents(eventBroker.Servant(), conductor.New(conductor.Options{Logger: log}).Servant(), func(v any) any { return v }, log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ func New(p Program) *cobra.Command {
 		Short: "Make several Pyro servers of the same class one highly available object",
 		Long: `replicate makes objects of the same class, each on a server of its own, one object.  Clients call PYRONAME:NAME.  While one member lives the object
 works, and a member that returns gets the latest state.  The servers and the clients are ordinary Pyro5 programs.  The class needs two methods,
-named by --state: one that returns its state as plain data, and one that takes it.  See docs/replicate.md.
+named by --state: one that returns its state as plain data, and one that takes it.  See docs/state.md.
 
 With --mode primary, which is recommended, one member runs each call and the nodes commit the resulting state.  With --mode active every member
 runs every call, so the class must be deterministic: no clock, random numbers or files.
