@@ -22,62 +22,61 @@ import (
 )
 
 const (
-	minBackoff   = 20 * time.Millisecond // between two rounds over nodes that do not answer; grows to maxBackoff
+	minBackoff   = 20 * time.Millisecond // between two rounds over unreachable nodes; doubles up to maxBackoff
 	maxBackoff   = time.Second
-	openTimeout  = 10 * time.Second // for a subscription to be made
-	closeTimeout = time.Second      // for a node to be told that a subscription ended
+	openTimeout  = 10 * time.Second // for creating a subscription
+	closeTimeout = time.Second      // for telling a node that a subscription has ended
 
-	// defaultSilenceTimeout is how long a node may answer not even PING. It may well take longer for a
-	// call: publishers wait for subscribers.
+	// defaultSilenceTimeout is the keepalive timeout. A slow call does not trigger it, because the
+	// node still answers pings: publishers may have to wait for subscribers.
 	defaultSilenceTimeout = 2 * time.Second
 
-	// writeAttemptTimeout is how long a change waits for the leader until another node gets it, too.
+	// writeAttemptTimeout is how long a write waits for the leader before it is also sent to
+	// another node.
 	writeAttemptTimeout = time.Second
 )
 
-// ClientOptions set up a [Client]; the zero value is useful.
+// ClientOptions configure a [Client]. The zero value is useful.
 type ClientOptions struct {
-	// Proxy is for the connections to nodes; Serializer, Resolver, MaxConns, Plain and
-	// SilenceTimeout are not used.
+	// Proxy configures the connections to nodes. Its Serializer, Resolver, MaxConns, Plain and
+	// SilenceTimeout are ignored.
 	Proxy core.ProxyOptions
-	// FromLeader reads durable topics at the node that leads.  It has events first: another node
-	// hears of one some 2 ms later if no other follows.  But all such clients ask the same node.
+	// FromLeader reads durable topics from the leader. A follower learns of an event about 2 ms
+	// later if no other event follows it. The price is that all such clients load the same node.
 	FromLeader bool
-	// SameCluster is for programs that remember the numbers of events.  After [Client.TopicStatus]
-	// has answered once, it and [Client.Read] return [ErrOtherCluster] if the nodes belong to
-	// another cluster by now: one that was restored from a backup has other events under the latest
-	// numbers.
+	// SameCluster is for programs that store offsets. Once [Client.TopicStatus] has succeeded, it
+	// and [Client.Read] return [ErrOtherCluster] if the cluster id changes. A cluster that was
+	// restored from a backup has other events at the latest offsets.
 	SameCluster bool
-	// SilenceTimeout is how long a node may answer neither calls nor PING until another one is
-	// asked; zero means two seconds.  Between machines of one network 300 ms will do.
+	// SilenceTimeout is the keepalive timeout: the client fails over when a node has answered
+	// neither calls nor pings for this long. Zero means 2 s. Within one network, 300 ms is enough.
 	SilenceTimeout time.Duration
-	// Logger gets changes of the node; nil discards them.
+	// Logger gets failovers and losses of events. Nil discards them.
 	Logger *slog.Logger
 }
 
-// Client publishes and subscribes. It is given several nodes of one cluster and works with any that
-// answers: when its node dies, it goes on with another one. Its methods are safe for concurrent
-// use.
+// Client publishes and subscribes. It knows several nodes of one cluster, and fails over to another
+// when its node is unreachable. Its methods are safe for concurrent use.
 type Client struct {
-	nodes     []python.URI // of their event servers
+	nodes     []python.URI // the event service of each node
 	opts      ClientOptions
 	publisher publisher
-	session   leaderwrite.Client     // numbers what changes durable topics, and knows the leader
-	writers   *failover.Proxy        // for that; the leader, if it is one of the nodes
-	readers   *failover.Proxy        // for what any node answers
+	session   leaderwrite.Client     // gives writes their idempotency keys, and tracks the leader
+	writers   *failover.Proxy        // for writes; prefers the leader, if it is one of the nodes
+	readers   *failover.Proxy        // for calls that any node can answer
 	shared    sharedProxies          // for durable subscriptions
-	cluster   atomic.Pointer[string] // id of the one that SameCluster means; nil until it is known
+	cluster   atomic.Pointer[string] // the cluster id that SameCluster expects; nil until it is known
 
 	ctx    context.Context // ends with the client
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	mu     sync.Mutex // held to change closed, so that nothing begins after Close
+	mu     sync.Mutex // held while closed is set, so that no goroutine starts after Close
 	closed atomic.Bool
 }
 
-// NewClient returns a client for nodes given as host or host:port (the port of Pyro clients, 9090
-// by default); it does no I/O.
+// NewClient returns a client for nodes given as host or host:port. The port is the one for Pyro
+// clients, 9090 by default. NewClient does no I/O.
 func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	if len(nodes) == 0 {
 		return nil, errors.New("events: no nodes given")
@@ -113,7 +112,7 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-// start runs f until the client is closed; false if it is closed already.
+// start runs f in a goroutine that Close waits for. It returns false if the client is closed.
 func (c *Client) start(f func()) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -124,11 +123,12 @@ func (c *Client) start(f func()) bool {
 	return !closed
 }
 
-// withLifetime returns a context that ends with ctx, with the client, or after limit if that is not zero.
+// withLifetime returns a context that ends with ctx, with the client, or after limit unless that is
+// zero.
 func (c *Client) withLifetime(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	if c.ctx.Err() != nil {
-		giveUp(core.ErrClosed) // at once, which AfterFunc does not
+		giveUp(core.ErrClosed) // AfterFunc would do it asynchronously
 	}
 	stop := context.AfterFunc(c.ctx, func() { giveUp(core.ErrClosed) })
 	if limit == 0 {
@@ -138,8 +138,8 @@ func (c *Client) withLifetime(ctx context.Context, limit time.Duration) (context
 	return ctx, func() { cancel(); stop(); giveUp(nil) }
 }
 
-// Topics lists what is subscribed to and published, as far as the node that is asked knows: the
-// first one that answers.
+// Topics lists the patterns that have subscribers and the topics that have events, as the first
+// reachable node sees them.
 func (c *Client) Topics(ctx context.Context) (list []TopicInfo, err error) {
 	ctx, cancel := c.withLifetime(ctx, attemptTimeout)
 	defer cancel()
@@ -149,8 +149,8 @@ func (c *Client) Topics(ctx context.Context) (list []TopicInfo, err error) {
 	return list, err
 }
 
-// group returns a proxy for the event servers of the nodes. It gives up an attempt that may be
-// repeated after attempt, and a call after limit.
+// group returns a failover proxy for the nodes. Attempt is the timeout of one retryable attempt,
+// and limit that of a whole call.
 func (c *Client) group(pick failover.Picker, attempt, limit time.Duration) *failover.Proxy {
 	return failover.New(ObjectID, failover.Static(c.nodes...), failover.Options{
 		Contracts: map[string]expose.Contract{"topics": expose.ReadOnly},
@@ -159,8 +159,8 @@ func (c *Client) group(pick failover.Picker, attempt, limit time.Duration) *fail
 	})
 }
 
-// notExecutedIfClosing returns the error of a call at a node. A node that stops, or cannot reach
-// the others, says so before it has done anything, so that another one can.
+// notExecutedIfClosing marks a ConnectionClosedError as not executed, so that the call fails over.
+// A node that is shutting down or has no quorum raises it before it does anything.
 func notExecutedIfClosing(err error) error {
 	remote, ok := errors.AsType[*python.Exception](err)
 	if !ok || !remote.Is(python.ConnectionClosedError) {
@@ -181,8 +181,8 @@ func pause(ctx context.Context, b *backoff.Backoff) bool {
 	return deadline.Sleep(ctx, d/2+mathrand.N(d/2))
 }
 
-// Close ends all subscriptions, and the calls under way. What PublishAsync left in the buffer is
-// not published: Flush first.
+// Close ends all subscriptions and cancels running calls. It discards the events that
+// [Client.PublishAsync] has buffered, so call [Client.Flush] first.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed.Store(true)
@@ -192,13 +192,12 @@ func (c *Client) Close() error {
 	return errors.Join(c.writers.Close(), c.readers.Close())
 }
 
-// TopicInfo describes a pattern that is subscribed to, or a topic that is durable or was published
-// to.
+// TopicInfo describes a pattern that has subscribers, or a topic that is durable or has had events.
 type TopicInfo struct {
 	Pattern   string `pyro:"pattern"`   // "news", "prices.>" or a regular expression
 	Kind      string `pyro:"kind"`      // "topic", "durable", "wildcard" or "expression"
-	Streams   int    `pyro:"streams"`   // subscribers of this node
-	Callbacks int    `pyro:"callbacks"` // subscribers of the cluster
+	Streams   int    `pyro:"streams"`   // subscriptions of clients at this node
+	Callbacks int    `pyro:"callbacks"` // callback subscribers in the whole cluster
 	Nodes     int    `pyro:"nodes"`     // other nodes with streams for it
-	Published uint64 `pyro:"published"` // events that this node got from publishers, for a topic; all that a durable one ever had
+	Published uint64 `pyro:"published"` // events published at this node; for a durable topic, its last offset
 }

@@ -5,52 +5,52 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Broker is [broker.Broker].
+// Broker is the event server of one node.
 //
 // Deprecated: Use [broker.Broker].
 type Broker = broker.Broker
 
-// BrokerOptions is [broker.Options].
+// BrokerOptions configure a broker.
 //
 // Deprecated: Use [broker.Options].
 type BrokerOptions = broker.Options
 
-// NewBroker is [broker.New].
+// NewBroker returns a broker.
 //
 // Deprecated: Use [broker.New].
 func NewBroker(opts BrokerOptions) *Broker { return broker.New(opts) }
 
-// Cluster is [broker.Cluster].
+// Cluster is what a broker needs from its node.
 //
 // Deprecated: Use [broker.Cluster].
 type Cluster = broker.Cluster
 
-// Guard is [broker.Guard].
+// Guard authorizes operations on topics.
 //
 // Deprecated: Use [broker.Guard].
 type Guard = broker.Guard
 
-// Standalone is [broker.Standalone].
+// Standalone is a single-node cluster in memory.
 //
 // Deprecated: Use [broker.Standalone].
 type Standalone = broker.Standalone
 
-// NewStandalone is [broker.NewStandalone].
+// NewStandalone returns an empty Standalone.
 //
 // Deprecated: Use [broker.NewStandalone].
 func NewStandalone(changes func([]fsm.Change)) *Standalone { return broker.NewStandalone(changes) }
 
-// Stats is [broker.Stats].
+// Stats holds the counters of a broker.
 //
 // Deprecated: Use [broker.Stats].
 type Stats = broker.Stats
 
-// DropReasons is [broker.DropReasons].
+// DropReasons names the reasons for which a broker drops events.
 //
 // Deprecated: Use [broker.DropReasons].
 var DropReasons = broker.DropReasons
 
-// BusID is [broker.BusID].
+// BusID is the object id of the message bus.
 //
 // Deprecated: Use [broker.BusID].
 const BusID = broker.BusID

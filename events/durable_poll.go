@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	prefetchTime   = 500 * time.Millisecond // of work that a subscriber fetches at once
-	prefetchGrowth = 4                      // from one batch to the next, at most
+	prefetchTime   = 500 * time.Millisecond // the amount of work that a subscriber fetches at once
+	prefetchGrowth = 4                      // the largest factor from one batch to the next
 	// prefetchAge is the time in the buffer after which events go back to the node, if another
 	// subscriber waits for some.
 	prefetchAge = time.Second
-	// reportPeriod is the time between two polls of a subscriber that has events, at most.
+	// reportPeriod is the longest time between two polls of a subscriber that holds events.
 	reportPeriod = 500 * time.Millisecond
 )
 
@@ -34,7 +34,7 @@ type prefetch struct {
 	contended bool // another subscriber waited for events at the last poll
 }
 
-// want notes that the buffer is empty, at some time after the last batch came.
+// want records that the buffer ran empty, elapsed after the last batch arrived.
 func (p *prefetch) want(elapsed time.Duration) {
 	if p.wanted = true; p.batch > 0 {
 		p.window = min(prefetchGrowth*p.batch, int(time.Duration(p.batch)*prefetchTime/max(elapsed, time.Millisecond)))
@@ -42,23 +42,23 @@ func (p *prefetch) want(elapsed time.Duration) {
 	}
 }
 
-// pollRequest is a subscriber's request for events. One goroutine polls, and it asks for events only when
-// the buffer is empty. So no later event overtakes those that the subscriber gives back.
+// pollRequest is a subscriber's request for events. One goroutine polls, and it requests events
+// only when the buffer is empty, so no later event overtakes those that the subscriber releases.
 type pollRequest struct {
 	most     int
 	buffered []fsm.Range
 	received []uint64
 }
 
-// pollReply is the answer to a poll.
+// pollReply is the reply to a pollRequest.
 type pollReply struct {
 	events    []Event
 	notes     map[uint64]protocol.Note
 	contended bool
 }
 
-// follow gets events from a node until that does not lead any more. The error ends the
-// subscription.
+// follow polls a node until it fails or loses the leadership, and then returns nil. An error ends
+// the subscription.
 func (s *DurableSubscription) follow(conn *leaderConn, wait *backoff.Backoff) error {
 	for {
 		p := s.nextPoll(conn)
@@ -80,7 +80,7 @@ func (s *DurableSubscription) follow(conn *leaderConn, wait *backoff.Backoff) er
 	}
 }
 
-// nextPoll waits until the program wants events, or the node has to hear of those that it has.
+// nextPoll waits until the program wants events, or a report on the held events is due.
 func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 	var report <-chan time.Time
 	for due := false; ; {
@@ -115,8 +115,9 @@ func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 	}
 }
 
-// releaseBufferLocked empties a buffer that the program is too slow for, and reports whether it did. A
-// node without receipts counts that as an attempt, so there it takes a program that hangs.
+// releaseBufferLocked gives up the prefetched events if the program is too slow for them, and
+// reports whether it did. A node without receipts counts that as a delivery attempt, so there it
+// happens only if the program hangs.
 func (s *DurableSubscription) releaseBufferLocked(conn *leaderConn, now time.Time) bool {
 	slow := s.prefetch.contended && now.Sub(s.arrived) >= prefetchAge
 	if !conn.receipts {
@@ -133,14 +134,14 @@ func (s *DurableSubscription) releaseBufferLocked(conn *leaderConn, now time.Tim
 	return true
 }
 
-// pollWait is how long a node may keep the next question.
+// pollWait returns how long the node may hold the next poll.
 func (s *DurableSubscription) pollWait() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return min(max(time.Since(s.arrived), minPollWait), s.extendPeriod())
 }
 
-// poll sends a poll. The answer is nil if the node does not lead.
+// poll sends a request. The reply is nil if the node is not the leader.
 func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply, error) {
 	wait := s.pollWait()
 	ctx, cancel := context.WithTimeout(s.ctx, wait+readTimeout)
@@ -173,7 +174,7 @@ func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply,
 	return &answer, err
 }
 
-// add gives events to Next, but for those that were acknowledged while they were on their way.
+// add buffers the events of a reply, except those that were acknowledged while it was in flight.
 func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

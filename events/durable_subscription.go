@@ -22,37 +22,40 @@ import (
 const (
 	defaultPending = 1000
 	defaultAckWait = 30 * time.Second
-	// A node may keep a question for events for minPollWait, and the longer the quieter the topic
-	// is. It learns that a subscriber has died when it answers.
+	// A node holds a long poll for minPollWait, and longer on a quiet topic. It notices a dead
+	// subscriber only when it replies.
 	minPollWait            = time.Second
 	maxPollWait            = 10 * time.Second
 	ackTimeout             = 30 * time.Second
-	leaderKeepaliveTimeout = time.Second // after which another node leads by now
+	leaderKeepaliveTimeout = time.Second // by then another node has been elected
 )
 
-// DurableOptions say how to subscribe to a durable topic. The zero value is useful.
+// DurableOptions configure [Client.SubscribeDurable]. The zero value is useful.
 type DurableOptions struct {
-	// From is the number of the first event that a new subscription gets: 1 for all that the topic
-	// has. Zero means the next event that is published. One that is there goes on where it was.
-	// A higher offset than that of the next event is refused with [ErrOffsetOutOfRange].
+	// From is the offset at which a new subscription starts: 1 for all retained events, zero for
+	// the next one that is published. An existing subscription ignores it. An offset beyond that of
+	// the next event fails with [ErrOffsetOutOfRange].
 	From uint64
-	// AckWait is how long the program may take for an event. When it has not acknowledged the event
-	// by then, a subscriber gets it again. Zero means 30 s; at least 1 s.
+	// AckWait is the acknowledgement timeout: an event that is not acknowledged this long after
+	// Next returned it is redelivered. Zero means 30 s. It is clamped to between 1 s and 24 h.
 	AckWait time.Duration
-	// Pending is how many events that are not acknowledged this subscriber has at most, with those
-	// that Next will return. Zero means 1,000, which is the most. Within that bound the subscriber
-	// prefetches about what the program handles in 0.5 s.
+	// Pending bounds the unacknowledged events of this subscriber, prefetched ones included. Zero
+	// means 1,000, which is the maximum. Within that bound the subscriber prefetches about what the
+	// program handles in 0.5 s.
 	Pending int
-	// Tries is how often programs get an event from Next that nobody acknowledges. Then it is moved to the
-	// durable topic Dead. Zero leaves what the subscription has, which is no end at first.
+	// Tries is the maximum number of delivery attempts, after which an event moves to the
+	// dead-letter topic. Only an event that Next has returned counts as attempted. Zero keeps the
+	// subscription's setting, which is unlimited at first.
 	Tries int
-	// Dead is made if there is no such topic. Empty means "dead.TOPIC.NAME".
+	// Dead is the dead-letter topic, which is created if necessary. Empty keeps the subscription's
+	// setting, which is "dead.TOPIC.NAME" at first.
 	Dead string
 }
 
-// DurableSubscription is a subscription with a name, which the cluster remembers. It gets each
-// event until somebody has acknowledged it. Several subscribers with the same name share the
-// events. Its methods are safe for concurrent use.
+// DurableSubscription is one subscriber of a named subscription that the cluster stores.
+// Subscribers with the same name form a consumer group and share the events. Delivery is at least
+// once: each event is redelivered until one of them acknowledges it. The methods are safe for
+// concurrent use.
 type DurableSubscription struct {
 	c           *Client
 	topic, name string
@@ -64,34 +67,34 @@ type DurableSubscription struct {
 
 	mu       sync.Mutex // guards what follows
 	conn     *leaderConn
-	buffer   []Event              // for Next
+	buffer   []Event              // prefetched events
 	held     map[uint64]time.Time // deadlines of unacknowledged events; zero for those in buffer
 	received []uint64             // events from Next for which the node has no receipt yet
 	confirm  map[uint64]bool      // events in buffer whose receipt precedes their return from Next
 	prefetch prefetch
-	acked    map[uint64]bool  // since the question under way was asked
+	acked    map[uint64]bool  // events acknowledged since the current poll was sent
 	more     notify.Broadcast // woken when there is something for Next
 	waiting  int              // calls of Next that wait
 	active   time.Time        // when the program last called Next or Ack
 	arrived  time.Time        // when the last events came
 	terminal error            // why the subscription has ended
-	acking   *ackBatch        // that the next call acknowledges; nil for none
-	acks     chan struct{}    // has a token when there is one
+	acking   *ackBatch        // the next batch of acknowledgements; nil if there is none
+	acks     chan struct{}    // has a token when acking is set
 }
 
-// ackBatch is events that one call acknowledges.
+// ackBatch holds the offsets that one call acknowledges.
 type ackBatch struct {
 	numbers []uint64
 	done    chan struct{} // closed when err is known
 	err     error
 }
 
-// SubscribeDurable subscribes to a durable topic under a name. It makes the subscription if there
-// is none, and otherwise goes on where that was, whoever subscribed. Only [Client.Unsubscribe] ends
-// it. ctx bounds only the beginning.
+// SubscribeDurable joins the subscription with that name on a durable topic, and creates it if
+// necessary. The subscription keeps its position without subscribers, until [Client.Unsubscribe]
+// removes it. The context bounds only the call, not the subscription.
 //
-// The events come from the node that leads, wherever it is. When another one leads, the
-// subscription goes on there. What was acknowledged does not come again.
+// The leader delivers the events, and the subscriber follows it when the leadership changes.
+// Acknowledged events are never redelivered.
 func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o DurableOptions) (*DurableSubscription, error) {
 	if err := errors.Join(CheckTopic(topic), checkText("subscription", name)); err != nil {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: %w", err)}
@@ -122,11 +125,11 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	return s, nil
 }
 
-// leaderConn is a subscriber as a node knows it.
+// leaderConn is a subscriber's session at the leader.
 type leaderConn struct {
 	proxy    *sharedProxy
 	key      string
-	receipts bool // the node takes receipts; those of earlier releases do not
+	receipts bool // the node accepts receipts; those of earlier releases do not
 }
 
 // Unsubscribe removes a durable subscription, and reports whether there was one.
@@ -135,13 +138,12 @@ func (c *Client) Unsubscribe(ctx context.Context, topic, name string) (removed b
 	return removed, err
 }
 
-// extendPeriod is how often a node hears that events still wait in the buffer. Their time begins when Next
-// returns them, unless the program does not call Next for so long that others should have them.
+// extendPeriod is how often the subscriber renews its hold on prefetched events. Their AckWait
+// starts when Next returns them, unless the program stalls for so long that others should get them.
 func (s *DurableSubscription) extendPeriod() time.Duration { return min(s.opts.AckWait/3, maxPollWait) }
 
-// open subscribes at the node that leads. It looks for that until ctx ends. Left is the node that
-// did not answer, if there was one: another one is asked first. Key is what the subscriber had
-// there.
+// open looks for the leader and subscribes there, until ctx ends. After a failover, left is the
+// node that failed, which is not tried first, and key is the subscriber's key there.
 func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*leaderConn, error) {
 	again := key != ""
 	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
@@ -171,13 +173,14 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	}
 }
 
-// isFinal reports whether another node would give the same answer. A subscription that was there
-// before outlives a mistake with certificates or secrets.
+// isFinal reports whether every node would return the same error. An established subscription
+// (again) retries after an authentication failure, so that it survives a mistake with certificates
+// or secrets.
 func isFinal(err error, again bool) bool {
 	return errors.Is(err, python.ValueError) || errors.Is(err, python.TypeError) || errors.Is(err, python.PermissionError) || !again && errors.Is(err, core.ErrNotAdmitted)
 }
 
-// openAt subscribes at a node, or returns the one that leads if it knows that.
+// openAt subscribes at a node. A follower returns the leader instead, if it knows one.
 func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, options map[string]any) (conn *leaderConn, leader python.URI, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -202,14 +205,15 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	return nil, leader, clientError(s.topic, err)
 }
 
-// numbers returns the events that are not acknowledged.
+// numbers returns the offsets of the unacknowledged events.
 func (s *DurableSubscription) numbers() []uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.held))
 }
 
-// resume goes on at a node. It drops what another subscriber has by now, or has acknowledged.
+// resume continues at a new leader, which lets the subscriber retain the events in ranges. It drops
+// the rest, which another subscriber now holds or has acknowledged.
 func (s *DurableSubscription) resume(conn *leaderConn, ranges []fsm.Range) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,12 +228,12 @@ func (s *DurableSubscription) resume(conn *leaderConn, ranges []fsm.Range) {
 	}
 }
 
-// read asks for events until the subscription ends, at whichever node leads.
+// read polls the current leader until the subscription ends.
 func (s *DurableSubscription) read(conn *leaderConn) {
 	for wait := newBackoff(); ; {
 		err := s.follow(conn, &wait)
 		if err != nil || s.ctx.Err() != nil {
-			// Whoever subscribes next is to get first what was left here.
+			// Release the held events now, so that the next subscriber gets them first.
 			ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 			s.mu.Lock()
 			received := protocol.RangesOf(s.received)
@@ -259,10 +263,12 @@ func (s *DurableSubscription) end(err error) {
 	s.more.Wake()
 }
 
-// Next returns the next event. The program has AckWait to acknowledge it. The error is the cause of
-// ctx when that has ended, [core.ErrClosed] after Close, or wraps [ErrUnknownTopic] or
-// [ErrUnknownSubscription] if these were removed. While no node leads, Next waits.
-// A loss of events is no error: see [Event].Lost.
+// Next returns the next event, which the program must acknowledge within AckWait. It waits while
+// the cluster has no leader.
+//
+// The error is the cause of ctx, or [core.ErrClosed] after Close. It wraps [ErrUnknownTopic] or
+// [ErrUnknownSubscription] if either was removed. Events that retention has dropped cause no error:
+// see [Event.Lost].
 func (s *DurableSubscription) Next(ctx context.Context) (Event, error) {
 	for {
 		e, more, err := s.pop()
@@ -285,8 +291,8 @@ func (s *DurableSubscription) Next(ctx context.Context) (Event, error) {
 	}
 }
 
-// pop takes an event from the buffer. If there is none it counts the caller as waiting, and returns
-// what to wait for.
+// pop takes an event from the buffer. If the buffer is empty, it counts the caller as waiting and
+// returns a channel to wait on.
 func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
 	defer s.signalProgress()
 	s.mu.Lock()
@@ -321,8 +327,8 @@ func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
 	return e, nil, nil
 }
 
-// All returns the events until ctx ends, or the subscription; the last error is yielded if it is
-// not that of ctx.
+// All yields the results of [DurableSubscription.Next] until ctx or the subscription ends. It does
+// not yield the error of ctx.
 func (s *DurableSubscription) All(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for {
@@ -341,9 +347,8 @@ func (s *DurableSubscription) signalProgress() {
 	}
 }
 
-// Ack acknowledges events. When it returns without an error, no subscriber gets them again. Calls
-// of several goroutines share messages, and one call can have many events. On error they may be
-// acknowledged, or come again.
+// Ack acknowledges events. Once it has returned nil, no subscriber gets them again. After an error
+// they may or may not be redelivered. Concurrent calls are batched.
 func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 	if len(events) == 0 {
 		return nil
@@ -373,7 +378,7 @@ func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 	}
 }
 
-// acknowledge sends what Ack gathers.
+// acknowledge sends the batches that Ack collects, until the subscription ends.
 func (s *DurableSubscription) acknowledge() {
 	for {
 		select {
@@ -398,7 +403,7 @@ func (s *DurableSubscription) acknowledge() {
 	}
 }
 
-// forget drops events that are acknowledged.
+// forget drops acknowledged events from the subscriber's state.
 func (s *DurableSubscription) forget(numbers []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -413,7 +418,8 @@ func (s *DurableSubscription) forget(numbers []uint64) {
 	s.signalProgress()
 }
 
-// Close ends the subscriber. The subscription stays, and what was not acknowledged goes to others.
+// Close ends this subscriber. The subscription remains, and unacknowledged events go to other
+// subscribers.
 func (s *DurableSubscription) Close() error {
 	s.cancel(core.ErrClosed)
 	s.running.Wait()

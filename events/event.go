@@ -23,32 +23,34 @@ const (
 	TopicMember = protocol.TopicMember
 )
 
-// Event is what a subscriber gets.
+// Event is an event as a subscriber or reader receives it. [Event.Decode] and [Event.Message]
+// return its message.
 type Event struct {
-	// The size is a multiple of 16 bytes, the steps in which the compiler copies an event. If the
-	// last step overlaps the one before it, the next copy has to wait for both, which costs a client
-	// a twentieth of a delivery.
+	// The size must be a multiple of 16 bytes, the unit in which the compiler copies it. Otherwise
+	// the last store overlaps the one before, the next copy stalls on both, and a delivery takes 5
+	// % longer.
 
-	// Topic is the one that it was published to, as the publisher wrote it.
+	// Topic is the topic that the event was published to, spelled as the publisher did.
 	Topic string
-	// Time is when the node got it from its publisher, by that node's clock; events of one call
-	// have the same.
+	// Time is when the first node received the event, by that node's clock. Events of one call have
+	// the same time.
 	Time time.Time
-	// Number, ID and Key are those of an event of a durable topic, for those who read it or have a
-	// durable subscription. Numbers count the events of a topic from 1.
+	// Number is the offset of the event in a durable topic, counted from 1. ID and Key are those of
+	// its [NewEvent]. All three are zero for events from [Client.Subscribe].
 	Number  uint64
 	ID, Key string
-	// Lost is how many events the topic dropped, by retention or a purge, before the durable
-	// subscription had handled them. The next event that it delivers to any subscriber has the count.
+	// Lost is the number of events that retention or a purge dropped before the durable
+	// subscription had handled them. The next event that it delivers, to any subscriber, carries
+	// the count.
 	Lost uint64
 
 	_          [8]byte // see the size above
 	serializer uint8
-	payload    []byte // the message, encoded; shared with other events, never changed
+	payload    []byte // the encoded message; shared with other events, never modified
 }
 
-// Decode stores the message in out, as [python.Convert] does. Bytes go into the memory that a
-// *[]byte has already, if there is enough of it.
+// Decode stores the message in out, as [python.Convert] does. If out is a *[]byte with enough
+// capacity, Decode reuses its memory.
 func (e *Event) Decode(out any) error {
 	if b, ok := out.(*[]byte); ok && e.serializer == msgpackID {
 		if raw, ok := msgpackBin(e.payload); ok {
@@ -63,7 +65,7 @@ func (e *Event) Decode(out any) error {
 	return python.Convert(out, v)
 }
 
-// msgpackBin returns the bytes of a msgpack value that is nothing but bytes.
+// msgpackBin returns the content of b if b is a single MessagePack bin value.
 func msgpackBin(b []byte) ([]byte, bool) {
 	if len(b) >= 2 && b[0] == 0xc4 && int(b[1]) == len(b)-2 { // up to 255 bytes
 		return b[2:], true
@@ -85,12 +87,11 @@ func msgpackBin(b []byte) ([]byte, bool) {
 	return nil, false
 }
 
-// Message returns the message as the value that core decodes: int64, string, map[string]any and so
-// on.
+// Message returns the message as a dynamic value: int64, string, map[string]any and so on.
 func (e *Event) Message() (any, error) {
 	wire := protocol.Event{Topic: e.Topic, Serializer: e.serializer, Payload: e.payload}
 	return wire.Message()
 }
 
-// The serializers' numbers on the wire.
+// msgpackID is the wire id of the MessagePack serializer.
 const msgpackID = 4

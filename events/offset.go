@@ -13,8 +13,8 @@ import (
 // changed.
 var ErrOffsetOutOfRange = errors.New("events: offset out of range")
 
-// checkOffset refuses an offset beyond the end before a change is sent, since nodes of earlier
-// releases would make it. The offset does not matter if the named subscription exists. Without the
+// checkOffset rejects an offset beyond the end before a write is sent, because nodes of earlier
+// releases would accept it. The offset is irrelevant if the named subscription exists. Without
 // permission to read the topic, the check is left to the node.
 func (c *Client) checkOffset(ctx context.Context, topic string, offset uint64, subscription string) error {
 	if offset <= 1 {

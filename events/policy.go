@@ -2,20 +2,19 @@ package events
 
 import "github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 
-// Policy says which events are dropped, or who waits, when a subscriber's queue is full. Whatever
-// the policy, a slow subscriber keeps no events from another one.
+// Policy is the slow-consumer policy: it says what happens when a subscriber's queue is full. Under
+// no policy does a slow subscriber cause another one to lose events.
 type Policy string
 
 // The policies.
 const (
-	// DropOldest makes room by dropping the event that waited longest: the subscriber sees the
-	// present. The default.
+	// DropOldest drops the oldest queued event, so the subscriber sees the latest ones. It is the
+	// default.
 	DropOldest Policy = "drop-oldest"
-	// DropNew drops the new event: the subscriber sees what came first. Pyro3 with
-	// PYRO_ES_BLOCKQUEUE=0.
+	// DropNew drops the new event, like Pyro3 with PYRO_ES_BLOCKQUEUE=0.
 	DropNew Policy = "drop-new"
-	// Block lets publishers wait until there is room, at most [BlockTimeout]; then the event is
-	// dropped for this subscriber. Pyro3's default.
+	// Block applies backpressure, like Pyro3's default: publishers wait for room, for at most
+	// [BlockTimeout]. After that, this subscriber loses the events that do not fit.
 	Block Policy = "block"
 	// Disconnect ends the subscription.
 	Disconnect Policy = "disconnect"

@@ -45,8 +45,8 @@ const (
 // ProblemKinds lists all kinds of problems.
 var ProblemKinds = protocol.ProblemKinds
 
-// Problems returns those of the durable subscriptions whose topics the caller may subscribe to. A
-// node of a release that does not check subscriptions reports none.
+// Problems returns the problems of the durable subscriptions whose topics the caller may subscribe
+// to. A node of a release without these health checks reports none.
 func (c *Client) Problems(ctx context.Context) (list []Problem, err error) {
 	ctx, cancel := c.withLifetime(ctx, 0)
 	defer cancel()

@@ -18,44 +18,44 @@ import (
 )
 
 const (
-	maxWaitingBatches   = 4                             // that may wait before publishers have to
-	publishTimeout      = BlockTimeout + 10*time.Second // for the answer to one batch
-	publishRetryTimeout = 30 * time.Second              // of trying, while nodes surely do not get a batch
-	confirmTimeout      = 5 * time.Second               // of asking, when a node may have got it
+	maxWaitingBatches   = 4                             // full batches that the client buffers before publishers block
+	publishTimeout      = BlockTimeout + 10*time.Second // for the reply to one batch
+	publishRetryTimeout = 30 * time.Second              // for retries while it is certain that no node got a batch
+	confirmTimeout      = 5 * time.Second               // for finding out the outcome when a node may have got it
 )
 
-// publisher gathers events while a call is under way, and sends them with the next: one call at a
-// time, so that they stay in order.
+// publisher batches the events that arrive while a call is in flight, and sends them with the next
+// call. Only one call is in flight at a time, which keeps the events in order.
 type publisher struct {
 	id       protocol.PublisherID
 	encoder  python.Serializer
-	sequence uint64        // of the last event sent; only the sender's
+	sequence uint64        // sequence number of the last event sent; only the send goroutine uses it
 	work     chan struct{} // has a token when there is something to send
 
 	mu      sync.Mutex       // guards what follows, and the batches
 	filling *outgoingBatch   // nil if there is none
-	waiting []*outgoingBatch // full ones, to be sent first
+	waiting []*outgoingBatch // full batches, oldest first
 	room    notify.Broadcast // woken when a batch is taken
-	running bool             // there is a sender
-	ended   bool             // there is none any more
-	last    *outgoingBatch   // the one that an event was added to last
-	failure error            // the first since the last Flush
+	running bool             // the send goroutine has started
+	ended   bool             // it has returned
+	last    *outgoingBatch   // the batch that holds the newest event
+	failure error            // the first error since the last Flush
 }
 
-// outgoingBatch is events that one call publishes.
+// outgoingBatch holds the events of one publish_events call.
 type outgoingBatch struct {
 	events  []byte
 	count   int
-	removed []span        // of events, which are not to be sent
-	sent    bool          // a node may have it, or be getting it: it is too late to remove events
-	refused error         // why the last node that was asked does not have it
-	done    chan struct{} // closed when it was answered, or failed
+	removed []span        // events whose publishers have canceled them
+	sent    bool          // a node may have it, so it is too late to remove events
+	refused error         // why the last attempt did not reach a node
+	done    chan struct{} // closed when the outcome is known
 	// Once done is closed:
-	err     error            // of the events whose topics are not in kept
-	results map[string]error // by durable topic, and by topic that the program may not publish to
+	err     error            // outcome for the topics that are not in results
+	results map[string]error // outcome for each durable topic, and each that the ACL denies
 }
 
-// outcome returns what became of an event for a topic.
+// outcome returns the error for the batch's events of a topic, or nil.
 func (b *outgoingBatch) outcome(topic string) error {
 	if err, ok := b.results[foldTopic(topic)]; ok {
 		return err
@@ -63,7 +63,7 @@ func (b *outgoingBatch) outcome(topic string) error {
 	return b.err
 }
 
-// record takes what a node says about single topics.
+// record stores the per-topic results of a reply.
 func (b *outgoingBatch) record(results []protocol.AppendResult) {
 	for _, k := range results {
 		if b.results == nil {
@@ -77,10 +77,10 @@ func (b *outgoingBatch) record(results []protocol.AppendResult) {
 
 var errNoQuorum = errors.New("events: no majority of the nodes answers: the event may have been published")
 
-// batchBuffers is memory for the events of batches.
+// batchBuffers pools the buffers of outgoing batches.
 var batchBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// span is where an event is in the events of a batch.
+// span is the position of an event in the buffer of a batch.
 type span struct{ from, to int }
 
 func (p *publisher) init() {
@@ -88,19 +88,20 @@ func (p *publisher) init() {
 	p.work = make(chan struct{}, 1)
 }
 
-// Publish publishes a message, any value that [core.Proxy.Call] takes as an argument, and waits
-// until a node has it. Calls of several goroutines share messages to the node. The order of a
-// program's events is that in which it calls Publish.
+// Publish publishes a message and waits until a node has it. The message is any value that
+// [core.Proxy.Call] takes as an argument. Concurrent calls are batched, and a client's events keep
+// the order of its calls.
 //
-// On error the event may have been published, unless [core.OutcomeOf] says that it was not. It is
-// never sent twice: what a node surely did not get goes to another one, until ctx ends or for half
-// a minute. When ctx ends, the event is taken back, unless a node may have it by then.
+// An event is never published twice. While it is certain that no node has it, the client tries
+// other nodes, until ctx ends or for 30 s. When ctx ends, the event is withdrawn unless a node may
+// already have it. After an error the event may have been published, unless [core.OutcomeOf] says
+// that it was not.
 //
-// If the topic is durable, Publish waits until a majority of the nodes has the event on disk. When
-// a node does not answer, the others are asked for 5 s whether the topic has the event, and it is
-// added if not. The error wraps [ErrDiskFull] or [ErrUnknownTopic] if the topic did not take it.
+// For a durable topic, Publish waits until a quorum has the event on disk. If the node does not
+// reply, the client retries at the others for 5 s, and the topic deduplicates. The error wraps
+// [ErrDiskFull] or [ErrUnknownTopic] if the topic rejected the event.
 //
-// The error is a [python.PermissionError] if the program may not publish to the topic.
+// The error is a [python.PermissionError] if the ACL denies publishing to the topic.
 func (c *Client) Publish(ctx context.Context, topic string, message any) error {
 	batch, event, err := c.add(ctx, topic, message)
 	if err != nil {
@@ -114,15 +115,15 @@ func (c *Client) Publish(ctx context.Context, topic string, message any) error {
 	}
 }
 
-// PublishAsync is Publish without the wait; it waits only for room in the client's buffer. Flush
-// tells the first error.
+// PublishAsync is like [Client.Publish], but waits only for room in the client's buffer.
+// [Client.Flush] reports later errors.
 func (c *Client) PublishAsync(ctx context.Context, topic string, message any) error {
 	_, _, err := c.add(ctx, topic, message)
 	return err
 }
 
-// Flush waits until nodes have all that was published before, and returns the first error since the
-// last Flush.
+// Flush waits until the outcome of all events published so far is known. It returns the first error
+// since the last Flush.
 func (c *Client) Flush(ctx context.Context) error {
 	p := &c.publisher
 	p.mu.Lock()
@@ -142,7 +143,7 @@ func (c *Client) Flush(ctx context.Context) error {
 	return err
 }
 
-// add puts an event into the batch that is filling, once there is room.
+// add appends an event to the current batch, and waits for room if necessary.
 func (c *Client) add(ctx context.Context, topic string, message any) (*outgoingBatch, span, error) {
 	if err := CheckTopic(topic); err != nil {
 		return nil, span{}, &core.LocalError{Err: fmt.Errorf("events: %w", err)}
@@ -160,8 +161,8 @@ func (c *Client) add(ctx context.Context, topic string, message any) (*outgoingB
 	}
 }
 
-// tryAdd puts an event into the batch that is filling, or returns what to wait for before it is
-// tried again.
+// tryAdd appends an event to the current batch. If the buffer is full, it returns a channel to wait
+// on before the next try.
 func (c *Client) tryAdd(topic string, message any) (batch *outgoingBatch, event span, room <-chan struct{}, err error) {
 	p := &c.publisher
 	p.mu.Lock()
@@ -177,7 +178,7 @@ func (c *Client) tryAdd(topic string, message any) (batch *outgoingBatch, event 
 	return nil, span{}, p.room.Channel(), nil
 }
 
-// put encodes an event into the batch that is filling. p.mu is held.
+// put encodes an event into the current batch. The caller holds p.mu.
 func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error) {
 	b := p.filling
 	if b == nil {
@@ -205,8 +206,8 @@ func (p *publisher) put(topic string, message any) (*outgoingBatch, span, error)
 	return b, event, nil
 }
 
-// remove takes an event back because its publisher gave up. The error tells whether it may have
-// been published nevertheless.
+// remove withdraws an event whose caller has given up. The error says whether it may have been
+// published anyway.
 func (p *publisher) remove(b *outgoingBatch, event span, cause error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -217,8 +218,8 @@ func (p *publisher) remove(b *outgoingBatch, event span, cause error) error {
 	return notPublished(cause, b.refused)
 }
 
-// notPublished is the error for an event that no node has got, and the reason of the last one that
-// was asked, if one was.
+// notPublished returns the error for an event that reached no node. Refused is the error of the
+// last attempt, if there was one.
 func notPublished(cause, refused error) error {
 	if refused != nil {
 		cause = fmt.Errorf("%w: %w", cause, refused)
@@ -226,7 +227,7 @@ func notPublished(cause, refused error) error {
 	return &core.TransportError{Endpoint: ObjectID, Op: "publish", Err: cause}
 }
 
-// remaining is the events that were not removed.
+// remaining returns the encoded events without the withdrawn ones.
 func (b *outgoingBatch) remaining() []byte {
 	if len(b.removed) == 0 {
 		return b.events
@@ -274,7 +275,7 @@ func (p *publisher) take() *outgoingBatch {
 	return b
 }
 
-// finish tells what became of a batch.
+// finish reports the outcome of a batch to its publishers, and recycles its buffer.
 func (p *publisher) finish(b *outgoingBatch, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -295,7 +296,7 @@ func (p *publisher) finishLocked(b *outgoingBatch, err error) {
 	close(b.done)
 }
 
-// end fails what was not sent, and what comes later.
+// end fails all unsent batches, and all later calls.
 func (p *publisher) end() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -310,8 +311,7 @@ func (p *publisher) end() {
 	p.room.Wake()
 }
 
-// begin returns the events of a batch that are to be sent, if there are any, from when on it is too
-// late to remove one.
+// begin marks a batch as sent, so that no more events are withdrawn, and returns those to send.
 func (p *publisher) begin(b *outgoingBatch) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -319,15 +319,15 @@ func (p *publisher) begin(b *outgoingBatch) []byte {
 	return b.remaining()
 }
 
-// refuse notes that a node surely did not get a batch.
+// refuse records that an attempt certainly did not reach a node, so events can be withdrawn again.
 func (p *publisher) refuse(b *outgoingBatch, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b.sent, b.refused = false, err
 }
 
-// publish sends a batch to one node after the other until one may have it. Then it makes sure that
-// the durable topics have their events. The error is that of the events for others.
+// publish tries the nodes in turn until one may have the batch. If the outcome is unknown, it
+// confirms the events of durable topics. The error applies to the events of all other topics.
 func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 	p := &c.publisher
 	first := p.sequence + 1
@@ -357,8 +357,8 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 	return err
 }
 
-// confirm finds out what became of a batch that a node may have, as far as that can be known: the
-// durable topics take each event once, however often it is sent.
+// confirm resends a batch of unknown outcome, for its durable topics only. That is safe because
+// they deduplicate by publisher and sequence number. It returns cause if any event remains unknown.
 func (c *Client) confirm(nodes *failover.Proxy, b *outgoingBatch, first uint64, events []byte, cause error) error {
 	ctx, cancel := context.WithTimeout(c.ctx, confirmTimeout)
 	defer cancel()
@@ -375,7 +375,7 @@ func (c *Client) confirm(nodes *failover.Proxy, b *outgoingBatch, first uint64, 
 		count += k.Count
 	}
 	if count == b.count-len(b.removed) {
-		return nil // there are no others
+		return nil // every event has its own result
 	}
 	return cause
 }

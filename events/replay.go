@@ -11,9 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
-// Replay returns the events that a durable topic has at the time of the call, from the given number
-// on, in their order. It keeps no state about the reader. An error is the last that it yields.
-// It wraps [ErrOffsetOutOfRange] if from is higher than the offset of the next event.
+// Replay yields, in order, the events that a durable topic has at the time of the call, starting at
+// the offset from. The cluster keeps no state about the reader. An error ends the sequence. It
+// wraps [ErrOffsetOutOfRange] if from is beyond the offset of the next event.
 func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		status, err := c.TopicStatus(ctx, topic)
@@ -39,8 +39,8 @@ func (c *Client) Replay(ctx context.Context, topic string, from uint64) iter.Seq
 	}
 }
 
-// Latest returns the last event of each key that a durable topic has, in the order of the events.
-// It reads the whole topic, and holds what it returns in memory.
+// Latest returns the last event of each key in a durable topic, ordered by offset: what log
+// compaction would leave. It reads the whole topic, and holds the result in memory.
 func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
 	latest := map[string]Event{}
 	for e, err := range c.Replay(ctx, topic, 1) {
@@ -48,16 +48,15 @@ func (c *Client) Latest(ctx context.Context, topic string) ([]Event, error) {
 			return nil, err
 		}
 		if e.Key != "" {
-			e.payload = slices.Clone(e.payload) // not with those of its neighbours
+			e.payload = slices.Clone(e.payload) // do not pin the whole reply
 			latest[e.Key] = e
 		}
 	}
 	return slices.SortedFunc(maps.Values(latest), func(a, b Event) int { return cmp.Compare(a.Number, b.Number) }), nil
 }
 
-// NumberAt returns the number of the first event of a durable topic that came at a time or later,
-// by the clock of the leader. If there is none, it returns the number that the next event will
-// have.
+// NumberAt returns the offset of the first event of a durable topic whose time, by the leader's
+// clock, is at or after at. If there is none, it returns the offset of the next event.
 func (c *Client) NumberAt(ctx context.Context, topic string, at time.Time) (number uint64, err error) {
 	err = c.call(ctx, c.readers, topic, "event_at", &number, at.UnixNano())
 	return number, err

@@ -8,13 +8,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// maxSharing is how many durable subscriptions share a connection: a node runs up to 1,024 calls of
-// a connection at once, and each subscription has one that waits for events.
+// maxSharing is the number of durable subscribers that share a connection. Each has one long poll
+// in flight, and a node runs up to 1,024 calls of a connection at once.
 const maxSharing = 500
 
-// sharedProxies are the connections by which the durable subscriptions of a client ask for events.
-// When another node leads, thousands of subscriptions go there at once, and only some connections
-// are new.
+// sharedProxies pools the connections on which the durable subscribers of a client poll. After an
+// election, thousands of subscribers then move to the new leader over a few connections.
 type sharedProxies struct {
 	opts core.ProxyOptions
 
@@ -28,7 +27,7 @@ type sharedProxy struct {
 	users int // sharedProxies.mu guards it
 }
 
-// take returns a proxy for a node, which release gives back.
+// take returns a proxy for a node. The caller must release it.
 func (s *sharedProxies) take(node python.URI) *sharedProxy {
 	s.mu.Lock()
 	defer s.mu.Unlock()

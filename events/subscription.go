@@ -17,20 +17,21 @@ import (
 )
 
 const (
-	readWait       = time.Second // that a node may keep a question for events
-	readTimeout    = time.Second // beyond that, until the node is given up
+	readWait       = time.Second // how long a node may hold a long poll
+	readTimeout    = time.Second // additional time after which the client fails over
 	attemptTimeout = readWait + readTimeout
 )
 
-// SubscribeOptions say what to subscribe to.
+// SubscribeOptions say what [Client.Subscribe] subscribes to. At least one topic or expression is
+// required.
 type SubscribeOptions struct {
 	Topics      []string // exact, or with wildcard tokens: "prices.*.eur", "prices.>"
-	Expressions []string // regular expressions of Python, case-insensitive, matched at the beginning of a topic
+	Expressions []string // Python regular expressions, case-insensitive, matched at the start of a topic
 	Policy      Policy   // empty means DropOldest
-	Queue       int      // events; zero means DefaultQueue
+	Queue       int      // capacity in events, up to MaxQueue; zero means DefaultQueue
 }
 
-// check finds mistakes before a node is asked.
+// check validates the options, and returns them as the argument of open_stream.
 func (o *SubscribeOptions) check() (map[string]any, error) {
 	if len(o.Topics)+len(o.Expressions) == 0 {
 		return nil, errors.New("events: nothing to subscribe to: give topics or expressions")
@@ -56,34 +57,34 @@ func (o *SubscribeOptions) check() (map[string]any, error) {
 	return map[string]any{"topics": protocol.List(o.Topics), "expressions": protocol.List(o.Expressions), "policy": string(policy), "queue": queue}, nil
 }
 
-// Subscription is a stream of events. Next and All are for one goroutine at a time; Close may be
-// called by any.
+// Subscription is a live stream of events, delivered at most once. Only one goroutine at a time may
+// call Next or All. Any goroutine may call Close.
 type Subscription struct {
 	c       *Client
 	options map[string]any
 	ctx     context.Context // ends with the subscription
 	cancel  context.CancelCauseFunc
-	closed  atomic.Bool   // by Close of the subscription itself
-	done    chan struct{} // closed when the reader has ended
+	closed  atomic.Bool   // set by Close, but not when the client closes
+	done    chan struct{} // closed when the read goroutine has returned
 	results chan readResult
 
-	// Of the goroutine that calls Next.
+	// State of the goroutine that calls Next.
 	current  readResult
 	head     Event // what the events of the current run have in common
 	seen     protocol.PublisherSet
 	terminal error
 }
 
-// readResult is what the reader gives to Next: a batch, or why there is a gap, or the end.
+// readResult is what the read goroutine passes to Next: a batch, a gap, or the end.
 type readResult struct {
 	batch protocol.Batch
 	lost  *LostError
 	end   error
 }
 
-// Subscribe returns a subscription once a node has it: events published from then on, through any
-// node of the cluster, are heard. ctx bounds only that. The error is a [python.PermissionError] if
-// the program may not subscribe to all that it asks for.
+// Subscribe returns once a node has the subscription. It then receives the events that are
+// published at any node. The context bounds only the call, not the subscription. The error is a
+// [python.PermissionError] if the ACL denies any of the topics.
 func (c *Client) Subscribe(ctx context.Context, opts SubscribeOptions) (*Subscription, error) {
 	options, err := opts.check()
 	if err != nil {
@@ -105,7 +106,7 @@ func (c *Client) Subscribe(ctx context.Context, opts SubscribeOptions) (*Subscri
 	return s, nil
 }
 
-// streamConn is a stream at a node, and the connection that it is read by.
+// streamConn is a stream at a node, with the connection that reads it.
 type streamConn struct {
 	node     python.URI
 	proxy    *core.Proxy
@@ -113,13 +114,13 @@ type streamConn struct {
 	answered bool // a read has succeeded, so the next stream is opened without backoff
 }
 
-// open makes a stream at another node than the one that the subscription has left, if there is one.
-// A new subscription ends when no node lets the client in. One that was heard already outlives a
-// mistake with certificates or secrets.
+// open creates a stream, at another node than left if possible. An authentication failure ends a
+// new subscription (anew). An established one retries, so that it survives a mistake with
+// certificates or secrets.
 func (s *Subscription) open(ctx context.Context, left python.URI, anew bool) (conn *streamConn, err error) {
 	nodes := s.c.group(awayFrom(left), attemptTimeout, -1) // ctx bounds it
 	defer nodes.Close()
-	// A stream that was opened without our knowing ends by itself, so that opening may be repeated.
+	// A retry is safe: a stream whose id never reached the client expires at the node.
 	attempt := func(ctx context.Context, node python.URI, _ failover.Conn) error {
 		c := &streamConn{node: node, proxy: core.NewProxy(node, s.c.opts.Proxy)}
 		if err := notExecutedIfClosing(c.proxy.Call(ctx, "open_stream", &c.id, s.options)); err != nil {
@@ -137,8 +138,7 @@ func (s *Subscription) open(ctx context.Context, left python.URI, anew bool) (co
 	}
 }
 
-// awayFrom returns a policy that chooses at random, but only if there is no other node the one that
-// was left.
+// awayFrom returns a picker that chooses a random node, and left only if there is no other.
 func awayFrom(left python.URI) failover.Picker {
 	return func(members []failover.Member) int {
 		i := rand.IntN(len(members))
@@ -149,7 +149,7 @@ func awayFrom(left python.URI) failover.Picker {
 	}
 }
 
-// read asks for events until the subscription ends, at one node after the other.
+// read polls for events until the subscription ends, and fails over when a stream breaks.
 func (s *Subscription) read(conn *streamConn) {
 	defer close(s.done)
 	wait := newBackoff()
@@ -185,8 +185,8 @@ func address(uri python.URI) string {
 	return address
 }
 
-// follow hands out batches until the stream breaks, which has a reason, or the subscription is to
-// end.
+// follow passes the batches of one stream to Next. It returns a reason if the stream broke, or end
+// if the subscription must end.
 func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 	for {
 		b, err := s.readBatch(conn)
@@ -215,7 +215,7 @@ func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 	}
 }
 
-// readBatch reads a batch. The error does not name the node.
+// readBatch makes one long poll. The error does not name the node.
 func (s *Subscription) readBatch(conn *streamConn) (protocol.Batch, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, attemptTimeout)
 	defer cancel()
@@ -240,7 +240,7 @@ func (s *Subscription) readBatch(conn *streamConn) (protocol.Batch, error) {
 	return protocol.ParseBatch(raw)
 }
 
-// deliver waits until Next takes something; false if the subscription has ended.
+// deliver waits until Next takes h. It returns false if the subscription has ended.
 func (s *Subscription) deliver(h readResult) bool {
 	select {
 	case s.results <- h:
@@ -250,7 +250,7 @@ func (s *Subscription) deliver(h readResult) bool {
 	}
 }
 
-// leave ends the stream, if there is one, and the connection.
+// leave closes the stream, if there is one, and the connection.
 func (s *Subscription) leave(conn *streamConn) {
 	defer conn.proxy.Close()
 	if conn.id == "" {
@@ -258,23 +258,24 @@ func (s *Subscription) leave(conn *streamConn) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
-	conn.proxy.Call(ctx, "close_stream", nil, conn.id) // or it ends by itself
+	conn.proxy.Call(ctx, "close_stream", nil, conn.id) // on failure the stream expires
 }
 
-// leaveAsync is leave without the wait for a node that did not answer as it should. If it is there
-// nevertheless, publishers would wait for the stream if that has the policy Block.
+// leaveAsync calls leave in the background, because the node may be unreachable. If it is not, an
+// abandoned stream with the policy Block would hold up publishers.
 func (s *Subscription) leaveAsync(conn *streamConn) {
 	if !s.c.start(func() { s.leave(conn) }) {
 		conn.proxy.Close()
 	}
 }
 
-// Next returns the next event. A *[LostError] tells of events that were lost at this place, and is
-// not the end. Other errors are: the cause of ctx when that ended (the subscription goes on),
-// [core.ErrClosed] after Close, and a *[EndedError] when the policy Disconnect ended the
-// subscription, or the program may not subscribe any more. While no node answers, Next waits.
+// Next returns the next event, and waits while no node is reachable.
+//
+// The subscription continues after a *[LostError], which marks a gap in the stream, and after ctx
+// ends. The other errors are final: [core.ErrClosed] after Close, and an *[EndedError] if the
+// policy [Disconnect] ended the subscription or the ACL now denies it.
 func (s *Subscription) Next(ctx context.Context) (e Event, err error) {
-	// Most events are the next one of a run that was looked at before.
+	// Fast path: the next event of a run whose head is already decoded and deduplicated.
 	if b := &s.current.batch; b.Left > 0 && !s.closed.Load() && !s.c.closed.Load() {
 		if message := b.NextMessage(); message != nil {
 			e = s.head
@@ -307,7 +308,7 @@ func (s *Subscription) await(ctx context.Context) (Event, error) {
 	}
 }
 
-// fromBatch returns the next event, or loss, of the batch that is at hand.
+// fromBatch returns the next event or loss of the current batch.
 func (s *Subscription) fromBatch() (e Event, ok bool, err error) {
 	if lost := s.current.lost; lost != nil {
 		s.current.lost = nil
@@ -337,8 +338,8 @@ func (s *Subscription) fromBatch() (e Event, ok bool, err error) {
 	return Event{}, false, nil
 }
 
-// nextRun begins the next run of the batch, without the events that come late or twice: by a node
-// from which the subscription, or their publisher, has moved.
+// nextRun starts the next run of the batch. It skips events that are duplicates or out of order,
+// which happens after the subscription or their publisher has failed over.
 func (s *Subscription) nextRun() error {
 	b := &s.current.batch
 	if err := b.NextRun(); err != nil {
@@ -354,8 +355,8 @@ func (s *Subscription) nextRun() error {
 	return nil
 }
 
-// All returns the events until ctx ends, or the subscription; the last error is yielded if it is
-// not that of ctx. After a *[LostError] the loop can go on.
+// All yields the results of [Subscription.Next] until ctx or the subscription ends. It continues
+// after a *[LostError], and does not yield the error of ctx.
 func (s *Subscription) All(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for ctx.Err() == nil {
@@ -379,9 +380,9 @@ func (s *Subscription) Close() error {
 	return nil
 }
 
-// LostError tells a subscriber that events are missing.
+// LostError reports a gap in a [Subscription], which continues after it.
 type LostError struct {
-	Count  uint64 // zero if nobody knows how many, perhaps none
+	Count  uint64 // number of lost events; zero if it is unknown, and there may be none
 	Reason string // "queue full", "node n2:9090: connection refused; now at n3:9090"
 }
 
@@ -392,13 +393,14 @@ func (e *LostError) Error() string {
 	return fmt.Sprintf("events: %d lost: %s", e.Count, e.Reason)
 }
 
-// EndedError tells a subscriber that its node ended the subscription.
+// EndedError reports that the node has ended a [Subscription].
 type EndedError struct {
 	Reason string
-	cause  error // nil for its policy
+	cause  error // nil if the policy Disconnect ended it
 }
 
 func (e *EndedError) Error() string { return "events: subscription ended: " + e.Reason }
 
-// Unwrap returns a [python.PermissionError] if the program may not subscribe any more.
+// Unwrap returns a [python.PermissionError] if the ACL now denies the subscription, and otherwise
+// nil.
 func (e *EndedError) Unwrap() error { return e.cause }

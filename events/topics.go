@@ -26,24 +26,26 @@ const (
 // object. Only [Client.Read] and durable subscriptions get its events; [Client.Subscribe] does not.
 const ObjectLog = protocol.ObjectLog
 
-// ErrUnknownTopic means that a topic was not created, or is removed.
+// ErrUnknownTopic means that a durable topic was never created, or has been removed.
 var ErrUnknownTopic = errors.New("events: unknown topic")
 
 // ErrUnknownSubscription means that a topic has no durable subscription with that name. It may have
 // been removed.
 var ErrUnknownSubscription = errors.New("events: unknown subscription")
 
-// ErrDiskFull means that a topic takes no events since the disk of a node is full. None is lost.
+// ErrDiskFull means that a topic rejects new events because the disk of a node is full. Stored
+// events are not lost.
 var ErrDiskFull = errors.New("events: disk full")
 
-// ErrOtherCluster means that the nodes belong to another cluster than before, see
+// ErrOtherCluster means that the cluster id has changed, as after a restore. See
 // [ClientOptions.SameCluster].
 var ErrOtherCluster = errors.New("events: the nodes belong to another cluster than before, as after a restore")
 
-// ConflictError refuses [Client.AppendAt], since the topic has another number of events by now.
+// ConflictError is the error of [Client.AppendAt] when the next offset of the topic is not the
+// expected one.
 type ConflictError struct {
 	Topic string
-	Last  uint64 // number of the last event
+	Last  uint64 // offset of the topic's last event
 }
 
 func (e *ConflictError) Error() string {
@@ -53,65 +55,66 @@ func (e *ConflictError) Error() string {
 // CallOutcome is what [core.OutcomeOf] returns for the error.
 func (e *ConflictError) CallOutcome() core.CallOutcome { return core.CallNotExecuted }
 
-// TopicOptions say which events a durable topic keeps. When a limit is exceeded, the oldest go.
-// Zero is no limit.
+// TopicOptions are the retention limits of a durable topic. When one is exceeded, the oldest events
+// are dropped. Zero means no limit.
 type TopicOptions struct {
-	Keep      time.Duration // how long an event is kept; it may stay for a sixteenth longer
+	Keep      time.Duration // retention time; an event may stay a sixteenth longer
 	MaxBytes  int64         // on the disk of each node; up to a sixteenth less may be kept
 	MaxEvents int64
-	Settings  string // what the program wants to find again, at most 64 KiB
+	Settings  string // free-form metadata that TopicStatus returns, at most 64 KiB
 }
 
-// TopicStatus is what the cluster knows of a durable topic.
+// TopicStatus is the state of a durable topic.
 type TopicStatus struct {
 	Topic string // in lower case
 	TopicOptions
-	First, Last   uint64 // numbers of the oldest event and of the newest; First is Last + 1 if there is none
+	First, Last   uint64 // offsets of the oldest and the newest event; First is Last + 1 if there is none
 	Bytes         int64  // on the disk of each node
 	Subscriptions []SubscriptionStatus
-	Cluster       string // id of the cluster; one that is restored from a backup has another
+	Cluster       string // cluster id; a restore from a backup changes it
 }
 
-// SubscriptionStatus is what the cluster knows of a durable subscription.
+// SubscriptionStatus is the state of a durable subscription.
 type SubscriptionStatus struct {
 	Name     string `pyro:"name"`
-	Next     uint64 `pyro:"next"`     // the oldest event that was not acknowledged
-	Pending  uint64 `pyro:"pending"`  // events that the topic has, and nobody acknowledged
-	Callback string `pyro:"callback"` // URI of the callback that subscribed last; empty if subscribers ask for events
-	Tries    int    `pyro:"tries"`    // of an event, after which it goes to Dead; zero means no end
-	Dead     string `pyro:"dead"`     // topic
+	Next     uint64 `pyro:"next"`     // offset of the oldest unacknowledged event
+	Pending  uint64 `pyro:"pending"`  // lag: the number of retained events that are unacknowledged
+	Callback string `pyro:"callback"` // URI of the callback that subscribed last; empty if subscribers poll
+	Tries    int    `pyro:"tries"`    // maximum delivery attempts; zero means no limit
+	Dead     string `pyro:"dead"`     // dead-letter topic
 
 	Callbacks int     `pyro:"callbacks"` // number of callbacks that share the events
 	Timeout   float64 `pyro:"timeout"`   // seconds that the node waits for a call of one; zero means no limit
 }
 
-// NewEvent is an event for a durable topic.
+// NewEvent is an event to append to a durable topic.
 type NewEvent struct {
-	// ID makes the topic take the event once. It remembers the latest 262,144 ids of all topics.
-	// Events without one are taken each time.
+	// ID is an optional idempotency key: a topic ignores an event whose ID it has already seen. The
+	// cluster remembers the latest 262,144 IDs of all topics.
 	ID string
-	// Key is what the event is about. A reader may want only the last event of each.
+	// Key optionally names what the event is about. [Client.Latest] returns the last event of each
+	// key.
 	Key string
-	// Message is any value that [core.Proxy.Call] takes as an argument. A []byte goes as it is.
+	// Message is any value that [core.Proxy.Call] takes as an argument. A []byte is sent unchanged.
 	Message any
 }
 
-// CreateTopic makes a topic durable: all events that are published to it from then on are kept, and
-// acknowledged when a majority of the nodes has them on disk. It changes the options of a topic
-// that is durable already.
+// CreateTopic makes a topic durable. From then on its events are stored, and acknowledged once a
+// quorum has them on disk. If the topic is already durable, CreateTopic replaces its options.
 func (c *Client) CreateTopic(ctx context.Context, topic string, o TopicOptions) error {
 	return c.write(ctx, topic, "create_topic", nil, o.Keep.Seconds(), o.MaxBytes, o.MaxEvents, o.Settings)
 }
 
-// RemoveTopic removes a durable topic with its events and subscriptions, and reports whether there
-// was one. What is published to it from then on reaches those who subscribe at that time.
+// RemoveTopic removes a durable topic with its events and subscriptions, and reports whether it
+// existed. Events published afterwards reach only live subscribers.
 func (c *Client) RemoveTopic(ctx context.Context, topic string) (removed bool, err error) {
 	err = c.write(ctx, topic, "remove_topic", &removed)
 	return removed, err
 }
 
-// Purge drops the events of a durable topic before a number, and returns how many those were. The
-// offset of the next event drops all. For a higher one the error wraps [ErrOffsetOutOfRange].
+// Purge drops the events of a durable topic whose offsets are below before, and returns their
+// count. The offset of the next event drops all. For a higher one the error wraps
+// [ErrOffsetOutOfRange].
 func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged int, err error) {
 	if err := c.checkOffset(ctx, topic, before, ""); err != nil {
 		return 0, err
@@ -120,19 +123,17 @@ func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged
 	return purged, err
 }
 
-// Append adds events to a durable topic, all of them or none, and returns the number of the last
-// one. It returns when a majority of the nodes has them on disk. It tries until that is sure, or
-// ctx ends, and adds nothing twice.
+// Append atomically adds up to 1,000 events to a durable topic, and returns the offset of the last
+// one. It retries until they are committed or ctx ends, and never writes them twice.
 //
-// The error wraps [ErrUnknownTopic] or [ErrDiskFull] if that is why the topic did not take them.
+// The error wraps [ErrUnknownTopic] or [ErrDiskFull] if the topic rejected the events.
 func (c *Client) Append(ctx context.Context, topic string, events ...NewEvent) (last uint64, err error) {
 	return c.AppendAt(ctx, topic, 0, events...)
 }
 
-// AppendAt is [Client.Append] for events of which the first is to have the number next. So several
-// writers can make sure that each of them knows what was written before. If the next event of the
-// topic would have another number, the error is a *[ConflictError]. Events whose IDs the topic has
-// already count as added.
+// AppendAt is [Client.Append] with optimistic concurrency control: unless next is zero, the first
+// event must get that offset, or else the error is a *[ConflictError]. A writer thus knows that it
+// has seen all earlier events. Events whose IDs the topic already has count as added.
 func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events ...NewEvent) (last uint64, err error) {
 	encoded, err := appendNewEvents(nil, events)
 	if err != nil {
@@ -142,7 +143,8 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 	return last, err
 }
 
-// TopicStatus returns what the cluster knows of a durable topic: all that was acknowledged before.
+// TopicStatus returns the state of a durable topic. The read is linearizable: it reflects every
+// write that was acknowledged before the call.
 func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, error) {
 	var s struct {
 		Topic, Settings     string
@@ -166,12 +168,12 @@ func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, er
 	}, err
 }
 
-// Read returns events of a durable topic, in their order, from the given number on. It waits until
-// there is one, or ctx ends. If events are gone, because of a limit or [Client.Purge], it begins
-// with the oldest one that is there. For a higher offset than that of the next event, the error
-// wraps [ErrOffsetOutOfRange].
+// Read returns the next events of a durable topic, in order, starting at the offset from. It waits
+// until there is at least one, or ctx ends. If retention or [Client.Purge] has dropped that offset,
+// it starts at the oldest retained event. The error wraps [ErrOffsetOutOfRange] if from is beyond
+// the offset of the next event.
 //
-// Nothing is remembered of readers. To read on, ask for the number after that of the last event.
+// The cluster keeps no state about readers. To continue, pass the offset after the last event.
 func (c *Client) Read(ctx context.Context, topic string, from uint64) ([]Event, error) {
 	for {
 		events, err := c.readOnce(ctx, topic, from, protocol.MaxReplyBytes, readWait)
@@ -181,8 +183,8 @@ func (c *Client) Read(ctx context.Context, topic string, from uint64) ([]Event, 
 	}
 }
 
-// ReadOne is [Client.Read] for one event, whatever there is behind it: the one with the given
-// number, or the oldest if that is gone.
+// ReadOne is like [Client.Read], but fetches a single event: the one at the offset number, or the
+// oldest if that has been dropped.
 func (c *Client) ReadOne(ctx context.Context, topic string, number uint64) (Event, error) {
 	for {
 		events, err := c.readOnce(ctx, topic, number, 1, readWait)
@@ -195,8 +197,8 @@ func (c *Client) ReadOne(ctx context.Context, topic string, number uint64) (Even
 	}
 }
 
-// readOnce is Read that a node answers with no events when it has waited for some, and otherwise
-// with about maxBytes and at least one.
+// readOnce makes one long poll. It returns about maxBytes of events, at least one, or none after
+// wait.
 func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]Event, error) {
 	cluster := "" // any
 	if known := c.cluster.Load(); known != nil {
@@ -209,12 +211,12 @@ func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxByt
 	return parseEvents(topic, encoded)
 }
 
-// write makes a call that changes a topic. It happens once, however often it is sent.
+// write makes a call that changes a topic. It carries an idempotency key, so retries are safe.
 func (c *Client) write(ctx context.Context, topic, method string, out any, args ...any) error {
 	return c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, c.writers, topic, method, out, args...) })
 }
 
-// call calls a method that is about a topic until a node answers, or ctx ends.
+// call calls a method whose first argument is a topic, until a node replies or ctx ends.
 func (c *Client) call(ctx context.Context, nodes *failover.Proxy, topic, method string, out any, args ...any) error {
 	if err := CheckTopic(topic); err != nil {
 		return &core.LocalError{Err: fmt.Errorf("events: %w", err)}
@@ -224,7 +226,7 @@ func (c *Client) call(ctx context.Context, nodes *failover.Proxy, topic, method 
 	return clientError(topic, nodes.Call(ctx, method, out, append([]any{topic}, args...)...))
 }
 
-// clientError returns the error of a call about a topic as users know it.
+// clientError translates the exception of a node into the errors that this package documents.
 func clientError(topic string, err error) error {
 	e, ok := errors.AsType[*python.Exception](err)
 	if !ok {
@@ -254,7 +256,7 @@ func clientError(topic string, err error) error {
 	return err
 }
 
-// refusedError is what a node answered, and what callers can look for.
+// refusedError is the exception of a node, together with the sentinel that callers test for.
 type refusedError struct {
 	is error
 	*python.Exception
@@ -281,7 +283,7 @@ func appendNewEvents(b []byte, events []NewEvent) ([]byte, error) {
 	return b, protocol.CheckAppend(events, len(b))
 }
 
-// parseEvents reads events as the log has them.
+// parseEvents decodes events in the format of the log.
 func parseEvents(topic string, b []byte) (events []Event, err error) {
 	for len(b) > 0 {
 		e, n, err := fsm.ParseEvent(b)
@@ -297,7 +299,7 @@ func parseEvents(topic string, b []byte) (events []Event, err error) {
 	return events, nil
 }
 
-// storedEvent returns an event of the log, which has a message.
+// storedEvent converts an event of the log. Its Data must not be empty.
 func storedEvent(topic string, e *fsm.Event) Event {
 	return Event{Topic: topic, Time: time.Unix(0, e.Time), Number: e.Number, ID: e.ID, Key: e.Key, serializer: e.Data[0], payload: e.Data[1:]}
 }

@@ -9,21 +9,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// part is events of a call that follow each other.
+// part is a sequence of consecutive events of a call.
 type part struct {
-	first  int // place of the first one in the call
+	first  int // index of the first one in the call
 	events []protocol.Submission
 }
 
-// splitDurable returns a command for each durable topic that v has among those of the events, and the
-// other events. It leaves out those for topics in denied. The Sequence of a command is the place of
-// its first event.
+// splitDurable returns an append command for each topic of the events that is durable in v, and the
+// remaining events. It omits the topics in denied. The Sequence of a command is the index of its
+// first event.
 func splitDurable(v *fsm.View, events []protocol.Submission, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
 	if !v.HasTopics() && len(denied) == 0 {
 		return nil, []part{{0, events}}
 	}
 	const other, left = -1, -2
-	places := map[string]int{} // in commands, by topic; other for one that is not durable, left for one that is left out
+	places := map[string]int{} // index in commands, by topic; other if it is not durable, left if it is denied
 	for i := range denied {
 		places[denied[i].Topic] = left
 	}
@@ -64,7 +64,7 @@ func splitDurable(v *fsm.View, events []protocol.Submission, denied []protocol.A
 
 func (p *part) end() int { return p.first + len(p.events) }
 
-// appendAll runs commands that append events, and tells what became of them.
+// appendAll applies append commands concurrently, and returns the outcome of each.
 func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) []protocol.AppendResult {
 	if len(commands) == 0 {
 		return nil
@@ -86,7 +86,7 @@ func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) []proto
 	return results
 }
 
-// resultList is what a publisher reads as a []kept.
+// resultList returns results as the value that a client decodes into a []protocol.AppendResult.
 func resultList(results []protocol.AppendResult) any {
 	list := make([]any, len(results))
 	for i, k := range results {

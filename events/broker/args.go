@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// serializerOf returns the serializer of a call, so that tuples, sets and so on arrive as what they
-// are.
+// serializerOf returns the serializer of the current call. Messages stay in it, so that tuples,
+// sets and the like keep their types.
 func serializerOf(ctx context.Context) (python.Serializer, error) {
 	name := protocol.DefaultSerializer
 	if info := core.CallInfoFrom(ctx); info != nil {
@@ -26,7 +26,7 @@ func serializerOf(ctx context.Context) (python.Serializer, error) {
 	return s, nil
 }
 
-// textList takes one string, or several in a list, tuple or set.
+// textList parses one string, or a list, tuple or set of them.
 func textList(what string, v any) ([]string, error) {
 	if text, ok := v.(string); ok {
 		return []string{text}, nil
@@ -42,7 +42,7 @@ func textList(what string, v any) ([]string, error) {
 	return list, nil
 }
 
-// subscriberOf takes a proxy, a URI or its text: that is the subscriber's identity.
+// subscriberOf parses a proxy, a URI or the text of one. The URI is the subscriber's identity.
 func subscriberOf(v any) (fsm.Subscriber, error) {
 	var sub fsm.Subscriber
 	var uri python.URI
@@ -63,7 +63,7 @@ func subscriberOf(v any) (fsm.Subscriber, error) {
 		return sub, python.ValueError.New("subscriber %s: want PYRO:object@host:port, which all nodes can reach", uri)
 	}
 	if _, ok := python.SerializerByName(sub.Serializer); !ok {
-		sub.Serializer = "" // a Python that prefers one that is not known here has others, too
+		sub.Serializer = "" // unknown here; every Python client also supports others
 	}
 	if sub.URI = uri.String(); len(sub.URI) > maxURIBytes {
 		return sub, python.ValueError.New("subscriber's URI has %d bytes: want at most %d", len(sub.URI), maxURIBytes)
@@ -71,7 +71,7 @@ func subscriberOf(v any) (fsm.Subscriber, error) {
 	return sub, nil
 }
 
-// limitsOf checks a policy and the size of a queue; None stands for the defaults.
+// limitsOf parses a policy and a queue capacity. None stands for the defaults.
 func limitsOf(policy, queue any) (protocol.Policy, int, error) {
 	text, ok := policy.(string)
 	if !ok && policy != nil {
@@ -92,7 +92,7 @@ func limitsOf(policy, queue any) (protocol.Policy, int, error) {
 	return p, size, nil
 }
 
-// valueError is what a caller gets for a value that is not taken.
+// valueError converts an error about an argument into a Pyro exception.
 func valueError(err error) error {
 	if e, ok := errors.AsType[*python.Exception](err); ok {
 		return e
@@ -100,7 +100,7 @@ func valueError(err error) error {
 	return python.ValueError.New("%v", err)
 }
 
-// topicOf returns the name that the state has for a topic.
+// topicOf validates a topic argument, and returns it case-folded, as the state stores it.
 func topicOf(arg any) (string, error) {
 	topic, ok := arg.(string)
 	if !ok {
@@ -112,7 +112,7 @@ func topicOf(arg any) (string, error) {
 	return foldTopic(topic), nil
 }
 
-// countOf returns a number that is not negative.
+// countOf parses a non-negative integer argument.
 func countOf(name string, arg any) (uint64, error) {
 	n, ok := arg.(int64)
 	if !ok || n < 0 {
@@ -121,7 +121,7 @@ func countOf(name string, arg any) (uint64, error) {
 	return uint64(n), nil
 }
 
-// secondsOf returns a time that is given in seconds.
+// secondsOf parses a duration that is given in seconds.
 func secondsOf(name string, arg any) (time.Duration, error) {
 	s, ok := arg.(float64)
 	if n, isInt := arg.(int64); isInt {

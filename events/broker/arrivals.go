@@ -7,19 +7,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
-// arrivals wakes those who wait for events of durable topics. The zero value is ready.
+// arrivals wakes the readers that wait for new events of durable topics. The zero value is ready.
 type arrivals struct {
 	mu     sync.Mutex
-	topics map[string]*arrival // that somebody waits for
+	topics map[string]*arrival // only those with waiting readers
 }
 
 type arrival struct {
 	waiting int
-	last    uint64           // number of the topic's last event, as far as was heard
-	more    notify.Broadcast // woken at the next one, and when the topic is gone
+	last    uint64           // last offset seen so far
+	more    notify.Broadcast // woken at the next event, and when the topic is removed
 }
 
-// expect begins to wait for events of a topic. Call leave when done.
+// expect registers a reader of a topic. The caller must call leave.
 func (a *arrivals) expect(topic string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -42,15 +42,15 @@ func (a *arrivals) leave(topic string) {
 	}
 }
 
-// next returns a channel that is closed at the next event of a topic that is expected. Take it
-// before you look for events.
+// next returns a channel that is closed at the next event of an expected topic. Take it before
+// reading, or an event in between is missed.
 func (a *arrivals) next(topic string) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.topics[topic].more.Channel()
 }
 
-// observe takes what an entry of the log changed; view returns the state with it.
+// observe handles the changes of a log entry. View returns the state after that entry.
 func (a *arrivals) observe(changes []fsm.Change, view func() *fsm.View) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -14,10 +14,10 @@ import (
 const (
 	handOverTimeout = 2 * time.Second
 	reassignPeriod  = 100 * time.Millisecond
-	maxAssignments  = 1000 // of one command
+	maxAssignments  = 1000 // per command
 )
 
-// reassign gives the callbacks of nodes that do not answer to others, while this node leads.
+// reassign moves the callbacks of unreachable nodes to others, while this node is the leader.
 func (c *callbacks) reassign() {
 	for deadline.WaitTick(c.ctx, c.peers.pollPeriod(reassignPeriod)) {
 		if c.cluster.IsLeader() {
@@ -36,7 +36,7 @@ func (c *callbacks) subscribers() (subs []fsm.Subscriber) {
 	return subs
 }
 
-// orphans returns the callbacks whose nodes are dead or gone.
+// orphans returns the callbacks whose owners are unreachable or removed.
 func (c *callbacks) orphans(now time.Time) []fsm.Subscriber {
 	return slices.DeleteFunc(c.subscribers(), func(sub fsm.Subscriber) bool {
 		return sub.Owner == c.self || c.peers.isAlive(sub.Owner, now)
@@ -69,7 +69,7 @@ func (c *callbacks) assign(ctx context.Context, subs []fsm.Subscriber, reason st
 	}
 }
 
-// load returns how many callbacks each node has that could take more.
+// load returns the number of callbacks of each node that can take more.
 func (c *callbacks) load() map[string]int {
 	load := map[string]int{}
 	if !c.draining.Load() {
@@ -86,8 +86,8 @@ func (c *callbacks) load() map[string]int {
 	return load
 }
 
-// ownerFor returns which node is to deliver to a callback that subscribes here and has had an
-// owner, or none: the same one if it can go on, otherwise this node, unless it stops.
+// ownerFor chooses the owner of a callback that subscribes here: its old owner if that can
+// continue, otherwise this node, unless it is draining.
 func (c *callbacks) ownerFor(old string) string {
 	load := c.load()
 	if _, ok := load[old]; ok {
@@ -101,8 +101,8 @@ func (c *callbacks) ownerFor(old string) string {
 	return c.self
 }
 
-// drain gives the callbacks of this node to others, and waits until what it still has for them is
-// delivered, or its lease has ended.
+// drain hands this node's callbacks over to others. It waits until their queues are empty or the
+// leases expire.
 func (c *callbacks) drain(ctx context.Context) {
 	c.draining.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
@@ -112,8 +112,8 @@ func (c *callbacks) drain(ctx context.Context) {
 		return
 	}
 	workers := c.workers()
-	// What is still in the queues can be delivered after the others have taken over, as long as the
-	// lease lasts that is renewed here.
+	// Renew the leases first: while they last, the workers can empty their queues even after the
+	// hand-over.
 	start := time.Now()
 	if view, err := c.cluster.View(ctx); err == nil {
 		for _, w := range workers {

@@ -10,19 +10,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Guard says who may do what with topics. Package acl has one, and explains the actions. A broker
-// asks again about those who read, when a document of the cluster has changed: the rules may be
-// one.
+// Guard authorizes operations on topics. Package acl has an implementation, and explains the
+// actions. The broker checks current readers again whenever a document of the cluster changes,
+// because the rules may be one.
 type Guard interface {
-	// Check returns nil if the caller of ctx may do something to a topic, and otherwise an error
-	// for the caller, which is a [python.PermissionError]. The topic is in lower case, and a star
-	// in it stands for any text.
+	// Check returns nil if the caller of ctx may perform the action on a topic, and otherwise a
+	// [python.PermissionError] for the client. The topic is in lower case, and a star in it stands
+	// for any text.
 	Check(ctx context.Context, action, topic string) error
-	// Allowed returns to which topics the caller of ctx may do something, for lists that leave out
-	// the others. The error is for the caller: it is not known yet who may do what.
+	// Allowed returns a filter for the topics on which the caller of ctx may perform the action. An
+	// error means that the rules are not known yet, and goes to the client.
 	Allowed(ctx context.Context, action string) (func(name string) bool, error)
-	// Who returns a text that names the caller of ctx, and As a context with that caller, also at
-	// another node.  The broker remembers who has subscribed a callback.
+	// Who returns the identity of the caller of ctx, which the broker stores with a callback. As
+	// returns a context with that identity, on any node.
 	Who(ctx context.Context) string
 	As(ctx context.Context, who string) context.Context
 }
@@ -47,10 +47,10 @@ func (openGuard) As(ctx context.Context, _ string) context.Context {
 	return ctx
 }
 
-// authorizer asks a guard about what callers want.
+// authorizer checks permissions with a [Guard].
 type authorizer struct {
 	Guard
-	version atomic.Uint64 // grows when the answers of the guard may have changed
+	version atomic.Uint64 // incremented when the rules may have changed
 }
 
 func newAuthorizer(g Guard) *authorizer {
@@ -62,7 +62,7 @@ func newAuthorizer(g Guard) *authorizer {
 	return r
 }
 
-// observe takes what an entry of the log changed.
+// observe invalidates all grants if a log entry may have changed the rules.
 func (r *authorizer) observe(changes []fsm.Change) {
 	for i := range changes {
 		if k := changes[i].Kind; k == fsm.ChangeDocument && !isSubscriptionDocument(changes[i].Name) || k == fsm.ChangeRestored {
@@ -72,7 +72,8 @@ func (r *authorizer) observe(changes []fsm.Change) {
 	}
 }
 
-// topicFor returns the name that the state has for a topic, if the caller may do that to it.
+// topicFor validates and folds a topic argument, and checks that the caller may perform the action
+// on it.
 func (r *authorizer) topicFor(ctx context.Context, action string, arg any) (string, error) {
 	name, err := topicOf(arg)
 	if err != nil {
@@ -81,10 +82,9 @@ func (r *authorizer) topicFor(ctx context.Context, action string, arg any) (stri
 	return name, r.Check(ctx, action, name)
 }
 
-// grant remembers that somebody may subscribe to some topics, so that the guard is asked again only
-// when its answer may be another one.
+// grant caches a permission to subscribe to some topics, until the rules may have changed.
 type grant struct {
-	topics  []string // with stars
+	topics  []string // globs
 	version atomic.Uint64
 }
 
@@ -96,9 +96,9 @@ func newGrant(patterns ...topic.Pattern) *grant {
 	return g
 }
 
-// renew returns an error if the caller may not subscribe to the topics, or not any more.
+// renew returns an error unless the caller may, or may still, subscribe to the topics of g.
 func (r *authorizer) renew(ctx context.Context, g *grant) error {
-	version := r.version.Load() // before the guard is asked, which may know of a later one
+	version := r.version.Load() // first: the guard may already have newer rules
 	if g.version.Load() == version {
 		return nil
 	}
@@ -111,8 +111,8 @@ func (r *authorizer) renew(ctx context.Context, g *grant) error {
 	return nil
 }
 
-// mayReceive reports whether a callback still gets the events of a topic: one of those who have
-// subscribed it has to have the right.
+// mayReceive reports whether a callback may still receive a topic. At least one of the identities
+// that subscribed it must have the permission.
 func (r *authorizer) mayReceive(ctx context.Context, topic string, by ...string) (bool, error) {
 	for _, who := range by {
 		if who == "" {
@@ -130,7 +130,7 @@ func (r *authorizer) denied(ctx context.Context, events []protocol.Submission) (
 	if allowed, err := r.Allowed(ctx, publishAction); err != nil || allowed("*") {
 		return nil, err
 	}
-	places := map[string]int{} // in list, by topic; -1 for one that is allowed
+	places := map[string]int{} // index in list, by topic; -1 if it is allowed
 	place := func(topic string) int {
 		p, known := places[topic]
 		if !known {
@@ -154,8 +154,8 @@ func (r *authorizer) denied(ctx context.Context, events []protocol.Submission) (
 	return list, nil
 }
 
-// visible returns which patterns the caller finds in lists: those of topics that it may publish or
-// subscribe to.
+// visible returns a filter for the patterns that the caller sees in lists: those that it may
+// publish or subscribe to.
 func (r *authorizer) visible(ctx context.Context) (func(topic.Pattern) bool, error) {
 	maySubscribe, err := r.Allowed(ctx, subscribeAction)
 	if err != nil {

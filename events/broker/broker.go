@@ -14,21 +14,18 @@ import (
 // ObjectID, "Pyro.EventService", is the id under which a daemon registers [Broker.Servant].
 const ObjectID = protocol.ObjectID
 
-// Options set up a [Broker]; the zero value is useful.
+// Options configure a [Broker]. The zero value is useful.
 type Options struct {
-	// Proxy is for the calls of callbacks; Serializer, Resolver and the bounds of connections are
-	// not used.
+	// Proxy configures the connections to callbacks. Its Serializer, Resolver and connection limits
+	// are ignored.
 	Proxy core.ProxyOptions
-	// Guard says who may publish and subscribe to what; nil allows everything.
+	// Guard authorizes publishers and subscribers. Nil allows everything.
 	Guard Guard
-	// Logger gets changes of subscriptions, and what goes wrong with callbacks; nil discards them.
+	// Logger gets changes of subscriptions and failures of callbacks. Nil discards them.
 	Logger *slog.Logger
 }
 
 // Broker is the event server of one node. Its methods are safe for concurrent use.
-//
-// Its router gives events to subscribers, of which there are three kinds: streams, callbacks, and
-// other nodes, the peers.
 type Broker struct {
 	*host
 	router    *router
@@ -54,8 +51,8 @@ func New(opts Options) *Broker {
 	return &Broker{host: h, router: r, peers: p, streams: newStreams(r, p), callbacks: newCallbacks(r, p, opts.Proxy), changes: newClusterChanges(r), feed: newFeed(r), durable: d, cursors: &cursors{durable: d}}
 }
 
-// Run connects the broker with its cluster and works until ctx ends; then it returns ctx's cause,
-// and no goroutine of it is left. It can be called once.
+// Run attaches the broker to its cluster and serves until ctx ends. It returns the cause of ctx
+// once all its goroutines have ended. Call it only once.
 func (b *Broker) Run(ctx context.Context, c Cluster) error {
 	inner, cancel := context.WithCancelCause(ctx)
 	b.ctx, b.cluster, b.self = inner, c, c.ID()
@@ -72,11 +69,11 @@ func (b *Broker) Run(ctx context.Context, c Cluster) error {
 	return context.Cause(ctx)
 }
 
-// Running reports whether the broker does what it is asked for: it knows all subscribers, and has
-// not ended.
+// Running reports whether the broker is ready: it has loaded all subscribers, and has not stopped.
 func (b *Broker) Running() bool { return b.isRunning() }
 
-// Changes takes what an entry of the log changed. It does not wait: raft calls it.
+// Changes notifies the broker of the changes of a log entry. The state machine must call it for
+// every entry. It does not block.
 func (b *Broker) Changes(changes []fsm.Change) {
 	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind != fsm.ChangeNameSet }) {
 		select {
@@ -90,7 +87,8 @@ func (b *Broker) Changes(changes []fsm.Change) {
 	b.durable.arrivals.observe(changes, func() *fsm.View { return b.cluster.LocalView() })
 }
 
-// Message handles what the broker of another node sends, and returns the answer to it.
+// Message handles a message that another node's broker sent with [Cluster.Send], and returns the
+// reply.
 func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte, error) {
 	if len(body) == 1 && body[0] == catchUpRequest {
 		return nil, b.durable.catchUp(ctx)
@@ -101,8 +99,9 @@ func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte,
 	return b.peers.receive(from, body)
 }
 
-// Drain prepares the end of the node: streams are told to go elsewhere once they have what waits
-// for them, and other nodes take over the callbacks. It returns when that is done or ctx ends.
+// Drain prepares a graceful shutdown. Streams deliver their queued events and then fail over, and
+// other nodes take over the callbacks. Drain returns when the callbacks are handed over, or ctx
+// ends.
 func (b *Broker) Drain(ctx context.Context) {
 	if !b.isRunning() {
 		return
@@ -111,7 +110,7 @@ func (b *Broker) Drain(ctx context.Context) {
 	b.callbacks.drain(ctx)
 }
 
-// Stats returns what the broker counted, and has.
+// Stats returns the current counters and gauges.
 func (b *Broker) Stats() Stats {
 	s := b.counters.stats()
 	b.streams.addTo(&s)

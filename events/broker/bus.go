@@ -15,23 +15,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// BusID is the id and the name of the message bus.
+// BusID is the object id and the registered name of the message bus, [Broker.Bus].
 const BusID = "Pyro.MessageBus"
 
 const (
-	// busKeep is how long messages of the bus wait for their subscribers.
+	// busKeep is the retention time of the bus's topics.
 	busKeep = 24 * time.Hour
 	// busPrefix begins the names of subscriptions of the bus. The URI of the subscriber follows.
 	busPrefix = BusID + " "
-	// busCreated is how messages of the bus tell when they were sent.
+	// busCreated is the time layout of a message's field "created".
 	busCreated = "2006-01-02T15:04:05.000000"
 )
 
-// bus has the calls of the message bus among Pyro5's examples (examples/messagebus), whose programs
-// run with it as they are. Its topics are durable topics, so they are the same at all nodes.
+// bus implements the message bus of Pyro5's examples (examples/messagebus), whose clients run
+// against it unchanged. Its topics are durable topics, so all nodes have the same.
 type bus struct{ *cursors }
 
-// Bus returns the object to register under [BusID].
+// Bus returns the object to register under [BusID]. It serves the clients of the message bus in
+// Pyro5's examples, on durable topics.
 func (b *Broker) Bus() *expose.Servant {
 	x := bus{b.cursors}
 	topic, message, subscriber := expose.Param{Name: "topic"}, expose.Param{Name: "message"}, expose.Param{Name: "subscriber"}
@@ -46,8 +47,8 @@ func (b *Broker) Bus() *expose.Servant {
 	}}
 }
 
-// topic returns a topic of the bus as the cluster has it, if the caller may do that to it. Other
-// durable topics are not on the bus: their subscribers expect something else.
+// topic checks the caller's permission, and returns a topic of the bus by a linearizable read. It
+// rejects other durable topics, whose subscribers expect another format.
 func (b bus) topic(ctx context.Context, action string, arg any) (name string, t fsm.Topic, err error) {
 	if name, err = b.auth.topicFor(ctx, action, arg); err != nil {
 		return "", t, err
@@ -66,7 +67,7 @@ func (b bus) topic(ctx context.Context, action string, arg any) (name string, t 
 	return name, t, nil
 }
 
-// add returns the name of a topic, which it makes if there is none.
+// add returns the folded name of a topic, and creates the topic if necessary.
 func (b bus) add(ctx context.Context, action string, arg any) (string, error) {
 	name, t, err := b.topic(ctx, action, arg)
 	if err != nil || t.Name != "" {
@@ -164,8 +165,7 @@ func (b bus) callUnsubscribe(ctx context.Context, args []any) (any, error) {
 // isOfBus reports whether a subscription was made by the message bus.
 func (id cursorID) isOfBus() bool { return strings.HasPrefix(id.name, busPrefix) }
 
-// busMessage returns an event as subscribers of the bus get it, which Python programs read as a
-// Message.
+// busMessage returns an event as subscribers of the bus receive it. Python decodes it as a Message.
 func busMessage(topic uint64, e *fsm.Event) (any, error) {
 	stored := storedEvent("", e)
 	data, err := stored.Message()

@@ -14,20 +14,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// callback is a callback subscriber of the cluster, as this node knows it. The router's lock guards
-// it.
+// callback is this node's record of a callback subscriber. The router's lock guards it.
 type callback struct {
 	sub      fsm.Subscriber
 	patterns []topic.Pattern
-	worker   *worker // nil unless this node delivers
-	owner    *peer   // the node that does, otherwise
+	worker   *worker // nil unless this node is the owner
+	owner    *peer   // the owner, if it is another node
 }
 
 // put implements [subscriber].
 func (cb *callback) put(e *routed) wait {
 	switch {
 	case e.revision > 0:
-		// Each node has these events itself. Another node delivered those up to the assignment.
+		// Every node reads these events from its own log. The previous owner delivered those up to
+		// the assignment.
 		if cb.worker == nil || e.revision <= cb.sub.Assigned {
 			return nil
 		}
@@ -48,8 +48,7 @@ func (cb *callback) miss(l loss) {
 
 func (cb *callback) isFull() bool { return cb.worker != nil && cb.worker.queue.isFull() }
 
-// release lets the worker of a callback deliver what it has, while its lease lasts, and take
-// nothing more.
+// release closes the worker's queue. The worker delivers the queued events while its lease lasts.
 func (cb *callback) release() {
 	if cb.worker != nil {
 		cb.worker.queue.end("")
@@ -57,14 +56,14 @@ func (cb *callback) release() {
 	}
 }
 
-// callbacks are the callback subscribers of the cluster, which the replicated state has. One node
-// delivers to each of them.
+// callbacks mirrors the callback subscribers in the replicated state. Each has one owner, the node
+// that delivers to it.
 type callbacks struct {
 	*router
 	peers    *peers
 	proxy    core.ProxyOptions // for the calls
 	changed  chan struct{}     // has a token when the replicated state may have changed
-	draining atomic.Bool       // this node takes no more of them
+	draining atomic.Bool       // this node accepts no more callbacks
 
 	all map[string]*callback // by URI; the router's lock guards it
 }
@@ -73,10 +72,11 @@ func newCallbacks(r *router, p *peers, proxy core.ProxyOptions) *callbacks {
 	return &callbacks{router: r, peers: p, proxy: proxy, changed: make(chan struct{}, 1), all: map[string]*callback{}}
 }
 
-// follow keeps the callbacks, and the links to other nodes, as the replicated state has them. It
-// calls begin when it knows them, before the node has other subscribers.
+// follow keeps the callbacks and the links to other nodes in sync with the replicated state. It
+// calls begin after the first load, before the node accepts other subscribers.
 func (c *callbacks) follow(begin func()) {
-	// A node that was restarted reads its log first: what it finds in it is no news.
+	// Wait until a restarted node has replayed its log, so that old entries are not delivered as
+	// new events.
 	for {
 		ctx, cancel := context.WithTimeout(c.ctx, viewTimeout)
 		_, err := c.cluster.View(ctx)
@@ -104,7 +104,7 @@ func (c *callbacks) follow(begin func()) {
 	}
 }
 
-// end has all workers take nothing more.
+// end closes the queues of all workers.
 func (c *callbacks) end() {
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
@@ -115,7 +115,7 @@ func (c *callbacks) end() {
 	}
 }
 
-// refresh takes over changes of the replicated state. First says that the node has just started.
+// refresh applies changes of the replicated state. First is set for the initial load.
 func (c *callbacks) refresh(first bool) {
 	view := c.cluster.LocalView()
 	version := view.SubscribersVersion()
@@ -146,7 +146,7 @@ func (c *callbacks) refresh(first bool) {
 	c.peers.progress.Wake()
 }
 
-// update takes over one subscriber. The locks of the peers and the router are held.
+// update applies one subscriber. The caller holds the locks of the peers and the router.
 func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	cb := c.all[sub.URI]
 	if cb == nil {
@@ -184,8 +184,8 @@ func (c *callbacks) update(sub fsm.Subscriber, first bool) {
 	}
 }
 
-// policyOf returns the policy of a subscriber; one that a newer version wrote counts as the
-// default.
+// policyOf returns the policy of a subscriber, or the default for one that only a newer version
+// knows.
 func policyOf(sub fsm.Subscriber) protocol.Policy {
 	p, err := protocol.ParsePolicy(sub.Policy)
 	if err != nil {
@@ -194,7 +194,7 @@ func policyOf(sub fsm.Subscriber) protocol.Policy {
 	return p
 }
 
-// takeOver begins to deliver to a callback.
+// takeOver starts a worker for a callback.
 func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 	uri, err := python.ParseURI(cb.sub.URI)
 	if err != nil {
@@ -206,7 +206,7 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 	now := time.Now()
 	w := &worker{host: c.host, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), begin: now, modified: cb.sub.Modified}
 	w.by.Store(new(cb.sub.By))
-	opts.Dial, opts.Plain = w.fenced(opts.Dial), true // each call has a connection for itself, which can be fenced
+	opts.Dial, opts.Plain = w.fenced(opts.Dial), true // one connection per call, so that it can be fenced
 	w.proxy = core.NewProxy(uri, opts)
 	switch {
 	case first:

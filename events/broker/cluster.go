@@ -10,41 +10,44 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Cluster is what a [Broker] needs of the node that it belongs to; *cluster.Node has it.
+// Cluster is what a [Broker] needs from its node. *cluster.Node and [Standalone] implement it.
 type Cluster interface {
+	// ID returns the id of this node, and IsLeader reports whether it is the leader.
 	ID() string
 	IsLeader() bool
-	// LocalView is the state as this node knows it, View one that has all that was acknowledged
-	// before. LeaseView is View for less, as long as the nodes' clocks run at about the same speed.
+	// LocalView returns this node's state, which may be stale. View is a linearizable read.
+	// LeaseView is a cheaper one that relies on the leader's lease, and so on bounded clock drift.
 	LocalView() *fsm.View
 	View(ctx context.Context) (*fsm.View, error)
 	LeaseView(ctx context.Context) (*fsm.View, error)
+	// Apply commits a command to the log, and returns its result.
 	Apply(ctx context.Context, c fsm.Command) (fsm.Result, error)
-	// ReadEvents returns events of a durable topic as LocalView has it, from a number on: at least
-	// one if there is one, and about maxBytes. It begins with the oldest if from is gone.
+	// ReadEvents returns about maxBytes of the events that a durable topic has in LocalView,
+	// starting at the offset from, or at the oldest if that has been dropped. It returns at least
+	// one if there is one.
 	ReadEvents(ctx context.Context, topic string, from uint64, maxBytes int) ([]fsm.Event, error)
-	// LeaderAddress is where clients reach the node that leads: empty if this node does, or if none
-	// is known.
+	// LeaderAddress returns the leader's address for clients. It is empty if this node is the
+	// leader, or knows none.
 	LeaderAddress() string
-	// Send has a message handled by the [Broker.Message] of another node.
+	// Send passes a message to [Broker.Message] on another node, and returns the reply.
 	Send(ctx context.Context, node string, body []byte) ([]byte, error)
 }
 
-// host is what all parts of a broker need of each other and of their node. Broker.Run sets cluster,
-// self and ctx before it closes started.
+// host is the state that all parts of a broker share. Broker.Run sets cluster, self and ctx before
+// started is closed.
 type host struct {
-	id      protocol.PublisherID // of this run of the node
+	id      protocol.PublisherID // this incarnation of the node
 	log     *slog.Logger
 	auth    *authorizer
 	cluster Cluster
 	self    string // id of the node
 	ctx     context.Context
 	wg      sync.WaitGroup // goroutines that end with ctx
-	started chan struct{}  // closed when the node knows all callbacks
+	started chan struct{}  // closed when all callbacks are loaded
 	counters
 }
 
-// isRunning reports whether the node knows all subscribers and has not ended.
+// isRunning reports whether the broker has loaded all subscribers and has not stopped.
 func (h *host) isRunning() bool {
 	select {
 	case <-h.started:
@@ -54,7 +57,7 @@ func (h *host) isRunning() bool {
 	}
 }
 
-// errNotRunning makes a client try another node.
+// errNotRunning returns the exception that makes a client fail over.
 func errNotRunning() error {
 	return python.ConnectionClosedError.New("the event server of this node does not run")
 }

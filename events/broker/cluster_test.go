@@ -22,14 +22,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// FakeCluster is brokers that share one state and reach each other by function calls, which a test
-// can cut.
+// FakeCluster is a cluster of brokers that share one state machine and reach each other by function
+// calls, which a test can cut.
 type FakeCluster struct {
 	t      *testing.T
 	State  *fsm.State
 	events memory
-	// appended is called when events are in a topic, before the publisher hears of it; nil for
-	// nothing.
+	// Appended is called after events are committed and before the publisher gets the reply. It may
+	// be nil.
 	Appended func(by *FakeNode)
 	// Net carries the calls of clients and those of callbacks.
 	Net *fakenet.Net

@@ -8,7 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// clusterChanges publishes changes of the cluster's state to the subscribers of this node.
+// clusterChanges publishes changes of the replicated state on the cluster's own topics. Every node
+// derives these events from its log, for its own subscribers.
 type clusterChanges struct {
 	*router
 	queue chan []fsm.Change
@@ -18,8 +19,8 @@ func newClusterChanges(r *router) *clusterChanges {
 	return &clusterChanges{r, make(chan []fsm.Change, 1024)}
 }
 
-// add takes what an entry of the log changed. It does not wait. If the queue is full and there
-// is no room, subscribers are told that they missed some.
+// add queues the changes of a log entry without blocking. If the queue overflows, subscribers are
+// told of a gap.
 func (c *clusterChanges) add(changes []fsm.Change) {
 	select {
 	case c.queue <- changes:
@@ -61,7 +62,7 @@ func (c *clusterChanges) publish(change fsm.Change, sequence uint64) {
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
 	if !c.hasSubscribersLocked(protocol.TopicName) && !c.hasSubscribersLocked(protocol.TopicMember) {
-		return // before anything is made of a change: there may be thousands in a log entry
+		return // early, because a log entry may have thousands of changes
 	}
 	topic, message := describe(change)
 	if topic == "" || !c.hasSubscribersLocked(topic) {
@@ -78,7 +79,7 @@ func (c *clusterChanges) publish(change fsm.Change, sequence uint64) {
 	c.routeLocked(e, nil)
 }
 
-// missed tells the subscribers to the cluster's topics that they may have missed something.
+// missed reports a gap to the subscribers of the cluster's topics.
 func (c *clusterChanges) missed() {
 	l := loss{gap: "this node took over the state as a whole"}
 	c.router.mu.Lock()
@@ -88,7 +89,8 @@ func (c *clusterChanges) missed() {
 	}
 }
 
-// describe returns the topic and the message of a change; no topic if it is of no interest outside.
+// describe returns the topic and the message for a change. The topic is empty for a change that is
+// not published.
 func describe(c fsm.Change) (topic string, message python.Dict) {
 	name := func(action, uri string, tags []string) (string, python.Dict) {
 		return protocol.TopicName, python.Dict{{Key: "action", Value: action}, {Key: "name", Value: c.Name}, {Key: "uri", Value: uri},
@@ -126,8 +128,8 @@ func describe(c fsm.Change) (topic string, message python.Dict) {
 	return "", nil
 }
 
-// clusterPublisher numbers the events of the cluster itself by the revisions of its state, each of
-// which has room for changesPerRevision.
+// clusterPublisher is the publisher of the cluster's own events. Their sequence numbers derive from
+// the revision, with room for changesPerRevision in each.
 var clusterPublisher = protocol.PublisherID{'c', 'l', 'u', 's', 't', 'e', 'r'}
 
 const changesPerRevision = 1 << 16

@@ -54,7 +54,7 @@ func consumersOf(v *fsm.View, x *fsm.Cursor) (all []consumer) {
 	return append(all, latest)
 }
 
-// timeoutOf returns how long a pushConsumer waits for a call; zero means no limit.
+// timeoutOf returns how long a push consumer waits for a call; zero means no limit.
 func timeoutOf(v *fsm.View, x *fsm.Cursor) (timeout time.Duration) {
 	if d, ok := v.Document(timeoutDocument(x)); ok {
 		timeout, _ = time.ParseDuration(d.Text)
@@ -82,8 +82,8 @@ func (cs *cursors) addConsumer(ctx context.Context, id cursorID, sub fsm.Subscri
 	return cs.putConsumer(ctx, view, &x, consumer{uri: sub.URI, serializer: sub.Serializer, by: by})
 }
 
-// preserveConsumer gives the callback of a cursor a document before another one takes its place. It has
-// none if it subscribed at a node of an earlier release.
+// preserveConsumer writes a document for the cursor's callback before another one replaces it. The
+// callback has none if it subscribed at a node of an earlier release.
 func (cs *cursors) preserveConsumer(ctx context.Context, v *fsm.View, x *fsm.Cursor) error {
 	if _, ok := v.Document(consumerPrefix(x) + x.Callback); ok || x.Callback == "" {
 		return nil

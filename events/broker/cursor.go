@@ -20,37 +20,37 @@ import (
 )
 
 const (
-	leadershipPoll = 100 * time.Millisecond // how late a node learns that it does not lead any more
-	sweepPoll      = 10 * time.Second       // how late it forgets subscriptions that were removed
+	leadershipPoll = 100 * time.Millisecond // delay until a node notices that it has lost the leadership
+	sweepPoll      = 10 * time.Second       // delay until it forgets removed subscriptions
 
 	maxTries        = 1_000_000
 	deadLetterRetry = 10 * time.Second // between two attempts to write to a dead-letter topic
 )
 
-// cursors are the durable subscriptions that this node serves while it leads. Which subscriber has
-// which event is known to the leader alone. What is acknowledged is in the replicated state, so the
-// next leader hands out nothing that was.
+// cursors holds the durable subscriptions that this node serves while it is the leader. Only the
+// leader knows which subscriber holds which event. Acknowledgements are in the replicated state, so
+// the next leader redelivers only what is unacknowledged.
 type cursors struct {
 	*durable
-	problems atomic.Pointer[[]Problem] // result of the latest check; nil while this node does not lead
+	problems atomic.Pointer[[]Problem] // result of the latest health check; nil on a follower
 
 	mu         sync.Mutex
 	all        map[cursorID]*cursor
 	members    map[string]*member // by id
-	leadership chan struct{}      // closed when this node does not lead any more; nil while it does not
+	leadership chan struct{}      // closed when this node steps down; nil on a follower
 }
 
 type cursorID struct{ topic, name string }
 
-// cursor hands out the events of a durable subscription.
+// cursor distributes the events of one durable subscription among its subscribers.
 type cursor struct {
 	*cursors
 	id      cursorID
-	deposed chan struct{} // closed when the node does not lead any more
+	deposed chan struct{} // cursors.leadership when the cursor was created
 
 	mu      sync.Mutex // guards what follows
 	pending pendingSet
-	freed   notify.Broadcast // woken when an event can be had before its time is over
+	freed   notify.Broadcast // woken when an event becomes available before its deadline
 	idle    int              // subscribers that wait for events
 	health  health
 }
@@ -59,15 +59,15 @@ type cursor struct {
 type member struct {
 	*cursor
 	key      string        // in cursors.members
-	ackWait  time.Duration // how long it may keep an event
+	ackWait  time.Duration // how long it may hold an event
 	receipts bool          // it reports which events its program has received; clients of earlier releases do not
 	grant    *grant
 	gone     bool       // cursor.mu guards it
 	ahead    *readAhead // nil for a subscriber that takes events in batches
 }
 
-// Close lets others have what the subscriber has, and gives it nothing more. It is called when its
-// connection has ended.
+// Close removes the subscriber, and releases its events to others. It is called when the
+// subscriber's connection ends.
 func (m *member) Close() error {
 	m.cursors.mu.Lock()
 	delete(m.members, m.key)
@@ -105,11 +105,11 @@ func (cs *cursors) member(key string) *member {
 	return cs.members[key]
 }
 
-// errNotLeader means that another node leads.
+// errNotLeader means that this node is not the leader, or no longer.
 var errNotLeader = errors.New("events: this node does not lead")
 
-// follow forgets who has which event when this node does not lead any more, and has pushConsumers call
-// the callbacks while it does.
+// follow runs the push consumers and the health checks while this node is the leader, and drops the
+// delivery state when it steps down.
 func (cs *cursors) follow(proxy core.ProxyOptions) {
 	callbacks := &pushConsumers{cursors: cs, proxy: proxy, all: map[pushConsumerID]*pushConsumer{}}
 	defer cs.stepDown()
@@ -146,7 +146,7 @@ func (cs *cursors) stepDown() {
 	}
 }
 
-// sweep drops the subscriptions that are not there any more.
+// sweep drops the cursors of removed subscriptions.
 func (cs *cursors) sweep() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -158,8 +158,8 @@ func (cs *cursors) sweep() {
 	})
 }
 
-// get returns a durable subscription that this node serves. The error is errNotLeader if another one
-// does.
+// get returns the cursor of a subscription, and creates it if necessary. On a follower the error is
+// errNotLeader.
 func (cs *cursors) get(id cursorID) (*cursor, error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -177,8 +177,8 @@ func (cs *cursors) get(id cursorID) (*cursor, error) {
 	return c, nil
 }
 
-// syncLocked takes over a view of the state, and counts the losses that it shows; false if the
-// subscription is gone.
+// syncLocked updates the cursor from a view, and counts the events that the topic has dropped. It
+// returns false if the subscription was removed.
 func (c *cursor) syncLocked(v *fsm.View) bool {
 	created, lost := c.pending.cursor.Created, c.pending.lost
 	known := c.pending.sync(v, c.id.topic, c.id.name)
@@ -192,8 +192,8 @@ func (c *cursor) syncLocked(v *fsm.View) bool {
 	return known
 }
 
-// resume lets a subscriber keep events that it had from another leader, as far as nobody else has
-// them.
+// resume lets a subscriber retain the events that it got from the previous leader, except those
+// that another subscriber now holds. It returns the retained ones.
 func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm.Range, error) {
 	view, err := c.cluster.LeaseView(ctx)
 	if err != nil {
@@ -222,8 +222,8 @@ type delivery struct {
 	confirm bool   // the subscriber sends the receipt before its program gets the event
 }
 
-// take hands up to most events, at least one, to a subscriber. If there are none it waits, and then
-// returns none.
+// take assigns up to most events to a subscriber. If none is available, it waits for one, and
+// returns none after wait.
 func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Duration) ([]delivery, error) {
 	c.arrivals.expect(c.id.topic)
 	defer c.arrivals.leave(c.id.topic)
@@ -264,13 +264,13 @@ func (c *cursor) addIdle(n int) {
 	c.idle += n
 }
 
-// wakeup is when a subscriber should ask again.
+// wakeup holds the channels that tell a waiting subscriber to try again.
 type wakeup struct {
 	freed <-chan struct{}
 	later <-chan time.Time
 }
 
-// tryTake hands over what there is at the moment.
+// tryTake is take without the wait.
 func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) (events []delivery, again wakeup, err error) {
 	c.mu.Lock()
 	known := c.syncLocked(v) && (m.ahead == nil || m.ahead.subscription == c.pending.cursor.Created)
@@ -301,7 +301,7 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 	for i := range dead {
 		c.deadLetter(ctx, &dead[i])
 	}
-	if len(events) == 0 { // others were faster, or there is something behind the dead
+	if len(events) == 0 { // other subscribers were faster, or all were dead-lettered: retry at once
 		now := make(chan struct{})
 		close(now)
 		again.freed = now
@@ -309,8 +309,8 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 	return events, again, nil
 }
 
-// readAhead is events that were read for a subscriber that takes one at a time. They are not handed
-// out yet, so other subscribers can have them.
+// readAhead caches events for a subscriber that takes one at a time. They are not assigned yet, so
+// other subscribers can still get them.
 type readAhead struct {
 	subscription uint64 // [fsm.Cursor].Created
 	events       []fsm.Event
@@ -335,8 +335,8 @@ func (m *member) read(ctx context.Context, from uint64, size int) ([]fsm.Event, 
 	return found, err
 }
 
-// claim gives a subscriber those events that nobody else has. Dead are those that have used up
-// their attempts.
+// claim assigns the events that nobody else holds to a subscriber. Dead are those that have used up
+// their delivery attempts.
 func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []fsm.Event) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -362,13 +362,13 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []deliver
 	return events, dead
 }
 
-// deadLetter moves an event that nobody could handle to the topic that the subscription has for them. If
-// that fails, it is tried again after deadLetterRetry.
+// deadLetter moves an event to the subscription's dead-letter topic. After a failure the event
+// becomes available again, and is retried, after deadLetterRetry.
 func (c *cursor) deadLetter(ctx context.Context, e *fsm.Event) {
 	c.mu.Lock()
 	x := c.pending.cursor
 	c.mu.Unlock()
-	// The event has an id, in case that the leader ends before the next step.
+	// The id deduplicates the event if the leader fails between the append and the acknowledgement.
 	dead := fsm.NewEvent{ID: fmt.Sprintf("%d/%d", x.Created, e.Number), Key: e.Key, Data: e.Data}
 	_, err := c.run(ctx, fsm.Command{Kind: fsm.KindAppend, Name: x.Dead, Events: []fsm.NewEvent{dead}})
 	if err == nil {
@@ -402,8 +402,8 @@ func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
 	return m.idle > 0
 }
 
-// retry counts a failed attempt. Any subscriber can have the event again after a pause, which grows
-// with each attempt.
+// retry counts a failed delivery attempt. The event becomes available to any subscriber after an
+// exponential backoff.
 func (m *member) retry(number uint64) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
@@ -417,7 +417,8 @@ func (m *member) retry(number uint64) {
 	m.freed.Wake()
 }
 
-// requeue frees an event that did not reach the subscriber's program, which is no attempt.
+// requeue releases an event that did not reach the subscriber's program, without counting an
+// attempt.
 func (m *member) requeue(number uint64) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
@@ -427,8 +428,8 @@ func (m *member) requeue(number uint64) {
 	m.freed.Wake()
 }
 
-// acknowledge notes that events need not be handed out again. When it returns without an error, no
-// leader will. Any node can do it.
+// acknowledge commits acknowledgements. Once it has returned nil, no leader redelivers the events.
+// Any node can call it.
 func (cs *cursors) acknowledge(ctx context.Context, id cursorID, ranges []fsm.Range) error {
 	if _, err := cs.run(ctx, fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Acked: ranges}}); err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-const maxNext = 1000 // events of one answer
+const maxNext = 1000 // events per reply
 
-// methods are those of the event server that are about durable subscriptions.
+// methods returns the remote methods for durable subscriptions.
 func (cs *cursors) methods() []expose.Method {
 	params := func(names ...string) (list []expose.Param) {
 		for _, n := range names {
@@ -66,7 +66,7 @@ func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	if info := core.CallInfoFrom(ctx); info != nil && sub.Serializer == "" {
-		sub.Serializer = info.Serializer // the one that its program speaks
+		sub.Serializer = info.Serializer // the one that its program is known to support
 	}
 	want, _, err := settingsOf(map[string]any{"from": int64(0), "tries": args[4], "dead": args[5], "ack_wait": int64(0)})
 	if err != nil {
@@ -106,9 +106,9 @@ func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	return nil, cs.addConsumer(ctx, id, sub, timeout)
 }
 
-// callOpen makes the caller a subscriber until its connection ends. Held are events that it has
-// from another leader. The answer has those that it can keep, and the subscriber's key. Or it has
-// where the leader is, which may be unknown.
+// callOpen makes the caller a subscriber until its connection ends. Held are the events that it got
+// from the previous leader. The reply has the subscriber's key and the events that it may retain. A
+// follower replies with the leader's address instead, which may be empty.
 func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	id, err := cs.idFor(ctx, args[0], args[1])
 	if err != nil {
@@ -142,7 +142,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 		return elsewhere, nil
 	}
 	if key, _ := options["left"].(string); key != "" {
-		cs.leave(ctx, key) // or else it would still have the events
+		cs.leave(ctx, key) // the old session would still hold the events
 	}
 	receipts, _ := options["receipts"].(bool)
 	m, err := c.join(ackWait, receipts)
@@ -162,7 +162,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": receipts}, nil
 }
 
-// settingsOf reads what a subscriber wants.
+// settingsOf parses the options of a subscriber.
 func settingsOf(options map[string]any) (want deliverySettings, ackWait time.Duration, err error) {
 	if want.from, err = countOf("from", options["from"]); err != nil {
 		return want, 0, err
@@ -182,8 +182,9 @@ func settingsOf(options map[string]any) (want deliverySettings, ackWait time.Dur
 	return want, min(max(ackWait, protocol.MinAckWait), protocol.MaxAckWait), err
 }
 
-// callNext returns events for a subscriber, after its status. Kept are ranges of events that it
-// has prefetched, and received those that its program has got since the last call.
+// callNext returns a status byte and the next events of a subscriber. The argument kept has the
+// ranges that the subscriber has prefetched, and received those that its program has got since the
+// last call.
 func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	key, most, encoded, seconds := args.String(), args.Int(), args.Bytes(), args.Float64()
 	var receipts []byte
@@ -249,7 +250,7 @@ func (cs *cursors) callReceipt(_ context.Context, args []any) (any, error) {
 	return nil, nil
 }
 
-// callLeave ends a subscriber before its connection has ended.
+// callLeave removes a subscriber without waiting for its connection to end.
 func (cs *cursors) callLeave(ctx context.Context, args []any) (any, error) {
 	key, _ := args[0].(string)
 	cs.leave(ctx, key)

@@ -9,14 +9,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// deliverySettings are what a subscriber wants of a durable subscription.
+// deliverySettings are the settings that a subscriber requests for a durable subscription.
 type deliverySettings struct {
-	from  uint64 // the first event of a new one; 0 means the next that comes
-	again bool   // the subscription was there before: do not make it anew if it was removed
+	from  uint64 // start offset of a new subscription; 0 means the next event
+	again bool   // the subscriber is reconnecting: do not recreate a removed subscription
 	fsm.Delivery
 }
 
-// ensure makes a durable subscription, or changes it. Zero values leave what it has.
+// ensure creates or updates a durable subscription. Zero values keep its current settings.
 func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySettings) error {
 	view, err := cs.cluster.View(ctx)
 	if err != nil {
@@ -61,7 +61,7 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 			}
 		}
 	}
-	by := "" // those who ask for events have to show their rights each time
+	by := "" // polling subscribers are authorized on each call instead
 	if d.Callback != "" {
 		by = cs.auth.Who(ctx)
 	}
@@ -77,8 +77,8 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 	return err
 }
 
-// permitDead returns nil if the caller may have the events go to a topic that nobody could handle.
-// That of the subscription itself needs no right.
+// permitDead checks that the caller may use dead as a dead-letter topic. The subscription's default
+// one needs no permission.
 func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exists bool) error {
 	if dead == foldTopic(deadTopic(id)) {
 		return nil
@@ -91,6 +91,5 @@ func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exi
 	return cs.auth.Check(ctx, publishAction, dead)
 }
 
-// deadTopic is where the events go that no subscriber could handle, unless the subscription says
-// otherwise.
+// deadTopic returns the default dead-letter topic of a subscription.
 func deadTopic(id cursorID) string { return "dead." + id.topic + "." + id.name }

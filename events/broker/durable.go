@@ -18,20 +18,20 @@ import (
 )
 
 const (
-	formatWindow = 2 * time.Second // for a new cluster to take commands about topics
+	formatWindow = 2 * time.Second // for a new cluster to reach the log format that has topics
 	formatPoll   = 20 * time.Millisecond
 )
 
-// durable is a node's part in the topics that were created. Their events go through the log of the
-// cluster, and every node has them.
+// durable serves the durable topics. Their events go through the replicated log, so every node has
+// them.
 type durable struct {
 	*host
 	arrivals arrivals
 	reads    singleflight.Group // see readShared
 }
 
-// apply runs the command that a call asks for. Its number is that of the call, so that it happens
-// once.
+// apply runs a command on behalf of a call. The command carries the call's idempotency key, so a
+// retry does not repeat it.
 func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if !d.isRunning() {
 		return fsm.Result{}, errNotRunning()
@@ -53,7 +53,7 @@ func (d *durable) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	return r, err
 }
 
-// run runs a command. The error is one for callers, who learn why the command was refused.
+// run commits a command. Its error is a Pyro exception, ready to return to the client.
 func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	ctx, cancel := deadline.After(ctx, applyTimeout)
 	defer cancel()
@@ -67,21 +67,21 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	return r, protocol.Refusal(c.Name, r)
 }
 
-// errPurged is that of events that were purged while they were looked for.
+// errPurged means that events were purged during a search.
 var errPurged = errors.New("the topic has changed meanwhile")
 
-// unavailable makes a client try another node.
+// unavailable returns the exception that makes a client fail over.
 func unavailable(err error) error {
 	return python.ConnectionClosedError.New("event server: this node cannot answer now: %v", err)
 }
 
-// create makes a topic, or changes it. When it returns, all nodes that answer know that the events
-// of the topic are durable.
+// create creates or updates a topic. When it returns, every reachable node knows that the topic is
+// durable, so none treats its events as live ones.
 func (d *durable) create(ctx context.Context, topic string, limits fsm.Limits, settings string) error {
 	if _, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPutTopic, Name: topic, Limits: limits, Settings: settings}); err != nil {
 		return err
 	}
-	if _, err := d.cluster.View(ctx); err != nil { // this node may hear of it later than the leader
+	if _, err := d.cluster.View(ctx); err != nil { // this node may lag behind the leader
 		return unavailable(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
@@ -101,14 +101,14 @@ func (d *durable) create(ctx context.Context, topic string, limits fsm.Limits, s
 	return nil
 }
 
-// catchUpRequest is the whole message that asks another node to learn all that was acknowledged. It
-// stands where other messages have [peerVersion].
+// catchUpRequest is a one-byte message that asks a node to catch up with the committed log. Other
+// messages have [peerVersion] in that byte.
 const catchUpRequest = 0xcc
 
-// catchUp handles such a message.
+// catchUp handles a catchUpRequest.
 func (d *durable) catchUp(ctx context.Context) error {
 	select {
-	case <-d.started: // what it learned before it began may be older
+	case <-d.started: // d.cluster is not set before
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -116,8 +116,8 @@ func (d *durable) catchUp(ctx context.Context) error {
 	return err
 }
 
-// read returns events of a topic from a number on, as [appendStored] encodes them. If there are none
-// it waits, and then returns none. Other callers may get the same bytes.
+// read returns the events of a topic from an offset on, encoded by [appendStored]. If there are
+// none, it waits for one, and returns none after wait. Concurrent callers may share the result.
 func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]byte, error) {
 	if !d.isRunning() {
 		return nil, errNotRunning()
@@ -149,7 +149,7 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 				return nil, errNotRunning()
 			}
 		}
-		// This node may be the one that has not heard of any.
+		// This node may lag: confirm with a linearizable read that there is nothing.
 		view, err := d.cluster.View(ctx)
 		if err != nil {
 			return nil, unavailable(err)
@@ -161,8 +161,7 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 	}
 }
 
-// readShared reads once for all who ask for the same events at the same time, as those do who
-// have waited for them.
+// readShared coalesces concurrent reads of the same events, as when a new event wakes many readers.
 func (d *durable) readShared(ctx context.Context, topic string, from uint64, maxBytes int) ([]byte, error) {
 	own := false
 	read := func() (any, error) {
@@ -172,13 +171,12 @@ func (d *durable) readShared(ctx context.Context, topic string, from uint64, max
 	}
 	encoded, err, _ := d.reads.Do(fmt.Sprint(from, " ", maxBytes, " ", topic), read)
 	if !own && len(encoded.([]byte)) == 0 {
-		encoded, err = read() // the other one may have looked too early, or given up
+		encoded, err = read() // the shared read may have started too early, or been canceled
 	}
 	return encoded.([]byte), err
 }
 
-// checkCluster refuses a reader that knows events of another cluster, whose id it gives.  It may be
-// empty.
+// checkCluster rejects a reader that expects another cluster id. An empty id matches any.
 func (d *durable) checkCluster(id string) error {
 	own := d.cluster.LocalView().ClusterID() // empty if the node has no events yet
 	if id == "" || own == "" || id == own {
@@ -189,7 +187,7 @@ func (d *durable) checkCluster(id string) error {
 	return e
 }
 
-// storedEvent returns an event of the log, which has a message.
+// storedEvent converts an event of the log. Its Data must not be empty.
 func storedEvent(topic string, e *fsm.Event) protocol.Event {
 	return protocol.Event{Topic: topic, Time: time.Unix(0, e.Time), Serializer: e.Data[0], Payload: e.Data[1:]}
 }

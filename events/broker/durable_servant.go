@@ -13,8 +13,8 @@ import (
 // maxSettingsBytes bounds the settings of a topic.
 const maxSettingsBytes = 64 << 10
 
-// methods are those of the event server that are about durable topics. Every change is numbered by
-// [Client], so that it can be sent again.
+// methods returns the remote methods for durable topics. The client gives every write an
+// idempotency key, so it can retry.
 func (d *durable) methods() []expose.Method {
 	topic := expose.Param{Name: "topic"}
 	zero := func(name string, value any) expose.Param {
@@ -79,7 +79,7 @@ func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
 	return r.Count, err
 }
 
-// callStatus returns what [TopicStatus] describes.
+// callStatus returns what the client decodes into a TopicStatus.
 func (d *durable) callStatus(ctx context.Context, args []any) (any, error) {
 	topic, err := d.auth.topicFor(ctx, subscribeAction, args[0])
 	if err != nil {
@@ -187,7 +187,7 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	return nil
 }
 
-// appendStored encodes events as segments have them.
+// appendStored encodes events in the format of the segment files.
 func appendStored(b []byte, events []fsm.Event) []byte {
 	size := len(b)
 	for i := range events {

@@ -11,16 +11,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// feed gives the events of durable topics to the subscribers of this node who do not keep a place
-// in them. It takes them from the log that every node has.
+// feed tails the log, and routes new events of durable topics to this node's live subscribers.
 type feed struct {
 	*router
 	begun atomic.Bool
 	queue chan appendedRange
-	known map[string]appendedRange // the latest of each topic; begin and follow use it
+	known map[string]appendedRange // the latest range of each topic; only begin and follow use it
 }
 
-// appendedRange is what an entry of the log added to a topic. The zero value says that some were missed.
+// appendedRange describes the events that a log entry added to a topic. The zero value signals that
+// some entries were missed.
 type appendedRange struct {
 	topic                   string
 	created, last, revision uint64
@@ -28,14 +28,14 @@ type appendedRange struct {
 
 func newFeed(r *router) *feed { return &feed{router: r, queue: make(chan appendedRange, 1024)} }
 
-// begin is called when the node knows its callbacks, and before it has other subscribers. What the
-// topics have by then is no news: the node may have read it from its log once more.
+// begin is called after the callbacks are loaded, and before the node accepts other subscribers.
+// Events that the topics have by then are not delivered: the node may only have replayed them.
 func (f *feed) begin() {
 	f.begun.Store(true)
 	f.resync()
 }
 
-// add takes what an entry of the log changed, and does not wait.
+// add queues the changes of a log entry without blocking.
 func (f *feed) add(changes []fsm.Change) {
 	if !f.begun.Load() {
 		return
@@ -46,7 +46,7 @@ func (f *feed) add(changes []fsm.Change) {
 		case fsm.ChangeRestored:
 		case fsm.ChangeTopic:
 			t, _ := f.cluster.LocalView().Topic(c.Name)                      // with the entry, and no later one
-			if t.Settings == protocol.ObjectLog || topic.IsCluster(c.Name) { // whose events are no messages
+			if t.Settings == protocol.ObjectLog || topic.IsCluster(c.Name) { // internal logs have no live subscribers
 				continue
 			}
 			g = appendedRange{c.Name, t.Created, t.Last, c.Revision}
@@ -61,7 +61,7 @@ func (f *feed) add(changes []fsm.Change) {
 	}
 }
 
-// overflow makes room for the news that something was missed.
+// overflow replaces the oldest queued range with the signal that entries were missed.
 func (f *feed) overflow() {
 	select {
 	case <-f.queue:
@@ -73,7 +73,7 @@ func (f *feed) overflow() {
 	}
 }
 
-// follow delivers from begin on.
+// follow delivers the queued ranges, once the broker has started.
 func (f *feed) follow() {
 	select {
 	case <-f.started:
@@ -94,7 +94,7 @@ func (f *feed) follow() {
 	}
 }
 
-// resync learns which events the topics have.
+// resync skips to the current end of every topic.
 func (f *feed) resync() {
 	f.known = map[string]appendedRange{}
 	for t := range f.cluster.LocalView().Topics("") {
@@ -109,14 +109,14 @@ func (f *feed) missed() {
 	}
 }
 
-// miss tells those who subscribe to a topic.
+// miss reports a loss to the subscribers of a topic.
 func (f *feed) miss(topic string, l loss) {
 	f.router.mu.Lock()
 	defer f.router.mu.Unlock()
 	f.missTopicLocked(topic, l)
 }
 
-// deliver gives the events that are new in a topic to who hears it.
+// deliver routes the new events of a topic, as long as it has subscribers here.
 func (f *feed) deliver(g appendedRange) {
 	from := uint64(1)
 	if old := f.known[g.topic]; old.created == g.created {
@@ -142,7 +142,7 @@ func (f *feed) deliver(g appendedRange) {
 	}
 }
 
-// hasSubscribers reports whether a subscriber of this node gets the events of a topic.
+// hasSubscribers reports whether this node delivers a topic to any live subscriber.
 func (f *feed) hasSubscribers(topic string) (heard bool) {
 	f.router.mu.Lock()
 	defer f.router.mu.Unlock()
@@ -154,7 +154,7 @@ func (f *feed) hasSubscribers(topic string) (heard bool) {
 	return heard
 }
 
-// route gives events up to the last one of g to their subscribers, in runs.
+// route passes events, up to the last one of g, to their subscribers in runs.
 func (f *feed) route(g appendedRange, events []fsm.Event) {
 	f.router.mu.Lock()
 	defer f.router.mu.Unlock()
@@ -184,8 +184,8 @@ func (f *feed) route(g appendedRange, events []fsm.Event) {
 	end()
 }
 
-// topicPublisher numbers the events that a durable topic has. Created tells topics of the same name
-// apart.
+// topicPublisher returns the publisher id for the events of a durable topic. Created distinguishes
+// topics of the same name.
 func topicPublisher(created uint64) protocol.PublisherID {
 	id := protocol.PublisherID{'t', 'o', 'p', 'i', 'c'}
 	binary.BigEndian.PutUint64(id[8:], created)

@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	maxInterest    = 4096      // patterns that a node tells, beyond which it wants everything
-	maxInterestLen = 128 << 10 // bytes of them
+	maxInterest    = 4096      // patterns that a node announces; with more, it asks for all topics
+	maxInterestLen = 128 << 10 // the same limit in bytes
 )
 
-// interest is what the streams of this node want to hear, as the other nodes are told.
+// interest is the set of patterns that this node's streams subscribe to, as it is announced to the
+// other nodes.
 type interest struct {
 	patterns map[string]streamCount
 	version  uint64 // grows with each change
@@ -24,7 +25,7 @@ type interest struct {
 // streamCount counts the streams that have a pattern.
 type streamCount struct{ all, blocking int }
 
-// change notes by streams more, or less if it is negative, that have a pattern.
+// change adds by, which may be negative, to the number of streams with a pattern.
 func (i *interest) change(p topic.Pattern, blocking bool, by int) {
 	if i.patterns == nil {
 		i.patterns = map[string]streamCount{}
@@ -41,16 +42,16 @@ func (i *interest) change(p topic.Pattern, blocking bool, by int) {
 	i.version++
 }
 
-// interestKind says how a batch between nodes tells interest.
+// interestKind says how a batch between nodes encodes the interest.
 type interestKind uint8
 
 const (
 	interestSame interestKind = 0
 	interestList interestKind = 1
-	interestAll  interestKind = 2 // more than can be told
+	interestAll  interestKind = 2 // too many patterns to list
 )
 
-// append encodes the interest for a node that knows version told of it:
+// append encodes the interest for a node that has acknowledged version acked:
 //
 //	1 byte   interestKind; nothing follows interestSame
 //	uvarint  version; nothing follows that of interestAll
@@ -74,12 +75,12 @@ func (i *interest) append(b []byte, acked uint64) []byte {
 	return b
 }
 
-// remoteInterest is what interest.append wrote.
+// remoteInterest is the decoded interest of another node.
 type remoteInterest struct {
 	kind     interestKind
 	version  uint64
 	patterns []topic.Pattern
-	waits    []topic.Pattern // those of patterns for which publishers wait
+	waits    []topic.Pattern // the patterns that have the policy Block
 }
 
 func (i *remoteInterest) parse(r *varint.Reader) error {

@@ -13,25 +13,25 @@ import (
 
 const (
 	heartbeat     = 250 * time.Millisecond
-	roomPoll      = 10 * time.Millisecond // in place of heartbeat, while the other node has publishers wait
+	roomPoll      = 10 * time.Millisecond // replaces heartbeat while the other node applies backpressure
 	sendTimeout   = 750 * time.Millisecond
 	retryPause    = 50 * time.Millisecond
 	maxBatchBytes = 256 << 10 // and one event more
 )
 
-// link sends a node what is in its outbox, batch by batch: the next one when the one before has
-// been answered, or the same one again. One goroutine uses it.
+// link sends the contents of an outbox to its node. It is stop-and-wait: it resends a batch until
+// that is acknowledged, and only then sends the next. One goroutine uses it.
 type link struct {
 	peer *peer
 	runs []outboundRun // taken from the outbox, but not sent yet
 }
 
-// linkBatch is a batch on its way.
+// linkBatch is a batch in flight.
 type linkBatch struct {
 	body   []byte
 	events int
-	lost   uint64 // before them, as the batch tells
-	upTo   uint64 // number of the last event, if there are any
+	lost   uint64 // events lost before it, as its header reports
+	upTo   uint64 // outbox position of its last event, if it has any
 }
 
 func (l *link) run(ctx context.Context) {
@@ -49,12 +49,11 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-// errAbandoned is a batch that a node did not answer for so long that it is not worth sending any
-// more.
+// errAbandoned means that a node has been unreachable for too long to keep resending a batch.
 var errAbandoned = errors.New("events: batch abandoned")
 
-// abandon counts the events of a batch as lost, though the node may have them, and what the link
-// took together with them.
+// abandon counts the events of a batch as lost, although the node may have them, along with the
+// runs that the link has already taken from the outbox.
 func (l *link) abandon(b linkBatch) {
 	r := l.peer.all.router
 	r.mu.Lock()
@@ -72,8 +71,8 @@ func (l *link) abandon(b linkBatch) {
 	r.drop(dropLink, n)
 }
 
-// waitToSend returns when there is something to say, or when a sign of life is due; false if the
-// link ends.
+// waitToSend returns when there is something to send or a heartbeat is due. It returns false if the
+// link has ended.
 func (l *link) waitToSend(ctx context.Context) bool {
 	ps, p := l.peer.all, l.peer
 	idle := ps.pollPeriod(heartbeat)
@@ -83,7 +82,7 @@ func (l *link) waitToSend(ctx context.Context) bool {
 	} else if p.subscribersVersion < ps.subscribersVersion {
 		idle = heartbeat // waitPropagated learns from the answer that the node has caught up
 	}
-	// The answer to the last batch may have told that there is more to say.
+	// The last reply may have shown that the node lacks the current interest.
 	due := p.ackedInterest != ps.interest.version || !p.connected
 	ps.mu.Unlock()
 	if ctx.Err() == nil && (due || len(l.runs) > 0 || l.hasMore()) {
@@ -106,8 +105,8 @@ func (l *link) hasMore() bool {
 	return len(l.peer.runs) > 0
 }
 
-// transfer sends a batch until it is answered or abandoned, or the link ends. A batch may be sent
-// again, since its number tells the other node that it has it.
+// transfer sends a batch until it is acknowledged or abandoned, or the link ends. Resending is
+// safe, because the receiver deduplicates by batch number.
 func (l *link) transfer(ctx context.Context, body []byte) (peerAnswer, error) {
 	ps := l.peer.all
 	for {
@@ -131,10 +130,10 @@ func (l *link) transfer(ctx context.Context, body []byte) (peerAnswer, error) {
 	}
 }
 
-// countBytes is how many bytes the count of items has, which is not known before they are written.
+// countBytes is the space reserved for the count of items before they are encoded.
 const countBytes = 3
 
-// pack makes the next batch, of the events that fit into it.
+// pack encodes the next batch, with as many events as fit.
 func (l *link) pack() (b linkBatch) {
 	ps := l.peer.all
 	number, lost := l.take()
@@ -165,8 +164,8 @@ func (l *link) pack() (b linkBatch) {
 	return b
 }
 
-// take gets parcels from the outbox if the link has none, the number of the next batch, and how
-// many events were lost since the last one.
+// take refills the link's runs from the outbox if it has none. It returns the number of the next
+// batch, and the count of events lost since the last one.
 func (l *link) take() (number, lost uint64) {
 	l.peer.all.router.mu.Lock()
 	defer l.peer.all.router.mu.Unlock()
@@ -179,8 +178,8 @@ func (l *link) take() (number, lost uint64) {
 	return o.batchNumber, lost
 }
 
-// release makes room in the outbox for events that are in a batch, the first done parcels among
-// them.
+// release frees the outbox's capacity for events that are now in a batch, and drops the first done
+// runs.
 func (l *link) release(done, events int) {
 	l.peer.all.router.mu.Lock()
 	defer l.peer.all.router.mu.Unlock()

@@ -7,17 +7,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// memory keeps the events of durable topics for a program that has no disk for them. The zero value
-// is ready.
+// memory stores the events of durable topics for [Standalone]. The zero value is ready.
 type memory struct {
 	mu       sync.Mutex
-	segments map[segmentID][]byte // bytes that are there never change
+	segments map[segmentID][]byte // append-only
 }
 
 // segmentID is [fsm.Write].Topic and Segment.
 type segmentID struct{ topic, segment uint64 }
 
-// write takes over what an entry of the log changes. [fsm.State.Store] calls it.
+// write applies the writes of a log entry. [fsm.State.Store] calls it.
 func (m *memory) write(writes []fsm.Write) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

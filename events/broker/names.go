@@ -2,7 +2,7 @@ package broker
 
 import "github.com/pyro-cluster/pyro-cluster/events/topic"
 
-// These have names of their own because most of their callers have a variable topic.
+// Most callers of these have a variable named topic, which shadows the package.
 
 func foldTopic(name string) string { return topic.Fold(name) }
 func quoted(name string) string    { return topic.Quote(name) }

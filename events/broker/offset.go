@@ -34,7 +34,8 @@ func (d *durable) checkBounds(ctx context.Context, topic string, offset uint64, 
 	return check(view)
 }
 
-// numberAt looks into the one segment that has the event.
+// numberAt returns the offset of the first event at or after a time. It scans only the segment that
+// has it.
 func (d *durable) numberAt(ctx context.Context, topic string, at int64) (uint64, error) {
 	view, err := d.cluster.View(ctx)
 	if err != nil {

@@ -8,32 +8,32 @@ import (
 )
 
 const (
-	maxPeerEvents = 32_768 // that wait for another node
+	maxPeerEvents = 32_768 // capacity of an outbox
 	maxPeerBytes  = 16 << 20
-	maxTargets    = 500 // of an item; an event for more of them has several items
+	maxTargets    = 500 // per item; an event with more targets takes several items
 	maxURIBytes   = 512
 )
 
 // outbox holds events for another node until its link takes them. The router's lock guards it.
 type outbox struct {
 	wake        chan struct{} // has a token when there is something to send
-	open        bool          // there is a link that sends
-	runs        []outboundRun // that the link has not taken yet
-	events      int           // that are not in a batch yet; those that the link has taken count, too
-	bytes       int           // that they occupy
-	queued      uint64        // events that were ever put here
+	open        bool          // a link is running
+	runs        []outboundRun // not yet taken by the link
+	events      int           // events that are in no batch yet, those that the link has taken included
+	bytes       int           // their size
+	queued      uint64        // total of events ever added, which serves as their position
 	lost        uint64        // events dropped since the last batch
 	batchNumber uint64        // number of the last batch
 }
 
-// outboundRun is a run of events and what the other node is to do with them.
+// outboundRun is a run of events, with its recipients at the other node.
 type outboundRun struct {
 	event   *routed
-	streams bool     // give them to the streams that want them
-	targets []string // URIs of callbacks to give them to
-	number  uint64   // outbox.queued when it was put there
+	streams bool     // deliver to the matching streams
+	targets []string // URIs of the callbacks to deliver to
+	number  uint64   // outbox.queued after it was added
 
-	// What appendNext has written already.
+	// Progress of appendNext.
 	at          int // bytes of the run's messages
 	sent        int // events
 	targetsSent int // targets of the next event
@@ -41,9 +41,8 @@ type outboundRun struct {
 
 func newOutbox() outbox { return outbox{wake: make(chan struct{}, 1)} }
 
-// put adds events for the streams of the node, or for one callback if target is not empty. What the
-// router gives it one after the other for the same events becomes one outboundRun. It reports whether
-// there was room.
+// put adds events for the node's streams, or for one callback if target is not empty. Consecutive
+// calls with the same run share one outboundRun. It reports whether there was room.
 func (o *outbox) put(e *routed, target string) bool {
 	if n := len(o.runs); n == 0 || o.runs[n-1].event != e {
 		if !o.open || o.events+e.count > maxPeerEvents || o.bytes+e.bytes() > maxPeerBytes {
@@ -73,7 +72,7 @@ func (o *outbox) signal() {
 	}
 }
 
-// clear drops what the link has not taken yet, and returns how many events that were.
+// clear drops the runs that the link has not taken yet, and returns the count of their events.
 func (o *outbox) clear() (n int) {
 	for i := range o.runs {
 		n += o.runs[i].event.count

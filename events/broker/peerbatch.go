@@ -13,9 +13,9 @@ import (
 // peerVersion is the version of the messages between nodes.
 const peerVersion = 1
 
-const maxBlocked = 64 // patterns in an answer
+const maxBlocked = 64 // patterns per reply
 
-// A batch between nodes:
+// peerBatch is a batch between nodes:
 //
 //	1 byte   peerVersion
 //	16 bytes incarnation of the sender
@@ -31,7 +31,7 @@ type peerBatch struct {
 	items       []peerItem
 }
 
-// peerItem is events that were in one item, or in several that are alike.
+// peerItem holds the events of one item, or of several that form a run.
 type peerItem struct {
 	event     *routed
 	streams   bool
@@ -92,7 +92,7 @@ func readTargets(r *varint.Reader) (list []string) {
 	return list
 }
 
-// eventRun gathers events that came one by one, and can be one run.
+// eventRun merges consecutive single events into a run.
 type eventRun struct {
 	first    protocol.Event
 	messages []protocol.Submission
@@ -123,7 +123,7 @@ func (x *eventRun) end() *routed {
 	return e
 }
 
-// peerAnswer is the answer to a batch:
+// peerAnswer is the reply to a peerBatch:
 //
 //	1 byte   peerVersion
 //	uvarint  version of the sender's interest that is held

@@ -14,56 +14,57 @@ import (
 )
 
 const (
-	suspectAfter       = 300 * time.Millisecond // of failing: subscribing does not wait for the node
-	lostAfter          = time.Second            // of failing: what waits for the node is dropped, and its interest forgotten
-	reassignAfter      = 500 * time.Millisecond // of failing: other nodes take over the callbacks of the node
+	suspectAfter       = 300 * time.Millisecond // unreachable for this long: new subscriptions do not wait for the node
+	lostAfter          = time.Second            // its outbox and its interest are dropped
+	reassignAfter      = 500 * time.Millisecond // other nodes take over its callbacks
 	propagationTimeout = time.Second
-	idlePeriod         = time.Second // of all looks at other nodes while nobody here subscribes
+	idlePeriod         = time.Second // replaces the heartbeat and polling periods while there are no subscribers
 )
 
-// peers are the other nodes. Each of them learns which topics the streams of this node want, and
-// how much of the replicated subscribers this node knows.
+// peers are the other nodes. Each learns which topics this node's streams subscribe to, and which
+// version of the replicated subscribers this node has loaded.
 //
-// The lock of peers is taken before that of the router.
+// Lock order: peers.mu before router.mu.
 type peers struct {
 	*router
 
-	mu                 sync.Mutex // guards what follows, and the peers but for their outboxes
+	mu                 sync.Mutex // guards what follows, and each peer except its outbox
 	nodes              map[string]*peer
 	interest           interest
-	subscribersVersion uint64           // version of the replicated subscribers that this node knows
+	subscribersVersion uint64           // version of the replicated subscribers that this node has loaded
 	callbacks          bool             // there are such subscribers
-	progress           notify.Broadcast // woken when another node learned something, or refreshed changed
+	progress           notify.Broadcast // woken when a peer's state or subscribersVersion changes
 }
 
 func newPeers(r *router) *peers {
 	return &peers{router: r, nodes: map[string]*peer{}}
 }
 
-// peer is another node: the subscriber on behalf of its streams.
+// peer is another node. To the router it is one subscriber that stands for all its streams.
 type peer struct {
 	all  *peers
 	node string
 	outbox
-	waits []topic.Pattern // of its streams with the policy Block; the router's lock guards it
+	waits []topic.Pattern // patterns of its streams with the policy Block; the router's lock guards it
 
-	// Toward the other node.
-	stop          context.CancelFunc // of the link; nil without one
-	acked         uint64             // the other node has the events up to this number of outbox.queued
+	// Outbound state.
+	stop          context.CancelFunc // ends the link; nil without one
+	acked         uint64             // outbox position up to which it has the events
 	connected     bool
-	failingSince  time.Time       // since when it does not answer; zero if it does, or was never asked
-	suspect       bool            // it does not answer for a moment: nobody waits for it
-	ackedInterest uint64          // version of our interest that it holds
-	blocked       []topic.Pattern // of its subscribers for which publishers have to wait
+	failingSince  time.Time       // zero if it is reachable, or was never contacted
+	suspect       bool            // briefly unreachable, so nobody waits for it
+	ackedInterest uint64          // version of this node's interest that it has
+	blocked       []topic.Pattern // patterns for which it applies backpressure
 
-	// Events that somebody here wanted may have been published there before that node knew.
+	// missedInterest means that it learned of a subscription here too late, so it may not have
+	// forwarded some events.
 	missedInterest     bool
-	subscribersVersion uint64 // version of the replicated subscribers that it knows
+	subscribersVersion uint64 // version of the replicated subscribers that it has loaded
 
-	// From the other node.
-	incarnation     protocol.PublisherID // its incarnation
+	// Inbound state.
+	incarnation     protocol.PublisherID // changes when it restarts
 	batch           uint64               // number of its last batch
-	late            bool                 // its last event came after a later one of the same publisher
+	late            bool                 // its last event was overtaken by a later one of the same publisher
 	interestVersion uint64               // version of its interest that the router has
 	patterns        []topic.Pattern      // that interest
 }
@@ -80,7 +81,7 @@ func (p *peer) put(e *routed) wait {
 func (p *peer) miss(loss)    {}
 func (p *peer) isFull() bool { return false }
 
-// send gives events to the streams of the node, or to one of its callbacks.
+// send queues events for the node's streams, or for one of its callbacks.
 func (p *peer) send(e *routed, target string, blocks bool) wait {
 	if !p.outbox.put(e, target) || !blocks {
 		return nil
@@ -95,7 +96,8 @@ func (p *peer) isBlocked(folded string) bool {
 	return slices.ContainsFunc(p.blocked, func(x topic.Pattern) bool { return x.Match(folded) })
 }
 
-// get returns the peer of that node, which may be one that the state does not tell of yet.
+// get returns the peer for a node, and creates it if necessary. The node need not be in the state
+// yet.
 func (ps *peers) get(node string) *peer {
 	p := ps.nodes[node]
 	if p == nil {
@@ -105,7 +107,7 @@ func (ps *peers) get(node string) *peer {
 	return p
 }
 
-// follow begins and ends links so that there is one to each other node of the cluster.
+// follow starts and stops links, so that there is one to every other node of the cluster.
 func (ps *peers) follow() {
 	known := map[string]bool{}
 	for _, n := range ps.cluster.LocalView().Nodes() {
@@ -139,8 +141,8 @@ func (ps *peers) open(p *peer, open bool) {
 	p.open = open
 }
 
-// changeInterest changes what the streams of this node want: there is one stream more with these patterns, or
-// one less. It returns the new version of the interest.
+// changeInterest adds (by is 1) or removes (by is -1) a stream with these patterns. It returns the
+// new version of the interest.
 func (ps *peers) changeInterest(patterns []topic.Pattern, blocking bool, by int) uint64 {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -153,7 +155,7 @@ func (ps *peers) changeInterest(patterns []topic.Pattern, blocking bool, by int)
 	return ps.interest.version
 }
 
-// pollPeriod returns period, or idlePeriod if no subscriber could miss another node.
+// pollPeriod returns period, or idlePeriod if no subscriber depends on the other nodes.
 func (ps *peers) pollPeriod(period time.Duration) time.Duration {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -163,7 +165,7 @@ func (ps *peers) pollPeriod(period time.Duration) time.Duration {
 	return period
 }
 
-// reachable returns the nodes that answer.
+// reachable returns the nodes that replied to the last batch.
 func (ps *peers) reachable() (nodes []string) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -175,7 +177,7 @@ func (ps *peers) reachable() (nodes []string) {
 	return nodes
 }
 
-// count returns how many nodes answer, or did so a moment ago.
+// count returns the number of nodes that are not considered lost.
 func (ps *peers) count() (n int) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -187,7 +189,7 @@ func (ps *peers) count() (n int) {
 	return n
 }
 
-// isAlive reports whether a node of the cluster has answered within reassignAfter, or was never asked.
+// isAlive reports whether a node is a member that has not been unreachable for reassignAfter.
 func (ps *peers) isAlive(node string, now time.Time) bool {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -195,7 +197,7 @@ func (ps *peers) isAlive(node string, now time.Time) bool {
 	return p != nil && p.stop != nil && (p.failingSince.IsZero() || now.Sub(p.failingSince) < reassignAfter)
 }
 
-// waitUntil returns when done reports true, which is called with the lock held, or ctx ends.
+// waitUntil returns when done reports true or ctx ends. It calls done with the lock held.
 func (ps *peers) waitUntil(ctx context.Context, done func() bool) {
 	for {
 		ps.mu.Lock()
@@ -214,9 +216,9 @@ func (ps *peers) waitUntil(ctx context.Context, done func() bool) {
 	}
 }
 
-// waitPropagated returns once every node that answers knows these versions of interest and subscribers,
-// or after propagationTimeout. Events that another node publishes before it knows are lost, and
-// subscribers are told so.
+// waitPropagated waits until every reachable node has these versions of the interest and the
+// subscribers, or for propagationTimeout. A node that still lacks them does not forward the
+// matching events, and the subscribers are later told of a gap.
 func (ps *peers) waitPropagated(ctx context.Context, interest, subscribers uint64) {
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
@@ -241,8 +243,8 @@ func (ps *peers) waitPropagated(ctx context.Context, interest, subscribers uint6
 	}
 }
 
-// failed notes that a node does not answer, and reports whether that has lasted so long that
-// nothing is kept for it.
+// failed records a failed send. It reports whether the node has been unreachable for so long that
+// its outbox is dropped.
 func (ps *peers) failed(p *peer, err error) (lost bool) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
@@ -267,7 +269,7 @@ func (ps *peers) failed(p *peer, err error) (lost bool) {
 	return lost
 }
 
-// forget drops what waits for a node, and what it wants.
+// forget drops the outbox and the interest of a node.
 func (ps *peers) forget(p *peer) {
 	ps.router.mu.Lock()
 	ps.drop(dropLink, p.outbox.clear())
@@ -278,7 +280,7 @@ func (ps *peers) forget(p *peer) {
 	ps.progress.Wake()
 }
 
-// setInterest makes the router give the node what it wants. Both locks are held.
+// setInterest subscribes a node in the router. The caller holds both locks.
 func (ps *peers) setInterest(p *peer, i remoteInterest) {
 	ps.assigned.RemoveValue(p)
 	for _, x := range i.patterns {
@@ -289,13 +291,13 @@ func (ps *peers) setInterest(p *peer, i remoteInterest) {
 	p.interestVersion, p.patterns, p.waits = i.version, i.patterns, i.waits
 }
 
-// acknowledged notes the answer to a batch that had events, up to a number of the outbox.
+// acknowledged records the reply to a batch with that many events, up to the outbox position upTo.
 func (ps *peers) acknowledged(p *peer, a peerAnswer, events int, upTo uint64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	p.connected, p.suspect, p.failingSince = true, false, time.Time{}
 	p.acked = max(p.acked, upTo)
-	p.missedInterest = p.missedInterest || a.interest < p.ackedInterest // since it was started anew
+	p.missedInterest = p.missedInterest || a.interest < p.ackedInterest // it has restarted
 	p.ackedInterest, p.subscribersVersion, p.blocked = a.interest, a.subscribers, a.blocked
 	if p.missedInterest && p.ackedInterest == ps.interest.version && p.subscribersVersion >= ps.subscribersVersion {
 		p.missedInterest = false
@@ -305,7 +307,7 @@ func (ps *peers) acknowledged(p *peer, a peerAnswer, events int, upTo uint64) {
 	ps.progress.Wake()
 }
 
-// receive handles what the broker of another node sends, and returns the answer to it.
+// receive handles a batch from another node, and returns the reply.
 func (ps *peers) receive(from string, body []byte) ([]byte, error) {
 	if !ps.isRunning() {
 		return nil, errors.New("events: not running yet")
@@ -334,7 +336,7 @@ func (ps *peers) receive(from string, body []byte) ([]byte, error) {
 	return answer.append(nil), nil
 }
 
-// handle takes over a batch. Both locks are held.
+// handle applies a batch. The caller holds both locks.
 func (ps *peers) handle(p *peer, in *peerBatch) {
 	if in.interest.kind != interestSame {
 		ps.setInterest(p, in.interest)
@@ -343,14 +345,14 @@ func (ps *peers) handle(p *peer, in *peerBatch) {
 		ps.missLocked(loss{gap: fmt.Sprintf("node %s could not keep all events for this one", p.node)})
 	}
 	if p.missedInterest && len(in.items) > 0 {
-		ps.missLocked(loss{gap: p.missedInterestReason()}) // before its events, even if it learned only now
+		ps.missLocked(loss{gap: p.missedInterestReason()}) // ahead of its events, even if it has caught up by now
 	}
 	for _, item := range in.items {
 		ps.deliver(p, item)
 	}
 }
 
-// deliver gives events of another node to subscribers of this one. Both locks are held.
+// deliver routes events from another node to local subscribers. The caller holds both locks.
 func (ps *peers) deliver(p *peer, item peerItem) {
 	e := item.event
 	if !item.continued {

@@ -14,28 +14,28 @@ import (
 // minRead is the least number of bytes that one read asks the log for.
 const minRead = 4 << 10
 
-// pendingSet says which events of a durable subscription somebody has, so that no other subscriber
-// gets them meanwhile. The replicated state says which are acknowledged, and the latest view
-// counts. The zero value is ready. It is not safe for concurrent use.
+// pendingSet tracks the events of a durable subscription that are in flight, so that only one
+// subscriber holds each at a time. The latest view of the replicated state says which are
+// acknowledged. The zero value is ready. It is not safe for concurrent use.
 type pendingSet struct {
-	revision    uint64 // of the view
-	first, last uint64 // events of the topic
-	average     uint64 // bytes of one of them
+	revision    uint64 // revision of the latest view
+	first, last uint64 // offsets that the topic retains
+	average     uint64 // average size of an event in bytes
 	cursor      fsm.Cursor
-	deliveries  []pendingDelivery // in the order of their numbers
+	deliveries  []pendingDelivery // sorted by offset
 	lost        uint64            // events that the topic dropped before they were handled
-	unreported  uint64            // part of lost that no pendingDelivery carries yet
+	unreported  uint64            // part of lost that no delivery carries yet
 }
 
-// pendingDelivery is an event that a subscriber has, or that waits for another attempt. A subscriber may
-// only have prefetched it: a delivery counts as an attempt when the program has received it.
+// pendingDelivery is an event that a subscriber holds, or that awaits redelivery. The subscriber
+// may only have prefetched it: a delivery counts as an attempt once the program has received it.
 type pendingDelivery struct {
 	number   uint64
 	since    time.Time // start of the latest delivery
-	until    time.Time // when others may have it
-	holder   *member   // nil while it waits
+	until    time.Time // when it becomes available to others
+	holder   *member   // nil while it awaits redelivery
 	attempts int       // deliveries that a program received
-	received bool      // the latest delivery needs no counting any more
+	received bool      // the latest delivery is already accounted for
 	// orphaned says that a subscriber vanished without a receipt for the event. The event may have
 	// crashed it, so later subscribers send the receipt before their program gets the event.
 	orphaned bool
@@ -50,11 +50,11 @@ func (x *pendingDelivery) receive() {
 	}
 }
 
-// free lets any subscriber have the event from a time on.
+// free makes the event available to any subscriber at the given time.
 func (x *pendingDelivery) free(at time.Time) { x.holder, x.until = nil, at }
 
-// sync takes over a view of the state; false if the subscription is gone. An older view than
-// before changes nothing.
+// sync updates the set from a view, and ignores one that is older than the last. It returns false
+// if the subscription was removed.
 func (h *pendingSet) sync(v *fsm.View, topic, name string) bool {
 	if v.Revision() > h.revision {
 		t, _ := v.Topic(topic)
@@ -67,7 +67,7 @@ func (h *pendingSet) sync(v *fsm.View, topic, name string) bool {
 }
 
 func (h *pendingSet) update(t *fsm.Topic, x *fsm.Cursor) {
-	if x.Created != h.cursor.Created { // it is another one of that name
+	if x.Created != h.cursor.Created { // the subscription was removed and created again
 		*h = pendingSet{cursor: *x}
 	}
 	if x.Name == "" {
@@ -86,7 +86,7 @@ func (h *pendingSet) update(t *fsm.Topic, x *fsm.Cursor) {
 	})
 }
 
-// undelivered counts the events in [from, to) that are neither acknowledged nor handed out.
+// undelivered counts the events in [from, to) that are neither acknowledged nor in flight.
 func (h *pendingSet) undelivered(from, to uint64) uint64 {
 	if from >= to {
 		return 0
@@ -102,8 +102,8 @@ func (h *pendingSet) undelivered(from, to uint64) uint64 {
 	return n - uint64(j-i)
 }
 
-// settleDropped forgets pendingSet whose events the topic has dropped. One is not lost if a program
-// works on it, and stays undecided while a subscriber has it prefetched.
+// settleDropped forgets the deliveries whose events the topic has dropped. Such an event is not
+// lost if a program is handling it, and stays undecided while a subscriber has it prefetched.
 func (h *pendingSet) settleDropped(now time.Time) {
 	end, _ := h.find(h.first)
 	undecided := slices.DeleteFunc(h.deliveries[:end], func(o pendingDelivery) bool {
@@ -124,15 +124,15 @@ func (h *pendingSet) recordLoss(n uint64) {
 	h.unreported += n
 }
 
-// next is the oldest event that may need a subscriber.
+// next returns the lowest offset that may need delivery.
 func (h *pendingSet) next() uint64 { return max(h.first, h.cursor.Next) }
 
 func (h *pendingSet) find(number uint64) (place int, ok bool) {
 	return slices.BinarySearchFunc(h.deliveries, number, func(x pendingDelivery, n uint64) int { return cmp.Compare(x.number, n) })
 }
 
-// available returns the oldest event that can be handed out. If there is none it returns when one
-// of those that others have can be, or the zero time.
+// available returns the lowest offset that can be delivered now. If there is none, it returns the
+// earliest deadline of a held event, or the zero time.
 func (h *pendingSet) available(now time.Time) (number uint64, later time.Time) {
 	acked, place := h.cursor.Acked, 0
 	for n := h.next(); n <= h.last; n++ {
@@ -159,16 +159,16 @@ func (h *pendingSet) available(now time.Time) (number uint64, later time.Time) {
 	return 0, later
 }
 
-// readSize is about how much has to be read for some events.
+// readSize estimates the bytes to read for a number of events.
 func (h *pendingSet) readSize(events int) int {
 	return int(min(max(h.average*uint64(events), minRead), protocol.MaxReplyBytes))
 }
 
-// isFull reports whether nobody gets an event that was not handed out before.
+// isFull reports whether the in-flight limit is reached, so that only redeliveries are possible.
 func (h *pendingSet) isFull() bool { return len(h.deliveries) >= protocol.MaxInFlight }
 
-// claim gives an event to a subscriber until a time. It returns nil if somebody else has the event,
-// or it is acknowledged. The pointer is valid until h changes.
+// claim assigns an event to a subscriber until a deadline. It returns nil if the event is held or
+// acknowledged, or the set is full. The pointer is valid until h changes.
 func (h *pendingSet) claim(number uint64, to *member, now, until time.Time) *pendingDelivery {
 	if number < h.first || number > h.last || h.cursor.IsAcked(number) {
 		return nil
@@ -187,7 +187,7 @@ func (h *pendingSet) claim(number uint64, to *member, now, until time.Time) *pen
 	return x
 }
 
-// heldBy goes through the events in ranges that a subscriber has.
+// heldBy iterates over the events in ranges that a subscriber holds.
 func (h *pendingSet) heldBy(m *member, ranges ...fsm.Range) iter.Seq[*pendingDelivery] {
 	return func(yield func(*pendingDelivery) bool) {
 		for _, r := range ranges {
@@ -203,15 +203,16 @@ func (h *pendingSet) heldBy(m *member, ranges ...fsm.Range) iter.Seq[*pendingDel
 
 var allEvents = fsm.Range{First: 1, Last: math.MaxUint64}
 
-// extend lets a subscriber keep events that it has for longer.
+// extend moves the deadline of the events in ranges that a subscriber holds.
 func (h *pendingSet) extend(ranges []fsm.Range, of *member, until time.Time) {
 	for x := range h.heldBy(of, ranges...) {
 		x.until = until
 	}
 }
 
-// reconcile takes the events that wait in a subscriber's buffer, in their order, after its receipts.
-// The subscriber has given back all others that its program has not received; true if there are any.
+// reconcile compares a subscriber's deliveries with the sorted ranges in its prefetch buffer. Call
+// it after applying its receipts. The subscriber has released every event that is neither buffered
+// nor received; the result says whether there were any.
 func (h *pendingSet) reconcile(m *member, buffered []fsm.Range, now time.Time) (freed bool) {
 	h.extend(buffered, m, now.Add(m.ackWait))
 	for x := range h.heldBy(m, allEvents) {
@@ -229,9 +230,9 @@ func (h *pendingSet) reconcile(m *member, buffered []fsm.Range, now time.Time) (
 	return freed
 }
 
-// release lets others have the events of a subscriber that is gone, from a time on. A client that
-// sends no receipts cannot tell that an event crashes it. For such a one the first event counts as
-// received, unless it is the first time that a subscriber vanishes with it.
+// release makes the events of a departed subscriber available at the given time. A client without
+// receipts cannot report that an event crashes it. Its first event therefore counts as an attempt,
+// but only if a subscriber has vanished with that event before.
 func (h *pendingSet) release(of *member, at time.Time) {
 	first := true
 	for x := range h.heldBy(of, allEvents) {

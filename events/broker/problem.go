@@ -25,19 +25,19 @@ import (
 type Problem = protocol.Problem
 
 const (
-	problemDelay  = 30 * time.Second // for which a failure lasts until it is a problem
-	lossWindow    = 15 * time.Minute // for which a loss stays one
+	problemDelay  = 30 * time.Second // how long a failure must persist to be a problem
+	lossWindow    = 15 * time.Minute // how long a loss remains one
 	lossLogPeriod = time.Minute
 	longCall      = 15 * time.Minute
 )
 
-// Problems returns those of all durable subscriptions if this node leads, and otherwise nil. They
-// are up to half a second old. It does no I/O.
+// Problems returns the problems of all durable subscriptions on the leader, and nil on a follower.
+// The list is up to 0.5 s old. Problems does no I/O.
 func (b *Broker) Problems() []Problem { return b.cursors.localProblems() }
 
 // failure is the state of an operation that is retried.
 type failure struct {
-	err   error // of the latest attempt
+	err   error // error of the latest attempt
 	since time.Time
 }
 
@@ -52,11 +52,11 @@ func (f *failure) persists(now time.Time) bool {
 	return f.err != nil && now.Sub(f.since) >= problemDelay
 }
 
-// health is what went wrong with a subscription while this node led.
+// health records the failures of a subscription during this node's leadership.
 type health struct {
 	read, deadLetter failure
 	full             failure
-	lost             uint64 // events, since the last pause of lossWindow
+	lost             uint64 // events lost since the last quiet lossWindow
 	lostAt           time.Time
 	unlogged         uint64 // part of lost
 	loggedAt         time.Time
@@ -71,8 +71,8 @@ func (h *health) noteLoss(n uint64, now time.Time) {
 
 var errFull = errors.New("too many unacknowledged events")
 
-// check finds the problems of all subscriptions besides those of their callbacks, and logs the new
-// ones.
+// check adds the problems of all cursors to those of the callbacks, stores the list, and logs the
+// new ones.
 func (cs *cursors) check(problems []Problem) {
 	if !cs.isRunning() || !cs.cluster.IsLeader() {
 		return
@@ -161,11 +161,11 @@ func (cs *cursors) localProblems() []Problem {
 	return nil
 }
 
-// problemsRequest is the whole message that asks the leader for the problems. It stands where other
-// messages have [peerVersion].
+// problemsRequest is a one-byte message that asks the leader for the problems. Other messages have
+// [peerVersion] in that byte.
 const problemsRequest = 0xcd
 
-// answerProblems handles such a message.
+// answerProblems handles a problemsRequest.
 func (cs *cursors) answerProblems() ([]byte, error) {
 	if !cs.isRunning() || !cs.cluster.IsLeader() {
 		return nil, errNotLeader

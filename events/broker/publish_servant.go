@@ -60,7 +60,7 @@ func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {
 	return nil, b.publishParts(ctx, protocol.PublisherID{}, 0, others)
 }
 
-// setIDAndKey gives the events of a call the id and the key that the caller wants.
+// setIDAndKey gives the events of a call the id and the key that the caller passed.
 func setIDAndKey(commands []fsm.Command, others bool, id, key any) error {
 	idText, ok1 := id.(string)
 	keyText, ok2 := key.(string)
@@ -78,7 +78,7 @@ func setIDAndKey(commands []fsm.Command, others bool, id, key any) error {
 	return nil
 }
 
-// publishParts gives events to those who subscribe now.
+// publishParts routes events to the live subscribers.
 func (b *Broker) publishParts(ctx context.Context, id protocol.PublisherID, first uint64, parts []part) error {
 	for _, p := range parts {
 		if err := b.router.publish(ctx, id, first+uint64(p.first), p.events); err != nil {
@@ -88,7 +88,7 @@ func (b *Broker) publishParts(ctx context.Context, id protocol.PublisherID, firs
 	return nil
 }
 
-// numberedEvents is what a publisher that numbers its events gives to a node.
+// numberedEvents are the arguments of publish_events, whose publisher assigns the sequence numbers.
 type numberedEvents struct {
 	publisher protocol.PublisherID
 	first     uint64
@@ -117,12 +117,12 @@ func parseNumbered(args *expose.Decoder) (n numberedEvents, err error) {
 	return n, nil
 }
 
-// isReserved reports whether an id is one that nodes have in common.
+// isReserved reports whether id is one of the publisher ids that all nodes share.
 func isReserved(id protocol.PublisherID) bool {
 	return id == clusterPublisher || id == topicPublisher(binary.BigEndian.Uint64(id[8:]))
 }
 
-// splitDurable names the commands for durable topics, so that each runs once.
+// splitDurable also gives each command an idempotency key, so that it is applied once.
 func (n *numberedEvents) splitDurable(v *fsm.View, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
 	commands, others = splitDurable(v, n.events, denied)
 	for i := range commands {
@@ -132,9 +132,9 @@ func (n *numberedEvents) splitDurable(v *fsm.View, denied []protocol.AppendResul
 	return commands, others
 }
 
-// callPublishEvents is publish for many events, whose publisher numbers them. They may come from
-// several parts of a program, so it publishes those that it may. It returns what became of those
-// for durable topics and of those that were refused, or None if all is well.
+// callPublishEvents publishes a batch with sequence numbers. The events may come from unrelated
+// callers in a program, so a denied topic does not fail the others. The reply is None if all
+// succeeded, and otherwise has the outcome for each durable or denied topic.
 func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	n, err := parseNumbered(args)
 	if err != nil {
@@ -163,8 +163,9 @@ func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, re
 	return nil
 }
 
-// callConfirmEvents makes sure that durable topics have what may have been published to them, and
-// tells which those are. It does nothing for others.
+// callConfirmEvents repeats the durable part of a batch whose outcome is unknown, and returns the
+// outcome for each topic. It ignores the events of other topics, which cannot be deduplicated
+// across nodes.
 func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	n, err := parseNumbered(args)
 	if err != nil {
@@ -173,7 +174,7 @@ func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, re
 	if !b.isRunning() {
 		return errNotRunning()
 	}
-	view, err := b.cluster.View(ctx) // a topic that is new may be why nobody knows
+	view, err := b.cluster.View(ctx) // this node may not know a new topic yet
 	if err != nil {
 		return unavailable(err)
 	}

@@ -15,56 +15,57 @@ import (
 )
 
 const (
-	maxPushBackoff = 10 * time.Second // between two attempts to reach a callback, at most
-	pushReadAhead  = 100              // that a pushConsumer reads ahead
+	maxPushBackoff = 10 * time.Second // between two attempts to reach a callback
+	pushReadAhead  = 100              // events that a push consumer reads at once
 
-	// pushAckWait is the ackWait of a pushConsumer, in effect no limit: an event stays with a call until
-	// that ends.
+	// pushAckWait is the ackWait of a push consumer. It is in effect unlimited: a call holds its
+	// event until it ends.
 	pushAckWait = 100 * 365 * 24 * time.Hour
 
 	// maxOverdue bounds the calls of a callback that run beyond the timeout. Each occupies a thread
 	// of a Python daemon.
 	maxOverdue = 8
 
-	// maxQueuedAcks is how many handled events wait while others are being acknowledged. With those,
-	// and one more on each side, up to 20 come again when the leader dies.
+	// maxQueuedAcks bounds the handled events that queue while others are being acknowledged. With
+	// those in flight, and one more on each side, up to 20 are redelivered when the leader fails.
 	maxQueuedAcks = 9
 
-	finalAckTimeout = time.Second // for acknowledgements when a pushConsumer has to stop
+	finalAckTimeout = time.Second // for the last acknowledgements of a push consumer that stops
 
-	// A callback that failed gets the event again after firstRedeliveryDelay. The pause doubles with each
-	// try, up to maxRedeliveryDelay.
+	// After a callback fails, its event is redelivered with an exponential backoff between these
+	// bounds.
 	firstRedeliveryDelay = time.Second
 	maxRedeliveryDelay   = 5 * time.Minute
 )
 
-// pushConsumer calls one callback of a durable subscription, one event at a time, while this node leads.
-// The fence keeps the pushConsumer of an earlier leader, whose process may have been stopped, from
-// calling too.
+// pushConsumer calls one callback of a durable subscription, one event at a time, while this node
+// is the leader. The fence keeps a former leader, whose process may have been paused, from calling
+// too.
 //
-// Python goes on with a call whose caller has hung up. So a pushConsumer that has to stop still waits for
-// its call, and acknowledges the event if the call returns.
+// Python keeps running a call whose caller has disconnected. A pushConsumer that must stop
+// therefore still waits for its call, and acknowledges the event if the call succeeds.
 type pushConsumer struct {
 	*member
 	fence
 	topic   uint64 // [fsm.Topic].Created
 	proxy   *core.Proxy
 	stop    context.CancelFunc // makes no further call
-	abort   context.CancelFunc // hangs up as well
+	abort   context.CancelFunc // also cancels the running calls
 	handled chan uint64        // events to acknowledge
 	slots   chan struct{}      // has a token for each running call
 	calls   sync.WaitGroup
-	done    chan struct{} // closed when it waits for no call any more, and a successor may begin
+	done    chan struct{} // closed when it waits for no more calls, so that a successor may start
 
 	stateMu   sync.Mutex // guards what follows
 	consumer  consumer
 	timeout   time.Duration
-	removable bool                 // the subscription can do without the callback, see [pushConsumers.look]
-	failure   failure              // of reaching the callback
+	removable bool                 // the subscription can do without the callback, see markRemovable
+	failure   failure              // why the callback is unreachable
 	running   map[uint64]time.Time // starts of the running calls, by offset
 }
 
-// run delivers events until ctx ends or the node does not lead. Calls last until life ends.
+// run delivers events until ctx ends or the node steps down. Running calls continue until life
+// ends.
 func (c *pushConsumer) run(ctx, life context.Context) {
 	var acks sync.WaitGroup
 	acks.Go(func() { c.ackLoop(life) })
@@ -74,11 +75,11 @@ func (c *pushConsumer) run(ctx, life context.Context) {
 }
 
 func (c *pushConsumer) work(ctx, life context.Context) {
-	reached := c.id.isOfBus() // a subscriber of the bus is judged only when it has an event
+	reached := c.id.isOfBus() // a subscriber of the bus is not probed until it has an event
 	for retry := backoff.New(callbackRetry, maxPushBackoff); c.confirmLeadership(ctx); {
 		var err error
 		if !reached {
-			err = c.ping(ctx) // without an event, which other callbacks can have meanwhile
+			err = c.ping(ctx) // holds no event, so other callbacks can get it meanwhile
 		}
 		if err == nil {
 			err = c.deliverNext(ctx, life)
@@ -112,7 +113,7 @@ func (c *pushConsumer) ping(ctx context.Context) error {
 }
 
 // deliverNext waits for an event, and calls the callback with it. The error is errNotLeader if the
-// pushConsumer has to stop, or says why the callback did not get the event.
+// consumer must stop, and otherwise says why the callback did not get the event.
 func (c *pushConsumer) deliverNext(ctx, life context.Context) error {
 	select {
 	case c.slots <- struct{}{}:
@@ -139,8 +140,8 @@ func (c *pushConsumer) deliverNext(ctx, life context.Context) error {
 	return nil
 }
 
-// deliver waits for a call until the timeout of the subscription. After that the call goes on
-// beside later ones, and keeps its event.
+// deliver makes a call, and waits for it until the subscription's timeout. An overdue call keeps
+// its event, and runs concurrently with later ones.
 func (c *pushConsumer) deliver(ctx context.Context, e *delivery) error {
 	result, overdue := make(chan error), make(chan struct{})
 	c.calls.Go(func() {
@@ -193,7 +194,7 @@ func (c *pushConsumer) invoke(ctx context.Context, e *delivery) error {
 	return err
 }
 
-// recordResult takes the result of a call, and reports whether the event is to be acknowledged.
+// recordResult handles the result of a call, and reports whether to acknowledge the event.
 func (c *pushConsumer) recordResult(number uint64, err error) (handled bool) {
 	switch {
 	case err == nil:
@@ -201,14 +202,15 @@ func (c *pushConsumer) recordResult(number uint64, err error) (handled bool) {
 		c.receive(fsm.Range{First: number, Last: number})
 	case isUnreachable(err):
 		c.requeue(number)
-	default: // it failed, or nobody knows
+	default: // it raised an exception, or the outcome is unknown
 		c.log.Warn("events: callback failed", "topic", c.id.topic, "subscription", c.id.name, "event", number, "error", err)
 		c.retry(number)
 	}
 	return err == nil
 }
 
-// noteUnreachable notes that the callback is unreachable, and removes it if that has lasted too long.
+// noteUnreachable records a failure to reach the callback, and removes the callback if that has
+// lasted too long. It reports whether it did.
 func (c *pushConsumer) noteUnreachable(ctx context.Context, cause error) bool {
 	c.stateMu.Lock()
 	first := c.failure.err == nil
@@ -230,7 +232,7 @@ func (c *pushConsumer) noteUnreachable(ctx context.Context, cause error) bool {
 	return false
 }
 
-// isRefused reports whether an error says that there is no such topic or subscription any more.
+// isRefused reports whether an error means that the topic or the subscription was removed.
 func isRefused(err error) bool {
 	e, ok := errors.AsType[*python.Exception](err)
 	return ok && e.Attributes[protocol.CodeAttribute] != nil
@@ -269,7 +271,8 @@ func callbackEvent(topic string, e *delivery) (map[string]any, error) {
 	return event, nil
 }
 
-// confirmLeadership makes sure that this node leads.
+// confirmLeadership renews the lease if necessary. It returns false if this node is not the leader,
+// or ctx has ended.
 func (c *pushConsumer) confirmLeadership(ctx context.Context) bool {
 	for !c.leased() {
 		start := time.Now()
@@ -287,7 +290,7 @@ func (c *pushConsumer) confirmLeadership(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// ackLoop acknowledges the events that the callback has handled, while it handles others.
+// ackLoop commits acknowledgements in batches, while the callback handles further events.
 func (c *pushConsumer) ackLoop(ctx context.Context) {
 	for number := range c.handled {
 		numbers := []uint64{number}
@@ -309,7 +312,7 @@ func (c *pushConsumer) commit(ctx context.Context, numbers []uint64) {
 			return
 		}
 		if !deadline.Sleep(ctx, callbackRetry) {
-			// Another node leads by now, perhaps. It need not deliver them again.
+			// Try once more, so that the next leader does not redeliver them.
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalAckTimeout)
 			defer cancel()
 			_ = c.acknowledge(last, c.id, protocol.RangesOf(numbers))

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	pushPoll = 500 * time.Millisecond // how late a new callback gets its first event
+	pushPoll = 500 * time.Millisecond // delay until a new callback gets its first event
 
 	// A program that restarts subscribes with a new URI. The old one is removed when it has been
 	// unreachable for consumerExpiry while another callback works, or at once if the subscription has
@@ -22,12 +22,12 @@ const (
 	manyConsumers  = 256
 )
 
-// pushConsumers are those of a node. One goroutine uses it.
+// pushConsumers holds the push consumers of a node. One goroutine uses it.
 type pushConsumers struct {
 	*cursors
 	proxy core.ProxyOptions
 	all   map[pushConsumerID]*pushConsumer
-	begin time.Time // when they may begin to call; zero while this node does not lead
+	begin time.Time // when the previous leader's lease has expired; zero on a follower
 }
 
 type pushConsumerID struct {
@@ -35,8 +35,8 @@ type pushConsumerID struct {
 	uri          string
 }
 
-// reconcile begins and ends pushConsumers, so that there is one for each callback while this node leads. It
-// returns the problems of the callbacks.
+// reconcile starts and stops push consumers, so that each callback has one while this node is the
+// leader. It returns the problems of the callbacks.
 func (cs *pushConsumers) reconcile() (problems []Problem) {
 	if !cs.isRunning() || !cs.cluster.IsLeader() {
 		cs.begin = time.Time{}
@@ -80,7 +80,8 @@ func (c *pushConsumer) isDone() bool {
 	}
 }
 
-// serve gives each permitted callback of a subscription a pushConsumer, and returns their problems.
+// serve gives each permitted callback of a subscription a push consumer, and returns their
+// problems.
 func (cs *pushConsumers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer, timeout time.Duration) (problems []Problem) {
 	report := func(kind protocol.ProblemKind, format string, args ...any) {
 		problems = append(problems, Problem{Topic: t.Name, Subscription: x.Name, Kind: kind, Detail: fmt.Sprintf(format, args...)})
@@ -107,7 +108,7 @@ func (cs *pushConsumers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer
 	}
 
 	now, working := time.Now(), 0
-	var latest *pushConsumerState // of the latest callback that is unreachable
+	var latest *pushConsumerState // state of the latest unreachable callback
 	var overdue *pushConsumerState
 	for _, c := range active {
 		s := c.state()
@@ -138,7 +139,7 @@ func (cs *pushConsumers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer
 	return problems
 }
 
-// configure passes the present settings to a pushConsumer; false if it takes a new pushConsumer.
+// configure applies the current settings. It returns false if they require a new push consumer.
 func (c *pushConsumer) configure(l consumer, timeout time.Duration) bool {
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
@@ -156,7 +157,7 @@ func (c *pushConsumer) markRemovable(now time.Time, othersWork, crowded bool) {
 	c.removable = c.consumer.document != "" && c.failure.persists(now) && (crowded || othersWork && now.Sub(c.failure.since) > consumerExpiry)
 }
 
-// pushConsumerState is what a health check needs of a pushConsumer.
+// pushConsumerState is a snapshot of a push consumer, for the health check.
 type pushConsumerState struct {
 	uri     string
 	failure failure
@@ -183,7 +184,7 @@ func (s *pushConsumerState) isOverdue(now time.Time, timeout time.Duration) bool
 	return !s.calling.IsZero() && now.Sub(s.calling) > timeout
 }
 
-// start begins to call a callback. It returns nil if it cannot.
+// start starts a push consumer for a callback. It returns nil if it cannot.
 func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout time.Duration) *pushConsumer {
 	uri, err := python.ParseURI(l.uri)
 	if err != nil {

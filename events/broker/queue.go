@@ -12,14 +12,14 @@ import (
 // maxQueueBytes bounds the memory of one subscriber's queue.
 const maxQueueBytes = 16 << 20
 
-// blockHeadroom is how many events beyond its capacity a queue with the policy Block takes.
-// Publishers wait after they have published, and one call publishes up to this many events.
+// blockHeadroom is the number of events that a queue with the policy Block accepts beyond its
+// capacity. Publishers wait only after their events are queued, and one call has up to this many.
 const blockHeadroom = protocol.MaxPublishEvents
 
-// loss is what a subscriber missed at one place.
+// loss is a gap at one position in a subscriber's events.
 type loss struct {
 	lost uint64
-	gap  string // why an unknown number of events may be lost, too; empty if none is
+	gap  string // why an unknown number of further events may be lost; empty if none is
 }
 
 func (l *loss) add(more loss) {
@@ -29,14 +29,13 @@ func (l *loss) add(more loss) {
 	}
 }
 
-// queued is events in a queue.
+// queued is a run in a queue.
 type queued struct {
 	*routed
 	before loss // what was lost before the first one
 }
 
-// queue holds the events of one subscriber until it takes them. Its methods are safe for concurrent
-// use.
+// queue is the bounded queue of one live subscriber. Its methods are safe for concurrent use.
 type queue struct {
 	dropped func(reason dropReason, n int)
 	wake    chan struct{} // has a token while there may be something to take
@@ -44,30 +43,30 @@ type queue struct {
 	mu          sync.Mutex // guards what follows
 	policy      protocol.Policy
 	capacity    int
-	runs        []queued // those from head on hold the events that wait
+	runs        []queued // the queued runs are runs[head:]
 	head        int
-	count       int              // events that wait
-	bytes       int              // that the runs occupy
+	count       int              // queued events
+	bytes       int              // their size
 	after       loss             // what was lost after the last event
 	room        notify.Broadcast // woken when there is room again
-	unreachable bool             // the subscriber is unreachable, so publishers do not wait for it
+	unreachable bool             // publishers do not wait for an unreachable subscriber
 	ended       bool
-	endedBy     string // why it ended; empty if the subscriber is to go elsewhere
+	endedBy     string // why it ended; empty if the subscriber should fail over
 }
 
 func newQueue(policy protocol.Policy, capacity int, dropped func(dropReason, int)) *queue {
 	return &queue{capacity: max(capacity, 1), policy: policy, dropped: dropped, wake: make(chan struct{}, 1)}
 }
 
-// configure changes the bounds for events to come.
+// configure changes the limits for later events.
 func (q *queue) configure(policy protocol.Policy, capacity int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.policy, q.capacity = policy, max(capacity, 1)
 }
 
-// put adds events, or does what the policy says if there is no room for them. The
-// publisher has to wait until room is closed, if that is not nil.
+// put adds events, and applies the policy if they do not fit. If room is not nil, the publisher
+// must wait until it is closed.
 func (q *queue) put(e *routed) (room <-chan struct{}) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -124,7 +123,7 @@ func (q *queue) fitsLocked(e *routed) bool {
 	return q.count+e.count <= q.limitLocked() && q.bytes+e.bytes() <= maxQueueBytes
 }
 
-// limitLocked returns how many events the queue takes.
+// limitLocked returns the number of events that the queue accepts.
 func (q *queue) limitLocked() int {
 	if q.policy == protocol.Block {
 		return q.capacity + blockHeadroom
@@ -140,8 +139,8 @@ func (q *queue) appendLocked(e *routed) {
 	q.signal()
 }
 
-// dropOldestLocked loses the first n events, at least one, of the first run, or all of that run.
-// The loss is told before the event that is the first one then.
+// dropOldestLocked drops n events of the first run: at least one, and at most the whole run. The
+// loss is reported before the event that is then first.
 func (q *queue) dropOldestLocked(n int) {
 	first := &q.runs[q.head]
 	before := first.before
@@ -159,8 +158,8 @@ func (q *queue) dropOldestLocked(n int) {
 	q.signal()
 }
 
-// advanceLocked removes the first n events, which are in one run, and what is known of a loss
-// before them.
+// advanceLocked removes the first n events, which must be in one run, and the loss recorded before
+// them.
 func (q *queue) advanceLocked(n int) {
 	first := &q.runs[q.head]
 	q.count -= n
@@ -182,8 +181,8 @@ func (q *queue) advanceLocked(n int) {
 	}
 }
 
-// loseLocked drops n events that the queue does not hold. A subscriber that gets no event after
-// them is told nevertheless.
+// loseLocked counts n events that did not enter the queue as lost. The subscriber is told even if
+// no event follows.
 func (q *queue) loseLocked(reason dropReason, n int) {
 	q.after.lost += uint64(n)
 	q.dropped(reason, n)
@@ -210,7 +209,7 @@ func (q *queue) signal() {
 	}
 }
 
-// miss tells the subscriber that it did not get events that were on their way to it.
+// miss records events that were lost before they reached the queue.
 func (q *queue) miss(l loss) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -226,14 +225,14 @@ type taken struct {
 	loss   // before the events
 	events []*routed
 	ended  bool
-	reason string // why, when it ended
+	reason string // why the queue ended, if it did
 }
 
-// isEmpty reports whether the subscriber learns nothing from it.
+// isEmpty reports whether there is nothing to tell the subscriber.
 func (t *taken) isEmpty() bool { return len(t.events) == 0 && t.loss == (loss{}) && !t.ended }
 
-// take returns the events that wait, up to the next loss. It takes at most maxEvents, and no
-// further run once it has maxBytes.
+// take removes and returns the queued events up to the next loss. It takes at most maxEvents, and
+// no further run once it has maxBytes.
 func (q *queue) take(into []*routed, maxEvents, maxBytes int) taken {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -281,14 +280,14 @@ func (q *queue) wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// waiting returns how many events wait.
+// waiting returns the number of queued events.
 func (q *queue) waiting() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.count
 }
 
-// end makes the queue take nothing more. What waits can still be taken.
+// end closes the queue for new events. Queued ones can still be taken.
 func (q *queue) end(reason string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -304,7 +303,7 @@ func (q *queue) endLocked(reason string) {
 	q.signal()
 }
 
-// discard ends the queue and drops what waits.
+// discard closes the queue and drops its events.
 func (q *queue) discard(reason dropReason) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -316,7 +315,8 @@ func (q *queue) fullLocked() bool {
 	return !q.ended && !q.unreachable && (q.count >= q.capacity || q.bytes >= maxQueueBytes)
 }
 
-// setUnreachable notes whether the subscriber is unreachable, and lets publishers go on if it is.
+// setUnreachable records whether the subscriber is unreachable, and releases waiting publishers if
+// it is.
 func (q *queue) setUnreachable(absent bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -339,8 +339,8 @@ func (q *queue) isFull() bool {
 	return q.policy == protocol.Block && q.fullLocked()
 }
 
-// roomLocked returns a channel that is closed once the queue has room again; nil if it has room, or
-// if its policy lets nobody wait.
+// roomLocked returns a channel that is closed once the queue has room again. It is nil if the queue
+// has room, or its policy is not Block.
 func (q *queue) roomLocked() <-chan struct{} {
 	if q.policy != protocol.Block || !q.fullLocked() {
 		return nil

@@ -9,29 +9,29 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 )
 
-// routed is events on their way through a node, a run of them as in a batch: they have all in
-// common but their messages, and their numbers follow each other. All queues share it, so it is
-// never changed, and an event costs next to nothing for each further subscriber.
+// routed is a run of events inside a node: they differ only in their messages, and have consecutive
+// sequence numbers. It is immutable, so all queues share it and a further subscriber costs almost
+// nothing.
 type routed struct {
 	protocol.Event        // the first one
-	folded         string // the topic, as patterns see it
+	folded         string // the topic, case-folded for matching
 	count          int
 	messages       []byte // encoded as in a batch
-	batch          []byte // that has these events and nothing else; nil for a part of a run
-	// revision is that of the log entry that every node has the events from; zero if they came from
-	// a publisher.
+	batch          []byte // a complete batch of just these events; nil for a part of a run
+	// revision identifies the log entry from which every node derives the events itself. It is zero
+	// for live events.
 	revision uint64
 }
 
-// routedBytes is about what a routed occupies beside its messages.
+// routedBytes is the approximate overhead of a routed.
 const routedBytes = 200
 
-// newRouted makes a run of one event, and keeps nothing of the memory that its payload was in.
+// newRouted makes a run of one event, and copies its payload.
 func newRouted(e protocol.Event) *routed {
 	return newRun(e.Topic, []protocol.Submission{{Topic: e.Topic, Serializer: e.Serializer, Payload: e.Payload}}).numbered(e.Publisher, e.Sequence, e.Time)
 }
 
-// newRun makes a run of events that are alike, which are copied. The caller numbers it.
+// newRun copies events of one topic and serializer into a run. The caller must call numbered.
 func newRun(topic string, events []protocol.Submission) *routed {
 	r := &routed{Event: protocol.Event{Topic: topic, Serializer: events[0].Serializer}, folded: foldTopic(topic), count: len(events)}
 	size := r.headBytes()
@@ -49,10 +49,10 @@ func newRun(topic string, events []protocol.Submission) *routed {
 	return r
 }
 
-// headBytes is how long a batch of the run may be, without its messages.
+// headBytes bounds the size of the run's batch without its messages.
 func (r *routed) headBytes() int { return 64 + len(r.Topic) }
 
-// numbered completes a run that nobody else has yet.
+// numbered completes a run that is not shared yet.
 func (r *routed) numbered(publisher protocol.PublisherID, sequence uint64, at time.Time) *routed {
 	r.Publisher, r.Sequence, r.Time = publisher, sequence, at
 	var room [64 + topic.MaxBytes]byte
@@ -65,7 +65,7 @@ func (r *routed) numbered(publisher protocol.PublisherID, sequence uint64, at ti
 // bytes is about the memory that the run occupies.
 func (r *routed) bytes() int { return len(r.messages) + routedBytes }
 
-// last is the number of the last event.
+// last returns the sequence number of the last event.
 func (r *routed) last() uint64 { return r.Sequence + uint64(r.count) - 1 }
 
 // isFollowedBy reports whether the events of next could be in one run with those of r.
@@ -74,8 +74,7 @@ func (r *routed) isFollowedBy(next *routed) bool {
 		next.Topic == r.Topic && next.Serializer == r.Serializer
 }
 
-// from returns the run without its first n events, which are fewer than all. It shares their
-// memory.
+// from returns the run without its first n events, which must not be all. The two share memory.
 func (r *routed) from(n int) *routed {
 	if n == 0 {
 		return r
@@ -89,8 +88,8 @@ func (r *routed) from(n int) *routed {
 	return &rest
 }
 
-// first returns the first n events of the run, at least 1. It does not keep the memory of a run
-// that is much larger.
+// first returns the first n events of the run, at least 1. It copies them rather than pin a much
+// larger run.
 func (r *routed) first(n int) *routed {
 	if n == r.count {
 		return r
@@ -114,7 +113,7 @@ func (r *routed) end(n int) (end int) {
 	return end
 }
 
-// events goes through the run.
+// events iterates over the run.
 func (r *routed) events(yield func(protocol.Event) bool) {
 	e := r.Event
 	for at := 0; at < len(r.messages); e.Sequence++ {

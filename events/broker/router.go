@@ -11,17 +11,17 @@ import (
 
 const maxTopicCounts = 1_000
 
-// publisherMoved is why subscribers may have lost events when one came by another node than those
-// before.
+// publisherMoved is the reason given for a gap when a publisher's events start to arrive through
+// another node.
 const publisherMoved = "a publisher left a node, which may have lost some"
 
-// subscriber gets events from a router: a stream, a callback, or another node on behalf of its own
-// subscribers. The router calls it with its lock held, so it never waits.
+// subscriber receives events from a router: a stream, a callback, or another node on behalf of its
+// streams. The router holds its lock during the calls, so they must not block.
 type subscriber interface {
-	// put gives it events, of which it drops some if it has no room. The publisher of these events
-	// has to wait for what put returns, if that is not nil.
+	// put queues events, and drops some if there is no room. If the result is not nil, the
+	// publisher must call it to wait.
 	put(e *routed) wait
-	// miss tells it that events are missing.
+	// miss reports a loss.
 	miss(l loss)
 	// isFull reports whether publishers have to wait for it.
 	isFull() bool
@@ -30,9 +30,9 @@ type subscriber interface {
 // wait returns when a subscriber has room again, or when ctx ends.
 type wait func(ctx context.Context)
 
-// router gives events to subscribers. For each event, the node where it enters the cluster decides
-// who gets it: streams of that node, callbacks, and other nodes that have streams for it. On those
-// it goes to their streams, and to the callbacks that the first node names.
+// router matches events to subscribers. The node where an event enters the cluster decides who gets
+// it: its own streams, callbacks, and other nodes with matching streams. Such a node passes the
+// event only to its streams, and to the callbacks that the first node names.
 type router struct {
 	*host
 
@@ -40,7 +40,7 @@ type router struct {
 	streams    topic.Index[subscriber] // of this node
 	assigned   topic.Index[subscriber] // callbacks and other nodes
 	callbacks  map[string]subscriber
-	sequence   uint64 // of the last event whose publisher did not number it
+	sequence   uint64 // last sequence number assigned on behalf of a publisher
 	publishers protocol.PublisherSet
 	published  map[string]uint64 // events, by folded topic
 }
@@ -49,7 +49,7 @@ func newRouter(h *host) *router {
 	return &router{host: h, callbacks: map[string]subscriber{}, published: map[string]uint64{}}
 }
 
-// gather makes runs of events.
+// gather groups events into runs.
 func gather(events []protocol.Submission) []*routed {
 	runs := make([]*routed, 0, 1)
 	for len(events) > 0 {
@@ -64,9 +64,8 @@ func gather(events []protocol.Submission) []*routed {
 	return runs
 }
 
-// publish gives events to all who subscribe, and waits for those with the policy Block. A publisher
-// that numbers its events gives its id and the number of the first one. The zero id stands for a
-// publisher that does not.
+// publish routes events to all subscribers, and waits for those with the policy Block. Id and first
+// are the publisher and its first sequence number. With the zero id, the node assigns both.
 func (r *router) publish(ctx context.Context, id protocol.PublisherID, first uint64, events []protocol.Submission) error {
 	if !r.isRunning() {
 		return errNotRunning()
@@ -81,8 +80,8 @@ func (r *router) publish(ctx context.Context, id protocol.PublisherID, first uin
 	for _, e := range runs {
 		e.numbered(id, first, now)
 		first += uint64(e.count)
-		// Numbers of the node itself are checked, too: an event may have come back from a node that
-		// passed it on for a callback.
+		// Check the node's own sequence numbers too: an event may come back from a node that
+		// forwarded it to a callback's new owner.
 		late, gap := r.publishers.Advance(id, e.Sequence, e.count, "")
 		if gap {
 			r.missLocked(loss{gap: publisherMoved})
@@ -113,8 +112,8 @@ func (r *router) countLocked(e *routed) {
 	}
 }
 
-// routeLocked gives events that enter here to all subscribers, and adds to waits what their
-// publisher has to wait for.
+// routeLocked passes events that enter the cluster here to all subscribers, and appends to waits
+// what their publisher must wait for.
 func (r *router) routeLocked(e *routed, waits []wait) []wait {
 	give := func(s subscriber) {
 		if until := s.put(e); until != nil {
@@ -126,10 +125,9 @@ func (r *router) routeLocked(e *routed, waits []wait) []wait {
 	return waits
 }
 
-// deliverLocked gives events that entered at another node to subscribers of this one: to its
-// streams if streams is set, and to the callbacks with the URIs in targets. A node sends each event
-// once, so one that is late was overtaken by a later one of its publisher on another way. It is
-// lost, and its subscribers learn that.
+// deliverLocked passes forwarded events to local subscribers: to the streams if streams is set, and
+// to the callbacks in targets. A node forwards each event once, so a late one is no duplicate: a
+// later event of its publisher overtook it on another path. It is reported as lost.
 func (r *router) deliverLocked(e *routed, late bool, streams bool, targets []string) {
 	give := func(s subscriber) {
 		if late {
@@ -150,7 +148,7 @@ func (r *router) deliverLocked(e *routed, late bool, streams bool, targets []str
 	}
 }
 
-// miss tells all subscribers of this node that events may be missing.
+// miss reports a loss to all subscribers of this node.
 func (r *router) miss(l loss) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -166,7 +164,7 @@ func (r *router) missLocked(l loss) {
 	}
 }
 
-// missTopicLocked tells the subscribers to a topic.
+// missTopicLocked reports a loss to the subscribers of a topic.
 func (r *router) missTopicLocked(topic string, l loss) {
 	r.streams.Match(topic, func(s subscriber) { s.miss(l) })
 	r.assigned.Match(topic, func(s subscriber) { s.miss(l) })

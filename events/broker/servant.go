@@ -11,13 +11,14 @@ import (
 
 const (
 	maxPublishBytes = 256 << 10 // and one event more
-	maxSubjects     = 1000      // of one call
-	maxPatterns     = 1_000     // of a subscription
+	maxSubjects     = 1000      // per call
+	maxPatterns     = 1_000     // per subscription
 	applyTimeout    = 5 * time.Second
 )
 
-// Servant returns the object to register under [ObjectID]. The methods publish, subscribe,
-// subscribeMatch and unsubscribe are Pyro3's; the others are what [Client] uses.
+// Servant returns the object to register under [ObjectID]. Its methods publish, subscribe,
+// subscribeMatch and unsubscribe are Pyro3's. The others serve durable topics and the clients of
+// this project.
 func (b *Broker) Servant() *expose.Servant {
 	required := func(names ...string) (params []expose.Param) {
 		for _, n := range names {

@@ -9,9 +9,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Standalone is a [Cluster] of one node that keeps its state in memory, and the events of durable
-// topics, too: for a program that has an event server of its own, and for tests. Give topics limits
-// that the memory has room for.
+// Standalone is a single-node [Cluster] that keeps everything in memory, the events of durable
+// topics included. It is for tests, and for a program that embeds its own event server. Give its
+// topics retention limits that fit in memory.
 type Standalone struct {
 	state  *fsm.State
 	events memory
@@ -20,8 +20,8 @@ type Standalone struct {
 	index uint64
 }
 
-// NewStandalone returns an empty one. The broker that runs on it is told of changes,
-// [Broker.Changes], by changes; it may be nil.
+// NewStandalone returns an empty Standalone. Pass the [Broker.Changes] method of the broker that
+// will run on it, or nil if none will.
 func NewStandalone(changes func([]fsm.Change)) *Standalone {
 	s := &Standalone{state: fsm.New()}
 	if changes != nil {

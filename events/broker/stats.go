@@ -7,32 +7,32 @@ type dropReason uint8
 
 const (
 	dropFull    dropReason = iota // the subscriber's queue was full
-	dropLate                      // it came after a later one of its publisher, or again
-	dropGone                      // the subscriber ended, or stopped asking, before it took the event
+	dropLate                      // it was a duplicate, or overtaken by a later one of its publisher
+	dropGone                      // the subscriber left before it took the event
 	dropFailed                    // the callback could not be called, or did not answer
-	dropLink                      // the queue toward another node was full, or that node was gone
+	dropLink                      // the outbox for another node was full, or that node was unreachable
 	dropMoved                     // another node had taken over the callback
-	dropDenied                    // who subscribed the callback may not get the topic any more
+	dropDenied                    // the ACL now denies the topic to those who subscribed the callback
 	dropReasons                   // how many there are
 )
 
-// DropReasons are the reasons in [Stats].Dropped, in their order.
+// DropReasons names the elements of [Stats.Dropped].
 var DropReasons = [dropReasons]string{"full", "late", "gone", "failed", "link", "moved", "denied"}
 
-// Stats is what a [Broker] counted since it began, and what it has now.
+// Stats holds the counters of a [Broker] since it started, and its current gauges.
 type Stats struct {
-	Published          uint64 // events that publishers gave to this node
-	Forwarded          uint64 // events sent to other nodes, once for each node
-	DeliveredStreams   uint64 // events that streams took
-	DeliveredCallbacks uint64 // events that callbacks were called with
-	Dropped            [dropReasons]uint64
-	Redelivered        uint64 // events that durable subscriptions handed out again, while this node led
-	Dead               uint64 // events that it moved to topics for those that nobody could handle
-	Lost               uint64 // events that topics dropped before a durable subscription handled them, while it led
-	Streams            int    // of this node
-	Callbacks          int    // that this node delivers to
-	Queued             int    // events that wait in the queues of both
-	Peers              int    // other nodes that answer
+	Published          uint64              // live events that publishers sent to this node
+	Forwarded          uint64              // events sent to other nodes, once for each node
+	DeliveredStreams   uint64              // events that streams took
+	DeliveredCallbacks uint64              // events that callbacks were called with
+	Dropped            [dropReasons]uint64 // events dropped, by the reasons in DropReasons
+	Redelivered        uint64              // durable events redelivered while this node was the leader
+	Dead               uint64              // events that it moved to dead-letter topics
+	Lost               uint64              // unhandled events that retention or a purge dropped while it was the leader
+	Streams            int                 // streams open at this node
+	Callbacks          int                 // callbacks that this node owns
+	Queued             int                 // events in the queues of both
+	Peers              int                 // other nodes that are reachable
 }
 
 type counters struct {

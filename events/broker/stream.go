@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	maxStreams        = 20_000           // of a node
-	streamIdleTimeout = 30 * time.Second // until a stream that nobody reads ends
+	maxStreams        = 20_000           // per node
+	streamIdleTimeout = 30 * time.Second // a stream that nobody reads expires
 	maxReadWait       = 10 * time.Second
 	maxReadEvents     = 4096
-	readBytes         = 32 << 10 // of events, after which no further run is added to a batch
+	readBytes         = 32 << 10 // size at which no further run is added to a batch
 	reapInterval      = time.Second
 )
 
-// stream is a subscriber that asks for its events.
+// stream is a live subscriber that long-polls for its events.
 type stream struct {
 	id       string
 	patterns []topic.Pattern
@@ -39,14 +39,14 @@ func (s *stream) put(e *routed) wait { return s.queue.putAndWait(e) }
 func (s *stream) miss(l loss)        { s.queue.miss(l) }
 func (s *stream) isFull() bool       { return s.queue.isFull() }
 
-// Close is called when the connection that opened the stream has ended. The stream stays, since the
-// client may read on over another one.
+// Close is called when the connection that opened the stream ends. The stream remains, because the
+// client may continue on another connection.
 func (s *stream) Close() error {
 	s.queue.setUnreachable(true)
 	return nil
 }
 
-// streams are those of a node, by their ids.
+// streams holds the streams of a node, by id.
 type streams struct {
 	*router
 	peers *peers
@@ -60,7 +60,7 @@ func newStreams(r *router, p *peers) *streams {
 	return &streams{router: r, peers: p, all: map[string]*stream{}}
 }
 
-// open returns the id of a new stream once the other nodes know what it wants.
+// open creates a stream, and returns its id once the other nodes know its patterns.
 func (s *streams) open(ctx context.Context, patterns []topic.Pattern, policy protocol.Policy, capacity int) (string, error) {
 	var random [16]byte
 	rand.Read(random[:])
@@ -96,8 +96,8 @@ func (s *streams) add(st *stream) error {
 	return nil
 }
 
-// read returns a batch of a stream's events, after at most wait. The caller must not change it. The
-// stream ends if the caller may not have its events any more.
+// read returns the next batch of a stream, after at most wait. The caller must not modify it. The
+// stream ends if the ACL now denies its topics.
 func (s *streams) read(ctx context.Context, id string, wait time.Duration) ([]byte, error) {
 	s.mu.Lock()
 	st := s.all[id]
@@ -128,12 +128,12 @@ func (s *streams) read(ctx context.Context, id string, wait time.Duration) ([]by
 	return reply, err
 }
 
-// takenEvents are slices for events on their way from a queue into a batch.
+// takenEvents pools the slices that carry runs from a queue into a batch.
 var takenEvents = sync.Pool{New: func() any { return new([]*routed) }}
 
 var errDraining = errors.New("node is stopping")
 
-// take returns what the stream's queue has, once that is something, or after wait.
+// take returns the contents of the stream's queue as soon as there are any, or after wait.
 func (s *stream) take(ctx context.Context, into []*routed, wait time.Duration) taken {
 	t := s.queue.take(into, maxReadEvents, readBytes)
 	if !t.isEmpty() {
@@ -150,8 +150,8 @@ func (s *stream) take(ctx context.Context, into []*routed, wait time.Duration) t
 	return t
 }
 
-// batch encodes what a client gets. All streams share the bytes of a run that comes alone, which it
-// does when there are many events.
+// batch encodes the reply to read_stream. Under load a reply is mostly one whole run, and then all
+// streams share its bytes.
 func (t *taken) batch() []byte {
 	switch {
 	case t.ended && t.reason != "":
@@ -184,7 +184,7 @@ func (s *streams) close(id string) {
 	st.queue.discard(dropGone)
 }
 
-// drain ends all streams once they have what waits for them. Their clients go to other nodes.
+// drain makes each stream end after its queued events, so that its client fails over.
 func (s *streams) drain() {
 	s.mu.Lock()
 	s.draining = true
@@ -192,7 +192,7 @@ func (s *streams) drain() {
 	s.end()
 }
 
-// end has all streams take nothing more.
+// end closes the queues of all streams.
 func (s *streams) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,7 +201,7 @@ func (s *streams) end() {
 	}
 }
 
-// reap ends streams that nobody reads any more.
+// reap closes idle streams.
 func (s *streams) reap() {
 	for deadline.WaitTick(s.ctx, reapInterval) {
 		for _, id := range s.idle(time.Now()) {
@@ -221,7 +221,7 @@ func (s *streams) idle(now time.Time) (ids []string) {
 	return ids
 }
 
-// addTo adds the streams, and what waits for them, to s.
+// addTo adds the number of streams and of their queued events to stats.
 func (s *streams) addTo(stats *Stats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -23,7 +23,7 @@ func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(strin
 		return nil, err
 	}
 	if info := core.CallInfoFrom(ctx); info != nil && sub.Serializer == "" {
-		sub.Serializer = info.Serializer // the one that its program speaks
+		sub.Serializer = info.Serializer // the one that its program is known to support
 	}
 	policy, queue, err := limitsOf(args[2], args[3])
 	if err != nil {
@@ -53,7 +53,8 @@ func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(strin
 	return nil, b.change(ctx, fsm.Command{Kind: fsm.KindSubscribe, Subscriber: sub})
 }
 
-// change changes subscriptions, and returns when all nodes that answer know of it.
+// change commits a change of the callback subscribers, and waits until every reachable node has
+// loaded it.
 func (b *Broker) change(ctx context.Context, c fsm.Command) error {
 	c.Actor = b.auth.Who(ctx)
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
@@ -95,9 +96,8 @@ func (b *Broker) callUnsubscribe(ctx context.Context, args []any) (any, error) {
 	return nil, b.change(ctx, fsm.Command{Kind: fsm.KindUnsubscribe, Name: sub.URI, Names: patterns})
 }
 
-// unsubscribable returns the patterns that a text may stand for, since Pyro3 takes topics and
-// expressions in one call. It leaves out one that the caller may not subscribe to, if there is
-// another.
+// unsubscribable returns the patterns that a text can mean, because Pyro3's unsubscribe takes both
+// topics and expressions. It omits a meaning that the ACL denies, and fails only if none is left.
 func (b *Broker) unsubscribable(ctx context.Context, text string) (patterns []string, err error) {
 	allowed, err := b.auth.Allowed(ctx, subscribeAction)
 	if err != nil {
@@ -152,7 +152,7 @@ func (b *Broker) callOpenStream(ctx context.Context, args []any) (any, error) {
 	return b.streams.open(ctx, patterns, policy, queue)
 }
 
-// callReadStream sends large batches from where they are, which saves a copy for each stream.
+// callReadStream passes large batches to the encoder without copying them for each stream.
 func (b *Broker) callReadStream(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	var stream, wait any
 	args.Value(&stream)

@@ -17,7 +17,7 @@ type topicInfo struct {
 	Published                 uint64
 }
 
-// topicInfos are those of a node, by [Pattern.String].
+// topicInfos is keyed by [topic.Pattern.String].
 type topicInfos map[string]*topicInfo
 
 func (t topicInfos) of(p topic.Pattern) *topicInfo {
@@ -27,7 +27,7 @@ func (t topicInfos) of(p topic.Pattern) *topicInfo {
 	return t[p.String()]
 }
 
-// callTopics lists what [TopicInfo] describes.
+// callTopics returns what the client decodes into a list of TopicInfo.
 func (b *Broker) callTopics(ctx context.Context, _ []any) (any, error) {
 	seen, err := b.auth.visible(ctx)
 	if err != nil {

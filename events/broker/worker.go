@@ -15,30 +15,30 @@ import (
 )
 
 const (
-	pingTimeout         = 10 * time.Second       // for a ping
-	connectTimeout      = 2 * time.Second        // for a connection
-	callbackGracePeriod = 30 * time.Second       // of failing until a callback's subscription ends
-	callbackRetry       = 100 * time.Millisecond // between two attempts; grows to a second
+	pingTimeout         = 10 * time.Second
+	connectTimeout      = 2 * time.Second
+	callbackGracePeriod = 30 * time.Second       // how long a callback may fail before its subscription ends
+	callbackRetry       = 100 * time.Millisecond // first delay between two attempts
 	viewTimeout         = 2 * time.Second
 )
 
-// worker calls a callback, one event at a time.
+// worker delivers live events to one callback, one at a time.
 type worker struct {
 	*host
 	fence
 	uri          python.URI
 	queue        *queue
 	proxy        *core.Proxy
-	begin        time.Time   // not before
+	begin        time.Time   // when the previous owner's lease has expired
 	calling      atomic.Bool // an event has left the queue, and may not have been delivered
-	modified     uint64      // sign of life of the subscriber that is known
-	failingSince time.Time   // since when calls fail; zero if the last one did not
-	retired      bool        // another node calls now
+	modified     uint64      // last known revision of the subscription; subscribing again changes it
+	failingSince time.Time   // zero if the last call succeeded
+	retired      bool        // another node has taken over
 
 	by atomic.Pointer[[]string] // who subscribed the callback
 }
 
-// run calls the callback with one event after the other until the queue has ended.
+// run delivers the queued events until the queue ends.
 func (w *worker) run() {
 	defer w.calling.Store(false)
 	defer w.queue.discard(dropGone)
@@ -84,8 +84,8 @@ func eventDict(e *protocol.Event) (map[string]any, error) {
 	return map[string]any{"msg": message, "subject": e.Topic, "time": float64(e.Time.UnixNano()) / 1e9}, nil
 }
 
-// deliver calls the callback with an event, trying again while it surely did not get it; false if
-// it may not have.
+// deliver calls the callback with an event, and retries as long as the call certainly did not
+// execute. It returns false if the callback may not have got the event.
 func (w *worker) deliver(e *routed, missed loss) bool {
 	may, err := w.auth.mayReceive(w.ctx, foldTopic(e.Topic), *w.by.Load()...)
 	for err != nil && deadline.Sleep(w.ctx, 100*time.Millisecond) { // a node that has just started asks the others for the rules
@@ -114,7 +114,7 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 	for first := true; ; first = false {
 		if !first {
 			ctx, cancel := context.WithTimeout(w.ctx, pingTimeout)
-			if w.proxy.Ping(ctx) == nil { // connects, for which the lease may be too short; the call tells if it did not
+			if w.proxy.Ping(ctx) == nil { // connect first, which may outlast the lease; the call reports a failure
 				w.queue.setUnreachable(false)
 			}
 			cancel()
@@ -123,7 +123,7 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 			w.drop(dropMoved, 1)
 			return false
 		}
-		// The call has no deadline: Python would go on with it, beside the next one.
+		// The call has no deadline: Python would keep running it, concurrently with the next one.
 		hangs := time.AfterFunc(callbackGracePeriod, func() { w.queue.setUnreachable(true) })
 		err := w.call(w.ctx, w.proxy, "event", event)
 		hangs.Stop()
@@ -149,14 +149,15 @@ func isUnreachable(err error) bool {
 	return core.OutcomeOf(err) == core.CallNotExecuted && !errors.Is(err, python.SerializeError)
 }
 
-// classify says what the outcome of a call means.
+// classify counts the outcome of a call, and reports whether to retry and whether the event was
+// delivered.
 func (w *worker) classify(err error) (again, delivered bool) {
 	switch core.OutcomeOf(err) {
 	case core.CallOK:
 		w.failingSince = time.Time{}
 		w.counters.callbacks.Add(1)
 		return false, true
-	case core.CallException: // it got the event; what it makes of it is its own affair
+	case core.CallException: // the callback got the event, so it counts as delivered
 		w.failingSince = time.Time{}
 		w.counters.callbacks.Add(1)
 		w.log.Warn("events: callback raised an exception", "uri", w.uri.String(), "error", err)
@@ -175,7 +176,8 @@ func (w *worker) classify(err error) (again, delivered bool) {
 	return !w.giveUp(err), false
 }
 
-// confirmOwnership makes sure that this node is still the one to call; it waits while no majority answers.
+// confirmOwnership renews the lease if necessary, and waits while there is no quorum. It returns
+// false if another node owns the callback, or the broker stops.
 func (w *worker) confirmOwnership() bool {
 	for !w.leased() {
 		start := time.Now()

@@ -22,7 +22,7 @@ type Index[T comparable] struct {
 	found       foundCache[T]
 }
 
-// valueSet are the values of one pattern, in the order in which they came.
+// valueSet holds the values of one pattern, in insertion order.
 type valueSet[T comparable] struct {
 	pattern Pattern
 	values  []T
@@ -190,7 +190,7 @@ func (x *Index[T]) Patterns() iter.Seq2[Pattern, int] {
 	}
 }
 
-// tokenNode is a place in the tree of wildcard patterns, whose edges are tokens.
+// tokenNode is a node of the trie of wildcard patterns, whose edges are tokens.
 type tokenNode[T comparable] struct {
 	next map[string]*tokenNode[T] // by the token, or anyToken
 	end  *valueSet[T]             // of the pattern that ends here
@@ -260,9 +260,8 @@ func (n *tokenNode[T]) matchBehind(topic string, more bool, sets *[]*valueSet[T]
 	}
 }
 
-// foundCache remembers what search found for the last topics, which also saves from matching
-// expressions and from comparing values again. It is safe for concurrent use. The zero value is
-// empty.
+// foundCache caches the results of search for recent topics, so that expressions are not matched
+// and values not deduplicated again. It is safe for concurrent use. The zero value is empty.
 type foundCache[T comparable] struct {
 	mu            sync.Mutex
 	recent, older map[string][]T // older is what recent was when it was full

@@ -24,7 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 )
 
-// For wildcards a topic is taken apart at the dots into tokens, each of which may be empty.
+// For wildcards, a topic is split at the dots into tokens, which may be empty.
 const (
 	separator     = '.'
 	anyToken      = "*" // in a pattern: exactly one token
@@ -68,8 +68,7 @@ func checkAny(topic string) error {
 	return nil
 }
 
-// isPlain reports whether nothing about topic needs a closer look: most topics are letters, digits
-// and dots of ASCII.
+// isPlain is the fast path of validation: most topics are ASCII letters, digits and dots.
 func isPlain(topic string) bool {
 	if len(topic) == 0 || len(topic) > MaxBytes {
 		return false
@@ -82,8 +81,8 @@ func isPlain(topic string) bool {
 	return true
 }
 
-// CheckText returns an error that says why a text cannot be the name of something beside topics, or
-// nil: it has the length and the characters of a topic. What is the word for it in the error.
+// CheckText returns an error unless text has the length and the characters that a topic may have.
+// It is for other names, such as those of subscriptions. What names the text in the error.
 func CheckText(what, text string) error {
 	switch {
 	case text == "":
@@ -104,7 +103,7 @@ func CheckText(what, text string) error {
 	return nil
 }
 
-// Quote writes the beginning of a text in one line.
+// Quote returns the start of a text as a quoted single line, for error messages.
 func Quote(text string) string {
 	const most = 60
 	if len(text) <= most {
@@ -118,9 +117,9 @@ func isWildcard(token string) bool { return token == anyToken || token == restTo
 // IsCluster reports whether a topic is one of the cluster's own.
 func IsCluster(topic string) bool { return strings.HasPrefix(topic, clusterPrefix) }
 
-// Fold returns the form in which topics are compared: two have the same if and only if
-// strings.EqualFold says that they are equal. It may be longer than the topic, by a half. There is
-// no allocation when topic has this form already.
+// Fold returns the case-folded form in which topics are compared: two topics have the same one if
+// and only if strings.EqualFold says that they are equal. It may be up to half as long again as the
+// topic. Fold does not allocate if the topic is already folded.
 func Fold(topic string) string {
 	for i := range len(topic) {
 		if c := topic[i]; c >= utf8.RuneSelf || 'A' <= c && c <= 'Z' {
@@ -130,9 +129,9 @@ func Fold(topic string) string {
 	return topic
 }
 
-// foldRune returns one rune for all that differ by case only. By way of the upper case also those
-// are one that have the same there, as the two small sigmas. The dotted I and the dotless i have no
-// counterpart in Unicode's folding, but change case to a plain one.
+// foldRune maps all runes that differ only by case to one. Going through the upper case also unites
+// those that share it, such as the two small sigmas. The dotted I and the dotless i are exceptions:
+// Unicode does not fold them, although their other case is a plain letter.
 func foldRune(r rune) rune {
 	if r == 'İ' || r == 'ı' {
 		return r
@@ -150,8 +149,8 @@ const (
 	Expression Kind = "r:" // topics that match a regular expression
 )
 
-// Pattern is what a subscription is for: a topic, topics by wildcards, or by a regular expression.
-// The zero value matches nothing. Patterns are compared by their String.
+// Pattern selects topics: by name, by wildcards, or by a regular expression. The zero value matches
+// nothing. Compare patterns by their String.
 type Pattern struct {
 	_    [0]func() // one expression may be compiled twice, so == would lie
 	text string    // as String returns it
@@ -182,7 +181,7 @@ func Parse(s string) (Pattern, error) {
 	return Pattern{text: string(kind) + Fold(s)}, nil
 }
 
-// cutToken returns the first token of a topic, and what is behind it if there is more.
+// cutToken returns the first token of a topic, and the rest if there is more.
 func cutToken(s string) (token, rest string, more bool) {
 	if i := strings.IndexByte(s, separator); i >= 0 {
 		return s[:i], s[i+1:], true

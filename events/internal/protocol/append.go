@@ -24,6 +24,7 @@ func AppendNewEvent(b []byte, id, key string, s python.Serializer, message any) 
 	return varint.AppendBytes(varint.AppendBytes(varint.AppendBytes(b, id), key), data), nil
 }
 
+// CheckAppend returns an error if events, encoded in size bytes, exceed [MaxAppendBytes].
 func CheckAppend[T any](events []T, size int) error {
 	if size += EventOverhead * len(events); size > MaxAppendBytes {
 		return fmt.Errorf("%d events of %d bytes: want at most %d together", len(events), size, MaxAppendBytes)
@@ -31,7 +32,7 @@ func CheckAppend[T any](events []T, size int) error {
 	return nil
 }
 
-// AppendData encodes a message as the log has it.
+// AppendData encodes a message as the log stores it: the serializer's id, then the value.
 func AppendData(b []byte, s python.Serializer, message any) ([]byte, error) {
 	start := len(b)
 	b, err := s.AppendValue(append(b, s.ID()), message)
@@ -44,7 +45,7 @@ func AppendData(b []byte, s python.Serializer, message any) ([]byte, error) {
 	return b, nil
 }
 
-// ParseNewEvents reads what appendNewEvents wrote. The data are parts of b.
+// ParseNewEvents decodes and validates what [AppendNewEvent] wrote. The data alias b.
 func ParseNewEvents(b []byte) (events []fsm.NewEvent, err error) {
 	r := varint.NewReader(b, ErrMalformed)
 	for r.More() {

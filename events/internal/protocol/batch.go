@@ -9,16 +9,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// A batch is what a client reads from its stream:
+// A batch is the reply to read_stream:
 //
 //	1 byte   batchVersion
-//	1 byte   batchStatus
+//	1 byte   BatchStatus
 //	uvarint  events lost before these, as far as the node knows
 //	string   why the stream ended, empty while it goes on
 //	         runs
 //
-// A run is events that have all in common but their messages, and whose numbers follow each other,
-// as those of one call mostly do:
+// A run holds events that differ only in their messages and have consecutive sequence numbers, as
+// those of one call mostly do:
 //
 //	16 bytes publisher
 //	uvarint  sequence of the first
@@ -29,34 +29,36 @@ import (
 //	         messages, each of them: uvarint length, bytes
 const batchVersion = 1
 
-// BatchStatus says how a stream goes on.
+// BatchStatus says whether a stream continues.
 type BatchStatus uint8
 
 const (
 	StreamOpen   BatchStatus = 0
-	StreamGone   BatchStatus = 1 // the node does not have it, or ends: subscribe anew, elsewhere
-	StreamCut    BatchStatus = 2 // ended by the policy Disconnect
-	MaxEndReason             = 200
+	StreamGone   BatchStatus = 1   // the node does not know it, or is shutting down: subscribe again elsewhere
+	StreamCut    BatchStatus = 2   // ended by the policy Disconnect
+	MaxEndReason             = 200 // bytes
 )
 
+// AppendBatchHeader encodes the part of a batch that precedes its runs.
 func AppendBatchHeader(b []byte, status BatchStatus, lost uint64, reason string) []byte {
 	b = append(b, batchVersion, byte(status))
 	b = binary.AppendUvarint(b, lost)
 	return varint.AppendBytes(b, reason[:min(len(reason), MaxEndReason)])
 }
 
-// Batch is a batch whose events are still to be read.
+// Batch decodes the events of a batch one at a time.
 type Batch struct {
 	Status BatchStatus
 	Lost   uint64
 	Reason string
 
 	runs []byte
-	at   int    // where in runs the next message or run begins
-	Left uint64 // messages of the current run that are still to be read
+	at   int    // position in runs of the next message or run
+	Left uint64 // unread messages of the current run
 	Head Event  // the next event of the current run, without its message
 }
 
+// ParseBatch decodes the header of a batch. The result aliases b.
 func ParseBatch(b []byte) (Batch, error) {
 	r := varint.NewReader(b, ErrMalformed)
 	if v := r.Byte(); v != batchVersion && r.Err() == nil {
@@ -70,8 +72,8 @@ func ParseBatch(b []byte) (Batch, error) {
 // IsEmpty reports whether all events of the batch have been read.
 func (b *Batch) IsEmpty() bool { return b.at == len(b.runs) }
 
-// Next returns the next event. Its payload is a part of the bytes that were parsed. After an error
-// the batch is empty.
+// Next returns the next event, whose payload aliases the parsed bytes. After an error the batch is
+// empty.
 func (b *Batch) Next() (e Event, err error) {
 	if b.Left == 0 {
 		if err := b.NextRun(); err != nil {
@@ -98,8 +100,8 @@ func (b *Batch) NextMessage() []byte {
 	return message
 }
 
-// CutMessage returns the message that begins, with its length, at b[at], and where it ends; nil if
-// it is not whole or too long.
+// CutMessage returns the length-prefixed message at b[at], and the position after it. The message
+// is nil if it is truncated or too long.
 func CutMessage(b []byte, at int) (message []byte, end int) {
 	var n uint64
 	var width int
@@ -116,12 +118,12 @@ func CutMessage(b []byte, at int) (message []byte, end int) {
 	return b[start:end:end], end
 }
 
-// NextRun reads the head of the next run.
+// NextRun decodes the head of the next run into Head and Left.
 func (b *Batch) NextRun() error {
 	r := varint.NewReader(b.runs[b.at:], ErrMalformed)
 	e := Event{Publisher: ReadPublisher(r), Sequence: r.Uint()}
 	e.Time = time.Unix(0, r.Int())
-	if raw := r.BytesMax(topic.MaxBytes); string(raw) == b.Head.Topic { // saves the memory of a copy
+	if raw := r.BytesMax(topic.MaxBytes); string(raw) == b.Head.Topic { // saves an allocation
 		e.Topic = b.Head.Topic
 	} else {
 		e.Topic = string(raw)

@@ -8,17 +8,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// codeAttribute and numberAttribute of an exception have the code and the number of the
-// [fsm.Result] that it stands for.
+// The attributes of an exception that carry the Code and the Number of an [fsm.Result], and the
+// codes that no command returns.
 const (
 	CodeAttribute   = "code"
 	NumberAttribute = "number"
 
-	CodeOtherCluster = -1 // a code for [ErrOtherCluster], which no command gets
-	CodeOutOfRange   = -2 // the same for [ErrOffsetOutOfRange]
+	CodeOtherCluster = -1 // the reader expects another cluster id
+	CodeOutOfRange   = -2 // the offset is beyond the end of the topic
 )
 
-// Refusal returns the exception for a command about a topic that did not run, or nil.
+// Refusal returns the exception for a command that the state machine rejected, or nil if it
+// succeeded. Name is the topic.
 func Refusal(name string, r fsm.Result) error {
 	var text string
 	switch r.Code {
@@ -44,7 +45,7 @@ func Refusal(name string, r fsm.Result) error {
 	return e
 }
 
-// CheckOffset refuses a higher offset than that of a topic's next event.
+// CheckOffset rejects an offset beyond that of a topic's next event.
 func CheckOffset(name string, offset, last uint64) error {
 	if offset <= last+1 {
 		return nil
@@ -52,6 +53,7 @@ func CheckOffset(name string, offset, last uint64) error {
 	return BeyondEnd(name, offset, last)
 }
 
+// BeyondEnd returns the exception with [CodeOutOfRange].
 func BeyondEnd(name string, offset, last uint64) error {
 	e := python.ValueError.New("topic %s: offset %d is beyond the end: the next event will have %d", topic.Quote(name), offset, last+1)
 	e.Attributes = map[string]any{CodeAttribute: int64(CodeOutOfRange), NumberAttribute: int64(last)}

@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// PublisherID identifies whoever numbered an event: a [Client], or a node on behalf of a publisher
-// that does not number its events.
+// PublisherID identifies who assigned an event's sequence number: a client, or a node on behalf of
+// a publisher that assigns none.
 type PublisherID [16]byte
 
 // Event is an event as streams and links between nodes carry it.
@@ -25,8 +25,7 @@ type Event struct {
 	Payload    []byte // the encoded message; shared with other events, never modified
 }
 
-// Message returns the message as the value that core decodes: int64, string, map[string]any and so
-// on.
+// Message decodes the payload.
 func (e *Event) Message() (any, error) {
 	s, ok := python.SerializerByID(e.Serializer)
 	if !ok {
@@ -39,7 +38,7 @@ func (e *Event) Message() (any, error) {
 	return v, nil
 }
 
-// An event on the wire, between clients and nodes and among nodes:
+// Append encodes the event as clients publish it and nodes forward it:
 //
 //	16 bytes  publisher
 //	uvarint   sequence
@@ -51,7 +50,7 @@ func (e *Event) Append(b []byte) []byte {
 	return varint.AppendBytes(e.AppendHead(b), e.Payload)
 }
 
-// AppendHead is append up to the message.
+// AppendHead encodes the fields that precede the message.
 func (e *Event) AppendHead(b []byte) []byte {
 	b = append(b, e.Publisher[:]...)
 	b = binary.AppendUvarint(b, e.Sequence)
@@ -59,7 +58,7 @@ func (e *Event) AppendHead(b []byte) []byte {
 	return append(varint.AppendBytes(b, e.Topic), e.Serializer)
 }
 
-// PutUvarint fills b with n, which has room in it. The last bytes are zero if n needs fewer.
+// PutUvarint writes n, which must fit, as a uvarint that is padded to exactly len(b) bytes.
 func PutUvarint(b []byte, n uint64) {
 	for i := range b {
 		b[i] = byte(n) | 0x80
@@ -68,15 +67,16 @@ func PutUvarint(b []byte, n uint64) {
 	b[len(b)-1] &^= 0x80
 }
 
-// ErrMalformed is bytes that are no event, or no batch.
+// ErrMalformed reports bytes that do not follow the encoding.
 var ErrMalformed = errors.New("events: malformed message")
 
+// ReadPublisher decodes a publisher id.
 func ReadPublisher(r *varint.Reader) (id PublisherID) {
 	copy(id[:], r.Take(len(id)))
 	return id
 }
 
-// ReadEvent reads what append wrote; the payload is a part of what is read.
+// ReadEvent decodes what [Event.Append] wrote. The payload aliases the input.
 func ReadEvent(r *varint.Reader) Event {
 	e := Event{Publisher: ReadPublisher(r), Sequence: r.Uint()}
 	e.Time = time.Unix(0, r.Int())

@@ -34,7 +34,7 @@ func ParsePolicy(s string) (Policy, error) {
 	return "", fmt.Errorf("policy %q: want drop-oldest, drop-new, block or disconnect", s)
 }
 
-// CheckQueue returns the capacity to use; zero means DefaultQueue.
+// CheckQueue validates the capacity of a queue, and returns [DefaultQueue] for zero.
 func CheckQueue(n int) (int, error) {
 	switch {
 	case n == 0:

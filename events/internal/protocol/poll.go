@@ -2,22 +2,22 @@ package protocol
 
 import "github.com/pyro-cluster/pyro-cluster/internal/varint"
 
-// NextStatus begins the answer of next_events.
+// NextStatus is the first byte of the reply to next_events.
 type NextStatus byte
 
 const (
 	NextOpen NextStatus = 0
-	NextGone NextStatus = 1 // the node does not have the subscriber, or does not lead: open the subscription anew
+	NextGone NextStatus = 1 // the node does not know the subscriber, or is not the leader: subscribe again
 )
 
-// Note is what a subscriber learns of a [delivery] besides the event.
+// Note carries what a subscriber learns about a delivery besides the event.
 type Note struct {
 	Offset  uint64
-	Lost    uint64
-	Confirm bool
+	Lost    uint64 // events that the topic dropped before this one
+	Confirm bool   // the subscriber must send the receipt before its program gets the event
 }
 
-// AppendNotes encodes what precedes the events in an answer to a subscriber that sends receipts:
+// AppendNotes encodes what precedes the events in a reply to a subscriber that sends receipts:
 //
 //	1 byte   1 if another subscriber waits for events
 //	uvarint  count of notes, each of them: uvarint offset, uvarint lost, 1 byte confirm
@@ -29,7 +29,7 @@ func AppendNotes(b []byte, contended bool, notes []Note) []byte {
 	return b
 }
 
-// ParseNotes reads what appendNotes wrote. The notes are by offset.
+// ParseNotes decodes what [AppendNotes] wrote. The map is keyed by offset.
 func ParseNotes(r *varint.Reader) (contended bool, notes map[uint64]Note) {
 	contended, notes = r.Bool(), map[uint64]Note{}
 	for n := r.Uint(); n > 0 && r.Err() == nil; n-- {

@@ -12,19 +12,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// Submission is an event as a publisher gives it.
+// Submission is an event as a publisher sends it.
 type Submission struct {
 	Topic      string
 	Serializer uint8
 	Payload    []byte
 }
 
-// messageLengthBytes is how many bytes the length of a message has whose length is not known before
-// it is encoded. It is a uvarint, whose last bytes are zero if it has more than it needs.
+// messageLengthBytes is the space reserved for the length of a message before it is encoded. See
+// [PutUvarint].
 const messageLengthBytes = 3
 
-// AppendSubmission encodes an event whose publisher, number and time the node fills in; nothing on
-// error.
+// AppendSubmission encodes one event of publish_events. The node fills in the publisher, sequence
+// number and time. On error, b is returned unchanged.
 func AppendSubmission(b []byte, topic string, s python.Serializer, message any) ([]byte, error) {
 	e := Event{Topic: topic, Serializer: s.ID(), Time: time.Unix(0, 0)}
 	if payload, ok := message.([]byte); ok && len(payload)+5 <= MaxEventBytes { // by far the cheapest
@@ -45,8 +45,7 @@ func AppendSubmission(b []byte, topic string, s python.Serializer, message any) 
 	return encoded, nil
 }
 
-// appendBin appends p as a message of msgpack, with its length, without the way through the
-// serializer.
+// appendBin appends p as a length-prefixed MessagePack bin value, bypassing the serializer.
 func appendBin(b, p []byte) []byte {
 	var head [5]byte
 	h := head[:0]
@@ -62,11 +61,11 @@ func appendBin(b, p []byte) []byte {
 	return append(append(b, h...), p...)
 }
 
-// ParseSubmissions takes apart what appendSubmission wrote. The payloads are parts of encoded.
+// ParseSubmissions decodes and validates what [AppendSubmission] wrote. The payloads alias encoded.
 func ParseSubmissions(encoded []byte) (events []Submission, err error) {
 	r := varint.NewReader(encoded, ErrMalformed)
 	var e Submission
-	var head []byte // of e; most events have the same as the one before
+	var head []byte // encoded head of e; most events repeat the previous one
 	for r.More() {
 		if len(events) == MaxPublishEvents {
 			return nil, python.ValueError.New("more than %d events", MaxPublishEvents)
@@ -90,7 +89,7 @@ func ParseSubmissions(encoded []byte) (events []Submission, err error) {
 	return events, nil
 }
 
-// parseSubmissionHead reads what stands before the message of an event.
+// parseSubmissionHead decodes the fields that precede the message.
 func parseSubmissionHead(r *varint.Reader) (Submission, error) {
 	ReadPublisher(r)
 	r.Uint()
@@ -105,22 +104,21 @@ func parseSubmissionHead(r *varint.Reader) (Submission, error) {
 	return e, topic.Check(e.Topic)
 }
 
-// kept is what became of the events that a call published to a durable topic, or to one that was
-// denied.
+// AppendResult is the outcome of a call's events for one topic that is durable, or that the ACL
+// denies.
 type AppendResult struct {
-	Topic string `pyro:"topic"` // as the state has it
+	Topic string `pyro:"topic"` // case-folded
 	Count int    `pyro:"count"` // events
-	// Code and Text are those of the [fsm.Result]: zero if the topic has the events.
+	// Code and Text come from the [fsm.Result]. They are zero if the events are committed.
 	Code fsm.Code `pyro:"code"`
 	Text string   `pyro:"text"`
-	// Unsure says that the node does not know. The publisher can ask any node again.
+	// Unsure means that the outcome is unknown. The publisher can confirm it at any node.
 	Unsure bool `pyro:"unsure"`
-	// Denied says why the publisher may not publish to the topic, which need not be a durable one
-	// then.
+	// Denied is the ACL's reason for denying the topic, which need not be durable.
 	Denied string `pyro:"denied"`
 }
 
-// Err returns why the topic did not take the events, or nil.
+// Err returns why the topic rejected the events, or nil.
 func (k *AppendResult) Err() error {
 	if k.Denied != "" {
 		return python.PermissionError.New("%s", k.Denied)
@@ -128,5 +126,5 @@ func (k *AppendResult) Err() error {
 	return Refusal(k.Topic, fsm.Result{Code: k.Code, Text: k.Text})
 }
 
-// isFine reports whether the topic has the events.
+// OK reports whether the events are committed.
 func (k *AppendResult) OK() bool { return k.Code == fsm.OK && !k.Unsure && k.Denied == "" }

@@ -1,12 +1,12 @@
 package protocol
 
-// PublisherSet remembers the last number of each publisher, of a bounded number of them. The zero
-// value is ready.
+// PublisherSet deduplicates events by the last sequence number of each publisher. It remembers a
+// bounded number of publishers. The zero value is ready.
 type PublisherSet struct {
-	current, previous map[PublisherID]*position // a publisher not heard of for a whole generation is forgotten
+	current, previous map[PublisherID]*position // two generations; a publisher that is idle for a whole one is forgotten
 
-	latest PublisherID // most events are of the same publisher as the one before
-	cached *position   // what was heard of latest; nil if there is none
+	latest PublisherID // most events have the same publisher as the previous one
+	cached *position   // the position of latest; nil if there is none
 }
 
 // maxPublishers is how many publishers a set remembers.
@@ -14,13 +14,15 @@ const maxPublishers = 16_384
 
 type position struct {
 	last uint64
-	via  string // the other node that the event came by; empty if it was published here
+	via  string // the node that forwarded the last event; empty if it was published here
 }
 
-// advanceVia remembers count events, numbered from first on, that came by another node, or by this
-// one if via is empty. The first late of them must not be delivered: they came before, or after a
-// later one. Gap says that the event before the rest came another way, and that there may have been
-// some between them, which were lost with a node that the publisher has left.
+// Advance records count events, with sequence numbers from first on. Via is the node that forwarded
+// them, or empty.
+//
+// The first late of them must not be delivered: they are duplicates, or were overtaken. Gap means
+// that the publisher has moved to another node and skipped sequence numbers, so the node that it
+// left may have lost events.
 func (p *PublisherSet) Advance(id PublisherID, first uint64, count int, via string) (late int, gap bool) {
 	if p.cached == nil || id != p.latest {
 		p.latest, p.cached = id, p.lookup(id)

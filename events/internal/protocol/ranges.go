@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// RangesOf returns numbers as ranges.
+// RangesOf sorts offsets in place, and returns them as ranges.
 func RangesOf(numbers []uint64) (ranges []fsm.Range) {
 	slices.Sort(numbers)
 	for _, n := range numbers {
@@ -21,7 +21,8 @@ func RangesOf(numbers []uint64) (ranges []fsm.Range) {
 	return ranges
 }
 
-// AppendRanges encodes ranges, each as two uvarints.
+// AppendRanges encodes each range as two uvarints. The result is never nil, which Python would see
+// as None.
 func AppendRanges(b []byte, ranges []fsm.Range) []byte {
 	if b == nil {
 		b = []byte{}
@@ -32,6 +33,7 @@ func AppendRanges(b []byte, ranges []fsm.Range) []byte {
 	return b
 }
 
+// ParseRanges decodes and validates what [AppendRanges] wrote.
 func ParseRanges(b []byte) (ranges []fsm.Range, err error) {
 	r := varint.NewReader(b, ErrMalformed)
 	for r.More() {
@@ -44,6 +46,7 @@ func ParseRanges(b []byte) (ranges []fsm.Range, err error) {
 	return ranges, r.Err()
 }
 
+// InRanges reports whether one of the sorted ranges contains an offset.
 func InRanges(sorted []fsm.Range, number uint64) bool {
 	return (&fsm.Cursor{Acked: sorted}).IsAcked(number)
 }
