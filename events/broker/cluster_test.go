@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -110,7 +111,9 @@ func (c *FakeCluster) Node(id string) *FakeNode {
 	return c.nodes[id]
 }
 
+// Lead moves the leadership to a node, once the effects of the previous move have settled.
 func (c *FakeCluster) Lead(id string) {
+	synctest.Wait()
 	for other, n := range c.nodes {
 		n.mu.Lock()
 		n.leads = other == id
@@ -141,13 +144,17 @@ func (c *FakeCluster) Await(what string, cond func() bool) {
 	awaitThat(c.t, what, cond)
 }
 
+// awaitThat polls cond, each time after all other goroutines have blocked. It thus never sees an
+// operation half done.
 func awaitThat(t *testing.T, what string, cond func() bool) {
 	t.Helper()
+	synctest.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	for tick := time.NewTicker(time.Millisecond); !cond(); {
 		select {
 		case <-tick.C:
+			synctest.Wait()
 		case <-ctx.Done():
 			t.Fatalf("%s: not within 20 s", what)
 		}
