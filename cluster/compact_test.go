@@ -18,10 +18,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
+// These tests do not run in parallel with others: they keep the disk busy for so long that elections
+// with short timeouts would not end.
+
 // Few entries with much in them are a reason for a snapshot, too, and fewer if no more follow.
 func TestSnapshotByBytes(t *testing.T) {
 	tier.Long(t)
-	t.Parallel()
 	eachStore(t, func(t *testing.T) {
 		for _, bytes := range []int{storage.SnapshotBytes + 1<<20, 4 << 20} {
 			taken := make(chan error, 100)
@@ -47,14 +49,15 @@ func TestSnapshotByBytes(t *testing.T) {
 
 // Events are no reason to write the whole state, until the log is large.
 func TestSnapshotWithEvents(t *testing.T) {
-	t.Parallel()
 	eachStore(t, func(t *testing.T) {
 		if storeFor(t, 0) == LogStoreBoltDB {
 			tier.Long(t) // bbolt writes large entries several times
 		}
 		n := newCluster(t, 1)[0]
 		apply(t, n, fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
-		text := strings.Repeat("x", 1<<20)
+		// An event that is in the log and not yet applied counts like any other entry.  So one must be
+		// smaller than what makes an idle node take a snapshot.
+		text := strings.Repeat("x", 256<<10)
 		write := func(bytes int) {
 			for range bytes / len(text) {
 				publish(t, n, "t", text)
@@ -80,7 +83,6 @@ func TestSnapshotWithEvents(t *testing.T) {
 // A file that is mostly free is made small when the node starts, with all that is in it.
 func TestLogShrinks(t *testing.T) {
 	tier.Long(t)
-	t.Parallel()
 	eachStore(t, func(t *testing.T) {
 		n := newCluster(t, 1)[0]
 		register(t, n, "a")
