@@ -17,6 +17,8 @@
 // each kind.  SEED=n begins with the same faults again, and -chaos.kinds selects some by name.  A new
 // kind of fault is a line in one of the lists.
 //
+// The seed also chooses the log stores of the nodes (chooseStores), and -chaos.store overrides it.
+//
 // Porcupine judges what clients saw of names and compare-and-set (model) together with the changes
 // of those names that watchers got (watchedModel), and what clients saw of leases and locks
 // (leaseModel).  Judges written by hand check that all watchers got the same, the order of changes

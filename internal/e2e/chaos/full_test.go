@@ -26,7 +26,11 @@ func TestFullDisk(t *testing.T) {
 	if err := connectMachines(); err != nil {
 		t.Fatal(err)
 	}
-	c := &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}
+	eachStore(t, testFullDisk)
+}
+
+func testFullDisk(t *testing.T, store string) {
+	c := useStore(&spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}, store)
 	disk := filepath.Join(c.Dir, "node1")
 	if err := errors.Join(os.Mkdir(disk, 0o700), syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=256m")); err != nil {
 		t.Fatal(err)

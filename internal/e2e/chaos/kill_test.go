@@ -54,9 +54,13 @@ func startCluster(t testing.TB) *spawn.Cluster {
 	return start(t, &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()})
 }
 
-// start starts three nodes of a cluster, which end with the test.
+// start starts three nodes of a cluster, which end with the test.  Unless the test has chosen their
+// log stores, a seed does; benchmarks get the default store.
 func start(t testing.TB, c *spawn.Cluster) *spawn.Cluster {
 	t.Helper()
+	if _, isTest := t.(*testing.T); c.NodeFlags == nil && (isTest || *forcedStore != "") {
+		chooseStores(t, c, newSeed())
+	}
 	c.Logs = t.ArtifactDir()
 	t.Cleanup(func() {
 		for i := range c.Size() {
@@ -277,9 +281,9 @@ type trial struct {
 // startTrial starts a cluster and clients, which end with the test.
 func startTrial(t *testing.T) *trial {
 	t.Helper()
-	seed := rand.Uint64()
+	seed := newSeed()
 	t.Logf("seed %d", seed)
-	return startClients(t, startCluster(t), seed)
+	return startClients(t, start(t, chooseStores(t, &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}, seed)), seed)
 }
 
 // startClients starts the clients of a cluster, which end with the test.

@@ -68,7 +68,11 @@ func TestPowerCutAfterKill(t *testing.T) {
 	if err := connectMachines(); err != nil {
 		t.Fatal(err)
 	}
-	c := &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}
+	eachStore(t, testPowerCutAfterKill)
+}
+
+func testPowerCutAfterKill(t *testing.T, store string) {
+	c := useStore(&spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}, store)
 	powercut := e2e.Build(t, "internal/testutil/powercut")
 	var disks []*disk
 	for i := range 3 {

@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	randomSeed     = flag.Uint64("chaos.seed", 0, "seed of the first world of TestRandomFaults; 0 takes one by chance")
+	randomSeed     = flag.Uint64("chaos.seed", 0, "seed of the first world of TestRandomFaults, and of the log stores; 0 takes one by chance")
 	randomMachines = flag.Bool("chaos.machines", false, "give each node of TestRandomFaults a machine of its own, and partition their network; see package machines")
 	randomProfile  = flag.String("chaos.profile", "lan", "time-outs of the nodes of TestRandomFaults; wan is for a machine that is busy with other things")
 	randomKinds    = flag.String("chaos.kinds", "", "regular expression that selects kinds of faults by name; empty selects all")
@@ -93,10 +93,7 @@ func strikeWorlds(t *testing.T, kinds []kind) {
 	for _, k := range kinds {
 		injected.add(k.name, 0)
 	}
-	seed := *randomSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	seed := newSeed()
 	program := e2e.Program(t)
 	end := time.Now().Add(*randomDuration)
 	for {
@@ -172,6 +169,7 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 		}
 	})
 	c := &spawn.Cluster{Program: program, Dir: t.TempDir(), Front: w.front, Profile: *randomProfile}
+	chooseStores(t, c, seed)
 	if !*randomMachines {
 		w.trial = startClients(t, start(t, c), seed)
 	} else {

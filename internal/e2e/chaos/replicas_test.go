@@ -270,10 +270,7 @@ var replicaFaults = []struct {
 // stopped.  No call fails, the history is linearizable, and each call ran once on every replica.
 func TestReplicas(t *testing.T) {
 	t.Parallel()
-	seed := *randomSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	seed := newSeed()
 	program := e2e.Program(t)
 	for end := time.Now().Add(*randomDuration); ; seed++ {
 		for name, opts := range map[string]sharedOptions{"all work": {SnapshotCalls: 200}, "one works": {Primary: true}} {
@@ -288,7 +285,7 @@ func TestReplicas(t *testing.T) {
 }
 
 func strikeReplicas(t *testing.T, program string, seed uint64, opts sharedOptions) {
-	w := &replicaWorld{Cluster: start(t, &spawn.Cluster{Program: program, Dir: t.TempDir(), Profile: *randomProfile}), t: t, opts: opts,
+	w := &replicaWorld{Cluster: start(t, chooseStores(t, &spawn.Cluster{Program: program, Dir: t.TempDir(), Profile: *randomProfile}, seed)), t: t, opts: opts,
 		random: rand.New(rand.NewPCG(seed, 0)), replicas: make([]*spawn.Process, 3), uris: make([]python.URI, 3)}
 	for _, address := range w.Addresses() {
 		l, err := link.Listen(link.Options{Listen: "127.0.0.1:0", Backend: address})

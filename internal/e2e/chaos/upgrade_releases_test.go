@@ -168,8 +168,16 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 // startUpgrade starts three nodes of an old program.
 func startUpgrade(t *testing.T, old, present string) *upgrade {
 	t.Helper()
+	c := chooseStores(t, &spawn.Cluster{Program: old, Dir: t.TempDir()}, newSeed())
+	storeFlags := c.NodeFlags
+	c.NodeFlags = func(i int) []string {
+		if c.Program != present {
+			return nil // a release has no such flag, and must read whichever store it finds
+		}
+		return storeFlags(i)
+	}
 	u := &upgrade{
-		Cluster: start(t, &spawn.Cluster{Program: old, Dir: t.TempDir()}),
+		Cluster: start(t, c),
 		present: present,
 		ledger:  ledger{gaps: newGaps(), names: map[string]python.URI{}},
 	}

@@ -3,6 +3,8 @@ package releases
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"syscall"
@@ -27,6 +29,40 @@ func TestDataDirectory(t *testing.T) {
 		f.run("ns", "lookup", "added")
 		f.compare("names", "state", "directory")
 		f.comparePrograms()
+	})
+}
+
+// The directory keeps its log store until the flag says otherwise, and has all its data after a
+// migration in either direction.  Each node is killed, so that a write-ahead log has entries.
+func TestLogStoreMigration(t *testing.T) {
+	forEachRelease(t, "names", func(f *fixture) {
+		stored := func() string { // the name that the releases know
+			var identity struct{ Log string }
+			text, err := os.ReadFile(f.path("data/node.json"))
+			must(f.T, errors.Join(err, json.Unmarshal(text, &identity)))
+			return identity.Log
+		}
+		for i, step := range []struct{ flag, want string }{
+			{"", stored()}, {"boltdb", "boltdb"}, {"", "boltdb"}, {"wal", "boltdb+journal"}, {"boltdb", "boltdb"},
+		} {
+			var flags []string
+			if step.flag != "" {
+				flags = []string{"--log-store", step.flag}
+			}
+			node := f.startNode("data", flags...)
+			if got := stored(); got != step.want {
+				f.Errorf("start %d with %q: got log store %q, want %q", i, flags, got, step.want)
+			}
+			f.compare("names", "state")
+			if i > 0 {
+				f.run("ns", "lookup", fmt.Sprint("added", i-1))
+			}
+			f.run("ns", "register", fmt.Sprint("added", i), "PYRO:today@localhost:1")
+			must(f.T, node.End(syscall.SIGKILL))
+			if _, notes, code := f.try("fsck", "data"); code != 0 || notes != "" {
+				f.Errorf("fsck after start %d: exit code %d: %s", i, code, notes)
+			}
+		}
 	})
 }
 
