@@ -34,7 +34,7 @@ func (c *countedContext) AfterFunc(f func()) func() bool {
 	return func() bool { c.watching--; return stop() }
 }
 
-func TestEndOfContext(t *testing.T) {
+func TestInterruptAtCancel(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name   string
@@ -84,7 +84,7 @@ func (c *lastDeadline) SetReadDeadline(t time.Time) error {
 }
 
 // The limit of a call is the deadline of its reads alone, and the caller's context is watched once.
-func TestLimit(t *testing.T) {
+func TestInterruptAtLazyDeadline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		conn := &lastDeadline{}

@@ -4,7 +4,7 @@ import "testing"
 
 // Names that share a place in the list of recent ones are told apart, however often they are looked
 // for.
-func TestFind(t *testing.T) {
+func TestMethodTable(t *testing.T) {
 	t.Parallel()
 	names := []string{"", "ab", "add", "cb", "ping"} // "ab" and "cb" have one place
 	if recentIndex("ab") != recentIndex("cb") {

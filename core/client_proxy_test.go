@@ -607,23 +607,30 @@ func (c *hookConn) Read(b []byte) (int, error) {
 // TestContextEndsConnect has a server that accepts and says nothing.
 func TestContextEndsConnect(t *testing.T) {
 	t.Parallel()
-	p := proxyFor(t, fakeServer(t, func(c *rawClient) { io.Copy(io.Discard, c.nc) }), ProxyOptions{})
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-	defer cancel()
-	err := p.Call(ctx, "m", nil)
-	if e, ok := errors.AsType[*TransportError](err); !ok || e.Written || e.Op != opHandshake || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v, want a deadline in the handshake, nothing written", err)
-	}
-	done := start(func() error { return p.Call(t.Context(), "m", nil) })
-	eventually(t, func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return len(p.open) > 0
+	synctest.Test(t, func(t *testing.T) {
+		silent := func(context.Context, string, string) (net.Conn, error) {
+			client, server := net.Pipe()
+			go io.Copy(io.Discard, server)
+			return client, nil
+		}
+		p := proxyFor(t, python.URI{Protocol: "PYRO", Object: "o", Host: "memory", Port: 1}, ProxyOptions{Dial: silent})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		err := p.Call(ctx, "m", nil)
+		if e, ok := errors.AsType[*TransportError](err); !ok || e.Written || e.Op != opHandshake || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want a deadline in the handshake, nothing written", err)
+		}
+		done := start(func() error { return p.Call(t.Context(), "m", nil) })
+		eventually(t, func() bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return len(p.open) > 0
+		})
+		p.Close()
+		if err := within(t, done); !errors.Is(err, ErrClosed) {
+			t.Errorf("Close during a connect: got %v, want %v", err, ErrClosed)
+		}
 	})
-	p.Close()
-	if err := within(t, done); !errors.Is(err, ErrClosed) {
-		t.Errorf("Close during a connect: got %v, want %v", err, ErrClosed)
-	}
 }
 
 // TestConnectTimeout has servers that take their time, in virtual time.

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
@@ -264,8 +265,13 @@ func TestLargeRequestOfImpatientCaller(t *testing.T) {
 
 	const n = 40 << 20 // more than sockets take
 	data := pattern(n, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	go func(m *muxConn, cancel func()) {
+		for !m.flushing.Load() && deadline.Sleep(t.Context(), time.Millisecond) {
+		}
+		cancel() // the write has begun
+	}(p.mux.Load(), cancel)
 	call := NewInvocation("fire") // though oneway, it is written before the call returns
 	call.Oneway()
 	call.Args.Bytes(data)

@@ -593,50 +593,52 @@ func TestMuxFull(t *testing.T) {
 // The caller's time travels with the call.
 func TestDeadlineTravels(t *testing.T) {
 	t.Parallel()
-	d := serve(t, DaemonOptions{})
-	type seen struct {
-		deadline time.Time
-		ok       bool
-	}
-	got := make(chan seen, 1)
-	uri, err := d.Register("clock", &expose.Servant{Class: "Clock", Methods: []expose.Method{
-		{Name: "deadline", Func: func(ctx context.Context, _ []any) (any, error) {
-			deadline, ok := ctx.Deadline()
-			got <- seen{deadline, ok}
-			return nil, ctx.Err()
-		}},
-		{Name: "wait", Func: func(ctx context.Context, _ []any) (any, error) {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}},
-	}}, expose.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := NewProxy(uri, ProxyOptions{})
-	defer p.Close()
-	if err := p.Call(t.Context(), "deadline", nil); err != nil {
-		t.Fatal(err)
-	}
-	if s := within(t, got); s.ok {
-		t.Errorf("without a deadline the method has %v", s.deadline)
-	}
-	want := time.Now().Add(time.Hour)
-	ctx, cancel := context.WithDeadline(t.Context(), want)
-	defer cancel()
-	if err := p.Call(ctx, "deadline", nil); err != nil {
-		t.Fatal(err)
-	}
-	if s := within(t, got); !s.ok || s.deadline.Before(want.Add(-time.Minute)) || s.deadline.After(want.Add(time.Minute)) {
-		t.Errorf("the method has %v, %t, want about %v", s.deadline, s.ok, want)
-	}
-	// A method that waits for its context ends with the caller's time, which is the same to the
-	// caller as no answer.
-	ctx, cancel = context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	if err := p.Call(ctx, "wait", nil); !errors.Is(err, context.DeadlineExceeded) || OutcomeOf(err) != CallUnknown {
-		t.Errorf("got %v, want deadline exceeded, outcome unknown", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, d, _ := serveInMemory(t, DaemonOptions{})
+		type seen struct {
+			deadline time.Time
+			ok       bool
+		}
+		got := make(chan seen, 1)
+		uri, err := d.Register("clock", &expose.Servant{Class: "Clock", Methods: []expose.Method{
+			{Name: "deadline", Func: func(ctx context.Context, _ []any) (any, error) {
+				deadline, ok := ctx.Deadline()
+				got <- seen{deadline, ok}
+				return nil, ctx.Err()
+			}},
+			{Name: "wait", Func: func(ctx context.Context, _ []any) (any, error) {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}},
+		}}, expose.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := proxyInMemory(t, d, uri, ProxyOptions{})
+		defer p.Close()
+		if err := p.Call(t.Context(), "deadline", nil); err != nil {
+			t.Fatal(err)
+		}
+		if s := within(t, got); s.ok {
+			t.Errorf("without a deadline the method has %v", s.deadline)
+		}
+		want := time.Now().Add(time.Hour)
+		ctx, cancel := context.WithDeadline(t.Context(), want)
+		defer cancel()
+		if err := p.Call(ctx, "deadline", nil); err != nil {
+			t.Fatal(err)
+		}
+		if s := within(t, got); !s.ok || s.deadline.Before(want.Add(-time.Minute)) || s.deadline.After(want.Add(time.Minute)) {
+			t.Errorf("the method has %v, %t, want about %v", s.deadline, s.ok, want)
+		}
+		// A method that waits for its context ends with the caller's time, which is the same to the
+		// caller as no answer.
+		ctx, cancel = context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		if err := p.Call(ctx, "wait", nil); !errors.Is(err, context.DeadlineExceeded) || OutcomeOf(err) != CallUnknown {
+			t.Errorf("got %v, want deadline exceeded, outcome unknown", err)
+		}
+	})
 }
 
 // What comes too late is not run.

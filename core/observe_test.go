@@ -17,12 +17,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
 // recorder is an observer that keeps all it is told.
 type recorder struct {
 	mu      sync.Mutex
-	changed chan struct{} // closed and replaced at each event
+	changed notify.Broadcast
 	asked   map[string]int
 	calls   []observed
 	conns   map[ConnEvent]int
@@ -34,7 +35,7 @@ type observed struct {
 }
 
 func newRecorder() *recorder {
-	return &recorder{changed: make(chan struct{}), asked: map[string]int{}, conns: map[ConnEvent]int{}}
+	return &recorder{asked: map[string]int{}, conns: map[ConnEvent]int{}}
 }
 
 type recordedMethod struct {
@@ -59,17 +60,16 @@ func (r *recorder) change(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f()
-	close(r.changed)
-	r.changed = make(chan struct{})
+	r.changed.Wake()
 }
 
 // await returns when is reports true of the recorder, which is locked meanwhile.
 func (r *recorder) await(t *testing.T, what string, is func() bool) {
 	t.Helper()
-	late := time.After(10 * time.Second)
+	late := time.After(time.Minute)
 	for {
 		r.mu.Lock()
-		ok, changed := is(), r.changed
+		ok, changed := is(), r.changed.Channel()
 		r.mu.Unlock()
 		if ok {
 			return

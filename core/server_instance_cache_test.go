@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -247,19 +248,21 @@ func TestCallFailed(t *testing.T) {
 // A method that gives up with its caller is no exception, also with annotations.
 func TestDeadlineWithAnnotations(t *testing.T) {
 	t.Parallel()
-	d := serve(t, DaemonOptions{ReplyAnnotations: func(context.Context) Annotations { return Annotations{"ABCD": []byte("x")} }})
-	uri, err := d.Register("o", &expose.Servant{Methods: []expose.Method{
-		{Name: "slow", Func: func(ctx context.Context, _ []any) (any, error) { <-ctx.Done(); return nil, ctx.Err() }},
-	}}, expose.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := NewProxy(uri, ProxyOptions{})
-	defer p.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	err = p.Call(ctx, "slow", nil)
-	if _, remote := errors.AsType[*python.Exception](err); remote || !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v, want DeadlineExceeded", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		_, d, _ := serveInMemory(t, DaemonOptions{ReplyAnnotations: func(context.Context) Annotations { return Annotations{"ABCD": []byte("x")} }})
+		uri, err := d.Register("o", &expose.Servant{Methods: []expose.Method{
+			{Name: "slow", Func: func(ctx context.Context, _ []any) (any, error) { <-ctx.Done(); return nil, ctx.Err() }},
+		}}, expose.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := proxyInMemory(t, d, uri, ProxyOptions{})
+		defer p.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		err = p.Call(ctx, "slow", nil)
+		if _, remote := errors.AsType[*python.Exception](err); remote || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want DeadlineExceeded", err)
+		}
+	})
 }

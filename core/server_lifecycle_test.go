@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -29,62 +30,64 @@ func start(f func() error) <-chan error {
 // spec: O20
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	d, err := Listen("127.0.0.1:0", DaemonOptions{DrainTimeout: 500 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := newAccount()
-	uri, err := d.Register("account", a, accountOptions())
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := start(func() error { return d.Serve(t.Context()) })
-	idle := connectRaw(t, d, "account")
-	late := connectRaw(t, d, "account")
-	running := connectRaw(t, d, "account")
-	invoke := wire.Header{Type: wire.MsgInvoke, Serializer: 4, Seq: 1}
-	block := running.request(python.Request{Object: "account", Method: "block", Args: []any{"running"}, Kwargs: noKwargs})
-	deposit := late.request(python.Request{Object: "account", Method: "deposit", Args: []any{"late", 1}, Kwargs: noKwargs})
-	running.send(invoke, nil, block)
-	within(t, a.entered)
-	stopped := start(func() error { return d.Shutdown(t.Context()) })
-	eventually(t, d.ln.IsClosed)
-
-	// A request on its way is answered: the method did not run.
-	refused := func(c *rawClient) {
-		t.Helper()
-		c.send(invoke, nil, deposit)
-		m := c.receive()
-		e, ok := c.parse(m).(*python.Exception)
-		if _, notExecuted := m.Annotation(wire.AnnotationNotExecuted); !ok || e.Class != python.ConnectionClosedError || !notExecuted {
-			t.Errorf("call while draining: got %v, PCNX %v, want ConnectionClosedError and PCNX", c.parse(m), notExecuted)
+	synctest.Test(t, func(t *testing.T) {
+		d, err := NewDaemon(newPipeListener(), DaemonOptions{DrainTimeout: 500 * time.Millisecond})
+		if err != nil {
+			t.Fatal(err)
 		}
-		c.expectClosed()
-	}
-	refused(late)
-	idle.expectClosed() // DrainTimeout is over
-	if err := NewProxy(uri, ProxyOptions{}).Ping(t.Context()); err == nil {
-		t.Error("a new client was let in")
-	}
-	select {
-	case err := <-stopped:
-		t.Fatalf("Shutdown returned %v while a call was running", err)
-	default:
-	}
-	close(a.release)
-	if m := running.receive(); running.parse(m) != "running" {
-		t.Errorf("the running call: got %v", running.parse(m))
-	}
-	refused(running) // its client has its own time to notice
-	if err := within(t, stopped); err != nil {
-		t.Errorf("Shutdown: %v", err)
-	}
-	if err := within(t, served); err != nil {
-		t.Errorf("Serve: %v", err)
-	}
-	if a.balance["late"] != 0 {
-		t.Error("the call answered as not executed was executed")
-	}
+		a := newAccount()
+		uri, err := d.Register("account", a, accountOptions())
+		if err != nil {
+			t.Fatal(err)
+		}
+		served := start(func() error { return d.Serve(t.Context()) })
+		idle := connectRaw(t, d, "account")
+		late := connectRaw(t, d, "account")
+		running := connectRaw(t, d, "account")
+		invoke := wire.Header{Type: wire.MsgInvoke, Serializer: 4, Seq: 1}
+		block := running.request(python.Request{Object: "account", Method: "block", Args: []any{"running"}, Kwargs: noKwargs})
+		deposit := late.request(python.Request{Object: "account", Method: "deposit", Args: []any{"late", 1}, Kwargs: noKwargs})
+		running.send(invoke, nil, block)
+		within(t, a.entered)
+		stopped := start(func() error { return d.Shutdown(t.Context()) })
+		eventually(t, d.ln.IsClosed)
+
+		// A request on its way is answered: the method did not run.
+		refused := func(c *rawClient) {
+			t.Helper()
+			c.send(invoke, nil, deposit)
+			m := c.receive()
+			e, ok := c.parse(m).(*python.Exception)
+			if _, notExecuted := m.Annotation(wire.AnnotationNotExecuted); !ok || e.Class != python.ConnectionClosedError || !notExecuted {
+				t.Errorf("call while draining: got %v, PCNX %v, want ConnectionClosedError and PCNX", c.parse(m), notExecuted)
+			}
+			c.expectClosed()
+		}
+		refused(late)
+		idle.expectClosed() // DrainTimeout is over
+		if err := proxyInMemory(t, d, uri, ProxyOptions{}).Ping(t.Context()); err == nil {
+			t.Error("a new client was let in")
+		}
+		select {
+		case err := <-stopped:
+			t.Fatalf("Shutdown returned %v while a call was running", err)
+		default:
+		}
+		close(a.release)
+		if m := running.receive(); running.parse(m) != "running" {
+			t.Errorf("the running call: got %v", running.parse(m))
+		}
+		refused(running) // its client has its own time to notice
+		if err := within(t, stopped); err != nil {
+			t.Errorf("Shutdown: %v", err)
+		}
+		if err := within(t, served); err != nil {
+			t.Errorf("Serve: %v", err)
+		}
+		if a.balance["late"] != 0 {
+			t.Error("the call answered as not executed was executed")
+		}
+	})
 }
 
 // TestFirstCallWhileDraining has a stock client that has connected for a call when the daemon

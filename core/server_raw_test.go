@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -27,7 +28,11 @@ type rawClient struct {
 
 func dialRaw(t testing.TB, d *Daemon) *rawClient {
 	t.Helper()
-	nc, err := net.Dial("tcp", d.Addr().String())
+	connect := new(net.Dialer).DialContext
+	if ln, ok := d.ln.Listener.(*pipeListener); ok {
+		connect = ln.dial
+	}
+	nc, err := connect(t.Context(), "tcp", d.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -583,37 +588,41 @@ func TestMaxConnections(t *testing.T) {
 
 func TestHandshakeTimeout(t *testing.T) {
 	t.Parallel()
-	_, d, _ := serveAccount(t, DaemonOptions{HandshakeTimeout: 20 * time.Millisecond}, ProxyOptions{})
-	silent := dialRaw(t, d)
-	silent.expectClosed()
-	slow := dialRaw(t, d)
-	slow.sendBytes(connectFrame(t)[:50])
-	slow.expectClosed()
-	c := connectRaw(t, d, "account")
-	dialRaw(t, d).expectClosed() // one that came later timed out
-	c.expectOpen()               // the deadline was that of the handshake alone
+	synctest.Test(t, func(t *testing.T) {
+		_, d, _ := serveInMemory(t, DaemonOptions{HandshakeTimeout: 20 * time.Millisecond})
+		silent := dialRaw(t, d)
+		silent.expectClosed()
+		slow := dialRaw(t, d)
+		slow.sendBytes(connectFrame(t)[:50])
+		slow.expectClosed()
+		c := connectRaw(t, d, "account")
+		dialRaw(t, d).expectClosed() // one that came later timed out
+		c.expectOpen()               // the deadline was that of the handshake alone
 
-	_, _, p := serveAccount(t, DaemonOptions{
-		HandshakeTimeout:  20 * time.Millisecond,
-		ValidateHandshake: func(ctx context.Context, _ any) (any, error) { <-ctx.Done(); return "hello", nil },
-	}, ProxyOptions{})
-	if err := p.Ping(t.Context()); err == nil || !strings.Contains(err.Error(), "not accepted within 20ms") {
-		t.Errorf("a check that takes too long: got %v", err)
-	}
+		_, _, p := serveInMemory(t, DaemonOptions{
+			HandshakeTimeout:  20 * time.Millisecond,
+			ValidateHandshake: func(ctx context.Context, _ any) (any, error) { <-ctx.Done(); return "hello", nil },
+		})
+		if err := p.Ping(t.Context()); err == nil || !strings.Contains(err.Error(), "not accepted within 20ms") {
+			t.Errorf("a check that takes too long: got %v", err)
+		}
+	})
 }
 
 func TestIdleTimeout(t *testing.T) {
 	t.Parallel()
-	account, d, _ := serveAccount(t, DaemonOptions{IdleTimeout: 30 * time.Millisecond}, ProxyOptions{})
-	busy := connectRaw(t, d, "account")
-	busy.send(wire.Header{Type: wire.MsgInvoke, Serializer: 4, Seq: 1}, nil, busy.request(python.Request{Object: "account", Method: "block", Args: []any{"x"}, Kwargs: noKwargs}))
-	within(t, account.entered)
-	connectRaw(t, d, "account").expectClosed() // takes longer than the busy one has been busy
-	close(account.release)
-	if m := busy.receive(); busy.parse(m) != "x" {
-		t.Errorf("a call longer than the idle timeout: got %v", busy.parse(m))
-	}
-	busy.expectClosed()
+	synctest.Test(t, func(t *testing.T) {
+		account, d, _ := serveInMemory(t, DaemonOptions{IdleTimeout: 30 * time.Millisecond})
+		busy := connectRaw(t, d, "account")
+		busy.send(wire.Header{Type: wire.MsgInvoke, Serializer: 4, Seq: 1}, nil, busy.request(python.Request{Object: "account", Method: "block", Args: []any{"x"}, Kwargs: noKwargs}))
+		within(t, account.entered)
+		connectRaw(t, d, "account").expectClosed() // takes longer than the busy one has been busy
+		close(account.release)
+		if m := busy.receive(); busy.parse(m) != "x" {
+			t.Errorf("a call longer than the idle timeout: got %v", busy.parse(m))
+		}
+		busy.expectClosed()
+	})
 }
 
 // TestValidateHandshake has both sides judge the other one's part of the handshake.

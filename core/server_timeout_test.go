@@ -22,6 +22,29 @@ func newPipeListener() *pipeListener {
 	return &pipeListener{conns: make(chan net.Conn), done: make(chan struct{})}
 }
 
+// serveInMemory is serveAccount for a synctest bubble.  dialRaw reaches the daemon too.
+func serveInMemory(t *testing.T, opts DaemonOptions) (*account, *Daemon, *Proxy) {
+	t.Helper()
+	ln := newPipeListener()
+	d, err := NewDaemon(ln, opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, d)
+	a := newAccount()
+	uri, err := d.Register("account", a, accountOptions())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a, d, proxyInMemory(t, d, uri, ProxyOptions{})
+}
+
+// proxyInMemory returns a proxy for an object of a daemon with a pipeListener.
+func proxyInMemory(t *testing.T, d *Daemon, uri python.URI, opts ProxyOptions) *Proxy {
+	opts.Dial = d.ln.Listener.(*pipeListener).dial
+	return proxyFor(t, uri, opts)
+}
+
 func (l *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case nc := <-l.conns:

@@ -8,7 +8,7 @@ import (
 )
 
 // A method that is not long any more is run by the goroutine that reads requests again.
-func TestPace(t *testing.T) {
+func TestMethodSpeed(t *testing.T) {
 	t.Parallel()
 	p := newMethodSpeed(true)
 	if p.isShort() || !newMethodSpeed(false).isShort() {

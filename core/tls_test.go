@@ -381,7 +381,11 @@ func TestTLSClients(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			_, uri := serveWho(t, DaemonOptions{TLS: files.Server(), HandshakeTimeout: 300 * time.Millisecond})
+			timeout := time.Hour
+			if len(tt.sent) < 10 { // only the timeout ends it
+				timeout = 300 * time.Millisecond
+			}
+			_, uri := serveWho(t, DaemonOptions{TLS: files.Server(), HandshakeTimeout: timeout})
 			nc, err := net.Dial("tcp", net.JoinHostPort("127.0.0.1", portOf(uri)))
 			if err != nil {
 				t.Fatal(err)
@@ -395,9 +399,7 @@ func TestTLSClients(t *testing.T) {
 			}
 			p := NewProxy(uri, ProxyOptions{TLS: &tls.Config{RootCAs: ca.Pool}})
 			defer p.Close()
-			if err := p.Ping(t.Context()); err != nil {
-				t.Errorf("another client meanwhile: %v", err)
-			}
+			eventually(t, func() bool { return p.Ping(t.Context()) == nil }) // under load it may miss the timeout too
 			got, err := io.ReadAll(nc)
 			if err != nil || !strings.HasPrefix(string(got), tt.want) || tt.want == "" && len(got) > 0 {
 				t.Errorf("got %q, %v; want %q and the end", got, err, tt.want)

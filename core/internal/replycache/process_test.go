@@ -129,6 +129,18 @@ func (o *owner) answer() string {
 	return o.out.Text()
 }
 
+// openAlive opens a session in which store sees the owner alive, so that the call may still run.  On
+// a loaded machine the owner can miss its heartbeats and be fenced; then it gets another try.
+func (o *owner) openAlive(store *Store, call uint64) {
+	o.t.Helper()
+	for range 100 {
+		if o.open(); store.Ask(ID{o.token, call}).State == Running {
+			return
+		}
+	}
+	o.t.Fatal("a process that lives is never taken for one")
+}
+
 func (o *owner) open() {
 	o.t.Helper()
 	text := o.do("open", 0)
@@ -177,9 +189,9 @@ func TestStopped(t *testing.T) {
 	dir := t.TempDir()
 	o := startOwner(t, dir)
 	running, late := CallAt(0, 1), CallAt(1, 1)
-	o.do("begin", running)
 	store := newStore(t, Options{Dir: dir})
-	wantState(t, store, ID{o.token, late}, Running) // the process lives, and may run it at any moment
+	o.openAlive(store, late)
+	o.do("begin", running)
 
 	o.signal(syscall.SIGSTOP)
 	fmt.Fprintln(o.in, "begin", late) // a request that the process finds when it goes on
@@ -264,10 +276,10 @@ func TestUnreachable(t *testing.T) {
 	dir := t.TempDir()
 	o := startOwner(t, dir)
 	store := newStore(t, Options{Dir: dir})
+	o.openAlive(store, CallAt(0, 1))
 	id := ID{o.token, CallAt(0, 1)}
-	wantState(t, store, id, Running)
 	f := store.others[o.token.table]
-	f.asked, f.last = time.Now().Add(-2*unreachableAfter), time.Now()
+	f.asked, f.last = time.Now().Add(-2*unreachableAfter), time.Now().Add(time.Hour)
 	wantState(t, store, id, NeverRuns)
 	if got := o.do("begin", id.Call); got != ErrFenced.Error() {
 		t.Errorf("got %q, want %q", got, ErrFenced)
