@@ -88,9 +88,10 @@ func TestFaultExec(t *testing.T) {
 	do("start")
 	t.Cleanup(func() { do("KILL") })
 	rep, _ := runOf(t, config(t, func(s *Settings) {
-		s.Target, s.Callers, s.Rate, s.Duration = "PYRO:loadtest@"+net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), 16, "50", 5*time.Second
-		s.Settle, s.SLO = 100*time.Millisecond, "twice=0,lost=0"
-		s.Fault = []string{"pause:replica@200ms+300ms", "kill:replica@1s+300ms"}
+		s.Target, s.Callers, s.Rate, s.Duration = "PYRO:loadtest@"+net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), 16, "50", 15*time.Second
+		s.Settle, s.SLO = 2*time.Second, "twice=0,lost=0"
+		// Far apart, since on a busy machine a command may take seconds.
+		s.Fault = []string{"pause:replica@200ms+300ms", "kill:replica@5s+300ms"}
 		s.FaultExec = []string{steer + " {signal} {port}", "start=" + steer + " start {port}"}
 	}))
 	if !held(rep) || len(rep.Faults) != 2 || rep.Phases[len(rep.Phases)-1].Good == 0 {
