@@ -145,9 +145,9 @@ func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 	}
 	asking, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	reports, asks := make([]*report, len(sees)), question
+	reports, asks := make([]*report, len(sees)), reportRequest
 	if p.watch.read.isRecently() {
-		asks = urgentQuestion
+		asks = urgentReportRequest
 	}
 	var asked sync.WaitGroup
 	for i, h := range sees {
@@ -218,8 +218,8 @@ type report struct {
 // The messages that request a report.  The second one signals that a user has a page open, so that
 // the receiver polls more often too.
 const (
-	question       = "console report"
-	urgentQuestion = question + " now"
+	reportRequest       = "console report"
+	urgentReportRequest = reportRequest + " now"
 )
 
 // messageFunc is the type of cluster.Options.Message.
@@ -230,8 +230,8 @@ type messageFunc = func(ctx context.Context, from string, body []byte) ([]byte, 
 func (p *Page) Message(others messageFunc) messageFunc {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
 		switch string(body) {
-		case question:
-		case urgentQuestion:
+		case reportRequest:
+		case urgentReportRequest:
 			p.watch.markActive(&p.watch.asked)
 		default:
 			return others(ctx, from, body)
@@ -253,8 +253,8 @@ func (p *Page) facts() Facts {
 }
 
 // ask returns the report of another node.
-func ask(ctx context.Context, n Node, id, question string) (*report, error) {
-	body, err := n.Send(ctx, id, []byte(question))
+func ask(ctx context.Context, n Node, id, reportRequest string) (*report, error) {
+	body, err := n.Send(ctx, id, []byte(reportRequest))
 	if err != nil {
 		return nil, err
 	}

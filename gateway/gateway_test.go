@@ -130,7 +130,7 @@ func TestRemovedName(t *testing.T) {
 		t.Fatalf("got %d %s", status, body)
 	}
 	w.remove("http.shop")
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(testTimeout); ; {
 		status, body := w.get(t, "http.shop/items")
 		if status == http.StatusInternalServerError && strings.Contains(body, "unknown name: http.shop") {
 			return
@@ -154,7 +154,7 @@ func TestClientGoes(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, Options{})
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			resp := w.open(t, ctx, http.MethodGet, "http.shop/ticks", "", "Accept", "text/event-stream")
 			if _, err := io.ReadFull(resp.Body, make([]byte, 100)); err != nil {
@@ -164,7 +164,7 @@ func TestClientGoes(t *testing.T) {
 			go io.Copy(io.Discard, resp.Body)
 			select {
 			case <-w.shop.ended:
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Error("the method goes on")
 			}
 		})
@@ -202,7 +202,7 @@ func TestAuthorize(t *testing.T) {
 func TestMaxRequests(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, Options{MaxRequests: 1})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	resp := w.open(t, ctx, http.MethodGet, "http.shop/ticks", "", "Accept", "text/event-stream")
 	if status, body := w.get(t, "http.shop/items"); status != http.StatusServiceUnavailable || !strings.Contains(body, "1 requests are under way") {

@@ -24,8 +24,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// patience bounds every wait: far more than anything takes on a busy machine.
-const patience = time.Minute
+// testTimeout bounds every wait: far more than anything takes on a busy machine.
+const testTimeout = time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -187,7 +187,7 @@ func newWorld(t *testing.T, opts Options) *world {
 	server := httptest.NewServer(w.gateway)
 	w.url = server.URL
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := w.gateway.Shutdown(ctx); err != nil {
 			t.Error(err)
@@ -228,7 +228,7 @@ func (w *world) get(t *testing.T, path string, header ...string) (status int, bo
 
 func (w *world) ask(t *testing.T, method, path, body string, header ...string) (status int, text string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	resp := w.open(t, ctx, method, path, body, header...)
 	b, err := io.ReadAll(resp.Body)

@@ -69,7 +69,7 @@ func TestEachRequestHasItsOwnSession(t *testing.T) {
 	for i := range 6 {
 		select {
 		case <-closed:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatalf("%d of 6 sessions have ended with their requests", i)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// fakeLog is a journal in memory.
+// fakeLog is an eventLog in memory.
 type fakeLog struct {
 	delay time.Duration // of each append
 
@@ -94,7 +94,7 @@ func (l *fakeLog) purge(_ context.Context, before uint64) error {
 	return nil
 }
 
-// pausedLog is a journal for a replica that is stopped for a while.
+// pausedLog is an eventLog for a replica that is stopped for a while.
 type pausedLog struct {
 	eventLog
 	mu     sync.RWMutex

@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 )
 
-// openLogs returns the journals of an object at an event server of the test.
+// openLogs returns the logs of an object at an event server of the test.
 func openLogs(t *testing.T) (log, snapshots topicLog) {
 	t.Helper()
 	b := broker.New(broker.Options{})
@@ -37,10 +37,10 @@ func openLogs(t *testing.T) (log, snapshots topicLog) {
 	}
 	t.Cleanup(func() { client.Close() })
 	for _, to := range []struct {
-		eventLog *topicLog
-		topic    string
+		log   *topicLog
+		topic string
 	}{{&log, topicOf("Bank")}, {&snapshots, topicOf("Bank") + ".snapshots"}} {
-		if *to.eventLog, err = openTopic(t.Context(), client, to.topic); err != nil {
+		if *to.log, err = openTopic(t.Context(), client, to.topic); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -160,7 +160,7 @@ func TestWhatComesFromTheLog(t *testing.T) {
 	})
 }
 
-// Calls that come together share an event, and those that read share a question.
+// Calls that come together share an event, and those that read share a read index request.
 func TestCallsShareWork(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

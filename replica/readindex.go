@@ -88,7 +88,7 @@ func (a *readIndexer) send() {
 // wait returns when no request is in flight.  a.life must have ended.
 func (a *readIndexer) wait() {
 	a.mu.Lock()
-	//lint:ignore SA2001 whoever gets the lock later sees that life has ended, and begins no question
+	//lint:ignore SA2001 whoever gets the lock later sees that life has ended, and sends no request
 	a.mu.Unlock()
 	a.work.Wait()
 }

@@ -15,11 +15,11 @@ const (
 // activity keeps a timer running while a process reads from its sockets continuously.  The timer
 // wakes sysmon, so the reads need not.
 type activity struct {
-	pledges atomic.Int32 // calls of [Timed] that have not ended
-	timed   atomic.Bool  // the timer runs
-	used    atomic.Bool  // there was a read since it was set
-	reads   atomic.Int64 // counted while the timer does not run
-	since   atomic.Int64 // when the latest busyReads of them began, in nanoseconds since 1970
+	timedCalls atomic.Int32 // calls of [Timed] that have not ended
+	timed      atomic.Bool  // the timer runs
+	used       atomic.Bool  // there was a read since it was set
+	reads      atomic.Int64 // counted while the timer does not run
+	since      atomic.Int64 // when the latest busyReads of them began, in nanoseconds since 1970
 }
 
 // process counts the reads of all sockets, since a process has one monitor.
@@ -33,13 +33,13 @@ func Timed() (end func()) {
 	if runtime.GOMAXPROCS(0) == 1 {
 		return func() {}
 	}
-	process.pledges.Add(1)
-	return func() { process.pledges.Add(-1) }
+	process.timedCalls.Add(1)
+	return func() { process.timedCalls.Add(-1) }
 }
 
 // read counts a read, and reports whether it may be a raw system call.
 func (a *activity) read() bool {
-	if a.pledges.Load() > 0 {
+	if a.timedCalls.Load() > 0 {
 		return true
 	}
 	if a.timed.Load() {

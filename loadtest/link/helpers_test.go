@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// patience is how long a test waits for what has to happen, before it fails.
-const patience = 30 * time.Second
+// testTimeout is how long a test waits for what has to happen, before it fails.
+const testTimeout = 30 * time.Second
 
 // listen starts a proxy.
 func listen(t testing.TB, opts Options) *Proxy {
@@ -54,7 +54,7 @@ func backend(t testing.TB, handle func(c *net.TCPConn)) string {
 			if err != nil {
 				return
 			}
-			c.SetDeadline(time.Now().Add(patience))
+			c.SetDeadline(time.Now().Add(testTimeout))
 			active.Go(func() {
 				defer c.Close()
 				handle(c.(*net.TCPConn))
@@ -104,7 +104,7 @@ func dial(t testing.TB, p *Proxy) *net.TCPConn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.SetDeadline(time.Now().Add(patience)) // what hangs fails
+	c.SetDeadline(time.Now().Add(testTimeout)) // what hangs fails
 	t.Cleanup(func() { c.Close() })
 	return c.(*net.TCPConn)
 }
@@ -140,7 +140,7 @@ func receive[T any](t testing.TB, c <-chan T) T {
 	select {
 	case v := <-c:
 		return v
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("nothing came")
 	}
 	panic("unreachable")
@@ -156,7 +156,7 @@ func async[T any](f func() T) <-chan T {
 // await waits until something is so.
 func await(t testing.TB, what string, so func() bool) {
 	t.Helper()
-	limit := time.After(patience)
+	limit := time.After(testTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !so() {
@@ -289,7 +289,7 @@ func callEcho(ctx context.Context, c *core.Proxy) error {
 // works makes a call that has to succeed.
 func works(t testing.TB, c *core.Proxy) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := callEcho(ctx, c); err != nil {
 		t.Errorf("a call: %v", err)

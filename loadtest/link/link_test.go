@@ -178,7 +178,7 @@ func TestBackpressureOfLateBytes(t *testing.T) {
 	p.Slow(time.Hour)
 	c := dial(t, p)
 	block, sent := make([]byte, 1<<20), 0
-	for limit := time.Now().Add(patience); ; {
+	for limit := time.Now().Add(testTimeout); ; {
 		c.SetWriteDeadline(time.Now().Add(300 * time.Millisecond))
 		n, err := c.Write(block)
 		sent += n
@@ -212,7 +212,7 @@ func TestNoBackend(t *testing.T) {
 			p := listen(t, Options{Backend: tt.backend})
 			c, err := net.Dial("tcp", p.Addr())
 			if err == nil {
-				c.SetDeadline(time.Now().Add(patience))
+				c.SetDeadline(time.Now().Add(testTimeout))
 				_, err = c.Read(make([]byte, 1))
 				c.Close()
 			}
@@ -374,7 +374,7 @@ func TestDialer(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(testTimeout))
 		if c.RemoteAddr().String() == address {
 			t.Errorf("the connection goes to %s directly", address)
 		}

@@ -30,8 +30,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-// patience bounds every wait: far more than anything takes on a busy machine.
-const patience = 60 * time.Second
+// testTimeout bounds every wait: far more than anything takes on a busy machine.
+const testTimeout = 60 * time.Second
 
 // childLedger is the environment variable that makes this program a servant with that ledger.
 const childLedger = "LOADTEST_TEST_LEDGER"
@@ -62,7 +62,7 @@ func process(t *testing.T, cmd *exec.Cmd) (*spawn.Process, python.URI) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { p.End(syscall.SIGKILL) })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	line, err := p.Line(ctx, "serving ")
 	if err != nil {

@@ -193,14 +193,14 @@ func awaitRecords(t *testing.T, path string, n int) {
 // await waits for a condition that nothing announces.
 func await(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !holds() {
 		select {
 		case <-tick.C:
 		case <-deadline:
-			t.Fatalf("no %s after %v", what, patience)
+			t.Fatalf("no %s after %v", what, testTimeout)
 		}
 	}
 }

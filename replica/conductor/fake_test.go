@@ -324,7 +324,7 @@ func (w *world) deposit(p *core.Proxy, method string, amount, want int) {
 	}
 }
 
-// status returns how the object is, when all members are in step and have run all calls.
+// status returns how the object is, when all members are in sync and have run all calls.
 func (w *world) status() (s Status) {
 	w.Helper()
 	for range 1000 {
