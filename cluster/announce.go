@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 )
 
-// announcer tells the other nodes where this one is: at once by a request to each, and permanently by
-// an entry in the log that clients see, too.
+// announcer publishes this node's addresses: at once by a request to each node, and durably by a
+// log entry, which clients see, too.
 type announcer struct {
 	self     fsm.Node // what is published
 	opts     *Options

@@ -21,21 +21,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
-// faultDetector has a new leader elected as soon as the present one is gone, long before raft's own
-// timeouts.  A follower misses its leader
+// faultDetector starts an election as soon as the leader is gone, long before raft's own timeouts.
+// A follower suspects its leader
 //
-//   - when the connection to the leader has ended, and the leader's port refuses a new one: the
-//     process has ended;
+//   - when the connection to the leader has ended and its port refuses a new one: the process has
+//     exited;
 //   - when nothing has come from the leader for [timing.silence]: it hangs, or the network does.
 //
-// The follower then asks the other voters.  If a quorum misses the leader, the one of them with
+// The follower then asks the other voters.  If a quorum suspects the leader, the one of them with
 // the most complete log stands for election.  So a broken link between two nodes deposes nobody.
 //
-// When all nodes were started anew, they have no leader to miss.  Then the best node of a quorum
+// After a restart of all nodes there is no leader to suspect.  The best node of a quorum then
 // stands for election as soon as these have found each other.
 //
-// Nothing here is needed for safety or for progress: raft decides who is elected, and its own
-// timeouts go on.
+// Neither safety nor liveness depends on this: raft decides who is elected, and its own timeouts
+// keep running.
 type faultDetector struct {
 	self      string // id of this node
 	raft      *raft.Raft
@@ -74,7 +74,7 @@ func (d *faultDetector) run(ctx context.Context) {
 	}
 }
 
-// findFirst returns when this node has heard of a leader since it was opened, and has one elected.
+// findFirst has a leader elected after a start, and returns when this node knows one.
 func (d *faultDetector) findFirst(ctx context.Context) {
 	retry := backoff.New(10*time.Millisecond, d.timing.election)
 	for d.watch.seen.Load() == 0 && retry.Wait(ctx) {
@@ -112,10 +112,9 @@ func (d *faultDetector) refuses(ctx context.Context, p peer) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// watchSilence looks for silence of the leader, until ctx ends.  It looks when half of the time
-// that is allowed may be over, and from then on every eighth of that time.  When it comes late
-// itself, this node was paused or is starved: messages of the leader may lie in its sockets, and
-// the time begins anew.
+// watchSilence detects a silent leader, until ctx ends.  It checks when half of the allowed silence
+// may be over, and then every eighth of it.  If its own timer fires late, this node was paused or
+// starved and the leader's messages may be waiting in its sockets, so the count starts again.
 func (d *faultDetector) watchSilence(ctx context.Context) {
 	defer socket.Timed()()
 	period := d.timing.silence() / 8
@@ -151,9 +150,9 @@ func (d *faultDetector) watchSilence(ctx context.Context) {
 	}
 }
 
-// silent returns for how long this node has listened to its leader in vain.  Raft's leader sends
-// something every 20 to 40 ms.  When it is idle only heartbeats are sure to come, and the longer
-// wait for those does not count.
+// silent returns how long this node has heard nothing from its leader.  A busy leader sends
+// something every 20 to 40 ms.  An idle one sends only heartbeats, and the longer interval between
+// those is discounted.
 func (d *faultDetector) silent() time.Duration {
 	heard := d.raft.LastContact()
 	if heard.IsZero() || d.raft.State() == raft.Leader {
@@ -254,9 +253,9 @@ func (d *faultDetector) handleMissing(ctx context.Context, body []byte) ([]byte,
 	return c.append(nil), nil
 }
 
-// misses looks at once whether the leader of a term is gone.  Half of the silence is enough here,
-// since the other node has waited for all of it, and the two did not hear of the leader at the same
-// time.  An empty id asks whether this node has had no leader since it was opened.
+// misses checks at once whether the leader of a term is gone.  Half of the silence suffices here:
+// the asking node has waited for all of it, and the two did not last hear from the leader at the
+// same moment.  An empty id asks whether this node has had no leader since it was opened.
 func (d *faultDetector) misses(ctx context.Context, id string, term uint64) (leader peer, missed bool) {
 	if id == "" {
 		return leader, d.watch.seen.Load() == 0 && d.raft.State() == raft.Follower
@@ -270,7 +269,7 @@ func (d *faultDetector) misses(ctx context.Context, id string, term uint64) (lea
 	return leader, d.silent() >= d.timing.silence()/2 || d.refuses(ctx, leader)
 }
 
-// claim is what makes a node a candidate: how complete its log is.
+// claim is a node's qualification as a candidate: how complete its log is.
 type claim struct {
 	id          string
 	term, index uint64 // of the last entry of its log

@@ -36,8 +36,7 @@ func (f *forwarder) bounded(ctx context.Context) (context.Context, context.Cance
 	return ctx, func() { stop(); cancel(nil); cancelTime() }
 }
 
-// retry calls try until it works, its error is final, or ctx ends.  Doing what try does twice must
-// be the same as doing it once.
+// retry calls try until it succeeds, its error is final, or ctx ends.  try must be idempotent.
 func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) error {
 	var last error
 	unknown := false // some attempt may have had an effect

@@ -39,7 +39,7 @@ func (r *promiseRequest) parse(b []byte) error {
 	return f.End()
 }
 
-// vote is a node's answer when another one asks it to refuse a promise.
+// vote is a node's answer when another one asks it to refuse an attempt to bootstrap.
 type vote byte
 
 const (
@@ -51,8 +51,8 @@ const (
 // errStale refuses a promise, or a change of one, that came too late.
 var errStale = errors.New("cluster: promised otherwise")
 
-// promises gives and ends this node's promises.  Each method is one transaction on the directory:
-// it judges what is on disk, and returns when the change is there.
+// promises manages this node's promises.  Each method is one transaction on the directory: it
+// decides by what is on disk, and returns when the change is durable.
 type promises struct {
 	dir    *storage.Dir
 	id     string // of this node

@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
-// successor is this node's side of a transfer of leadership, when its leader asks it to take over.
+// successor is the target's side of a leadership transfer.
 type successor struct {
 	self      string // id of this node
 	raft      *raft.Raft
@@ -26,11 +26,10 @@ func (s *successor) progress() *progress {
 	return &progress{lastIndex: s.raft.LastIndex(), clock: uint64(time.Since(s.opened).Milliseconds())}
 }
 
-// handleLead makes this node stand for election at once, because its leader asks for it.
+// handleLead makes this node stand for election at once, at its leader's request.
 //
-// The request names a time on this node's clock after which it is refused.  A node that was stopped
-// finds the request in its socket later.  An election would then only cost the others the leader
-// that they have.
+// The request has a deadline on this node's own clock.  A node that was paused finds the request in
+// its socket much later, and an election would then only depose a working leader.
 func (s *successor) handleLead(ctx context.Context, from *transport.Hello, body []byte) error {
 	f := transport.NewReader(body)
 	term, until := f.Uint(), f.Uint()

@@ -89,8 +89,7 @@ func (t *term) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	return t.batcher.apply(ctx, &c, 1<<10)
 }
 
-// change makes one change of the configuration.  Every f must be such that doing it twice is doing
-// it once, since the caller may try again.
+// change makes one membership change.  f must be idempotent, since the caller may retry.
 func (t *term) change(f func() raft.IndexFuture) error {
 	if !t.changing.TryRLock() {
 		return fmt.Errorf("%w: leadership is being handed over", errNotRun)

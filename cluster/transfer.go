@@ -79,14 +79,13 @@ func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err err
 	return found, err
 }
 
-// transferTo makes a voter the leader (Raft thesis, section 3.10).  Writes wait while the voter gets
-// the rest of the log and is asked to stand for election.  They wait for one election timeout at
-// most, and not at all if the voter does not answer or lacks much of the log.
+// transferTo transfers leadership to a voter (Raft thesis, section 3.10).  Writes pause while the
+// voter gets the rest of the log and is told to stand for election: for one election timeout at
+// most, and not at all if the voter is unreachable or lags far behind.
 //
-// Raft has a transfer of its own, which is not used.  It takes no writes until the other side has
-// answered, however long that takes, and that may be for ever (v1.7.3: raft.go,
-// leadershipTransfer).  Here nothing depends on the other side.  Whatever goes wrong is safe, since
-// nodes only move to a later term, and the voter stands for election.
+// Raft's own transfer is not used.  It blocks writes until the target has answered, which may be
+// never (v1.7.3: raft.go, leadershipTransfer).  Here nothing depends on the target.  Every failure
+// is safe, since nodes only move to a later term, and the voter has to win an election.
 func (t *term) transferTo(ctx context.Context, p peer) error {
 	id := p.ID
 	defer t.readIndexer.suspendLease()()
@@ -189,8 +188,8 @@ func (t *term) awaitNext(ctx context.Context) error {
 	}
 }
 
-// takesWrites returns nil if this leader commits writes.  An idle leader is believed.  When writes
-// have waited for long, or failed, takesWrites makes one more to find out.
+// takesWrites returns nil if this leader can commit writes.  An idle leader is assumed to.  When
+// writes have waited for long, or failed, takesWrites probes with a no-op.
 func (t *term) takesWrites(ctx context.Context) error {
 	waiting := t.batcher.stall.Elapsed()
 	if waiting < t.opts.timing.request {

@@ -7,8 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
-// LogEnd is the end of the leader's log, for which idle pipelines wait.  The zero value is that of an
-// empty log.  It is safe for concurrent use.
+// LogEnd is the last index of the leader's log, on which idle pipelines wait.  The zero value is
+// that of an empty log.  It is safe for concurrent use.
 type LogEnd struct {
 	mu    sync.Mutex // guards what follows
 	index uint64
@@ -24,8 +24,8 @@ func (e *LogEnd) Set(index uint64) {
 	e.moved.Wake()
 }
 
-// Wake makes all pipelines behave for [IdleAfter] as if there was a new entry.  That finds a
-// connection that has ended, and a follower that was restarted learns soon what is committed.
+// Wake makes all pipelines behave for [IdleAfter] as if there was a new entry.  That detects a
+// broken connection, and gives a restarted follower the commit index soon.
 func (e *LogEnd) Wake() {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger lets raft write to a slog.Logger, for people who operate a node and do not know raft.
+// raftLogger adapts a slog.Logger for raft, for operators who do not know raft.
 //
-// Levels go down.  What raft calls an error is mostly a node that is down for a moment, and what it
-// warns of is the course of an election.  Messages in [wordings] are said in other words.
+// It lowers the levels: raft's errors are mostly a node that is down for a moment, and its warnings
+// the normal course of an election.  Messages in [wordings] are reworded.
 type raftLogger struct {
 	l        *slog.Logger
 	stopping func() bool // while it returns true raft's complaints do not matter; may be nil
@@ -155,7 +155,7 @@ const (
 	maxWarnings = 100 // within warnPause, so that strangers can fill neither the log nor the memory
 )
 
-// Warnings remembers what was logged within the last minute.
+// Warnings rate-limits log messages to one a minute for each key.  The zero value is ready.
 type Warnings struct {
 	mu   sync.Mutex
 	last map[string]time.Time

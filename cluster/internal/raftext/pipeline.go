@@ -11,25 +11,24 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// pipeline is raft's pipeline for log entries, changed in four places (raft v1.7.3: replication.go,
+// pipeline is raft's pipeline for log entries, with four changes (raft v1.7.3: replication.go,
 // pipelineReplicate; net_transport.go, netPipeline).
 //
-// It closes when a follower refuses an entry or does not answer.  Raft then takes no more answers
-// (pipelineDecode), but may go on to send.  With nobody who takes the answers, the next send but
-// one waits for ever: the follower gets no entry again while this node leads, and the node cannot
-// be stopped.
+// It closes when a follower rejects an entry or does not respond.  Raft then stops reading
+// responses (pipelineDecode), but may go on sending.  The next send but one would block for ever:
+// the follower would get no more entries while this node leads, and the node could not be stopped.
 //
-// A request that cannot be sent is answered with a refusal instead of an error.  Raft gives up the
+// A request that cannot be sent yields a rejection in place of an error.  Raft gives up the
 // pipeline in both cases.  But after an error it logs the follower's address without a lock, while
-// a change of members may be writing it (hashicorp/raft issue 681).
+// a membership change may be writing it (hashicorp/raft issue 681).
 //
-// A follower hears of a commit with the next entry, or when raft's CommitTimeout is over.  Until
-// then its watchers see nothing, and its linearizable reads wait.  So the pipeline tells it when no
-// entry has followed for a moment.
+// Raft sends a new commit index with the next entry, or after its CommitTimeout.  Until then the
+// follower's watchers see nothing, and its linearizable reads wait.  So the pipeline sends it when
+// no entry has followed for sendCommitAfter.
 //
-// Raft sends a request each time that CommitTimeout is over, also when it has nothing to say.  That
-// would be most of the work of an idle cluster, so after [IdleAfter] the pipeline has each of them
-// wait until its period is over, or there is a new entry.
+// Raft sends a request after every CommitTimeout, even an empty one.  That would be most of the
+// work of an idle cluster, so after [IdleAfter] the pipeline holds each one back until its idle
+// period is over, or there is a new entry.
 type pipeline struct {
 	raft.AppendPipeline
 	success func(*raft.AppendEntriesRequest) error
@@ -39,13 +38,13 @@ type pipeline struct {
 	close   func()
 
 	leader leaderState
-	idle   *time.Timer // runs tell
+	idle   *time.Timer // runs sendCommit
 
 	sending sync.Mutex // held while a request is sent; guards the next two
 	// next is the request without entries that may follow the latest one.  It has the commit index
 	// that the follower was told.
 	next     raft.AppendEntriesRequest
-	news     time.Time     // of the latest request that told the follower something
+	news     time.Time     // time of the latest request that told the follower something
 	accepted atomic.Uint64 // the last entry that the follower has accepted
 }
 
@@ -67,13 +66,14 @@ const sendCommitAfter = 2 * time.Millisecond
 // After that it mostly gets heartbeats.
 const IdleAfter = time.Second
 
-// maxHeld is how many answers may wait while the first of them does.  Until there are that many,
-// the follower goes on hearing from a leader whose disk is slow: for 5 to 10 s.
+// maxHeld is how many responses may queue behind one that waits for the leader's disk.  Until the
+// queue is full, the follower keeps receiving requests from a leader whose disk is slow: for 5 to
+// 10 s.
 const maxHeld = 256
 
-// newPipeline takes over p, and calls success for each request that the follower accepted.  Raft gets the
-// answer when success has returned, and a refusal if that was with an error.  Raft closes every
-// pipeline, which ends the goroutines.
+// newPipeline takes over p, and calls success for each request that the follower accepted.  Raft
+// gets the response when success has returned, or a rejection if it returned an error.  Raft closes
+// every pipeline, which ends the goroutines.
 func newPipeline(p raft.AppendPipeline, leader leaderState, success func(*raft.AppendEntriesRequest) error) *pipeline {
 	closed := make(chan struct{})
 	w := &pipeline{
@@ -88,7 +88,7 @@ func newPipeline(p raft.AppendPipeline, leader leaderState, success func(*raft.A
 	return w
 }
 
-// AppendEntries implements raft.AppendPipeline.  It never returns an error; see Pipeline.
+// AppendEntries implements raft.AppendPipeline.  It never returns an error; see [pipeline].
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.isIdle(req) && !p.idleWait(req) {
@@ -109,8 +109,8 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	return f, nil
 }
 
-// isIdle reports whether neither req nor any request of the last [IdleAfter] has told the follower
-// something, or was sent while an entry waited for its commit.
+// isIdle reports whether req and all requests of the last [IdleAfter] were empty, had no new commit
+// index, and were sent with no entry awaiting its commit.
 func (p *pipeline) isIdle(req *raft.AppendEntriesRequest) bool {
 	p.sending.Lock()
 	defer p.sending.Unlock()

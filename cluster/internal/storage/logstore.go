@@ -27,7 +27,7 @@ type Log struct {
 	// broken is set by a panic inside bbolt, which may still hold its locks.
 	broken atomic.Bool
 
-	// Configuration is the last one in the log after the snapshot, or empty.  verify sets it.
+	// Configuration is the last one in the log after the snapshot, or empty.  Verify sets it.
 	Configuration raft.Configuration
 
 	// Overlaps reports whether entries may be written in the background now; nil means never.  Only
@@ -49,7 +49,7 @@ var (
 // OnFailure sets the function that stops the node after an error of the disk.  Call it once raft runs.
 func (s *Log) OnFailure(fail func(error)) { s.fail.Store(&fail) }
 
-// guard runs f.  Panics of bbolt, faults of reading its mapping, and damage of the journal become
+// guard runs f.  Panics of bbolt, faults of reading its mapping, and damage of the write-ahead log become
 // [ErrDamaged].
 func (s *Log) guard(op string, f func() error) (err error) {
 	if s.broken.Load() {

@@ -24,13 +24,13 @@ import (
 type Snapshots struct {
 	*raft.FileSnapshotStore
 	path string
-	logs raft.LogStore // set before raft runs
-	// events are on disk before a snapshot takes the place of their log entries.  If that fails,
-	// fail stops the node: the pages that could not be written may be gone.  Both are set before
-	// raft runs.
+	logs raft.LogStore
+	// events are synced before a snapshot replaces their log entries.
 	events *segments.Files
-	Fail   func(error)
-	done   func(took time.Duration, bytes int64, err error) // may be nil
+	// Fail stops the node after an error that raft would survive, such as a failed sync of events,
+	// whose pages may be gone.  Set it before raft runs.
+	Fail func(error)
+	done func(took time.Duration, bytes int64, err error) // may be nil
 
 	configuration raft.Configuration // that of the newest snapshot when the store was opened
 
@@ -45,7 +45,7 @@ type Snapshots struct {
 	received string    // id of a snapshot of the leader that is on disk and that raft has yet to open
 }
 
-// Position is the last entry that a snapshot has.  It is zero if there is no snapshot.
+// Position is the index and term of a snapshot's last entry.  It is zero if there is no snapshot.
 type Position struct{ Index, Term uint64 }
 
 const snapshotsKept = 2
@@ -101,8 +101,8 @@ func (s *Snapshots) Latest() (Position, time.Time) {
 	return s.newest, s.at
 }
 
-// Covers reports whether this node has all entries of a snapshot that ends with that entry, in its own
-// snapshot or in its log.  That includes every entry that it has applied.
+// Covers reports whether this node has all entries up to the given one, in its own snapshot or in
+// its log.  That includes every entry that it has applied.
 func (s *Snapshots) Covers(index, term uint64) bool {
 	// The log comes first: an entry leaves it only after a snapshot has it.
 	var last raft.Log

@@ -60,8 +60,9 @@ func (l *Link) Call(ctx context.Context, kind RequestKind, body []byte,
 // Pool holds a node's links to the others, and dials them on demand.
 type Pool struct {
 	port    *Port
-	timeout time.Duration // of connecting
-	// PingAfter is that of [newMux].  With 0 no connection is watched.
+	timeout time.Duration // bound of each dial and each write
+	// PingAfter is the keepalive period, see newMux; 0 disables keepalives.  Set it before the
+	// first use.
 	PingAfter time.Duration
 	decode    ErrorDecoder
 	wg        sync.WaitGroup

@@ -77,7 +77,7 @@ type Port struct {
 
 var _ raft.StreamLayer = (*Port)(nil)
 
-// Listen binds the address.  The port accepts connections after start.
+// Listen binds the address.  The port accepts connections after Start.
 func Listen(ctx context.Context, c Config) (*Port, error) {
 	c.Network = c.Network.withDefaults()
 	l, err := c.Network.Listen(ctx, c.Listen)
@@ -360,7 +360,7 @@ func (s *Port) Wait() { s.wg.Wait() }
 
 // Connect dials a node and shakes hands.  It uses TLS if this node has certificates.
 //
-// With TLSOptional it tries again without TLS if the other node says that it has none.  It never
+// With [TLS].Optional it tries again without TLS if the other node says that it has none.  It never
 // does so because one of the two refused the other's certificate.
 func (s *Port) Connect(ctx context.Context, kind ConnKind,
 	address, target string) (net.Conn, *Reply, error) {
@@ -374,7 +374,7 @@ func (s *Port) Connect(ctx context.Context, kind ConnKind,
 	return conn, reply, err
 }
 
-// logRefused reports a connection that was not let in.
+// logRefused reports a connection that was not admitted.
 func (s *Port) logRefused(from net.Addr, err error) {
 	if _, insecure := errors.AsType[*InsecureError](err); !insecure {
 		s.c.Logger.Debug("cluster: connection refused", "from", from, "err", err)
