@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pyro_cluster as pc
 import pytest
 from Pyro5.errors import NamingError
-from pyro_cluster import _publish
+from pyro_cluster import _lock, _publish
 
 URI = "PYRO:thing@127.0.0.1:1"
 LONG = 60
@@ -17,6 +17,12 @@ LONG = 60
 def cluster(shared_cluster):
     with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
         yield cluster
+
+
+@pytest.fixture(autouse=True)
+def withdrawals_finish(monkeypatch):
+    """A waiter that gives up has left the queue when it returns, however long that commit takes."""
+    monkeypatch.setattr(_lock, "_WITHDRAW_TIMEOUT", LONG)
 
 
 def test_names_and_watch(cluster):
@@ -148,8 +154,8 @@ def test_everything_survives_the_leader(local_cluster):
 
 @pytest.mark.faults
 def test_a_lock_is_renewed_and_lost_without_a_quorum(local_cluster):
-    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=6) as lock:
-        assert not lock.lost.wait(7)
+    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=10) as lock:
+        assert not lock.lost.wait(11)
         assert lock.held and cluster.holder("job").fence == lock.fence
         local_cluster.kill(0)
         local_cluster.kill(1)

@@ -22,6 +22,7 @@ from pyro_cluster._address import choose_address
 from pyro_cluster._expose import Interface
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "python"
+TTL = 9  # a server checks its membership three times as often, and gives a revocation no longer
 
 
 @dataclasses.dataclass(slots=True)
@@ -147,10 +148,17 @@ def test_bad_advertise(advertise):
         choose_address("127.0.0.1", advertise, [])
 
 
+@pytest.fixture
+def port():
+    """A free port. A socket that is bound to it, and does not listen, keeps the system from giving it to others."""
+    with socket.socket() as claim:
+        claim.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        claim.bind(("127.0.0.1", 0))
+        yield claim.getsockname()[1]
+
+
 @pytest.mark.faults
-def test_drain_ends_calls_and_iterators_and_fails_none(shared_cluster):
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+def test_drain_ends_calls_and_iterators_and_fails_none(shared_cluster, port):
     shop = Shop()
     with (
         pc.connect(shared_cluster.address, timeout=60) as cluster,
@@ -186,7 +194,7 @@ def test_rejoins_when_its_lease_is_revoked(shared_cluster, monkeypatch):
     ):
         grant = cluster.lease
         monkeypatch.setattr(cluster, "lease", lambda ttl: leases.append(grant(ttl=ttl)) or leases[-1])
-        with pc.Server("serve.lease", Shop(), cluster=cluster, ttl=2, drain_timeout=0) as server:
+        with pc.Server("serve.lease", Shop(), cluster=cluster, ttl=TTL, drain_timeout=0) as server:
             names.revoke(leases[0].id)
             eventually(lambda: len(leases) > 1 and server.uri in names.list("serve.lease").values())
         assert not names.list("serve.lease")
@@ -195,7 +203,7 @@ def test_rejoins_when_its_lease_is_revoked(shared_cluster, monkeypatch):
 @pytest.mark.faults
 def test_rejoins_when_removed(shared_cluster):
     with (
-        pc.Server("serve.rejoin", Shop(), cluster=shared_cluster.address, ttl=2, drain_timeout=0) as server,
+        pc.Server("serve.rejoin", Shop(), cluster=shared_cluster.address, ttl=TTL, drain_timeout=0) as server,
         Pyro5.api.Proxy(f"PYRO:Pyro.NameServer@{shared_cluster.addresses[0]}") as names,
     ):
         names.remove("serve.rejoin")

@@ -1,12 +1,12 @@
 import pytest
 from pyro_cluster.testing import LocalCluster
-from world import MODES, World
+from world import MODES, TIMEOUT, World
 
 
 @pytest.fixture(scope="module")
 def nodes():
     """Not shared_cluster, since these tests kill nodes.  They start them again."""
-    with LocalCluster() as cluster:
+    with LocalCluster(env={"PCLUSTER_TIMEOUT": f"{TIMEOUT}s"}) as cluster:
         yield cluster
 
 

@@ -107,7 +107,7 @@ daemon = Pyro5.api.Daemon(host="127.0.0.1", port=port)
 mode = next((trait for trait in traits if trait in ("session", "percall")), None)
 daemon.register(Pyro5.api.behavior(instance_mode=mode)(Bank) if mode else Bank(), "bank")
 daemon.register(Control(), "control")
+print("serving", flush=True)  # it listens already, and the first call may end the process
 threading.Thread(target=daemon.requestLoop, daemon=True).start()
-print("serving", flush=True)
 sys.stdin.read()
 os._exit(0)

@@ -108,9 +108,21 @@ def test_hung_member_stops_no_calls(world):
 
 
 def test_slow_read_runs_at_most_once_on_each_member(world):
+    def reports():
+        return [member.call("reports", target="control") for member in world.members]
+
+    def resyncs():
+        return [member["since"] for member in world.status()["members"]]
+
+    def runs_of_one_read():
+        """Return None after an election, since a new leader repeats the read."""
+        synced, before = resyncs(), reports()
+        world.call("report", node=(world.cluster.leader() + 1) % 3)
+        runs = [now - then for now, then in zip(reports(), before, strict=True)]
+        return runs if resyncs() == synced else None
+
     world.begin()
-    world.call("report", node=(world.cluster.leader() + 1) % 3)
-    assert max(member.call("reports", target="control") for member in world.members) == 1
+    assert max(eventually(runs_of_one_read)) == 1
 
 
 def test_key_makes_a_call_run_once(world):
