@@ -97,7 +97,8 @@ func startNodeGuarded(t testing.TB, opts core.DaemonOptions, client core.ProxyOp
 		}
 	})
 	services.Go(func() {
-		prober := naming.Prober{Store: raft, Leader: raft}
+		// Dead servers refuse the connection.  A live one is not suspected, however slow it is.
+		prober := naming.Prober{Store: raft, Leader: raft, Timeout: patience}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
 			t.Errorf("probe: %v", err)
 		}

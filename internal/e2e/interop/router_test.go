@@ -158,19 +158,28 @@ func TestRoutedKills(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	n := startNode(t)
-	members := make(map[string]*process)
+	// Each process has an answer of its own: the client prints only changes, and its first call
+	// after a kill may go to the successor of the victim.
+	members, launched := make(map[string]*process), 0
 	launch := func(name string) {
-		members[name] = start(t, nil, "member.py", n.host, n.port, "who."+name, name, "group:routed.who")
-		members[name].expect(t, "uri")
+		launched++
+		answer := fmt.Sprint(name, ".", launched)
+		members[answer] = start(t, nil, "member.py", n.host, n.port, "who."+name, answer, "group:routed.who")
+		members[answer].expect(t, "uri")
 	}
 	for _, name := range []string{"a", "b", "c"} {
 		launch(name)
 	}
 	caller := start(t, nil, "caller.py", n.host, n.port, "routed.who", "0")
-	for range 10 {
-		name := caller.expect(t, "answers ")
-		members[name].kill()
-		launch(name)
+	for kills := 0; kills < 10; {
+		answer := caller.expect(t, "answers ")
+		if victim := members[answer]; victim != nil { // else the line is older than its death
+			victim.kill()
+			delete(members, answer)
+			kills++
+			name, _, _ := strings.Cut(answer, ".")
+			launch(name)
+		}
 	}
 	caller.expect(t, "answers ")
 	caller.stdin.Close()
