@@ -190,14 +190,20 @@ func (x *tab) await(d time.Duration, selector, text string) {
 	}
 }
 
-// note has the page remember when a condition becomes true.  So it does not count how long the test
-// takes to ask.
+// note waits until a condition is false, and has the page remember when it becomes true.  So it does
+// not count how long the test takes to ask.
 func (x *tab) note(condition string) {
 	x.t.Helper()
+	for deadline := time.Now().Add(patience); eval[bool](x, condition); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			x.t.Fatalf("%s holds already\nthe page has\n%s", condition, x.text("body"))
+		}
+	}
 	eval[bool](x, `(() => {
 		window.noted = 0;
-		new MutationObserver(() => { if (!window.noted && (`+condition+`)) window.noted = Date.now(); })
-			.observe(document.body, { subtree: true, childList: true, characterData: true, attributes: true });
+		window.noting?.disconnect();
+		window.noting = new MutationObserver(() => { if (!window.noted && (`+condition+`)) window.noted = Date.now(); });
+		window.noting.observe(document.body, { subtree: true, childList: true, characterData: true, attributes: true });
 		return true;
 	})()`)
 }

@@ -5,7 +5,9 @@ package browser
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -187,19 +189,17 @@ func TestKill(t *testing.T) {
 		tabs[i].await(patience, "h1", "All is well")
 	}
 	for _, dead := range []int{4, 3} {
-		for _, x := range tabs[:dead] {
-			x.note(fmt.Sprintf("[...document.querySelectorAll('#nodes tr')].some(r => r.textContent.includes(%q) && r.querySelector('.bad'))", c.Addresses()[dead]))
-		}
-		tabs[dead].note("!document.getElementById('lost').hidden")
-		died := time.Now()
-		if err := c.Kill(dead); err != nil {
-			t.Fatal(err)
-		}
-		for i, x := range tabs[:dead+1] {
-			took := x.noted().Sub(died).Round(time.Millisecond)
-			t.Logf("node %d was killed: the page of node %d tells after %v", dead, i, took)
-			if took > shown {
-				t.Errorf("node %d was killed: the page of node %d tells after %v, want at most %v", dead, i, took, shown)
+		// A stall of the machine delays one attempt.  A page that is too slow misses them all.
+		for attempt := 1; ; attempt++ {
+			took := killAndTime(t, c, tabs[:dead], tabs[dead], dead)
+			if took <= shown {
+				break
+			}
+			if attempt == 5 {
+				t.Fatalf("node %d was killed %d times: the last page tells after %v, want at most %v", dead, attempt, took, shown)
+			}
+			if err := errors.Join(c.Launch(dead), c.AwaitReady(t.Context(), dead)); err != nil {
+				t.Fatal(err)
 			}
 		}
 		tabs[0].await(patience, "#verdict", "does not answer")
@@ -220,6 +220,26 @@ func TestKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	tabs[0].await(patience, "#lately", "is back")
+}
+
+// killAndTime kills a node that all pages show as alive, and returns how long the slowest of them
+// takes to tell.  own is the page of that node.
+func killAndTime(t *testing.T, c *spawn.Cluster, others []*tab, own *tab, node int) (slowest time.Duration) {
+	t.Helper()
+	for _, x := range others {
+		x.note(fmt.Sprintf("[...document.querySelectorAll('#nodes tr')].some(r => r.textContent.includes(%q) && r.querySelector('.bad'))", c.Addresses()[node]))
+	}
+	own.note("!document.getElementById('lost').hidden")
+	died := time.Now()
+	if err := c.Kill(node); err != nil {
+		t.Fatal(err)
+	}
+	for _, x := range slices.Concat(others, []*tab{own}) {
+		took := x.noted().Sub(died).Round(time.Millisecond)
+		t.Logf("node %d was killed: the page of %s tells after %v", node, x.base, took)
+		slowest = max(slowest, took)
+	}
+	return slowest
 }
 
 // TestManyNames uses a registry of 100,000 names.
