@@ -136,6 +136,18 @@ func (w *world) awaitHost(t testing.TB, name string) {
 	}
 }
 
+// Send is [agents.Client.Send] that outlasts the loss of a host's lease.  With the short TTLs of
+// these tests, any stall of the machine causes one.
+func (w *world) Send(ctx context.Context, host string, module []byte, state any, id string) (string, error) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		got, err := w.Client.Send(ctx, host, module, state, id)
+		isLost := errors.Is(err, python.NamingError) || errors.Is(err, python.ValueError) && strings.Contains(err.Error(), "lost its lease")
+		if !isLost || time.Now().After(end) {
+			return got, err
+		}
+	}
+}
+
 func (w *world) signed(t testing.TB, file string, may ...string) []byte {
 	t.Helper()
 	module, err := os.ReadFile(file)
@@ -431,6 +443,11 @@ func (w *world) checkTaken(t *testing.T) {
 		return slices.Contains(ids, id)
 	}
 	for !here() {
+		if a, err := w.Find(t.Context(), id); err == nil && a.Status == agents.Failed { // its time ran out unseen
+			if id, err = w.Send(t.Context(), "site.0", module, nil, ""); err != nil {
+				t.Fatal(err)
+			}
+		}
 		time.Sleep(time.Millisecond)
 	}
 	if _, err := w.names.Remove(t.Context(), "agent."+id); err != nil {
@@ -661,26 +678,34 @@ func TestAllHostsDie(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	awaitAt := func(site string) {
+	arrives := func(site string, within time.Duration) bool {
 		t.Helper()
-		for {
+		for end := time.Now().Add(within); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			a, err := w.Find(t.Context(), id)
 			if err != nil || a.Status != agents.Running {
 				t.Fatalf("%+v, %v", a, err)
 			}
 			if a.At == site {
-				return
+				return true
 			}
-			time.Sleep(10 * time.Millisecond)
 		}
+		return false
 	}
 	w.hosts["site.0"].End(syscall.SIGKILL)
 	w.startHost(t, "site.1")
-	awaitAt("site.1")
+	if !arrives("site.1", 2*time.Minute) {
+		t.Fatal("the first host that comes does not take the agent")
+	}
 	w.startHost(t, "site.2")
 	w.awaitHost(t, "site.2")
-	if _, err := w.names.Remove(t.Context(), "site.1"); err != nil {
-		t.Fatal(err)
+	// site.1 soon registers again, and keeps the agent if site.2 has not taken it by then.
+	for range 30 {
+		if _, err := w.names.Remove(t.Context(), "site.1"); err != nil {
+			t.Fatal(err)
+		}
+		if arrives("site.2", 2*time.Second) {
+			return
+		}
 	}
-	awaitAt("site.2")
+	t.Error("the agent stays at a host whose name is taken away")
 }
