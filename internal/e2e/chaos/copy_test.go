@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
@@ -65,6 +67,14 @@ func (tr *trial) copyDisk(t *testing.T, node int, dir string, stopped bool) {
 	} else {
 		tr.Signal(node, syscall.SIGSTOP)
 		defer tr.Signal(node, syscall.SIGCONT)
+		// The signal takes effect later, and a database that is copied during its commits is torn.
+		var err error = unix.EINTR
+		for err == unix.EINTR {
+			err = unix.Waitid(unix.P_PID, tr.PID(node), new(unix.Siginfo), unix.WSTOPPED|unix.WNOWAIT, nil)
+		}
+		if err != nil {
+			t.Fatalf("wait for node%d to stop: %v", node+1, err)
+		}
 	}
 	if err := tr.CopyData(node, dir); err != nil {
 		t.Fatal(err)
