@@ -39,7 +39,7 @@ type Node struct {
 	uri       python.URI     // advertised URI of the name server
 	udp       net.PacketConn // nil if disabled
 	http      net.Listener   // nil if disabled
-	httpAuth  *webauth.Door
+	httpAuth  *webauth.Authenticator
 	ui        *webui.Page
 	metrics   *nodeMetrics
 	monitor   *monitor.Monitor

@@ -52,7 +52,7 @@ check the exit code.  A symbolic link is followed.`,
 				Size int64                `json:"size"`
 				Lost []cluster.LostEvents `json:"lost"`
 			}{args[0], info.Size, info.Lost}
-			tellLost(cmd, info)
+			reportLost(cmd, info)
 			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], count(int(info.Size), "byte")) })
 		},
 	}
@@ -60,8 +60,8 @@ check the exit code.  A symbolic link is followed.`,
 	return cmd
 }
 
-// tellLost says which events a backup lacks.
-func tellLost(cmd *cobra.Command, info backups.Info) {
+// reportLost says which events a backup lacks.
+func reportLost(cmd *cobra.Command, info backups.Info) {
 	for _, l := range info.Lost {
 		fmt.Fprintf(cmd.ErrOrStderr(), "events %d to %d of topic %q are damaged or missing in the backup, since no node has them any more\n", l.First, l.Last, l.Topic)
 	}
@@ -181,7 +181,7 @@ REVISION counts the changes since the cluster began.  The second table has the d
 			for range v.Subscribers() {
 				r.Subscribers++
 			}
-			tellLost(cmd, b.Info)
+			reportLost(cmd, b.Info)
 			return g.print(cmd.OutOrStdout(), r, func(w io.Writer) {
 				row(w, "CLUSTER", "SAVED", "REVISION", "NAMES", "GROUPS", "MEMBERS", "SUBSCRIBERS", "NODES", "SIZE")
 				row(w, r.Cluster, r.Saved.Format(time.RFC3339), r.Revision, r.Names, r.Groups, r.Members, r.Subscribers, r.Nodes, r.Size)
@@ -209,8 +209,8 @@ func readBackup(cmd *cobra.Command, path string) (b *backups.Backup, err error) 
 	return b, err
 }
 
-// nowBackup reads a backup, or makes one of the running cluster, without events, if path is empty.
-func (g *globals) nowBackup(cmd *cobra.Command, path string) (*backups.Backup, error) {
+// readOrTakeBackup reads a backup, or makes one of the running cluster, without events, if path is empty.
+func (g *globals) readOrTakeBackup(cmd *cobra.Command, path string) (*backups.Backup, error) {
 	if path == "" {
 		dir, err := os.MkdirTemp("", "pyro-export-")
 		if err != nil {
@@ -250,7 +250,7 @@ for each node: each would begin a cluster of its own.  Nodes of the old cluster 
 			}); err != nil {
 				return err
 			}
-			tellLost(cmd, b.Info)
+			reportLost(cmd, b.Info)
 			value := struct {
 				DataDir string `json:"data_dir"`
 				Cluster string `json:"cluster"`

@@ -262,7 +262,7 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 	case !isUnanswered(err):
 		return err
 	case core.OutcomeOf(err) == core.CallNotExecuted:
-		code, hint := unanswered(rootCause(err), "--handshake-file", hintServers)
+		code, hint := classifyUnreachable(rootCause(err), "--handshake-file", hintServers)
 		return &failure{code, fmt.Errorf("%s of %s did not run: %w", member, target, rootCause(err)), hint}
 	}
 	return &failure{exitFailed, fmt.Errorf("%s of %s may have run: %w", member, target, rootCause(err)), "find out before calling again"}

@@ -26,7 +26,7 @@ type completer struct{ g *globals }
 // middle of somebody's line.
 func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) >= len(suggest) || settler(co).settle(cmd) != nil {
+		if len(args) >= len(suggest) || settingsLoader(co).load(cmd) != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		var matching []string

@@ -135,7 +135,7 @@ func (g *globals) describeGroup(ctx context.Context, target failover.Group, f *c
 			return d, nil
 		}
 	}
-	code, hint := unanswered(rootCause(err), "--handshake-file", hintServers)
+	code, hint := classifyUnreachable(rootCause(err), "--handshake-file", hintServers)
 	return nil, &failure{code, fmt.Errorf("no answer from %s: %w", target.Name, rootCause(err)), hint}
 }
 

@@ -135,9 +135,9 @@ func classify(err error) (code int, hint string) {
 	return exitFailed, ""
 }
 
-// unanswered returns the exit code and the advice for a server that did not let us in, or could not
+// classifyUnreachable returns the exit code and the advice for a server that did not let us in, or could not
 // be reached.  secretFlag is the one for its secret, away the advice if it may not be there.
-func unanswered(err error, secretFlag, away string) (code int, hint string) {
+func classifyUnreachable(err error, secretFlag, away string) (code int, hint string) {
 	text := err.Error() // partly the server's
 	switch {
 	case strings.Contains(text, " rejected: "+new(auth.Denied).Error()):
@@ -159,7 +159,7 @@ func namingError(err error, nodes []string) error {
 			return &failure{exitUnreachable, fmt.Errorf("no answer from %s: a web server is at %s", strings.Join(nodes, ","), web),
 				"give the port for Pyro's protocol, 9090 unless the node was told otherwise"}
 		}
-		code, hint := unanswered(rootCause(call), "--secret-file", hintReach)
+		code, hint := classifyUnreachable(rootCause(call), "--secret-file", hintReach)
 		if call.Outcome == core.CallUnknown && changes[call.Method] {
 			hint += "; it may have been done all the same"
 		}
@@ -194,12 +194,12 @@ func rootCause(err error) error {
 // nothing but the time-out would be seen.
 func webServer(addresses []string) string {
 	for _, a := range addresses {
-		conn, err := net.DialTimeout("tcp", a, webPatience)
+		conn, err := net.DialTimeout("tcp", a, webProbeTimeout)
 		if err != nil {
 			continue
 		}
 		start := make([]byte, len("HTTP/"))
-		err = conn.SetDeadline(time.Now().Add(webPatience))
+		err = conn.SetDeadline(time.Now().Add(webProbeTimeout))
 		if err == nil {
 			_, err = io.WriteString(conn, "HEAD / HTTP/1.0\r\n\r\n")
 		}
@@ -214,5 +214,5 @@ func webServer(addresses []string) string {
 	return ""
 }
 
-// webPatience bounds each step of the question whether a web server is at an address.
-const webPatience = 300 * time.Millisecond
+// webProbeTimeout bounds each step of the question whether a web server is at an address.
+const webProbeTimeout = 300 * time.Millisecond

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	viewsTimeout     = 3 * time.Second        // for one round of questions: a node waits 2 s for another one
-	electionPatience = 3 * time.Second        // for a leader, which a cluster that has none may have soon
-	electionPause    = 100 * time.Millisecond // between two rounds
+	viewsTimeout    = 3 * time.Second        // for one round of questions: a node waits 2 s for another one
+	electionTimeout = 3 * time.Second        // for a leader, which a cluster that has none may have soon
+	electionPause   = 100 * time.Millisecond // between two rounds
 )
 
 // listNodes prints the nodes and how they are.  What is not as it should be goes to standard error,
 // below the table.
 func (g *globals) listNodes(cmd *cobra.Command) error {
 	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
-		rows, noMajority := nodeHealth(ctx, c)
+		rows, noQuorum := nodeHealth(ctx, c)
 		if rows == nil {
-			return noMajority
+			return noQuorum
 		}
 		err := g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 			row(w, "ID", "NAME", "ROLE", "ALIVE", "READY", "LAG", "LEADER", "PYRO", "RAFT", "HTTP", "VERSION")
@@ -43,14 +43,14 @@ func (g *globals) listNodes(cmd *cobra.Command) error {
 				fmt.Fprintln(cmd.ErrOrStderr(), oneLine(line))
 			}
 		}
-		return errors.Join(err, noMajority)
+		return errors.Join(err, noQuorum)
 	})
 }
 
 // nodeHealth asks all nodes for their views until one is ready, and returns what they say together.
 // The error says that there is no majority, or that nobody answered.
 func nodeHealth(ctx context.Context, c *naming.Client) ([]diagnosis.Node, error) {
-	patience := time.Now().Add(electionPatience)
+	giveUp := time.Now().Add(electionTimeout)
 	for {
 		asking, cancel := context.WithTimeout(ctx, viewsTimeout)
 		views, err := c.Views(asking)
@@ -70,7 +70,7 @@ func nodeHealth(ctx context.Context, c *naming.Client) ([]diagnosis.Node, error)
 		case <-time.After(electionPause):
 		case <-ctx.Done():
 		}
-		if ctx.Err() != nil || time.Now().After(patience) {
+		if ctx.Err() != nil || time.Now().After(giveUp) {
 			return rows, &failure{exitUnreachable, errors.New("no node is ready"), "start nodes until a majority runs"}
 		}
 	}

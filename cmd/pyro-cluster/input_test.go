@@ -77,7 +77,7 @@ func TestListInFileGivesRepeatedFlag(t *testing.T) {
 			err = server.ParseFlags([]string{"--config", savedFile(t, "node.yaml", text)})
 		}
 		if err == nil {
-			err = settler{g}.settleFile(server)
+			err = settingsLoader{g}.loadFile(server)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -138,7 +138,7 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	)
 	root.SetHelpCommand(newHelp(root))
 	root.SetUsageFunc(printUsage)
-	settler{g}.settleAll(root)
+	settingsLoader{g}.install(root)
 	completer{g}.addCompletion(root)
 	return root
 }

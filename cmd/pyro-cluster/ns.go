@@ -21,7 +21,7 @@ import (
 
 func newNS(g *globals) *cobra.Command {
 	transfer := exports.Program{
-		Connect: g.withClient, Client: g.client, Backup: g.nowBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: count, File: fileError,
+		Connect: g.withClient, Client: g.client, Backup: g.readOrTakeBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: count, File: fileError,
 		Answer: func(err error) error { return namingError(err, g.nodes) },
 		Failed: func(err error, hint string) error { return &failure{exitFailed, err, hint} },
 	}

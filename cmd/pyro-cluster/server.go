@@ -215,7 +215,7 @@ func tuneProcess() (loaded, done func()) {
 	restore := memory.Loading()
 	loaded = sync.OnceFunc(func() {
 		restore()
-		releasing.Go(func() { memory.GiveBack(ctx) })
+		releasing.Go(func() { memory.ReleaseWhenIdle(ctx) })
 	})
 	return loaded, func() {
 		cancel()

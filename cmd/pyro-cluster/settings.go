@@ -118,17 +118,17 @@ func set(flags *pflag.FlagSet, name, value, what, from string) error {
 	return nil
 }
 
-// settler gives values to the flags that were not typed, and shows where each value came from.
-type settler struct{ g *globals }
+// settingsLoader gives values to the flags that were not typed, and shows where each value came from.
+type settingsLoader struct{ g *globals }
 
-// settleAll gives all flags the common parsers, and makes each command look for settings before it
+// install gives all flags the common parsers, and makes each command look for settings before it
 // checks its arguments.  For "config show" that is all it does.
-func (st settler) settleAll(cmd *cobra.Command) {
+func (st settingsLoader) install(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(settings.UseParsers)
 	cmd.PersistentFlags().VisitAll(settings.UseParsers)
 	if check, run := cmd.Args, cmd.RunE; check != nil && run != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
-			if err := st.settle(cmd); err != nil || st.shows() {
+			if err := st.load(cmd); err != nil || st.shows() {
 				return err
 			}
 			return check(cmd, args)
@@ -141,17 +141,17 @@ func (st settler) settleAll(cmd *cobra.Command) {
 		}
 	}
 	for _, c := range cmd.Commands() {
-		st.settleAll(c)
+		st.install(c)
 	}
 }
 
-func (st settler) shows() bool {
+func (st settingsLoader) shows() bool {
 	return st.g.mode == settings.Show || st.g.mode == settings.ShowOrigins
 }
 
-// settle looks for the values of flags that were not typed: in variables, then in the configuration
+// load looks for the values of flags that were not typed: in variables, then in the configuration
 // file of a server, then in a context.
-func (st settler) settle(cmd *cobra.Command) error {
+func (st settingsLoader) load(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	typedContext := flags.Changed("context")
 	if typedContext && flags.Changed("ns") {
@@ -171,18 +171,18 @@ func (st settler) settle(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := st.settlePyro(cmd); err != nil {
+	if err := st.loadPyroVariables(cmd); err != nil {
 		return err
 	}
-	if err := st.settleFile(cmd); err != nil {
+	if err := st.loadFile(cmd); err != nil {
 		return err
 	}
-	return st.settleContext(cmd)
+	return st.loadContext(cmd)
 }
 
-// settlePyro reads Pyro's own variables: for clients they say where the name server is, for a node
+// loadPyroVariables reads Pyro's own variables: for clients they say where the name server is, for a node
 // its port, as they do for pyro5-ns.
-func (st settler) settlePyro(cmd *cobra.Command) error {
+func (st settingsLoader) loadPyroVariables(cmd *cobra.Command) error {
 	const hostVariable, portVariable = "PYRO_NS_HOST", "PYRO_NS_PORT"
 	host, port := textfile.Trim(st.g.env.variables[hostVariable]), textfile.Trim(st.g.env.variables[portVariable])
 	if n, err := strconv.Atoi(port); port != "" && (err != nil || n < 1 || n > 65535) {
@@ -202,9 +202,9 @@ func (st settler) settlePyro(cmd *cobra.Command) error {
 	return nil
 }
 
-// settleFile reads the file that --config names, which only server has.  A server that is not told
+// loadFile reads the file that --config names, which only server has.  A server that is not told
 // its --data-dir is this machine's node, and has the settings of that.
-func (st settler) settleFile(cmd *cobra.Command) error {
+func (st settingsLoader) loadFile(cmd *cobra.Command) error {
 	f := cmd.Flags().Lookup("config")
 	if f == nil {
 		return nil
@@ -273,8 +273,8 @@ func setFromYAML(flags *pflag.FlagSet, e yamlfile.Entry, place string) error {
 	return nil
 }
 
-// settleContext takes the connection from a context, unless the nodes were named in another way.
-func (st settler) settleContext(cmd *cobra.Command) error {
+// loadContext takes the connection from a context, unless the nodes were named in another way.
+func (st settingsLoader) loadContext(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	if !settable(cmd, "ns") || flags.Changed("ns") {
 		return nil
@@ -353,7 +353,7 @@ type setting struct {
 }
 
 // printConfig prints the values of all flags of cmd.
-func (st settler) printConfig(cmd *cobra.Command) error {
+func (st settingsLoader) printConfig(cmd *cobra.Command) error {
 	var all []setting
 	withOrigins := st.g.mode == settings.ShowOrigins
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -395,7 +395,7 @@ func flagText(f *pflag.Flag) string {
 }
 
 // unknownVariables complains about variables that look like ours and set nothing, a line each.
-func (st settler) unknownVariables(root *cobra.Command) []string {
+func (st settingsLoader) unknownVariables(root *cobra.Command) []string {
 	var known []string
 	for _, name := range variables(root) {
 		known = append(known, strings.TrimPrefix(name, variablePrefix)) // which would make all of them alike

@@ -24,12 +24,12 @@ The exit code is 0 if all is well, 1 if something needs a person, and 3 without 
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
-				rows, noMajority := nodeHealth(ctx, c)
+				rows, noQuorum := nodeHealth(ctx, c)
 				if rows == nil {
-					return noMajority
+					return noQuorum
 				}
 				s := diagnosis.Judge(rows)
-				if noMajority == nil {
+				if noQuorum == nil {
 					groups, err := c.Groups(ctx, "")
 					if s.AddGroups(groups); err != nil {
 						s.AddUnchecked("Object groups", err)

@@ -12,9 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// patience is how long callers wait for a node that does not know the rules yet, from the first one
+// catchUpTimeout is how long callers wait for a node that does not know the rules yet, from the first one
 // on.  It is longer than an election takes.
-const patience = 5 * time.Second
+const catchUpTimeout = 5 * time.Second
 
 // Known says whether a node knows the rules of its cluster.  When it starts it has old ones, or
 // none, until it has applied what the other nodes have.
@@ -33,7 +33,7 @@ func (k *Known) Check(ctx context.Context) error {
 	if k.known.Load() {
 		return nil
 	}
-	k.once.Do(func() { k.until = time.Now().Add(patience) })
+	k.once.Do(func() { k.until = time.Now().Add(catchUpTimeout) })
 	ctx, cancel := context.WithDeadline(ctx, k.until)
 	defer cancel()
 	if err := k.CatchUp(ctx); err != nil {

@@ -91,8 +91,8 @@ func (c *client) Stop(context.Context) error {
 
 // The pauses before spans are sent again.
 const (
-	firstPause = 500 * time.Millisecond
-	maxPause   = 5 * time.Second
+	firstRetryDelay = 500 * time.Millisecond
+	maxRetryDelay   = 5 * time.Second
 )
 
 // UploadTraces implements otlptrace.Client.  While the collector cannot be reached, or asks for
@@ -110,7 +110,7 @@ func (c *client) UploadTraces(ctx context.Context, spans []*tracepb.ResourceSpan
 	if wait := time.Until(c.notBefore); wait > 0 && !deadline.Sleep(ctx, wait) {
 		return *c.failed.Load() // the answer that asked for the pause
 	}
-	for delays := backoff.New(firstPause, maxPause); ; {
+	for delays := backoff.New(firstRetryDelay, maxRetryDelay); ; {
 		again, err := c.post(ctx, body)
 		if err == nil || !again {
 			return err

@@ -51,7 +51,7 @@ func TestUpload(t *testing.T) {
 		err      string
 	}{
 		{"taken", []int{200}, 1, 0, ""},
-		{"busy, away, taken", []int{503, 0, 200}, 3, firstPause + 2*firstPause, ""},
+		{"busy, away, taken", []int{503, 0, 200}, 3, firstRetryDelay + 2*firstRetryDelay, ""},
 		{"refused", []int{400}, 1, 0, "http://collector:4318/v1/traces answered Bad Request"},
 		{"busy for ever", []int{429}, 5, 10 * time.Second, "http://collector:4318/v1/traces answered Too Many Requests"},
 	} {
@@ -120,8 +120,8 @@ func TestStopWithoutCollector(t *testing.T) {
 		}
 		begun := time.Now()
 		traces.Stop()
-		if took := time.Since(begun); took != goodbye {
-			t.Errorf("took %v, want %v", took, goodbye)
+		if took := time.Since(begun); took != flushTimeout {
+			t.Errorf("took %v, want %v", took, flushTimeout)
 		}
 		synctest.Wait()
 		if want := "http://collector:4318/v1/traces answered Service Unavailable"; !slices.Contains(lost, want) {

@@ -82,8 +82,8 @@ func TestRetryAfter(t *testing.T) {
 		"20":                            20 * time.Second,
 		"45":                            45 * time.Second, // longer than an upload may take
 		"Sat, 01 Jan 2000 00:00:12 GMT": 12 * time.Second, // simulated time starts at midnight
-		"soon":                          firstPause,
-		"-3":                            firstPause,
+		"soon":                          firstRetryDelay,
+		"-3":                            firstRetryDelay,
 		"99999999999999":                maxRetryAfter,
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -68,8 +68,8 @@ func (e *exporter) tell(err error) {
 	e.report(err)
 }
 
-// tellTo has further errors reported to somebody else.
-func (e *exporter) tellTo(report func(error)) {
+// reportTo has further errors reported to somebody else.
+func (e *exporter) reportTo(report func(error)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.report = report
@@ -106,13 +106,13 @@ func Start(ctx context.Context, opts Options) (*Traces, error) {
 // LogTo has spans that were lost reported to log, and returns t.
 func (t *Traces) LogTo(log *slog.Logger) *Traces {
 	if t != nil {
-		t.exporter.tellTo(func(err error) { log.Warn("spans were lost", "error", err) })
+		t.exporter.reportTo(func(err error) { log.Warn("spans were lost", "error", err) })
 	}
 	return t
 }
 
-// goodbye is how long the last spans may take.
-const goodbye = 3 * time.Second
+// flushTimeout is how long the last spans may take.
+const flushTimeout = 3 * time.Second
 
 // Stop sends the last spans.  Afterwards nothing is reported any more.
 func (t *Traces) Stop() {
@@ -120,8 +120,8 @@ func (t *Traces) Stop() {
 		return
 	}
 	defer t.client.quit()
-	defer t.exporter.tellTo(func(error) {})
-	ctx, cancel := context.WithTimeout(context.Background(), goodbye)
+	defer t.exporter.reportTo(func(error) {})
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	if err := t.provider.Shutdown(ctx); err != nil {
 		if why := t.client.failed.Load(); why != nil && ctx.Err() != nil {

@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	firstByteTime = 5 * time.Second // for a client to send something
-	maxSilent     = 1000            // connections that have not sent anything
-	acceptPause   = 50 * time.Millisecond
-	tlsHandshake  = 0x16 // the first byte of a connection by TLS
+	firstByteTimeout = 5 * time.Second // for a client to send something
+	maxPending       = 1000            // connections that have not sent anything
+	acceptPause      = 50 * time.Millisecond
+	tlsHandshake     = 0x16 // the first byte of a connection by TLS
 )
 
 // Listen returns a listener that takes plain connections and those by TLS from l.  Those by TLS are
 // a *tls.Conn, which is what an http.Server looks for.
-func (d *Door) Listen(l net.Listener) net.Listener {
-	if d.opts.TLS == nil {
+func (a *Authenticator) Listen(l net.Listener) net.Listener {
+	if a.opts.TLS == nil {
 		return l
 	}
-	both := &bothListener{Listener: l, config: optionalCertificates(d.opts.TLS), decided: make(chan net.Conn), closed: make(chan struct{}), silent: map[net.Conn]bool{}}
+	both := &sniffingListener{Listener: l, config: optionalCertificates(a.opts.TLS), decided: make(chan net.Conn), closed: make(chan struct{}), silent: map[net.Conn]bool{}}
 	both.running.Go(both.run)
 	return both
 }
@@ -45,8 +45,8 @@ func optionalCertificates(c *tls.Config) *tls.Config {
 	return next
 }
 
-// bothListener finds out by the first byte what a connection speaks.
-type bothListener struct {
+// sniffingListener finds out by the first byte what a connection speaks.
+type sniffingListener struct {
 	net.Listener
 	config  *tls.Config
 	decided chan net.Conn
@@ -59,7 +59,7 @@ type bothListener struct {
 	silent map[net.Conn]bool // connections that have not sent anything
 }
 
-func (b *bothListener) run() {
+func (b *sniffingListener) run() {
 	for {
 		conn, err := b.Listener.Accept()
 		switch {
@@ -80,10 +80,10 @@ func (b *bothListener) run() {
 // add remembers a connection that has not sent anything.  If there are too many it closes one of
 // them, taken at random: a client sends something at once, so those who only hold connections lose
 // theirs.
-func (b *bothListener) add(conn net.Conn) {
+func (b *sniffingListener) add(conn net.Conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.silent) >= maxSilent {
+	if len(b.silent) >= maxPending {
 		for other := range b.silent {
 			other.Close()
 			delete(b.silent, other)
@@ -93,14 +93,14 @@ func (b *bothListener) add(conn net.Conn) {
 	b.silent[conn] = true
 }
 
-func (b *bothListener) remove(conn net.Conn) {
+func (b *sniffingListener) remove(conn net.Conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.silent, conn)
 }
 
 // pause returns false if the listener was closed meanwhile.
-func (b *bothListener) pause() bool {
+func (b *sniffingListener) pause() bool {
 	select {
 	case <-time.After(acceptPause):
 		return true
@@ -110,9 +110,9 @@ func (b *bothListener) pause() bool {
 }
 
 // look waits for the first byte of a connection, and hands the connection on.
-func (b *bothListener) look(conn net.Conn) {
+func (b *sniffingListener) look(conn net.Conn) {
 	first := make([]byte, 1)
-	conn.SetReadDeadline(time.Now().Add(firstByteTime))
+	conn.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	stop := make(chan struct{})
 	var closing sync.WaitGroup
 	closing.Go(func() {
@@ -130,7 +130,7 @@ func (b *bothListener) look(conn net.Conn) {
 		conn.Close()
 		return
 	}
-	conn = &readAgain{Conn: conn, first: first}
+	conn = &peekedConn{Conn: conn, first: first}
 	if first[0] == tlsHandshake {
 		conn = tls.Server(conn, b.config)
 	}
@@ -142,7 +142,7 @@ func (b *bothListener) look(conn net.Conn) {
 }
 
 // Accept implements net.Listener.
-func (b *bothListener) Accept() (net.Conn, error) {
+func (b *sniffingListener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-b.decided:
 		return conn, nil
@@ -151,7 +151,7 @@ func (b *bothListener) Accept() (net.Conn, error) {
 	}
 }
 
-func (b *bothListener) end(err error) {
+func (b *sniffingListener) end(err error) {
 	b.once.Do(func() {
 		b.err = err
 		close(b.closed)
@@ -159,21 +159,21 @@ func (b *bothListener) end(err error) {
 }
 
 // Close implements net.Listener.
-func (b *bothListener) Close() error {
+func (b *sniffingListener) Close() error {
 	err := b.Listener.Close()
 	b.end(net.ErrClosed)
 	b.running.Wait()
 	return err
 }
 
-// readAgain is a connection whose first byte was read already.
-type readAgain struct {
+// peekedConn is a connection whose first byte was read already.
+type peekedConn struct {
 	net.Conn
 	first []byte
 }
 
 // Read implements net.Conn.
-func (r *readAgain) Read(p []byte) (int, error) {
+func (r *peekedConn) Read(p []byte) (int, error) {
 	if len(r.first) > 0 && len(p) > 0 {
 		n := copy(p, r.first)
 		r.first = r.first[n:]

@@ -39,7 +39,7 @@ func TestSilentConnections(t *testing.T) {
 			return client
 		}
 		begun := time.Now()
-		for range maxSilent + 10 {
+		for range maxPending + 10 {
 			defer dial().Close()
 		}
 		client := dial()

@@ -17,34 +17,34 @@ type Route struct {
 
 // Handler serves the routes.  It authenticates each request, and refuses unauthenticated callers
 // before the handler of a route that is not public runs.
-func (d *Door) Handler(routes []Route) http.Handler {
+func (a *Authenticator) Handler(routes []Route) http.Handler {
 	mux := http.NewServeMux()
 	for _, route := range routes {
 		mux.HandleFunc(route.Pattern, func(w http.ResponseWriter, r *http.Request) {
 			if c, _ := acl.CallerFrom(r.Context()); c.Stranger && !route.Public {
-				d.refuse(w, r)
+				a.refuse(w, r)
 				return
 			}
 			route.Handler.ServeHTTP(w, r)
 		})
 	}
-	return d.Guard(mux)
+	return a.Guard(mux)
 }
 
 // refuse answers an unauthenticated request.  Browsers are sent to the sign-in form.
-func (d *Door) refuse(w http.ResponseWriter, r *http.Request) {
-	if d.opts.Refused != nil {
-		d.opts.Refused(r)
+func (a *Authenticator) refuse(w http.ResponseWriter, r *http.Request) {
+	if a.opts.Refused != nil {
+		a.opts.Refused(r)
 	}
 	if r.Method == http.MethodGet && !isGateway(r) && strings.Contains(r.Header.Get("Accept"), "text/html") {
 		http.Redirect(w, r, "/sign-in?"+url.Values{"next": {r.URL.RequestURI()}}.Encode(), http.StatusSeeOther)
 		return
 	}
 	var required []string
-	if d.opts.Policy.Certificate {
+	if a.opts.Policy.Certificate {
 		required = append(required, "a client certificate")
 	}
-	if d.opts.Policy.Secret != nil {
+	if a.opts.Policy.Secret != nil {
 		required = append(required, "a secret")
 	}
 	http.Error(w, "403 Forbidden - sign in first, or send "+strings.Join(required, " and "), http.StatusForbidden)

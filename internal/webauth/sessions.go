@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	sessionTime = 12 * time.Hour
-	ticketTime  = 2 * time.Minute
+	sessionTTL  = 12 * time.Hour
+	ticketTTL   = 2 * time.Minute
 	maxSessions = 1000 // after which the oldest ends
 )
 
@@ -29,10 +29,10 @@ func newSessions() *sessions {
 }
 
 // begin returns the id of a new session.
-func (s *sessions) begin(c caller) string { return s.add(s.byID, c, sessionTime) }
+func (s *sessions) begin(c caller) string { return s.add(s.byID, c, sessionTTL) }
 
 // issue returns a ticket, which is good for one session.
-func (s *sessions) issue(c caller) string { return s.add(s.tickets, c, ticketTime) }
+func (s *sessions) issue(c caller) string { return s.add(s.tickets, c, ticketTTL) }
 
 func (s *sessions) add(to map[string]session, c caller, lasts time.Duration) string {
 	s.mu.Lock()

@@ -17,22 +17,22 @@ import (
 
 // events is the node's event server, as an ordinary client of events sees it, and its service for
 // replicated objects.  The clients reach them within the process, so they need neither a port nor a
-// secret.  The node has them do what the person may do who looks at the page.
+// secret.  The node has them do what the callerAddr may do who looks at the page.
 type events struct {
-	daemon *core.Daemon
-	wire   *wire
-	value  func(any) any
-	log    *slog.Logger
+	daemon       *core.Daemon
+	pipeListener *pipeListener
+	value        func(any) any
+	log          *slog.Logger
 }
 
 func newEvents(server, objects *expose.Servant, value func(any) any, log *slog.Logger) (*events, error) {
-	e := &events{wire: &wire{conns: make(chan net.Conn), closed: make(chan struct{})}, value: value, log: log}
+	e := &events{pipeListener: &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}, value: value, log: log}
 	var err error
-	if e.daemon, err = core.NewDaemon(e.wire, core.DaemonOptions{Logger: log}); err != nil {
+	if e.daemon, err = core.NewDaemon(e.pipeListener, core.DaemonOptions{Logger: log}); err != nil {
 		return nil, err
 	}
 	as := func(ctx context.Context, _ string, run func(context.Context) error) error {
-		if peer, ok := core.CallInfoFrom(ctx).Peer.(person); ok {
+		if peer, ok := core.CallInfoFrom(ctx).Peer.(callerAddr); ok {
 			ctx = acl.WithCaller(ctx, peer.Caller)
 		}
 		return run(ctx)
@@ -47,7 +47,7 @@ func newEvents(server, objects *expose.Servant, value func(any) any, log *slog.L
 
 // replicas asks how the members of a replicated object are, which the node that leads knows.
 func (e *events) replicas(ctx context.Context, name string) ([]console.Replica, error) {
-	p := core.NewProxy(e.daemon.URI(conductor.ObjectID), core.ProxyOptions{Dial: e.wire.dialFor(ctx)})
+	p := core.NewProxy(e.daemon.URI(conductor.ObjectID), core.ProxyOptions{Dial: e.pipeListener.dialFor(ctx)})
 	defer p.Close()
 	var text string
 	if err := p.Call(ctx, "status", &text, name); err != nil {
@@ -67,9 +67,9 @@ func (e *events) replicas(ctx context.Context, name string) ([]console.Replica, 
 // serve returns when ctx has ended, and all calls.
 func (e *events) serve(ctx context.Context) { e.daemon.Serve(ctx) } // its error is that ctx ended
 
-// client returns a client for the person whose request ctx belongs to.
+// client returns a client for the callerAddr whose request ctx belongs to.
 func (e *events) client(ctx context.Context) (*pyroevents.Client, error) {
-	return pyroevents.NewClient([]string{wireAddress}, pyroevents.ClientOptions{Proxy: core.ProxyOptions{Dial: e.wire.dialFor(ctx)}, Logger: e.log})
+	return pyroevents.NewClient([]string{pipeAddress}, pyroevents.ClientOptions{Proxy: core.ProxyOptions{Dial: e.pipeListener.dialFor(ctx)}, Logger: e.log})
 }
 
 // Topics implements console.Events.
@@ -109,7 +109,7 @@ func (e *events) Latest(ctx context.Context, topic string, n int) ([]console.Eve
 		if err != nil {
 			return list, err
 		}
-		list = append([]console.Event{e.forPeople(&event)}, list...)
+		list = append([]console.Event{e.toConsole(&event)}, list...)
 	}
 	return list[:min(len(list), n)], nil
 }
@@ -133,12 +133,12 @@ func (e *events) Listen(ctx context.Context, topic string, heard func(console.Ev
 		if err != nil {
 			return err
 		}
-		heard(e.forPeople(&event))
+		heard(e.toConsole(&event))
 	}
 	return nil
 }
 
-func (e *events) forPeople(event *pyroevents.Event) console.Event {
+func (e *events) toConsole(event *pyroevents.Event) console.Event {
 	x := console.Event{Number: event.Number, Time: event.Time, Topic: event.Topic, Key: event.Key}
 	message, err := event.Message()
 	if err != nil {
@@ -149,28 +149,28 @@ func (e *events) forPeople(event *pyroevents.Event) console.Event {
 	return x
 }
 
-// wire connects the client and the server within the process.  It is a net.Listener.
-type wire struct {
+// pipeListener connects the client and the server within the process.  It is a net.Listener.
+type pipeListener struct {
 	conns  chan net.Conn // without room: a connection is accepted or was not made
 	closed chan struct{}
 	once   sync.Once
 }
 
-const wireAddress = "memory:1"
+const pipeAddress = "memory:1"
 
-type wireAddr struct{}
+type pipeAddr struct{}
 
-func (wireAddr) Network() string { return "tcp" }
-func (wireAddr) String() string  { return wireAddress }
+func (pipeAddr) Network() string { return "tcp" }
+func (pipeAddr) String() string  { return pipeAddress }
 
-func (w *wire) Addr() net.Addr { return wireAddr{} }
+func (w *pipeListener) Addr() net.Addr { return pipeAddr{} }
 
-func (w *wire) Close() error {
+func (w *pipeListener) Close() error {
 	w.once.Do(func() { close(w.closed) })
 	return nil
 }
 
-func (w *wire) Accept() (net.Conn, error) {
+func (w *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-w.conns:
 		return c, nil
@@ -179,32 +179,34 @@ func (w *wire) Accept() (net.Conn, error) {
 	}
 }
 
-// person is the address that a connection comes from: whoever looks at the page.
-type person struct {
-	wireAddr
+// callerAddr is the address that a connection comes from: whoever looks at the page.
+type callerAddr struct {
+	pipeAddr
 	acl.Caller
 }
 
-func (p person) String() string { return p.Caller.String() }
+func (p callerAddr) String() string { return p.Caller.String() }
 
-// personalConn is the server's end of a connection.
-type personalConn struct {
+// callerConn is the server's end of a connection.
+type callerConn struct {
 	net.Conn
-	from person
+	from callerAddr
 }
 
-func (c personalConn) RemoteAddr() net.Addr { return c.from }
+func (c callerConn) RemoteAddr() net.Addr { return c.from }
 
-// dialFor returns what makes connections for the person whose request ctx belongs to.
-func (w *wire) dialFor(ctx context.Context) func(context.Context, string, string) (net.Conn, error) {
+// dialFor returns what makes connections for the callerAddr whose request ctx belongs to.
+func (w *pipeListener) dialFor(ctx context.Context) func(context.Context, string, string) (net.Conn, error) {
 	caller, _ := acl.CallerFrom(ctx)
-	return func(ctx context.Context, _, _ string) (net.Conn, error) { return w.dial(ctx, person{Caller: caller}) }
+	return func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return w.dial(ctx, callerAddr{Caller: caller})
+	}
 }
 
-func (w *wire) dial(ctx context.Context, from person) (net.Conn, error) {
+func (w *pipeListener) dial(ctx context.Context, from callerAddr) (net.Conn, error) {
 	client, server := net.Pipe()
 	select {
-	case w.conns <- personalConn{server, from}:
+	case w.conns <- callerConn{server, from}:
 		return client, nil
 	case <-w.closed:
 		return nil, net.ErrClosed

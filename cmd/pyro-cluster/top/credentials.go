@@ -40,7 +40,7 @@ func (a *authenticated) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // scrape reads the metrics of a server.  Only nodes get the credentials.  A node that refuses them,
 // for instance because it requires no secret yet, is scraped anonymously.
-func (l *looker) scrape(ctx context.Context, s server) (*scraped, error) {
+func (l *poller) scrape(ctx context.Context, s server) (*scraped, error) {
 	if l.authenticated != nil && s.pyro != "" {
 		c := &http.Client{Transport: l.authenticated, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 		if metrics, err := scrape(ctx, c, s.address); err == nil {

@@ -106,7 +106,7 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 	defer names.Close()
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	defer transport.CloseIdleConnections()
-	l := &looker{names: names, http: &http.Client{Transport: transport}, targets: t.targets, found: make(chan []server, 1)}
+	l := &poller{names: names, http: &http.Client{Transport: transport}, targets: t.targets, found: make(chan []server, 1)}
 	if t.Proxy != nil {
 		opts, err := t.Proxy()
 		if err != nil {
@@ -144,7 +144,7 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 }
 
 // live shows one picture after the other until somebody ends it.
-func (t *top) live(ctx context.Context, l *looker, s *screen) error {
+func (t *top) live(ctx context.Context, l *poller, s *screen) error {
 	defer s.close()
 	ctx, cancel := context.WithCancel(ctx)
 	var looking sync.WaitGroup
@@ -217,8 +217,8 @@ const (
 	scrapeTimeout = 2 * time.Second
 )
 
-// looker looks at all servers.  It is for one goroutine.
-type looker struct {
+// poller looks at all servers.  It is for one goroutine.
+type poller struct {
 	names         *naming.Client
 	http          *http.Client
 	authenticated *authenticated // transport for nodes; nil without credentials
@@ -231,7 +231,7 @@ type looker struct {
 }
 
 // look asks all servers at once.  It is an error only if there is nobody to ask.
-func (l *looker) look(ctx context.Context) ([]looked, error) {
+func (l *poller) look(ctx context.Context) ([]looked, error) {
 	if err := l.findNodes(ctx); err != nil && len(l.targets) == 0 {
 		return nil, err
 	}
@@ -262,7 +262,7 @@ func (l *looker) look(ctx context.Context) ([]looked, error) {
 
 // findNodes waits for the list of nodes the first time.  Later it takes what has come meanwhile, so
 // that a node that is silent does not hold up the others' figures.
-func (l *looker) findNodes(ctx context.Context) error {
+func (l *poller) findNodes(ctx context.Context) error {
 	if l.nodes == nil {
 		var err error
 		l.nodes, err = l.ask(ctx)
@@ -287,7 +287,7 @@ func (l *looker) findNodes(ctx context.Context) error {
 }
 
 // ask returns the nodes of the cluster.  It needs no majority of them.
-func (l *looker) ask(ctx context.Context) ([]server, error) {
+func (l *poller) ask(ctx context.Context) ([]server, error) {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	views, err := l.names.Views(ctx)

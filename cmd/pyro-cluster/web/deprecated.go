@@ -26,7 +26,7 @@ type Options struct {
 // Door authenticates HTTP requests.
 //
 // Deprecated: See the package comment.
-type Door struct{ *webauth.Door }
+type Door struct{ *webauth.Authenticator }
 
 // New returns a Door.
 //

@@ -27,8 +27,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// serveDoor serves pages that tell who asks, and let people sign in.
-func serveDoor(t *testing.T, opts Options) (d *Door, address string) {
+// serve serves pages that tell who asks, and let people sign in.
+func serve(t *testing.T, opts Options) (d *Authenticator, address string) {
 	t.Helper()
 	opts.Logger = slog.New(slog.DiscardHandler)
 	d = New(opts)
@@ -100,8 +100,8 @@ func newClient(t *testing.T, config *tls.Config) *http.Client {
 
 func TestCredentials(t *testing.T) {
 	t.Parallel()
-	_, open := serveDoor(t, Options{})
-	_, closed := serveDoor(t, Options{Policy: authn.Policy{Secret: secretOf(t, "joe:geheim", "nameless")}})
+	_, open := serve(t, Options{})
+	_, closed := serve(t, Options{Policy: authn.Policy{Secret: secretOf(t, "joe:geheim", "nameless")}})
 	basic := func(user, password string) http.Header {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.SetBasicAuth(user, password)
@@ -130,7 +130,7 @@ func TestCredentials(t *testing.T) {
 
 func TestSignIn(t *testing.T) {
 	t.Parallel()
-	d, address := serveDoor(t, Options{Policy: authn.Policy{Secret: secretOf(t, "joe:geheim", "nameless")}, Port: 9093})
+	d, address := serve(t, Options{Policy: authn.Policy{Secret: secretOf(t, "joe:geheim", "nameless")}, Port: 9093})
 	url := "http://" + address
 	c := newClient(t, nil)
 	for _, secret := range []string{"", "x", "joe:x", "nameless"} {
@@ -178,8 +178,8 @@ func TestTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, address := serveDoor(t, Options{TLS: files.Server(), Policy: authn.Policy{Certificate: true}})
-	_, withSecret := serveDoor(t, Options{TLS: files.Server(), Policy: authn.Policy{Secret: secretOf(t, "ann:geheim")}})
+	_, address := serve(t, Options{TLS: files.Server(), Policy: authn.Policy{Certificate: true}})
+	_, withSecret := serve(t, Options{TLS: files.Server(), Policy: authn.Policy{Secret: secretOf(t, "ann:geheim")}})
 	joeCert, joeKey := ours.Issue(t, "joe")
 	joe, err := certs.Open(certs.Options{Cert: joeCert, Key: joeKey, CA: ours.File})
 	if err != nil {
@@ -212,7 +212,7 @@ func TestSessionsEnd(t *testing.T) {
 		s := newSessions()
 		first := s.begin(caller{})
 		ticket := s.issue(caller{})
-		time.Sleep(ticketTime + time.Second)
+		time.Sleep(ticketTTL + time.Second)
 		if _, ok := s.useTicket(ticket); ok {
 			t.Error("an old ticket is good")
 		}
@@ -226,7 +226,7 @@ func TestSessionsEnd(t *testing.T) {
 			t.Errorf("%d sessions, the oldest is among them: %v", len(s.byID), ok)
 		}
 		last := s.begin(caller{})
-		time.Sleep(sessionTime + time.Second)
+		time.Sleep(sessionTTL + time.Second)
 		if _, ok := s.find(last); ok {
 			t.Error("a session never ends")
 		}

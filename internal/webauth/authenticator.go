@@ -18,7 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/authn"
 )
 
-// Options set up a [Door].
+// Options set up a [Authenticator].
 type Options struct {
 	// TLS is that of the port for Pyro's clients; nil takes plain connections alone.  A client may
 	// show a certificate and need not, since probes and browsers have none.
@@ -26,34 +26,34 @@ type Options struct {
 	// Policy authenticates callers, as on the Pyro port.  Those who lack a credential that it
 	// requires are strangers ([acl.Caller]).
 	Policy authn.Policy
-	// Refused is called for each request that [Door.Handler] refuses for lack of credentials.  It
+	// Refused is called for each request that [Authenticator.Handler] refuses for lack of credentials.  It
 	// may be nil.
 	Refused func(r *http.Request)
 	Port    int          // tells the cookies of several nodes on one host apart
 	Logger  *slog.Logger // gets successful and failed sign-ins
 }
 
-// Door says who makes requests.  It is safe for concurrent use.
-type Door struct {
+// Authenticator says who makes requests.  It is safe for concurrent use.
+type Authenticator struct {
 	opts     Options
 	sessions *sessions
 }
 
 // New returns a door.
-func New(opts Options) *Door {
-	return &Door{opts: opts, sessions: newSessions()}
+func New(opts Options) *Authenticator {
+	return &Authenticator{opts: opts, sessions: newSessions()}
 }
 
 // Closed reports whether callers must present credentials.
-func (d *Door) Closed() bool { return d.opts.Policy.Closed() }
+func (a *Authenticator) Closed() bool { return a.opts.Policy.Closed() }
 
 // Guard puts the [acl.Caller] of each request into its context.  Whoever shows wrong credentials
 // gets status 401.
-func (d *Door) Guard(next http.Handler) http.Handler {
+func (a *Authenticator) Guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c, err := d.caller(r)
+		c, err := a.caller(r)
 		if err != nil {
-			d.opts.Logger.Info("HTTP client refused", "peer", r.RemoteAddr, "error", err)
+			a.opts.Logger.Info("HTTP client refused", "peer", r.RemoteAddr, "error", err)
 			if r.Header.Get("Authorization") != "" {
 				w.Header().Set("WWW-Authenticate", `Basic realm="pyro-cluster"`)
 			}
@@ -100,15 +100,15 @@ type caller struct {
 
 // caller finds out who makes a request: by its session cookie, or by its Authorization header and
 // certificate.
-func (d *Door) caller(r *http.Request) (caller, error) {
+func (a *Authenticator) caller(r *http.Request) (caller, error) {
 	secret, given := credentials(r)
 	if !given && !mayBeForged(r) {
-		if c, ok := d.sessions.find(d.cookie(r)); ok {
+		if c, ok := a.sessions.find(a.cookie(r)); ok {
 			c.Address = r.RemoteAddr
 			return c, nil
 		}
 	}
-	c, err := d.authenticate(r, secret, given)
+	c, err := a.authenticate(r, secret, given)
 	if errors.Is(err, authn.ErrNoCertificate) || errors.Is(err, authn.ErrNoSecret) {
 		return caller{Caller: acl.Caller{Address: r.RemoteAddr, Stranger: true}}, nil // public routes still answer
 	}
@@ -142,18 +142,18 @@ func credentials(r *http.Request) (secret string, given bool) {
 }
 
 // authenticate applies the policy to the certificate of a request, and to a secret if one is given.
-func (d *Door) authenticate(r *http.Request, secret string, given bool) (caller, error) {
+func (a *Authenticator) authenticate(r *http.Request, secret string, given bool) (caller, error) {
 	switch {
-	case given && d.opts.TLS != nil && r.TLS == nil && !isLoopback(r.RemoteAddr):
+	case given && a.opts.TLS != nil && r.TLS == nil && !isLoopback(r.RemoteAddr):
 		return caller{}, errPlain
-	case given && d.opts.Policy.Secret == nil:
+	case given && a.opts.Policy.Secret == nil:
 		return caller{}, errDenied
 	}
 	presented := authn.Credentials{Secret: secret}
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
 		presented.Certificate = r.TLS.PeerCertificates[0]
 	}
-	id, err := d.opts.Policy.Authenticate(r.Context(), presented)
+	id, err := a.opts.Policy.Authenticate(r.Context(), presented)
 	return caller{acl.Caller{Name: id.Name, Address: r.RemoteAddr}, id}, err
 }
 
@@ -163,7 +163,7 @@ func isLoopback(address string) bool {
 }
 
 // Who returns the name of the signed-in user, or "".
-func (d *Door) Who(r *http.Request) string {
+func (a *Authenticator) Who(r *http.Request) string {
 	c, _ := acl.CallerFrom(r.Context())
 	if c.Local {
 		return cmp.Or(c.Name, "an administrator of this machine")
@@ -172,13 +172,13 @@ func (d *Door) Who(r *http.Request) string {
 }
 
 // SignIn remembers who makes the request, by a cookie.  Secret is that of a client, or a ticket of
-// [Door.Ticket].  The session ends when the client's secret is removed.
-func (d *Door) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
-	c, ok := d.sessions.useTicket(secret)
+// [Authenticator.Ticket].  The session ends when the client's secret is removed.
+func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
+	c, ok := a.sessions.useTicket(secret)
 	if !ok {
 		var err error
-		if c, err = d.authenticate(r, secret, true); err != nil {
-			d.opts.Logger.Info("sign-in refused", "peer", r.RemoteAddr, "error", err)
+		if c, err = a.authenticate(r, secret, true); err != nil {
+			a.opts.Logger.Info("sign-in refused", "peer", r.RemoteAddr, "error", err)
 			if errors.Is(err, authn.ErrNoCertificate) {
 				return errors.New(`this node requires a client certificate, too: use the link that "pyro-cluster cluster page" prints`)
 			}
@@ -188,20 +188,20 @@ func (d *Door) SignIn(w http.ResponseWriter, r *http.Request, secret string) err
 			return errors.New("this secret has no name in front, so nobody can tell who you are")
 		}
 	}
-	d.opts.Logger.Info("signed in", "peer", r.RemoteAddr, "name", c.Name)
-	d.setCookie(w, r, d.sessions.begin(c), sessionTime)
+	a.opts.Logger.Info("signed in", "peer", r.RemoteAddr, "name", c.Name)
+	a.setCookie(w, r, a.sessions.begin(c), sessionTTL)
 	return nil
 }
 
 // SignOut forgets who makes the request.
-func (d *Door) SignOut(w http.ResponseWriter, r *http.Request) {
-	d.sessions.end(d.cookie(r))
-	d.setCookie(w, r, "", -time.Second)
+func (a *Authenticator) SignOut(w http.ResponseWriter, r *http.Request) {
+	a.sessions.end(a.cookie(r))
+	a.setCookie(w, r, "", -time.Second)
 }
 
 // Ticket returns a text with which a browser can sign in once, within two minutes, as the caller of
 // ctx.
-func (d *Door) Ticket(ctx context.Context) (string, error) {
+func (a *Authenticator) Ticket(ctx context.Context) (string, error) {
 	c, ok := acl.CallerFrom(ctx)
 	if !ok {
 		return "", errors.New("nobody asks")
@@ -209,22 +209,22 @@ func (d *Door) Ticket(ctx context.Context) (string, error) {
 	if c.Local = c.IsLocal(); c.Name == "" && !c.Local { // a session would change nothing but end that of somebody else
 		return "", errors.New("nobody knows who you are: run this on the node's own machine, or show a secret or a certificate")
 	}
-	return d.sessions.issue(caller{c, authn.FromContext(ctx)}), nil
+	return a.sessions.issue(caller{c, authn.FromContext(ctx)}), nil
 }
 
-func (d *Door) cookieName() string { return fmt.Sprintf("pyro-cluster-%d", d.opts.Port) }
+func (a *Authenticator) cookieName() string { return fmt.Sprintf("pyro-cluster-%d", a.opts.Port) }
 
-func (d *Door) cookie(r *http.Request) string {
-	c, err := r.Cookie(d.cookieName())
+func (a *Authenticator) cookie(r *http.Request) string {
+	c, err := r.Cookie(a.cookieName())
 	if err != nil {
 		return ""
 	}
 	return c.Value
 }
 
-func (d *Door) setCookie(w http.ResponseWriter, r *http.Request, value string, lasts time.Duration) {
+func (a *Authenticator) setCookie(w http.ResponseWriter, r *http.Request, value string, lasts time.Duration) {
 	http.SetCookie(w, &http.Cookie{
-		Name: d.cookieName(), Value: value, Path: "/", MaxAge: int(lasts.Seconds()),
+		Name: a.cookieName(), Value: value, Path: "/", MaxAge: int(lasts.Seconds()),
 		HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
 	})
 }

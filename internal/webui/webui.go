@@ -88,13 +88,13 @@ func (p *Page) Run(ctx context.Context, n Node) {
 	running.Wait()
 }
 
-// factsKept is how long facts are told without a new look: some need a walk through the directory.
-const factsKept = 2 * time.Second
+// factsTTL is how long facts are told without a new look: some need a walk through the directory.
+const factsTTL = 2 * time.Second
 
 func (p *Page) tell() console.Facts {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.asked) < factsKept {
+	if time.Since(p.asked) < factsTTL {
 		return p.facts
 	}
 	f := console.Facts{Started: p.started}
