@@ -11,9 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/contracts"
-	gatewaycmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -42,52 +39,6 @@ methods if these were given, which code of "pyro-cluster gen" does.  Servers in 
 	}
 	f.addHandshake(cmd.Flags())
 	return cmd
-}
-
-func newContract(g *globals) *cobra.Command {
-	f := &callFlags{}
-	cmd := contracts.New(contracts.Program{
-		Ask: func(cmd *cobra.Command, object string) (core.Metadata, error) {
-			d, err := g.describeArg(cmd, object, f)
-			if err != nil {
-				return core.Metadata{}, err
-			}
-			return d.meta, nil
-		},
-		Print: g.print, Exactly: exactly, Differ: exitStatus(exitFailed),
-	})
-	f.addHandshake(cmd.PersistentFlags())
-	return cmd
-}
-
-func newReplicate(g *globals) *cobra.Command {
-	return replicate.New(replicate.Program{
-		Ask: func(cmd *cobra.Command, ask func(ctx context.Context, nodes []string, proxy core.ProxyOptions) error) error {
-			ctx, cancel, err := g.context(cmd)
-			if err != nil {
-				return err
-			}
-			defer cancel()
-			proxy, err := g.secure.client()
-			if err != nil {
-				return err
-			}
-			return namingError(ask(ctx, g.nodes, proxy), g.nodes)
-		},
-		Print: g.print, Exactly: exactly, Usage: usageError,
-		PrintValue: func(cmd *cobra.Command, v any) error { return g.printResult(cmd.Context(), cmd.OutOrStdout(), v) },
-	})
-}
-
-func newGateway(g *globals) *cobra.Command {
-	return without(gatewaycmd.New(gatewaycmd.Program{
-		Names: g.client,
-		Proxy: func() (core.ProxyOptions, error) {
-			opts, err := g.secure.client()
-			return withoutSecret(opts), err
-		},
-		Bind: bindError, Usage: usageError, Exactly: exactly,
-	}), "output")
 }
 
 func (g *globals) describeArg(cmd *cobra.Command, object string, f *callFlags) (*described, error) {

@@ -46,6 +46,11 @@ func (f *failure) Unwrap() error { return f.err }
 
 func usageError(err error, hint string) error { return &failure{exitUsage, err, hint} }
 
+// failWith returns a function like usageError for another exit code.
+func failWith(code int) func(err error, hint string) error {
+	return func(err error, hint string) error { return &failure{code, err, hint} }
+}
+
 func isFailure(err error) bool {
 	_, ok := errors.AsType[*failure](err)
 	return ok

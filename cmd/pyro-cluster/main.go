@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,11 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/internal/memory"
-	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
-	"github.com/pyro-cluster/pyro-cluster/internal/parse"
-	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 func main() {
@@ -61,25 +55,6 @@ func run(ctx context.Context, env environment, args []string, stdin io.Reader, s
 	return err
 }
 
-// globals are the flags that every command has.
-type globals struct {
-	env         environment
-	contextName string // that was asked for; empty means the current one
-	nodes       []string
-	timeout     time.Duration
-	output      string
-	secure      security
-	mode        settings.Mode // what to do with the command line
-	reason      string        // for the history of what a command changes
-	otlp        string        // the collector for spans
-
-	traces *otlp.Traces // nil without --otlp
-
-	contextNodes []string // those of the context in use; nil if there is none
-
-	log *slog.Logger // of clients of the name server; nil discards
-}
-
 func newRoot(env environment) *cobra.Command {
 	return (&globals{env: env, output: "table"}).newRoot()
 }
@@ -107,37 +82,9 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	flags.StringVar(&g.contextName, "context", "", "`name` of the context that says which nodes to ask, and how (default: the current one)")
 	flags.Var(urlFlag{&g.otlp}, "otlp", "send spans of the calls to the OpenTelemetry collector with this `address`, such as localhost:4318, or URL")
 	flags.VarP(&enum{&g.output, []string{"table", "json"}}, "output", "o", "how results are printed")
-	root.AddCommand(
-		newServer(g),
-		newDev(g),
-		newNS(g),
-		newCall(g),
-		newDescribe(g),
-		newContract(g),
-		newReplicate(g),
-		newGateway(g),
-		newEvents(g),
-		newAgent(g),
-		newLock(g),
-		newElect(g),
-		newCluster(g), newTop(g), newSupport(g),
-		newACL(g),
-		newAudit(g),
-		newBackup(g),
-		newRestore(g),
-		newFsck(g),
-		newRecover(g),
-		newContext(g),
-		newConfig(g),
-		newKeeper(g),
-		newLoadtest(g),
-		newGen(),
-		newManual(),
-		newVersion(g),
-		newTLS(g),
-	)
+	sections := g.addCommands(root)
 	root.SetHelpCommand(newHelp(root))
-	root.SetUsageFunc(printUsage)
+	root.SetUsageFunc(func(cmd *cobra.Command) error { return printUsage(cmd, sections) })
 	settingsLoader{g}.install(root)
 	completer{g}.addCompletion(root)
 	return root
@@ -162,178 +109,3 @@ func newHelp(root *cobra.Command) *cobra.Command {
 		},
 	}
 }
-
-// client returns a client of the name server.  The caller closes it.
-func (g *globals) client() (*naming.Client, error) {
-	return g.clientOf(g.nodes)
-}
-
-func (g *globals) clientOf(nodes []string) (*naming.Client, error) {
-	proxy, err := g.secureFor(nodes).client()
-	if err != nil {
-		return nil, err
-	}
-	c, err := naming.NewClient(nodes, naming.ClientOptions{Timeout: g.timeout, Proxy: proxy, Logger: g.log})
-	if err != nil {
-		return nil, usageError(err, "name the nodes as host:port,host:port")
-	}
-	return c, nil
-}
-
-// secureFor returns how to connect to these nodes.  The secret and the certificates of a context
-// are for its own nodes alone.
-func (g *globals) secureFor(nodes []string) *security {
-	if g.contextNodes != nil && slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(g.contextNodes, n) }) {
-		return &security{intercept: g.secure.intercept}
-	}
-	return &g.secure
-}
-
-// withClient runs f with a client and a context that ends after --timeout.
-func (g *globals) withClient(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error {
-	ctx, cancel, err := g.context(cmd)
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	c, err := g.client()
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if g.reason != "" {
-		ctx = naming.WithReason(ctx, g.reason)
-	}
-	return namingError(f(ctx, c), g.nodes)
-}
-
-// context returns the command's context with --timeout in it.
-func (g *globals) context(cmd *cobra.Command) (context.Context, context.CancelFunc, error) {
-	if g.timeout <= 0 {
-		return nil, nil, usageError(fmt.Errorf("--timeout is %v", g.timeout), "give a time above zero, such as 10s")
-	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), g.timeout)
-	return ctx, cancel, nil
-}
-
-// newGroup returns a command that only holds others.
-func newGroup(use, short, long string, subcommands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: subcommandArgs, RunE: showHelp}
-	cmd.AddCommand(subcommands...)
-	return cmd
-}
-
-// subcommandArgs complains about a command that does not exist; cobra itself does so only at the
-// root.
-func subcommandArgs(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
-	}
-	hint := seeHelp(cmd)
-	cmd.SuggestionsMinimumDistance = 2 // letters; cobra's own default, which it sets only at the root
-	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-		hint = fmt.Sprintf("did you mean %q?", near[0])
-	}
-	return usageError(fmt.Errorf("unknown command %q", args[0]), hint)
-}
-
-func showHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-
-// exactly returns a check that the arguments are those of these names.
-func exactly(names ...string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == len(names) {
-			return nil
-		}
-		want := "none"
-		if len(names) > 0 {
-			want = strings.Join(names, " ")
-		}
-		return usageError(fmt.Errorf("got %s, want %s", count(len(args), "argument"), want), seeHelp(cmd))
-	}
-}
-
-// exclusive returns a check that at most one of the flags is given.
-func exclusive(flags ...string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, _ []string) error {
-		if given := given(cmd, flags); len(given) > 1 {
-			return usageError(fmt.Errorf("%s exclude each other", strings.Join(given, " and ")), "give one of them")
-		}
-		return nil
-	}
-}
-
-// without takes global flags that mean nothing to cmd out of its help, and refuses them.
-func without(cmd *cobra.Command, flags ...string) *cobra.Command {
-	if slices.Contains(flags, "ns") {
-		flags = append(flags, "context")
-	}
-	addNote(cmd, foreignNote, flags)
-	cmd.Args = cobra.MatchAll(cmd.Args, func(cmd *cobra.Command, _ []string) error {
-		if given := given(cmd, flags); len(given) > 0 {
-			return usageError(fmt.Errorf("%s means nothing here", given[0]), seeHelp(cmd))
-		}
-		return nil
-	})
-	return cmd
-}
-
-// oneOf returns a check that one of the flags is given.
-func oneOf(flags ...string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(given(cmd, flags)) == 0 {
-			return usageError(fmt.Errorf("neither --%s", strings.Join(flags, " nor --")), "give one of them")
-		}
-		return exclusive(flags...)(cmd, args)
-	}
-}
-
-func given(cmd *cobra.Command, flags []string) []string {
-	var names []string
-	for _, name := range flags {
-		f := cmd.Flags().Lookup(name)
-		switch {
-		case f == nil || !f.Changed:
-		case len(f.Annotations[originNote]) > 0:
-			names = append(names, origin(f))
-		default:
-			names = append(names, "--"+name)
-		}
-	}
-	return names
-}
-
-// count returns "1 name", "2 names".
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-func seeHelp(cmd *cobra.Command) string {
-	return fmt.Sprintf(`see "%s --help"`, cmd.CommandPath())
-}
-
-// enum is a flag that takes one of a few words.
-type enum struct {
-	value   *string
-	allowed []string
-}
-
-func (e *enum) String() string {
-	if e.value == nil { // the zero value, which pflag makes to find the default
-		return ""
-	}
-	return *e.value
-}
-
-func (e *enum) Set(s string) error {
-	word, err := parse.Choice(s, e.allowed...)
-	if err == nil {
-		*e.value = word
-	}
-	return err
-}
-
-func (e *enum) Type() string { return strings.Join(e.allowed, "|") }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/exports"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -20,11 +19,7 @@ import (
 )
 
 func newNS(g *globals) *cobra.Command {
-	transfer := exports.Program{
-		Connect: g.withClient, Client: g.client, Backup: g.readOrTakeBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: count, File: fileError,
-		Answer: func(err error) error { return namingError(err, g.nodes) },
-		Failed: func(err error, hint string) error { return &failure{exitFailed, err, hint} },
-	}
+	transfer := g.exportsProgram()
 	cmd := newGroup("ns", "Names and object groups",
 		"ns reads and changes what is registered: names of objects, and object groups, which are several servers behind one name.",
 		newNSList(g), newNSLookup(g), newNSRegister(g), newNSRemove(g), newNSSetMetadata(g), newNSYPLookup(g), newNSPing(g),

@@ -317,13 +317,6 @@ func TestVariables(t *testing.T) {
 func TestSections(t *testing.T) {
 	t.Parallel()
 	root := newRoot(environment{})
-	for _, s := range commandSections {
-		for _, name := range s.names {
-			if c, _, err := root.Find([]string{name}); err != nil || c == root {
-				t.Errorf("%s: there is no command %s", s.title, name)
-			}
-		}
-	}
 	for path, sections := range flagSections {
 		cmd, _, err := root.Find(strings.Fields(path))
 		if err != nil {

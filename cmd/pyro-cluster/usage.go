@@ -18,15 +18,6 @@ type section struct {
 	names []string
 }
 
-// commandSections order the commands of the program; those that are nowhere come last.
-var commandSections = []section{
-	{"Start here", []string{"dev", "server"}},
-	{"Names and calls", []string{"ns", "call", "describe", "contract", "events", "gateway"}},
-	{"One at a time", []string{"lock", "elect"}},
-	{"Operation", []string{"cluster", "top", "support", "acl", "audit", "backup", "restore", "fsck", "recover", "tls", "keeper", "context", "config", "loadtest"}},
-	{"Development", []string{"gen"}},
-}
-
 // connectionSection is that of the flags which say whom a command talks to.
 var connectionSection = section{"Which cluster, and how to reach it", append([]string{"ns", "context"}, securityFlags...)}
 
@@ -44,7 +35,7 @@ var flagSections = map[string][]section{
 }
 
 // printUsage prints what follows the description of a command in its help.
-func printUsage(cmd *cobra.Command) error {
+func printUsage(cmd *cobra.Command, commandSections []section) error {
 	w := cmd.OutOrStderr()
 	fmt.Fprint(w, "Usage:\n")
 	if cmd.HasAvailableSubCommands() {
@@ -59,7 +50,7 @@ func printUsage(cmd *cobra.Command) error {
 		fmt.Fprintf(w, "\nExamples:\n%s\n", cmd.Example)
 	}
 	if cmd.HasAvailableSubCommands() {
-		printCommands(w, cmd)
+		printCommands(w, cmd, commandSections)
 	}
 	printFlags(w, cmd)
 	if cmd.HasAvailableSubCommands() {
@@ -68,7 +59,7 @@ func printUsage(cmd *cobra.Command) error {
 	return nil
 }
 
-func printCommands(w io.Writer, cmd *cobra.Command) {
+func printCommands(w io.Writer, cmd *cobra.Command, commandSections []section) {
 	var all []string
 	for _, c := range cmd.Commands() {
 		if c.IsAvailableCommand() || c.Name() == "help" {
@@ -134,20 +125,6 @@ func flagsOf(cmd *cobra.Command) (all []manual.Section) {
 		all = append(all, part)
 	}
 	return all
-}
-
-func newManual() *cobra.Command {
-	return without(manual.New(manual.Program{
-		Version: programVersion(),
-		Flags:   flagsOf,
-		Variable: func(cmd *cobra.Command, flag string) string {
-			if !settable(cmd, flag) {
-				return ""
-			}
-			return variable(cmd, flag)
-		},
-		Exactly: exactly,
-	}), append([]string{"ns", "output", "timeout"}, securityFlags...)...)
 }
 
 // inSections divides names as the sections say.  Empty ones are left out; names in none are put

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+)
+
+// newGroup returns a command that only holds others.
+func newGroup(use, short, long string, subcommands ...*cobra.Command) *cobra.Command {
+	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: subcommandArgs, RunE: showHelp}
+	cmd.AddCommand(subcommands...)
+	return cmd
+}
+
+// subcommandArgs complains about a command that does not exist; cobra itself does so only at the
+// root.
+func subcommandArgs(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	hint := seeHelp(cmd)
+	cmd.SuggestionsMinimumDistance = 2 // letters; cobra's own default, which it sets only at the root
+	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+		hint = fmt.Sprintf("did you mean %q?", near[0])
+	}
+	return usageError(fmt.Errorf("unknown command %q", args[0]), hint)
+}
+
+func showHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+
+// exactly returns a check that the arguments are those of these names.
+func exactly(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) == len(names) {
+			return nil
+		}
+		want := "none"
+		if len(names) > 0 {
+			want = strings.Join(names, " ")
+		}
+		return usageError(fmt.Errorf("got %s, want %s", count(len(args), "argument"), want), seeHelp(cmd))
+	}
+}
+
+// exclusive returns a check that at most one of the flags is given.
+func exclusive(flags ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, _ []string) error {
+		if given := given(cmd, flags); len(given) > 1 {
+			return usageError(fmt.Errorf("%s exclude each other", strings.Join(given, " and ")), "give one of them")
+		}
+		return nil
+	}
+}
+
+// without takes global flags that mean nothing to cmd out of its help, and refuses them.
+func without(cmd *cobra.Command, flags ...string) *cobra.Command {
+	if slices.Contains(flags, "ns") {
+		flags = append(flags, "context")
+	}
+	addNote(cmd, foreignNote, flags)
+	cmd.Args = cobra.MatchAll(cmd.Args, func(cmd *cobra.Command, _ []string) error {
+		if given := given(cmd, flags); len(given) > 0 {
+			return usageError(fmt.Errorf("%s means nothing here", given[0]), seeHelp(cmd))
+		}
+		return nil
+	})
+	return cmd
+}
+
+// oneOf returns a check that one of the flags is given.
+func oneOf(flags ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(given(cmd, flags)) == 0 {
+			return usageError(fmt.Errorf("neither --%s", strings.Join(flags, " nor --")), "give one of them")
+		}
+		return exclusive(flags...)(cmd, args)
+	}
+}
+
+func given(cmd *cobra.Command, flags []string) []string {
+	var names []string
+	for _, name := range flags {
+		f := cmd.Flags().Lookup(name)
+		switch {
+		case f == nil || !f.Changed:
+		case len(f.Annotations[originNote]) > 0:
+			names = append(names, origin(f))
+		default:
+			names = append(names, "--"+name)
+		}
+	}
+	return names
+}
+
+// count returns "1 name", "2 names".
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+func seeHelp(cmd *cobra.Command) string {
+	return fmt.Sprintf(`see "%s --help"`, cmd.CommandPath())
+}
+
+// enum is a flag that takes one of a few words.
+type enum struct {
+	value   *string
+	allowed []string
+}
+
+func (e *enum) String() string {
+	if e.value == nil { // the zero value, which pflag makes to find the default
+		return ""
+	}
+	return *e.value
+}
+
+func (e *enum) Set(s string) error {
+	word, err := parse.Choice(s, e.allowed...)
+	if err == nil {
+		*e.value = word
+	}
+	return err
+}
+
+func (e *enum) Type() string { return strings.Join(e.allowed, "|") }
+
+// choice returns a flag that takes one of a few words.
+func choice(value *string, allowed ...string) pflag.Value { return &enum{value, allowed} }
+
+// offline marks a command that talks to no cluster.
+func offline(cmd *cobra.Command) *cobra.Command {
+	return without(cmd, append([]string{"ns", "timeout"}, securityFlags...)...)
+}

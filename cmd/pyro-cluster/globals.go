@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// globals is the environment that all commands share: the global flags, and the clients, output and
+// errors that follow from them.
+type globals struct {
+	env         environment
+	contextName string // that was asked for; empty means the current one
+	nodes       []string
+	timeout     time.Duration
+	output      string
+	secure      security
+	mode        settings.Mode // what to do with the command line
+	reason      string        // for the history of what a command changes
+	otlp        string        // the collector for spans
+
+	traces *otlp.Traces // nil without --otlp
+
+	contextNodes []string // those of the context in use; nil if there is none
+
+	log *slog.Logger // of clients of the name server; nil discards
+}
+
+// client returns a client of the name server.  The caller closes it.
+func (g *globals) client() (*naming.Client, error) {
+	return g.clientOf(g.nodes)
+}
+
+func (g *globals) clientOf(nodes []string) (*naming.Client, error) {
+	proxy, err := g.secureFor(nodes).client()
+	if err != nil {
+		return nil, err
+	}
+	c, err := naming.NewClient(nodes, naming.ClientOptions{Timeout: g.timeout, Proxy: proxy, Logger: g.log})
+	if err != nil {
+		return nil, usageError(err, "name the nodes as host:port,host:port")
+	}
+	return c, nil
+}
+
+// secureFor returns how to connect to these nodes.  The secret and the certificates of a context
+// are for its own nodes alone.
+func (g *globals) secureFor(nodes []string) *security {
+	if g.contextNodes != nil && slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(g.contextNodes, n) }) {
+		return &security{intercept: g.secure.intercept}
+	}
+	return &g.secure
+}
+
+// withClient runs f with a client and a context that ends after --timeout.
+func (g *globals) withClient(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error {
+	ctx, cancel, err := g.context(cmd)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	c, err := g.client()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if g.reason != "" {
+		ctx = naming.WithReason(ctx, g.reason)
+	}
+	return namingError(f(ctx, c), g.nodes)
+}
+
+// context returns the command's context with --timeout in it.
+func (g *globals) context(cmd *cobra.Command) (context.Context, context.CancelFunc, error) {
+	if g.timeout <= 0 {
+		return nil, nil, usageError(fmt.Errorf("--timeout is %v", g.timeout), "give a time above zero, such as 10s")
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), g.timeout)
+	return ctx, cancel, nil
+}
+
+// withEvents runs f with a client of the event server.
+func (g *globals) withEvents(ctx context.Context, f func(ctx context.Context, c *events.Client) error) error {
+	proxy, err := g.nodeProxy()
+	if err != nil {
+		return err
+	}
+	proxy.ConnectTimeout = g.timeout
+	c, err := events.NewClient(g.nodes, events.ClientOptions{Proxy: proxy})
+	if err != nil {
+		return usageError(err, "name the nodes as host:port,host:port")
+	}
+	defer c.Close()
+	err = f(ctx, c)
+	if local, ok := errors.AsType[*core.LocalError](err); ok {
+		return usageError(local.Err, "see docs/events.md for topics and messages")
+	}
+	if isUnanswered(err) || errors.Is(err, context.DeadlineExceeded) {
+		code, hint := classifyUnreachable(err, "--secret-file", hintReach)
+		return &failure{code, fmt.Errorf("no answer from %s: %w", strings.Join(g.nodes, ","), rootCause(err)), hint}
+	}
+	return err
+}
+
+// viewsError makes an error of [naming.Client.Views] say what other commands say when no node answers.
+func (g *globals) viewsError(err error) error {
+	e, ok := errors.AsType[*core.TransportError](err)
+	if !ok {
+		return namingError(err, g.nodes)
+	}
+	code, hint := classifyUnreachable(e, "--secret-file", hintReach)
+	return &failure{code, fmt.Errorf("no answer from %s: %w", strings.Join(g.nodes, ","), rootCause(e)), hint}
+}
+
+// nodeProxy returns the options for connections to nodes.
+func (g *globals) nodeProxy() (core.ProxyOptions, error) { return g.secureFor(g.nodes).client() }
+
+// objectProxy returns the options for connections to object servers, which must not see the secret.
+func (g *globals) objectProxy() (core.ProxyOptions, error) {
+	opts, err := g.nodeProxy()
+	return withoutSecret(opts), err
+}
+
+// withNodes runs f with the nodes' addresses and a context that ends after --timeout.
+func (g *globals) withNodes(cmd *cobra.Command, f func(ctx context.Context, nodes []string, proxy core.ProxyOptions) error) error {
+	ctx, cancel, err := g.context(cmd)
+	if err != nil {
+		return err
+	}
+	defer cancel()
+	proxy, err := g.nodeProxy()
+	if err != nil {
+		return err
+	}
+	return namingError(f(ctx, g.nodes, proxy), g.nodes)
+}
+
+func (g *globals) isJSON() bool { return g.output == "json" }

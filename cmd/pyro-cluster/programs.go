@@ -1,0 +1,149 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/agents"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/audit"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/contracts"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/exports"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/manual"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/rights"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/tls"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/top"
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
+)
+
+// The commands in this file have packages of their own, which are released API.  Each package declares
+// what it needs in a Program struct, which is filled here from [globals].  New commands need neither.
+
+func newACL(g *globals) *cobra.Command {
+	return newGroup("acl", "Who may do what", rights.Long, rights.Commands(rights.Program{
+		Connect: g.withClient, Print: g.print, Exactly: exactly, Usage: usageError, Refused: exitStatus(exitRefused), Offline: offline,
+	})...)
+}
+
+func newAgent(g *globals) *cobra.Command {
+	return newGroup("agent", "Send programs to other machines, where they work and move on", agents.Long, agents.Commands(agents.Program{
+		Names: g.client, Proxy: g.objectProxy, Ask: g.withClient, Print: g.print, Row: row, Value: jsonValue, Result: g.printResult, Text: printableText,
+		Usage: usageError, Bind: bindError, Exactly: exactly, Without: without, Service: asService,
+		Topics: func() (*events.Client, error) {
+			proxy, err := g.nodeProxy()
+			if err != nil {
+				return nil, err
+			}
+			return events.NewClient(g.nodes, events.ClientOptions{Proxy: proxy, FromLeader: true, SilenceTimeout: 300 * time.Millisecond})
+		},
+		HostProxy: func(host python.URI) (core.ProxyOptions, error) {
+			opts, err := g.nodeProxy()
+			if err != nil {
+				return opts, err
+			}
+			if opts, err = authn.ForServer(opts, host); err != nil {
+				return opts, usageError(fmt.Errorf("--secret-file: %w", err), "agent hosts need a secret with 16 bytes or more after the name")
+			}
+			return opts, nil
+		},
+		HasSecret: func() bool { return g.secureFor(g.nodes).secretFile != "" },
+		Serve: func(clientCA string, opts *core.DaemonOptions) error {
+			own := g.secure
+			own.secretFile = "" // the file has only the host's own secret, so the nodes verify those of its clients
+			return own.protect(clientCA, opts)
+		},
+	})...)
+}
+
+func newAudit(g *globals) *cobra.Command {
+	return audit.Command(audit.Program{
+		Print: g.print, Usage: usageError, Offline: offline, Damaged: func(err error) error { return &failure{exitDamaged, err, ""} },
+	})
+}
+
+func newContract(g *globals) *cobra.Command {
+	f := &callFlags{}
+	cmd := contracts.New(contracts.Program{
+		Ask: func(cmd *cobra.Command, object string) (core.Metadata, error) {
+			d, err := g.describeArg(cmd, object, f)
+			if err != nil {
+				return core.Metadata{}, err
+			}
+			return d.meta, nil
+		},
+		Print: g.print, Exactly: exactly, Differ: exitStatus(exitFailed),
+	})
+	f.addHandshake(cmd.PersistentFlags())
+	return cmd
+}
+
+func newEvents(g *globals) *cobra.Command {
+	return newGroup("events", "Publish events and subscribe to them", topics.Long, topics.Commands(topics.Program{
+		Connect: g.withEvents, Context: g.context, Print: g.print, Row: row, IsJSON: g.isJSON,
+		Value: jsonValue, JSON: introspect.JSON, Text: printableText, Usage: usageError, Exactly: exactly, Choice: choice,
+		WithoutOutput: func(cmd *cobra.Command) *cobra.Command { return without(cmd, "output") },
+	})...)
+}
+
+// exportsProgram is for "ns export" and "ns import".
+func (g *globals) exportsProgram() exports.Program {
+	return exports.Program{
+		Connect: g.withClient, Client: g.client, Backup: g.readOrTakeBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: count,
+		File: fileError, Failed: failWith(exitFailed), Answer: func(err error) error { return namingError(err, g.nodes) },
+	}
+}
+
+func newGateway(g *globals) *cobra.Command {
+	return without(gateway.New(gateway.Program{Names: g.client, Proxy: g.objectProxy, Bind: bindError, Usage: usageError, Exactly: exactly}), "output")
+}
+
+func newManual() *cobra.Command {
+	return without(manual.New(manual.Program{
+		Version: programVersion(),
+		Flags:   flagsOf,
+		Variable: func(cmd *cobra.Command, flag string) string {
+			if !settable(cmd, flag) {
+				return ""
+			}
+			return variable(cmd, flag)
+		},
+		Exactly: exactly,
+	}), append([]string{"ns", "output", "timeout"}, securityFlags...)...)
+}
+
+func newReplicate(g *globals) *cobra.Command {
+	return replicate.New(replicate.Program{
+		Ask: g.withNodes, Print: g.print, Exactly: exactly, Usage: usageError,
+		PrintValue: func(cmd *cobra.Command, v any) error { return g.printResult(cmd.Context(), cmd.OutOrStdout(), v) },
+	})
+}
+
+func newSupport(g *globals) *cobra.Command {
+	return newGroup("support", "Gather what somebody needs to help with a cluster", support.Long, support.Bundle(support.Program{
+		Version: programVersion(), Client: g.client, Proxy: g.nodeProxy, Events: g.withEvents, Context: g.context, Origin: origin,
+		Print: g.print, Usage: usageError, Error: g.viewsError,
+	}))
+}
+
+func newTLS(g *globals) *cobra.Command {
+	return offline(newGroup("tls", "Make the certificates of a cluster", tls.Long, tls.Commands(tls.Program{
+		Print: g.print, Row: row, Exactly: exactly, Usage: usageError, NotFound: failWith(exitNotFound), Choice: choice, Offline: offline,
+		NodeURI: cluster.DefaultNodeURI,
+	})...))
+}
+
+func newTop(g *globals) *cobra.Command {
+	return without(top.New(top.Program{
+		Client: g.client, Proxy: g.nodeProxy, Error: g.viewsError, Print: g.print, IsJSON: g.isJSON, Usage: usageError, Exactly: exactly, Choice: choice,
+	}), "timeout")
+}
