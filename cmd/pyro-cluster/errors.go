@@ -9,13 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"crypto/tls"
+
 	"github.com/pyro-cluster/pyro-cluster/agents"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
@@ -140,19 +141,26 @@ func classify(err error) (code int, hint string) {
 	return exitFailed, ""
 }
 
-// classifyUnreachable returns the exit code and the advice for a server that did not let us in, or could not
-// be reached.  secretFlag is the one for its secret, away the advice if it may not be there.
-func classifyUnreachable(err error, secretFlag, away string) (code int, hint string) {
-	text := err.Error() // partly the server's
+// classifyUnreachable returns the exit code and the hint for a server that refused the connection or
+// could not be reached.  secretFlag is the flag for its secret, and down the hint for the second case.
+func classifyUnreachable(err error, secretFlag, down string) (code int, hint string) {
 	switch {
-	case strings.Contains(text, " rejected: "+new(auth.Denied).Error()):
+	case errors.Is(err, core.ErrAccessDenied):
 		return exitRefused, "check " + secretFlag + ", --tls-cert and --tls-key"
-	case strings.Contains(text, " rejected: this server requires TLS"):
+	case errors.Is(err, core.ErrTLSRequired):
 		return exitUnreachable, "say with --tls-ca whom to trust"
-	case strings.Contains(text, "tls: "):
+	case isTLSError(err):
 		return exitUnreachable, "check --tls-ca, --tls-cert and --tls-key"
 	}
-	return exitUnreachable, away
+	return exitUnreachable, down
+}
+
+// isTLSError reports whether a TLS handshake failed at either end.
+func isTLSError(err error) bool {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, plain := errors.AsType[tls.RecordHeaderError](err)
+	op, ok := errors.AsType[*net.OpError](err) // crypto/tls reports alerts in this form
+	return untrusted || plain || ok && (op.Op == "remote error" || op.Op == "local error")
 }
 
 // namingError says what the name server at nodes answered, or that none of them did, without the
