@@ -39,6 +39,7 @@ func (a admin) Health(ctx context.Context) (self string, nodes []naming.NodeHeal
 	for _, h := range a.Node.Health(ctx) {
 		nodes = append(nodes, naming.NodeHealth{
 			NodeInfo: nodeInfo(h.Member), Alive: h.Alive, Ready: h.Ready, Reason: h.Reason, Leader: h.Follows, Applied: h.Applied,
+			LogStore: string(h.LogStore),
 		})
 	}
 	return a.ID(), nodes, nil

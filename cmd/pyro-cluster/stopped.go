@@ -38,9 +38,9 @@ func stoppedRowOf(s *cluster.Stopped) stoppedRow {
 }
 
 func writeStopped(w io.Writer, rows ...stoppedRow) {
-	row(w, "DIR", "NODE", "CLUSTER", "LAST ENTRY", "TERM", "WRITTEN", "NAMES", "REVISION", "LOG STORE")
+	row(w, "DIR", "NODE", "CLUSTER", "LAST ENTRY", "TERM", "WRITTEN", "NAMES", "REVISION")
 	for _, r := range rows {
-		row(w, r.Dir, r.Node, r.Cluster, r.Last, r.Term, r.written(), r.Names, r.Revision, r.LogStore)
+		row(w, r.Dir, r.Node, r.Cluster, r.Last, r.Term, r.written(), r.Names, r.Revision)
 	}
 }
 
