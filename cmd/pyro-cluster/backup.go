@@ -19,7 +19,7 @@ import (
 func newBackup(g *globals) *cobra.Command {
 	return newGroup("backup", "Back up a running cluster",
 		`backup saves what the cluster knows to a file, and tells what is in such a file.  "pyro-cluster restore" begins a new cluster with it.`,
-		newBackupSave(g), newBackupInspect(g))
+		newBackupSave(g), newBackupInspect(g), newRestore(g))
 }
 
 func newBackupSave(g *globals) *cobra.Command {

@@ -17,27 +17,30 @@ func (g *globals) commands() []commandGroup {
 		{"Start here", []*cobra.Command{
 			newDev(g),
 			newServer(g),
+			newClusterStatus(g), // also below "cluster"
 		}},
-		{"Names and calls", []*cobra.Command{
+		{"Names, calls and events", []*cobra.Command{
 			newNS(g),
 			newCall(g),
 			newDescribe(g),
 			newContract(g),
+			newReplicate(g),
 			newEvents(g),
 			newGateway(g),
+			newAgent(g),
 		}},
-		{"One at a time", []*cobra.Command{
+		{"Locks and leader election", []*cobra.Command{
 			newLock(g),
 			newElect(g),
 		}},
-		{"Operation", []*cobra.Command{
+		{"Operations", []*cobra.Command{
 			newCluster(g),
 			newTop(g),
 			newSupport(g),
 			newACL(g),
 			newAudit(g),
 			newBackup(g),
-			newRestore(g),
+			newRestore(g), // also below "backup"
 			newFsck(g),
 			newRecover(g),
 			newTLS(g),
@@ -50,8 +53,6 @@ func (g *globals) commands() []commandGroup {
 			newGen(),
 		}},
 		{"", []*cobra.Command{ // with cobra's own, at the end
-			newAgent(g),
-			newReplicate(g),
 			newManual(),
 			newVersion(g),
 		}},

@@ -69,6 +69,7 @@ See it work with "pyro-cluster dev".
 
 Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, or no majority of the nodes;
 4 no such name, group or node; 5 refused; 6 damaged data; 7 another process runs this node.`,
+		Version:       currentVersion().String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          subcommandArgs,
@@ -82,9 +83,12 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	flags.StringVar(&g.contextName, "context", "", "`name` of the context that says which nodes to ask, and how (default: the current one)")
 	flags.Var(urlFlag{&g.otlp}, "otlp", "send spans of the calls to the OpenTelemetry collector with this `address`, such as localhost:4318, or URL")
 	flags.VarP(&enum{&g.output, []string{"table", "json"}}, "output", "o", "how results are printed")
-	sections := g.addCommands(root)
+	h := help{sections: g.addCommands(root), width: g.env.helpColumns()}
 	root.SetHelpCommand(newHelp(root))
-	root.SetUsageFunc(func(cmd *cobra.Command) error { return printUsage(cmd, sections) })
+	root.SetHelpFunc(h.printHelp)
+	root.SetUsageFunc(h.printUsage)
+	root.Flags().Bool("version", false, "print the version") // cobra's own would take -v
+	root.SetVersionTemplate("{{.Version}}\n")
 	settingsLoader{g}.install(root)
 	completer{g}.addCompletion(root)
 	return root

@@ -216,6 +216,15 @@ func TestHelp(t *testing.T) {
 		if r.code != exitOK || !strings.Contains(r.stdout, "Usage:") || r.stderr != "" {
 			t.Errorf("%v --help: exit %d, stdout %q, stderr %q; want a usage text", path, r.code, r.stdout, r.stderr)
 		}
+		narrow := cliIn(t, environment{terminalColumns: 80}, "", append(path, "--help")...).stdout
+		if !slices.Equal(strings.Fields(narrow), strings.Fields(r.stdout)) {
+			t.Errorf("%v --help has other words at 80 columns", path)
+		}
+		for line := range strings.SplitSeq(strings.Replace(narrow, cmd.Example, "", 1), "\n") {
+			if columns(line) > 80 {
+				t.Errorf("%v --help does not fit 80 columns: %s", path, line)
+			}
+		}
 		if cmd.Short == "" {
 			t.Errorf("%v has no short text", path)
 		}
@@ -227,6 +236,22 @@ func TestHelp(t *testing.T) {
 		}
 	}
 	walk(newRoot(environment{}))
+}
+
+// TestSynonyms: commands also have the names that other tools use.
+func TestSynonyms(t *testing.T) {
+	t.Parallel()
+	for synonym, command := range map[string]string{
+		"status": "cluster status", "backup restore": "restore", "events list": "events topics", "events delete": "events remove",
+	} {
+		describe := func(command string) string {
+			text, _, _ := strings.Cut(must(t, append(strings.Fields(command), "--help")...), "Usage:")
+			return text
+		}
+		if got, want := describe(synonym), describe(command); got != want {
+			t.Errorf("%s: got %q, want %q", synonym, got, want)
+		}
+	}
 }
 
 func TestCompletion(t *testing.T) {
@@ -242,6 +267,9 @@ func TestVersion(t *testing.T) {
 	t.Parallel()
 	if got := must(t, "version"); !strings.HasPrefix(got, "pyro-cluster "+programVersion()+" go1.") {
 		t.Errorf("version: got %q", got)
+	}
+	if got, want := must(t, "--version"), must(t, "version"); got != want {
+		t.Errorf("--version: got %q, want %q", got, want)
 	}
 	if got := must(t, "version", "-o", "json"); !strings.Contains(got, `"version": `) {
 		t.Errorf("version -o json: got %q", got)

@@ -16,6 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"golang.org/x/term"
+
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
@@ -23,9 +25,16 @@ import (
 
 // environment is what the program finds around it.  Tests pass their own.
 type environment struct {
-	variables map[string]string
-	configDir string // the user's directory for this program; empty if there is none
-	nodeFile  string // settings of this machine's node; need not exist
+	variables       map[string]string
+	configDir       string // the user's directory for this program; empty if there is none
+	nodeFile        string // settings of this machine's node; need not exist
+	terminalColumns int    // width of standard output; 0 if that is no terminal
+}
+
+// helpColumns returns the width of help texts.  As in other programs, COLUMNS overrides the terminal.
+func (e environment) helpColumns() int {
+	n, _ := strconv.Atoi(e.variables["COLUMNS"]) // 0 if it is no number
+	return min(max(cmp.Or(max(n, 0), e.terminalColumns, defaultColumns), minColumns), maxColumns)
 }
 
 // nodeFile is what the packages install.
@@ -36,6 +45,9 @@ func systemEnvironment() environment {
 	for _, v := range os.Environ() {
 		name, value, _ := strings.Cut(v, "=")
 		env.variables[name] = value
+	}
+	if width, _, err := term.GetSize(int(os.Stdout.Fd())); err == nil {
+		env.terminalColumns = width
 	}
 	if dir, err := os.UserConfigDir(); err == nil {
 		env.configDir = filepath.Join(dir, "pyro-cluster")
@@ -69,7 +81,7 @@ const (
 var connectionFlags = append([]string{"ns", "timeout"}, securityFlags...)
 
 // unsettable flags are for the command line alone.
-var unsettable = []string{"help"}
+var unsettable = []string{"help", "version"}
 
 // settable reports whether variables and files may set a flag of cmd.
 func settable(cmd *cobra.Command, flag string) bool {

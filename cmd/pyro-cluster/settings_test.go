@@ -323,6 +323,9 @@ func TestSections(t *testing.T) {
 			t.Fatal(err)
 		}
 		cmd.InheritedFlags() // merges them
+		if all := flagsOf(cmd); len(all) > len(sections) {
+			t.Errorf("%s: --%s is in no section", path, all[len(all)-1].Flags[0].Name)
+		}
 		for _, s := range sections {
 			for _, name := range s.names {
 				if cmd.Flag(name) == nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"cmp"
+
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/manual"
 )
 
@@ -19,78 +21,103 @@ type section struct {
 }
 
 // connectionSection is that of the flags which say whom a command talks to.
-var connectionSection = section{"Which cluster, and how to reach it", append([]string{"ns", "context"}, securityFlags...)}
+var connectionSection = section{"Connection", append([]string{"ns", "context"}, securityFlags...)}
 
 // flagSections order the flags of commands that have many.
 var flagSections = map[string][]section{
 	"server": {
-		{"A first node needs --data-dir and --expect 1; one of several --host and --join, too", []string{"data-dir", "expect", "join", "host", "name", "config"}},
+		{"Basics (a first node needs --data-dir and --expect 1; one of several also --host and --join)", []string{"data-dir", "expect", "join", "host", "name", "config"}},
 		{"Ports and addresses", []string{"port", "udp-port", "raft-port", "http-port", "advertise", "raft-advertise"}},
-		{"Calls by HTTP", []string{"gateway-expose", "gateway-key-file", "gateway-cors", "gateway-timeout", "no-gateway"}},
+		{"Raft", []string{"profile", "log-store", "replace-dead", "replace-dead-dry-run"}},
+		{"Name server and router", []string{"consistency", "route", "no-router", "remove-dead", "autoclean", "poll-time"}},
+		{"HTTP gateway", []string{"gateway-expose", "gateway-key-file", "gateway-cors", "gateway-timeout", "no-gateway"}},
 		{"Backups", []string{"backup-dir", "backup-every", "backup-keep", "backup-no-events"}},
-		{"Limits for clients", []string{"max-connections", "max-connections-per-client", "max-calls-per-client", "max-memory-per-client", "max-rate"}},
+		{"Client limits", []string{"max-connections", "max-connections-per-client", "max-calls-per-client", "max-memory-per-client", "max-rate"}},
 		{"Security between nodes", []string{"node-cert", "node-key", "node-ca", "node-uri", "node-tls", "insecure"}},
 		{"Security towards clients", []string{"tls-cert", "tls-key", "tls-client-ca", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
+		{"Logging and tracing", []string{"log-level", "log-format", "audit-log", "otlp", "pprof"}},
 	},
 }
 
-// printUsage prints what follows the description of a command in its help.
-func printUsage(cmd *cobra.Command, commandSections []section) error {
-	w := cmd.OutOrStderr()
+// help prints the help of commands.
+type help struct {
+	sections []section // for the top-level commands
+	width    int       // in columns
+}
+
+// printHelp prints a command's description and usage.
+func (h help) printHelp(cmd *cobra.Command, _ []string) {
+	w := cmd.OutOrStdout()
+	fmt.Fprintf(w, "%s\n\n", reflow(cmp.Or(cmd.Long, cmd.Short), h.width))
+	h.writeUsage(w, cmd)
+}
+
+func (h help) printUsage(cmd *cobra.Command) error {
+	h.writeUsage(cmd.OutOrStderr(), cmd)
+	return nil
+}
+
+func (h help) writeUsage(w io.Writer, cmd *cobra.Command) {
 	fmt.Fprint(w, "Usage:\n")
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(w, "  %s COMMAND\n", cmd.CommandPath())
 	} else {
-		fmt.Fprintf(w, "  %s\n", cmd.UseLine())
+		fmt.Fprintln(w, wrap("  ", "      ", cmd.UseLine(), h.width))
 	}
 	if len(cmd.Aliases) > 0 {
 		fmt.Fprintf(w, "\nAliases:\n  %s\n", cmd.NameAndAliases())
 	}
 	if cmd.HasExample() {
-		fmt.Fprintf(w, "\nExamples:\n%s\n", cmd.Example)
+		fmt.Fprintf(w, "\nExamples:\n%s\n", cmd.Example) // not wrapped, so that they can be copied
 	}
 	if cmd.HasAvailableSubCommands() {
-		printCommands(w, cmd, commandSections)
+		h.writeCommands(w, cmd)
 	}
-	printFlags(w, cmd)
+	h.writeFlags(w, cmd)
 	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(w, "\n\"%s COMMAND --help\" tells more about a command.\n", cmd.CommandPath())
+		h.paragraph(w, fmt.Sprintf(`Run "%s COMMAND --help" for more about a command.`, cmd.CommandPath()))
 	}
-	return nil
 }
 
-func printCommands(w io.Writer, cmd *cobra.Command, commandSections []section) {
+func (h help) paragraph(w io.Writer, text string) { fmt.Fprintf(w, "\n%s\n", reflow(text, h.width)) }
+
+func (h help) writeCommands(w io.Writer, cmd *cobra.Command) {
 	var all []string
 	for _, c := range cmd.Commands() {
 		if c.IsAvailableCommand() || c.Name() == "help" {
 			all = append(all, c.Name())
 		}
 	}
-	sections, others := commandSections, "Others"
+	sections, others := h.sections, "Others"
 	if cmd.HasParent() {
 		sections, others = nil, "Commands"
 	}
 	for _, s := range inSections(all, sections, others) {
-		fmt.Fprintf(w, "\n%s:\n", s.title)
+		h.paragraph(w, s.title+":")
 		for _, name := range s.names {
 			c, _, _ := cmd.Find([]string{name}) // one of its own
-			fmt.Fprintf(w, "  %-*s %s\n", c.NamePadding(), name, c.Short)
+			text, label := c.Short, fmt.Sprintf("  %-*s ", c.NamePadding(), name)
+			if len(c.Aliases) > 0 {
+				text += " (also: " + strings.Join(c.Aliases, ", ") + ")"
+			}
+			fmt.Fprintln(w, wrap(label, strings.Repeat(" ", len(label)), text, h.width))
 		}
 	}
 }
 
-func printFlags(w io.Writer, cmd *cobra.Command) {
+func (h help) writeFlags(w io.Writer, cmd *cobra.Command) {
 	for _, s := range flagsOf(cmd) {
 		part := pflag.NewFlagSet("", pflag.ContinueOnError)
 		part.SortFlags = false
 		for _, f := range s.Flags {
 			part.AddFlag(f)
 		}
-		fmt.Fprintf(w, "\n%s:\n%s", s.Title, part.FlagUsages())
+		h.paragraph(w, s.Title+":")
+		fmt.Fprintln(w, reflow(strings.TrimSuffix(part.FlagUsages(), "\n"), h.width))
 	}
 	for _, name := range []string{"ns", "data-dir"} {
 		if cmd.Flag(name) != nil && settable(cmd, name) && !cmd.HasSubCommands() {
-			fmt.Fprintf(w, "\nVariables set flags, too: %s is --%s.  \"config show --origin\" in front of the command prints what is set, and where.\n", variable(cmd, name), name)
+			h.paragraph(w, fmt.Sprintf(`Environment variables set flags, too: %s is --%s.  "config show --origin" in front of the command prints what is set, and where.`, variable(cmd, name), name))
 		}
 	}
 }

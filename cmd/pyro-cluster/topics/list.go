@@ -21,8 +21,9 @@ type topicRow struct {
 
 func (p Program) list() *cobra.Command {
 	return &cobra.Command{
-		Use:   "topics",
-		Short: "List durable topics, and what is subscribed to and published",
+		Use:     "topics",
+		Aliases: []string{"list"},
+		Short:   "List durable topics, and what is subscribed to and published",
 		Long: `topics asks one node.  STREAMS are subscribers of that node, CALLBACKS those of the whole cluster, NODES the other nodes that have streams, PUBLISHED the
 events that the node got for the topic since its start, or all that a durable topic ever had.`,
 		Example: `  pyro-cluster events topics

@@ -23,8 +23,9 @@ type publication struct {
 func (p Program) pub() *cobra.Command {
 	f := &publication{Program: p}
 	cmd := &cobra.Command{
-		Use:   "pub TOPIC MESSAGE...|-",
-		Short: "Publish an event for each message, or for each line of standard input",
+		Use:     "pub TOPIC MESSAGE...|-",
+		Aliases: []string{"publish"},
+		Short:   "Publish an event for each message, or for each line of standard input",
 		Long: `pub publishes one event for each MESSAGE; with - one for each line of standard input.  It ends when a node has them all, and a majority of the nodes if
 the topic is durable.
 

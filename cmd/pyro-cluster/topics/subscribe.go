@@ -27,8 +27,9 @@ type subFlags struct {
 func (p Program) sub() *cobra.Command {
 	f := &subFlags{Program: p, policy: string(events.DropOldest)}
 	cmd := &cobra.Command{
-		Use:   "sub PATTERN...",
-		Short: "Print events until interrupted",
+		Use:     "sub PATTERN...",
+		Aliases: []string{"subscribe"},
+		Short:   "Print events until interrupted",
 		Long: `sub prints the events of topics: time, topic and message, or with -o json one object a line.
 
 A PATTERN is a topic, in which the token * stands for any one token and > at the end for one or more: prices.*.eur, prices.>.  With --regex it is a

@@ -255,8 +255,9 @@ more.  An offset beyond the end of the topic is refused; --before 0s drops all e
 func (p Program) remove() *cobra.Command {
 	var durable string
 	cmd := &cobra.Command{
-		Use:   "remove TOPIC",
-		Short: "Remove a durable topic with all its events, or a durable subscription",
+		Use:     "remove TOPIC",
+		Aliases: []string{"delete"},
+		Short:   "Remove a durable topic with all its events, or a durable subscription",
 		Long: `remove removes a durable topic with its events and subscriptions.  What is published to it from then on reaches those who subscribe at that time.  With
 --durable it removes only that subscription.`,
 		Example: `  pyro-cluster events remove orders --durable billing
