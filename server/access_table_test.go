@@ -119,6 +119,8 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"clients":  needs("lookup"),
 			"backup":   needs(several),
 			"transfer": needs("admin", "unknown"),
+			"drain":    needs("admin"),
+			"undrain":  needs("admin"),
 			"remove":   needs("admin", "unknown"),
 		},
 		"Pyro.Support": {

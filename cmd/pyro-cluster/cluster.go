@@ -14,7 +14,7 @@ import (
 
 func newCluster(g *globals) *cobra.Command {
 	return newGroup("cluster", "The nodes of the cluster", "cluster shows and manages the nodes of the name server.",
-		newClusterStatus(g), newClusterMembers(g), newClusterLeader(g), newClusterTransfer(g), newClusterRemove(g), newClusterPage(g))
+		newClusterStatus(g), newClusterMembers(g), newClusterLeader(g), newClusterTransfer(g), newClusterDrain(g), newClusterUndrain(g), newClusterRemove(g), newClusterPage(g))
 }
 
 func newClusterMembers(g *globals) *cobra.Command {

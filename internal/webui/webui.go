@@ -56,6 +56,7 @@ type Page struct {
 	started time.Time
 	node    atomic.Pointer[Node] // nil until Run
 	events  *events
+	load    *load
 
 	mu    sync.Mutex // guards what follows
 	facts console.Facts
@@ -64,20 +65,23 @@ type Page struct {
 
 // New returns the page of a node, which says that the node is starting until Run is called.
 func New(opts Options) (*Page, error) {
-	p := &Page{opts: opts, started: time.Now()}
+	p := &Page{opts: opts, started: time.Now(), load: &load{stage: opts.Stage}}
 	var err error
 	if p.events, err = newEvents(opts.Events, opts.Objects, opts.Value, opts.Logger); err != nil {
 		return nil, err
 	}
 	c := opts.Console
 	c.Facts, c.Traffic, c.Events, c.Replicas, c.Logger = p.tell, opts.Traffic.total, p.events, p.events.replicas, opts.Logger
-	c.Load = &load{stage: opts.Stage}
+	c.Load = p.load
 	if opts.Ask != nil {
 		c.Describe = p.describe
 	}
 	p.Page = console.New(c)
 	return p, nil
 }
+
+// Load returns the switch that drains the node, which the web UI shares with other callers.
+func (p *Page) Load() console.Load { return p.load }
 
 // Run keeps the page up to date until ctx ends.
 func (p *Page) Run(ctx context.Context, n Node) {

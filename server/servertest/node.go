@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"time"
+
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
@@ -43,6 +45,15 @@ func (n *Node) Running() bool {
 	default:
 		return true
 	}
+}
+
+// leads reports whether the node is the leader and is ready.  A deposed leader notices that during the
+// readiness check.
+func (n *Node) leads(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // it may be drained, and pass leadership on
+	defer cancel()
+	s := n.Server()
+	return s.IsLeader() && s.Ready(ctx) == nil && s.IsLeader()
 }
 
 // Stop shuts the node down gracefully, as SIGTERM does: it drains its calls and transfers leadership.

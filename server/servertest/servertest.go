@@ -117,7 +117,7 @@ func (c *Cluster) Client() *naming.Client {
 	return client
 }
 
-// Leader waits until a running node is the leader, and returns it.  It fails the test at once if too
+// Leader waits until a node is the leader and is ready, and returns it.  It fails the test at once if too
 // few nodes are running for a quorum.
 func (c *Cluster) Leader() *Node {
 	c.t.Helper()
@@ -128,8 +128,7 @@ func (c *Cluster) Leader() *Node {
 	defer cancel()
 	for ok := true; ok; ok = deadline.Sleep(ctx, 5*time.Millisecond) {
 		for _, n := range c.running() {
-			// A deposed leader notices while it checks its readiness.
-			if s := n.Server(); s.IsLeader() && s.Ready(ctx) == nil && s.IsLeader() {
+			if n.leads(ctx) {
 				return n
 			}
 		}

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+func newClusterDrain(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:   "drain NODE",
+		Short: "Make a node report that it is not ready, before maintenance",
+		Long: `drain makes a node, given by its id or name, report that it is not ready, so that load balancers and broadcast lookups choose other
+nodes.  The node gives up leadership.  It still votes, and serves the clients that stay connected.
+
+This lasts until "pyro-cluster cluster undrain", or until the node restarts.  The last node that is ready cannot be drained.`,
+		Example: "  pyro-cluster cluster drain n2",
+		Args:    exactly("NODE"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return g.drain(cmd, "drain", args[0]) },
+	}
+}
+
+func newClusterUndrain(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "undrain NODE",
+		Short:   "Put a drained node back into service",
+		Example: "  pyro-cluster cluster undrain n2",
+		Args:    exactly("NODE"),
+		RunE:    func(cmd *cobra.Command, args []string) error { return g.drain(cmd, "undrain", args[0]) },
+	}
+}
+
+// drain calls the method "drain" or "undrain" at the node itself.
+func (g *globals) drain(cmd *cobra.Command, method, node string) error {
+	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+		views, err := c.Views(ctx)
+		if err != nil {
+			return g.viewsError(err)
+		}
+		nodes := diagnosis.Merge(views)
+		i := slices.IndexFunc(nodes, func(n diagnosis.Node) bool { return node != "" && (n.ID == node || n.Name == node) })
+		if i < 0 {
+			return fmt.Errorf("%w: %q", naming.ErrUnknownNode, node)
+		}
+		target := nodes[i]
+		if method == "drain" && target.Ready && !slices.ContainsFunc(nodes, func(n diagnosis.Node) bool { return n.Ready && n.ID != target.ID }) {
+			return &failure{exitFailed, errors.New("no other node is ready"), `see "pyro-cluster status"`}
+		}
+		uri, err := python.ParseURI("PYRO:" + naming.AdminID + "@" + target.PyroAddress)
+		if err != nil {
+			return &failure{exitUnreachable, fmt.Errorf("%s has not published its address yet", node), "try again"}
+		}
+		opts, err := g.nodeProxy()
+		if err != nil {
+			return err
+		}
+		admin := core.NewProxy(uri, opts)
+		defer admin.Close()
+		switch err := admin.Call(ctx, method, nil); {
+		case errors.Is(err, python.AttributeError):
+			return &failure{exitFailed, fmt.Errorf("%s runs an earlier release", node), "use its web UI"}
+		case isUnanswered(err):
+			code, hint := classifyUnreachable(err, "--secret-file", "check that it runs")
+			return &failure{code, fmt.Errorf("no answer from %s: %w", node, rootCause(err)), hint}
+		case err != nil:
+			return err
+		}
+		return g.print(cmd.OutOrStdout(), map[string]string{method + "ed": node}, func(w io.Writer) { fmt.Fprintf(w, "%sed %s\n", method, node) })
+	})
+}
