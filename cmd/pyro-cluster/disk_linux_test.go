@@ -27,7 +27,7 @@ func TestServerFullDisk(t *testing.T) {
 			t.Fatalf("remount: %v", err)
 		}
 		r := cli(t, oneNode(filepath.Join(dir, "data"))...)
-		want := "pyro-cluster: server: cluster: make data directory: mkdir " + dir + "/data: read-only file system: check --data-dir"
+		want := "pyro-cluster: server: make data directory: mkdir " + dir + "/data: read-only file system: check --data-dir"
 		if r.code != exitFailed || r.lastLine() != want {
 			t.Errorf("exit %d, %q; want 1 and %q", r.code, r.lastLine(), want)
 		}

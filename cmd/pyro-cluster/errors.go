@@ -11,6 +11,8 @@ import (
 
 	"crypto/tls"
 
+	"regexp"
+
 	"github.com/pyro-cluster/pyro-cluster/agents"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
@@ -72,6 +74,30 @@ func printError(stderr io.Writer, err error) int {
 	}
 	fmt.Fprintln(stderr, oneLine(line))
 	return code
+}
+
+// packagePrefix matches the name with which a Go package begins its errors, at the start of a clause.
+var packagePrefix = regexp.MustCompile(`(^|: |\n|\) )(?:(?:agents|auth|cluster|conductor|core|events|failover|fsm|naming|replica|report|segments): )+`)
+
+// reworded is an error with another text.
+type reworded struct {
+	text string
+	err  error
+}
+
+func (r reworded) Error() string { return r.text }
+func (r reworded) Unwrap() error { return r.err }
+
+// withoutPackageNames removes the names of Go packages, which mean nothing to users of the program.
+// The message of a remote exception may be an application's, and is left as it is.
+func withoutPackageNames(err error) error {
+	text, remote := err.Error(), ""
+	if e, ok := errors.AsType[*python.Exception](err); ok && e.Text() != "" {
+		if i := strings.Index(text, e.Text()); i >= 0 {
+			text, remote = text[:i], text[i:]
+		}
+	}
+	return reworded{packagePrefix.ReplaceAllString(text, "$1") + remote, err}
 }
 
 // oneLine keeps what others wrote into an error (a remote text, a path) from making more than one

@@ -242,7 +242,7 @@ func TestServerWrongCluster(t *testing.T) {
 	b := start(t, oneNode(second, "--raft-port", fmt.Sprint(p+1), "--join", join("localhost", p))...)
 	r := b.wait()
 	t.Logf("%s", r.lastLine())
-	if r.code != exitRefused || !strings.HasPrefix(r.lastLine(), "pyro-cluster: server: cluster: ") {
+	if r.code != exitRefused || !strings.HasSuffix(r.lastLine(), "check --join and --data-dir") {
 		t.Errorf("exit %d, %q; want 5 and a line about the cluster", r.code, r.lastLine())
 	}
 }
@@ -273,7 +273,7 @@ func TestServerRemoved(t *testing.T) {
 		}
 	}
 	must(t, "cluster", "remove", id, "--ns", ns)
-	want := "pyro-cluster: server: cluster: this node was removed from the cluster: " + id + ": " + hintRemove
+	want := "pyro-cluster: server: this node was removed from the cluster: " + id + ": " + hintRemove
 	if r := nodes[2].wait(); r.code != exitRefused || r.lastLine() != want {
 		t.Errorf("removed node: exit %d, %q; want 5 and %q", r.code, r.lastLine(), want)
 	}
@@ -379,7 +379,7 @@ func TestNodeName(t *testing.T) {
 	second := []string{"server", "--data-dir", t.TempDir(), "--port", "0", "--raft-port", "0", "--http-port", "0", "--profile", "lan",
 		"--log-level", "error", "--join", join("localhost", base), "--name"}
 	r := start(t, append(second, "db1")...).wait()
-	if want := regexp.MustCompile(`^pyro-cluster: server: cluster: another node has the name: n-\w{8} is called db1: choose another --name, or take the other node out with .*$`); r.code != exitRefused ||
+	if want := regexp.MustCompile(`^pyro-cluster: server: another node has the name: n-\w{8} is called db1: choose another --name, or take the other node out with .*$`); r.code != exitRefused ||
 		!want.MatchString(r.lastLine()) {
 		t.Errorf("a second db1: exit %d, %q, want %d and %s", r.code, r.lastLine(), exitRefused, want)
 	}

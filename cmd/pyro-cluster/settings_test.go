@@ -218,7 +218,7 @@ func TestContexts(t *testing.T) {
 		{"context list", 0, "CURRENT  NAME  NODES  SECURITY\n", ""},
 		{"context show", 4, "", "pyro-cluster: context show: there is no current context: see \"pyro-cluster context list\"\n"},
 		{"context add dev", 2, "", "pyro-cluster: context add: no --ns: name the nodes of the cluster\n"},
-		{"context add dev --ns localhost:port", 2, "", "pyro-cluster: context add: naming: node \"localhost:port\": PyroError: invalid port in uri, port=port: name the nodes as host:port,host:port\n"},
+		{"context add dev --ns localhost:port", 2, "", "pyro-cluster: context add: node \"localhost:port\": PyroError: invalid port in uri, port=port: name the nodes as host:port,host:port\n"},
 		{"context add dev --ns localhost:1", 0, "added dev\nmake it the current one with \"pyro-cluster context use dev\"\n", ""},
 		{"context add dev --ns localhost:2", 1, "", "pyro-cluster: context add: there is a context dev already: replace it with --force\n"},
 		{"context add prod --ns n1:1,n2:1 --secret-file " + relative + " --use", 0, "added prod\n", "PYRO_NS_HOST is set (elsewhere) and counts more than the current context\n"},
