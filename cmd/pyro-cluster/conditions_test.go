@@ -108,7 +108,11 @@ func TestStatusWhileForming(t *testing.T) {
 		t.Errorf("got %+v, want no word of recover", r)
 	}
 	node(2)
-	if r := awaitStatus(t, ns, exitOK, "leads 3 nodes"); strings.Contains(r.stdout, "not checked") {
-		t.Errorf("got %+v, want the leader checked", r)
-	}
+	// A node can lead before its monitor has started, or answer too late on a busy machine.
+	eventually(t, "status with the leader checked", "", func() string {
+		if r := awaitStatus(t, ns, exitOK, "leads 3 nodes"); strings.Contains(r.stdout, "not checked") {
+			return r.stdout
+		}
+		return ""
+	})
 }

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -16,23 +14,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/examples/spreadsheet"
-	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
-// desk is a name server that knows the desk alone.
-type desk struct{ failover.Resolver }
-
-func (d desk) GroupAfter(ctx context.Context, name string, _ uint64) (failover.Group, error) {
-	return d.Group(ctx, name)
-}
-
-func (desk) List(context.Context, naming.Query) (iter.Seq2[string, naming.Entry], error) {
-	return nil, errors.New("nobody asks for a list")
-}
-
-// serve serves the desk through a gateway, and returns the address that cell B1 needs.
+// serve serves the desk through a node's gateway, and returns the address that cell B1 needs.
 func serve(t *testing.T) string {
 	t.Helper()
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
@@ -45,18 +31,15 @@ func serve(t *testing.T) string {
 	}
 	var served sync.WaitGroup
 	served.Go(func() { d.Serve(context.Background()) })
-	g, err := gateway.New(desk{failover.Static(uri)}, gateway.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(g)
 	t.Cleanup(func() {
-		g.Shutdown(context.Background())
-		server.Close()
 		d.Close()
 		served.Wait()
 	})
-	return server.URL + "/pyro/http.credit"
+	cluster := servertest.Start(t, 1)
+	if err := cluster.Client().Register(t.Context(), "http.credit", uri, naming.RegisterOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	return "http://" + cluster.Leader().HTTPAddr() + "/pyro/http.credit"
 }
 
 // TestCells calculates the addresses in the workbook, as Excel does, and fetches what they lead to.
