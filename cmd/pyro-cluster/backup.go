@@ -17,7 +17,7 @@ import (
 )
 
 func newBackup(g *globals) *cobra.Command {
-	return newGroup("backup", "Back up a running cluster",
+	return newGroup("backup", "Back up and restore a cluster",
 		`backup saves what the cluster knows to a file, and tells what is in such a file.  "pyro-cluster restore" begins a new cluster with it.`,
 		newBackupSave(g), newBackupInspect(g), newRestore(g))
 }
@@ -28,9 +28,9 @@ func newBackupSave(g *globals) *cobra.Command {
 		Use:   "save FILE",
 		Short: "Save a backup of the running cluster",
 		Long: `save writes a backup to FILE: all names, groups and subscriptions, and the events of durable topics, with every change that was acknowledged before.  So it
-has the state of replicated objects, too.  It needs a majority of the nodes, which go on working.
+has the state of replicated objects, too.  It needs a quorum, and does not interrupt the cluster.
 
-An existing FILE is replaced when the new backup is complete and on disk, and is left alone if something fails.  --timeout is that of each part.
+An existing FILE is replaced when the new backup is complete and on disk, and is left alone if something fails.  --timeout applies to each part.
 
 A FILE of - is standard output, and the summary goes to standard error then.  Standard output, a pipe or a device gets the backup as it comes, so
 check the exit code.  A symbolic link is followed.`,
@@ -154,11 +154,11 @@ func topicsOf(v *fsm.View) []backupTopic {
 func newBackupInspect(g *globals) *cobra.Command {
 	return without(&cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Check a backup, and show what is in it",
+		Short: "Verify a backup and show its contents",
 		Long: `inspect reads all of a backup as "pyro-cluster restore" does, and so tells whether it can be restored.  The exit code is 6 if it is damaged.
 A FILE of - is standard input.
 
-REVISION counts the changes since the cluster began.  The second table has the durable topics, with the numbers of their first and last events.`,
+REVISION counts the changes since the cluster began.  The second table has the durable topics, with their first and last offsets.`,
 		Example: "  pyro-cluster backup inspect pyro.backup\n  pyro-cluster backup inspect pyro.backup -o json",
 		Args:    exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -229,7 +229,7 @@ func newRestore(g *globals) *cobra.Command {
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR",
-		Short: "Begin a new cluster with a backup",
+		Short: "Start a new cluster from a backup",
 		Long: `restore makes DIR the data directory of the first node of a new cluster, which has all that is in the backup.  DIR must not have the data of a node.
 A FILE of - is standard input.
 

@@ -13,18 +13,20 @@ import (
 )
 
 func newCluster(g *globals) *cobra.Command {
-	return newGroup("cluster", "The nodes of the cluster", "cluster shows and manages the nodes of the name server.",
+	return newGroup("cluster", "Show and manage the nodes", "cluster shows and manages the nodes of the name server.",
 		newClusterStatus(g), newClusterMembers(g), newClusterLeader(g), newClusterTransfer(g), newClusterDrain(g), newClusterUndrain(g), newClusterRemove(g), newClusterPage(g))
 }
 
 func newClusterMembers(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members",
-		Short: "List the nodes, and how they are",
-		Long: `members asks all nodes one by one, those as well that the answers name.  It needs no majority.  The exit code is 3 if no node is ready.
+		Short: "List the nodes and their health",
+		Long: `members queries each node, including those that the others name. It needs no quorum. The exit code is 3 if no node
+is ready.
 
-A node is ALIVE if it answers another one or this command, READY as its /readyz says, and LAG log entries behind the one that is furthest.  LEADER is
-the node that it takes for the leader.  What is wrong, and in what the nodes differ, goes to standard error.`,
+A node is ALIVE if it answers this command or another node, and READY as its /readyz says. LAG counts the log
+entries by which it trails the most advanced node. LEADER is the node that it follows. Problems and disagreements go
+to standard error. -o json also has each node's log store.`,
 		Example: "  pyro-cluster cluster members\n  pyro-cluster cluster members -o json",
 		Args:    exactly(),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return g.listNodes(cmd) },
@@ -64,7 +66,7 @@ func findLeader(ctx context.Context, c *naming.Client) (naming.NodeInfo, error) 
 		}
 		select {
 		case <-ctx.Done():
-			return naming.NodeInfo{}, &failure{exitUnreachable, errors.New("there is no leader now"), "check that a majority of the nodes runs"}
+			return naming.NodeInfo{}, &failure{exitUnreachable, errors.New("there is no leader now"), "check that a quorum of the nodes runs"}
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
@@ -74,7 +76,7 @@ func newClusterTransfer(g *globals) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
 		Use:   "transfer",
-		Short: "Hand leadership to another node",
+		Short: "Transfer leadership to another node",
 		Example: `  pyro-cluster cluster transfer
   pyro-cluster cluster transfer --to n-7e537397`,
 		Args: exactly(),
@@ -94,9 +96,9 @@ func newClusterTransfer(g *globals) *cobra.Command {
 func newClusterRemove(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take a node out of the cluster for good",
-		Long: `remove takes a node, called by its id or name, out of the cluster.  It stops by itself, if it runs, and its id is never accepted again: to come back it needs an
-empty data directory.  A removal that would leave too few nodes for a majority is refused.`,
+		Short: "Remove a node from the cluster permanently",
+		Long: `remove removes a node, given by its id or name, from the cluster. If the node runs, it stops. Its id is never
+accepted again, so it needs an empty data directory to come back. A removal that would leave no quorum is refused.`,
 		Example: "  pyro-cluster cluster remove n-7e537397",
 		Args:    exactly("NODE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -113,9 +115,9 @@ empty data directory.  A removal that would leave too few nodes for a majority i
 func newClusterPage(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "page",
-		Short: "Print a link to the web page of a node, where you are signed in",
-		Long: `page prints a link to the web page of the node that answers.  Whoever opens the link within two minutes may do there what you may do here.  The link works
-once.`,
+		Short: "Print a sign-in link for the web UI of a node",
+		Long: `page prints a single-use link to the web UI of the node that answers. Whoever opens it within two minutes is signed
+in with your permissions.`,
 		Example: "  pyro-cluster cluster page\n  pyro-cluster cluster page --ns n2:9090",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -23,7 +23,7 @@ type contexts struct {
 }
 
 func newContext(g *globals) *cobra.Command {
-	cmd := newGroup("context", "Clusters by name, so that --ns and --tls-... need not be typed again",
+	cmd := newGroup("context", "Save connection settings under a name",
 		`context keeps under a name which nodes to ask, and how: --ns, --timeout, the flags for TLS and --secret-file.
 
 Commands use the current context unless --context names another.  None is used when --ns, PCLUSTER_NS or PYRO_NS_HOST says which nodes to ask.
@@ -39,7 +39,7 @@ func newContextAdd(g *globals) *cobra.Command {
 	var force, use bool
 	cmd := &cobra.Command{
 		Use:   "add NAME --ns HOST:PORT,...",
-		Short: "Keep the flags of a connection under a name",
+		Short: "Save the flags of a connection under a name",
 		Example: `  pyro-cluster context add dev --ns localhost:9090 --use
   pyro-cluster context add prod --ns n1.example.org:9090,n2.example.org:9090 --tls-ca ca.pem --secret-file ~/.pyro-secret`,
 		Args: exactly("NAME"),
@@ -232,7 +232,7 @@ func newContextRemove(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove NAME",
 		Aliases: []string{"rm"},
-		Short:   "Forget a context",
+		Short:   "Remove a context",
 		Example: "  pyro-cluster context remove dev",
 		Args:    exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -107,7 +107,7 @@ func oneLine(s string) string {
 }
 
 const (
-	hintReach   = "check --ns, and that a majority of the nodes runs"
+	hintReach   = "check --ns, and that a quorum of the nodes runs"
 	hintServers = "check that its servers run"
 	hintRemove  = `keep its directory until "pyro-cluster cluster members" at the other nodes no longer lists it; then give it an empty --data-dir to join anew`
 )

@@ -12,7 +12,7 @@ func newGen() *cobra.Command {
 	var o gen.Options
 	cmd := &cobra.Command{
 		Use:   "gen --type INTERFACE [DIRECTORY]",
-		Short: "Make a typed proxy and a skeleton from a Go interface",
+		Short: "Generate a typed proxy and a skeleton from a Go interface",
 		Long: `gen reads an interface of the package in DIRECTORY, which is the current one unless given, and writes a Go file with
 
   NewCalculatorProxy     a Calculator whose methods are calls through a proxy of an object or an object group

@@ -99,7 +99,7 @@ func newNSLeave(g *globals) *cobra.Command {
 	var dead bool
 	cmd := &cobra.Command{
 		Use:   "leave GROUP MEMBER | GROUP --dead",
-		Short: "Take a server, or all that are dead, out of an object group",
+		Short: "Remove a server, or all dead ones, from an object group",
 		Long: `leave takes a server out of an object group, or with --dead all that do not answer the name server.  A group without members ends.
 
 Dead members that have no id of their own leave by themselves after a time (server --remove-dead), but for the last one of a group.`,

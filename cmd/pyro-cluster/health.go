@@ -71,7 +71,7 @@ func nodeHealth(ctx context.Context, c *naming.Client) ([]diagnosis.Node, error)
 		case <-ctx.Done():
 		}
 		if ctx.Err() != nil || time.Now().After(giveUp) {
-			return rows, &failure{exitUnreachable, errors.New("no node is ready"), "start nodes until a majority runs"}
+			return rows, &failure{exitUnreachable, errors.New("no node is ready"), "start nodes until a quorum runs"}
 		}
 	}
 }

@@ -13,10 +13,11 @@ func newKeeper(g *globals) *cobra.Command {
 	var port int
 	cmd := &cobra.Command{
 		Use:   "keeper DIR",
-		Short: "Tell clients what became of their calls when a server dies",
-		Long: `keeper answers for the object servers of its machine that keep the answers of their calls in DIR (core.AnswerOptions in Go).  When such a server was
-killed or hangs, its clients ask the keeper which calls ran, and get their answers.  Other servers with the same DIR do that, too: only a server
-that is alone on its machine needs a keeper.  Name its address in AnswerOptions.Keeper.`,
+		Short: "Serve the reply cache of crashed object servers",
+		Long: `keeper serves the reply cache that the object servers of its machine keep in DIR (AnswerOptions in Go). When such a
+server crashes or hangs, its clients ask the keeper which calls ran, and get their replies. Other servers with the
+same DIR do that too, so only a server that is alone on its machine needs a keeper. Put its address in
+AnswerOptions.Keeper.`,
 		Example: `  pyro-cluster keeper /dev/shm/bank --host 10.0.0.5 --port 7070`,
 		Args:    exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -24,8 +24,8 @@ import (
 )
 
 func newLoadtest(g *globals) *cobra.Command {
-	return newGroup("loadtest", "Measure calls, also while things break",
-		`loadtest makes calls of an object or a group at a given load, breaks things on a schedule, and reports what callers saw: throughput, latency, the
+	return newGroup("loadtest", "Run load tests with fault injection",
+		`loadtest makes calls of an object or a group at a given load, injects faults on a schedule, and reports what callers saw: throughput, latency, the
 longest gap, failed calls, and whether any call ran twice or was lost.
 
 "loadtest run" with --spawn starts a cluster and object servers of its own, so that one command gives a result on a bare machine.
@@ -46,19 +46,19 @@ func newLoadtestRun(g *globals) *cobra.Command {
 	f := &runFlags{Settings: loadtest.Defaults()}
 	cmd := &cobra.Command{
 		Use:   "run [TARGET]",
-		Short: "Make a load and report what came of it",
+		Short: "Generate load and report the results",
 		Long: `run calls TARGET, a servant of "loadtest serve" (PYRONAME:loadtest, PYRO:loadtest@host:port), or with --call any method of any object, or with
 --spawn servers that it starts itself. First it checks that a call works; then it makes the load, and at last it prints a report.
 
---timeout is that of one call, retries included.
+--timeout applies to each call, retries included.
 
 Load: without --rate a closed loop, in which each of --callers makes its next call when the last one has ended. With --rate an open loop: calls are
 due at fixed times, and their latency counts from then, so that a stall is seen by every call that was due in it.
 
-Works: add (two numbers), echo:SIZE (a text), oneway, lookup and register (of the name server); a mix with weights: add=3,echo:1KiB=1.
+Workloads: add (two numbers), echo:SIZE (a text), oneway, lookup and register (of the name server); a mix with weights: add=3,echo:1KiB=1.
 
 Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers under "replicate", and replicated=3 one in Go.  Further keys:
-mode=primary or active, state=SIZE, and library=pyro_cluster for servers with pc.serve.  The counter's works are add and read.
+mode=primary or active, state=SIZE, and library=pyro_cluster for servers with pc.serve.  The counter's workloads are add and read.
 
 Clients: the calls are made in Go, or with --client python-threads,python-asyncio through the Python package.
 
@@ -458,7 +458,7 @@ func newLoadtestRawTCP() *cobra.Command {
 func newLoadtestCompare(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare A.json B.json",
-		Short: "Tell what differs between two runs by more than their own spread",
+		Short: "Show the significant differences between two runs",
 		Long: `compare sets run B against run A, phase by phase, and exits with 1 if B is worse in anything. The spread of a figure is that of its intervals within the
 phase; figures that differ by less are the same.`,
 		Example: `  pyro-cluster loadtest run --scenario nightly.yaml --json today.json && pyro-cluster loadtest compare yesterday.json today.json`,
@@ -527,7 +527,7 @@ func newLoadtestMerge() *cobra.Command {
 	f := &runFlags{}
 	cmd := &cobra.Command{
 		Use:   "merge A.json B.json...",
-		Short: "Add up the runs of several generators",
+		Short: "Merge the reports of several load generators",
 		Long: `merge makes one report of those of several generators that called the same target at the same time with the same schedule: calls and rates are summed,
 latencies merged exactly.`,
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,

@@ -27,7 +27,7 @@ func newLoadtestServe(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "serve",
 		Aliases: []string{"targets"},
-		Short:   "Serve the object that the works of a load test call",
+		Short:   "Serve the object that load test workloads call",
 		Long: `serve is an object server for load tests: it joins the object group, so that "loadtest run PYRONAME:GROUP" calls it, and on SIGTERM leaves it and
 finishes the calls under way. Start as many as there are to be replicas, on as many machines.
 

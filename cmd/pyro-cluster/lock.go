@@ -28,7 +28,7 @@ func newLock(g *globals) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "lock NAME -- COMMAND [ARG...]",
-		Short: "Run a command on one machine at a time",
+		Short: "Run a command while holding a distributed lock",
 		Long: `lock waits until it holds the lock NAME, runs COMMAND, and gives the lock back when the command has ended.  Its exit code is that of the command.
 A signal that ends the wait gives the exit code that it gives a command: 130 for Ctrl-C.
 
@@ -67,7 +67,7 @@ func newElect(g *globals) *cobra.Command {
 	var opts naming.LockOptions
 	cmd := &cobra.Command{
 		Use:   "elect NAME -- COMMAND [ARG...]",
-		Short: "Keep a command running on one of several machines",
+		Short: "Run a command on the elected one of several machines (active/standby)",
 		Long: `elect runs COMMAND while this machine is elected.  Start it on several machines: one of them runs the command, the others stand by.  When that one
 dies or loses touch, the next one starts its command.
 

@@ -68,7 +68,7 @@ func (g *globals) newRoot() *cobra.Command {
 
 See it work with "pyro-cluster dev".
 
-Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, or no majority of the nodes;
+Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, or no quorum;
 4 no such name, group or node; 5 refused; 6 damaged data; 7 another process runs this node.`,
 		Version:       currentVersion().String(),
 		SilenceErrors: true,
@@ -78,12 +78,12 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(err, seeHelp(cmd)) })
 	flags := root.PersistentFlags()
-	flags.StringSliceVar(&g.nodes, "ns", []string{"localhost:9090"}, "nodes to ask, `host:port,...`; any of them will do")
-	flags.DurationVar(&g.timeout, "timeout", 10*time.Second, "for the whole operation, retries included")
+	flags.StringSliceVar(&g.nodes, "ns", []string{"localhost:9090"}, "nodes to connect to, as `host:port,...`; any one is enough")
+	flags.DurationVar(&g.timeout, "timeout", 10*time.Second, "timeout for the whole operation, retries included")
 	g.secure.add(flags)
 	flags.StringVar(&g.contextName, "context", "", "`name` of the context that says which nodes to ask, and how (default: the current one)")
 	flags.Var(urlFlag{&g.otlp}, "otlp", "send spans of the calls to the OpenTelemetry collector with this `address`, such as localhost:4318, or URL")
-	flags.VarP(&enum{&g.output, []string{"table", "json"}}, "output", "o", "how results are printed")
+	flags.VarP(&enum{&g.output, []string{"table", "json"}}, "output", "o", "output format")
 	h := help{sections: g.addCommands(root), width: g.env.helpColumns()}
 	root.SetHelpCommand(newHelp(root))
 	root.SetHelpFunc(h.printHelp)

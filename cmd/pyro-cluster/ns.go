@@ -47,7 +47,7 @@ func newNSList(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List names",
-		Long: `list prints names in their order, as they were at one moment.  A long list is printed while it comes, and --timeout is that of each part.  If it
+		Long: `list prints names in their order, as they were at one moment.  A long list is printed while it comes, and --timeout applies to each part.  If it
 breaks off, the exit code is not 0.`,
 		Example: `  pyro-cluster ns list
   pyro-cluster ns list --prefix shop.
@@ -154,7 +154,7 @@ func newNSRegister(g *globals) *cobra.Command {
 		Long: `register gives an object a name.  A name that exists is left alone, as by pyro5-nsc, unless --force is given.
 
 With --from it registers the names in a file, or in standard input (-): lines of NAME URI [TAG...].  Each is reported as soon as it is registered, so
-that another program can feed it; --timeout is that of each name.  Lines that are refused do not stop it, a missing answer does.
+that another program can feed it; --timeout applies to each name.  Lines that are refused do not stop it, a missing answer does.
 
 With --lease it goes on until it is stopped, and the name is removed then.  If it is killed, the name goes when the lease ends.`,
 		Example: `  pyro-cluster ns register bank PYRO:bank@db1.example.org:7000
@@ -367,7 +367,7 @@ func newNSPing(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ping",
 		Short: "Exit with 0 if the name server works",
-		Long:  "ping does a linearizable read, which takes a leader and a majority of the nodes.  With --wait it tries until that works.",
+		Long:  "ping does a linearizable read, which needs a leader and a quorum.  With --wait it tries until that works.",
 		Example: `  pyro-cluster ns ping
   pyro-cluster ns ping --wait 30s --ns n1:9090,n2:9090,n3:9090`,
 		Args: exactly(),
@@ -417,7 +417,7 @@ func newNSJoin(g *globals) *cobra.Command {
 With --lease it goes on until it is stopped, and the member leaves then.  If it is killed, or its machine dies, the member leaves when the lease ends:
 run it beside a server that cannot renew a lease itself.
 
-A server whose methods promise something else than those of the group is refused (docs/failover.md).  The server is asked for that if it runs
+A server whose contracts differ from the group's is refused (docs/failover.md).  The server is asked for that if it runs
 already, and counts only if it says something about its methods.`,
 		Example: `  pyro-cluster ns join bank PYRO:bank@db1.example.org:7000 --member db1
   pyro-cluster ns join bank PYRO:bank@db2.example.org:7000 --member db2 --zone east

@@ -30,13 +30,13 @@ import (
 // what it needs in a Program struct, which is filled here from [globals].  New commands need neither.
 
 func newACL(g *globals) *cobra.Command {
-	return newGroup("acl", "Who may do what", rights.Long, rights.Commands(rights.Program{
+	return newGroup("acl", "Manage the access control list (ACL)", rights.Long, rights.Commands(rights.Program{
 		Connect: g.withClient, Print: g.print, Exactly: exactly, Usage: usageError, Refused: exitStatus(exitRefused), Offline: offline,
 	})...)
 }
 
 func newAgent(g *globals) *cobra.Command {
-	return newGroup("agent", "Send programs to other machines, where they work and move on", agents.Long, agents.Commands(agents.Program{
+	return newGroup("agent", "Run mobile agents: WebAssembly programs that move between machines", agents.Long, agents.Commands(agents.Program{
 		Names: g.client, Proxy: g.objectProxy, Ask: g.withClient, Print: g.print, Row: row, Value: jsonValue, Result: g.printResult, Text: printableText,
 		Usage: usageError, Bind: bindError, Exactly: exactly, Without: without, Service: asService,
 		Topics: func() (*events.Client, error) {
@@ -129,14 +129,14 @@ func newReplicate(g *globals) *cobra.Command {
 }
 
 func newSupport(g *globals) *cobra.Command {
-	return newGroup("support", "Gather what somebody needs to help with a cluster", support.Long, support.Bundle(support.Program{
+	return newGroup("support", "Collect diagnostics for troubleshooting", support.Long, support.Bundle(support.Program{
 		Version: programVersion(), Client: g.client, Proxy: g.nodeProxy, Events: g.withEvents, Context: g.context, Origin: origin,
 		Print: g.print, Usage: usageError, Error: g.viewsError,
 	}))
 }
 
 func newTLS(g *globals) *cobra.Command {
-	return offline(newGroup("tls", "Make the certificates of a cluster", tls.Long, tls.Commands(tls.Program{
+	return offline(newGroup("tls", "Manage the CA and the certificates of a cluster", tls.Long, tls.Commands(tls.Program{
 		Print: g.print, Row: row, Exactly: exactly, Usage: usageError, NotFound: failWith(exitNotFound), Choice: choice, Offline: offline,
 		NodeURI: cluster.DefaultNodeURI,
 	})...))

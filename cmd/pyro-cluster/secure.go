@@ -34,8 +34,8 @@ type security struct {
 var securityFlags = []string{"tls-ca", "tls-cert", "tls-key", "tls-common-name", "secret-file"}
 
 func (s *security) add(flags *pflag.FlagSet) {
-	flags.StringVar(&s.ca, "tls-ca", "", "connect by TLS to those who have certificates of the authorities in this PEM `file` or directory; system: those of the operating system")
-	flags.StringVar(&s.cert, "tls-cert", "", "PEM `file` with the own certificate, for TLS")
+	flags.StringVar(&s.ca, "tls-ca", "", "connect by TLS to servers whose certificate is signed by a CA in this PEM `file` or directory; "+`"system"`+" means the operating system's CAs")
+	flags.StringVar(&s.cert, "tls-cert", "", "PEM `file` with this program's TLS certificate")
 	flags.StringVar(&s.key, "tls-key", "", "PEM `file` with the key of --tls-cert")
 	flags.BoolVar(&s.commonName, "tls-common-name", false, "accept servers whose certificate has the host as common name alone, as Python does")
 	flags.StringVar(&s.secretFile, "secret-file", "", "`file` whose first line is the secret that clients have to know; a node accepts that of each line")

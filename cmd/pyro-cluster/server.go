@@ -57,18 +57,21 @@ func newServer(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server --data-dir DIR",
 		Short: "Run one node",
-		Long: `server runs one node of the cluster until it gets SIGTERM or SIGINT; then it drains, hands leadership over and exits with 0.
+		Long: `server runs one node of the cluster. On SIGTERM or SIGINT it shuts down gracefully: it drains its calls, transfers
+leadership and exits with 0.
 
-A new cluster is formed by --expect nodes that find each other through --join, and only if their data directories are empty; later starts
-need no other flags and change nothing.  A node with an empty directory and --join alone joins the cluster that it finds.
+--expect nodes that find each other through --join bootstrap a new cluster, if their data directories are empty.
+Later starts need neither flag. A node with an empty directory and only --join joins the cluster that it finds.
 
-With --tls-cert and --tls-key clients connect by TLS, with --tls-client-ca they need a certificate of that authority.  --tls-ca is for those whom the
-node connects to (members of groups, callbacks of subscribers): they speak TLS then.  Files that change are read again.  See docs/security.md.
+With --tls-cert and --tls-key clients connect by TLS. With --tls-client-ca they also need a certificate from that CA
+(mTLS). With --tls-ca the node uses TLS for its own connections to group members and to the callbacks of
+subscribers. Changed files are reloaded. See docs/security.md.
 
-Nodes let in only those whose certificate (--node-cert) was made for a node: it has the URI of --node-uri as subjectAltName.  --node-tls optional and
---tls optional are for the time in which nodes, or clients, of a running cluster change from plain TCP to TLS, or back.
+Nodes accept a peer only if its certificate (--node-cert) has the URI of --node-uri as subjectAltName. --node-tls
+optional and --tls optional are for migrating a running cluster from plain TCP to TLS, or back.
 
-It prints "URI = ..." when clients are served and "ready" when it has caught up with a leader.  The log goes to stderr.`,
+The node prints "URI = ..." when it accepts clients, and "ready" when it has caught up with a leader. It logs to
+standard error.`,
 		Example: `  # a cluster of one
   pyro-cluster server --data-dir /var/lib/pyro-cluster --expect 1
 
@@ -98,52 +101,52 @@ It prints "URI = ..." when clients are served and "ready" when it has caught up 
 
 func (f *serverFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.String("config", "", "YAML `file` with settings: names of these flags as keys.  Flags and variables count more.  Without --data-dir it is "+nodeFile+", if that exists")
+	flags.String("config", "", "YAML `file` with settings: names of these flags as keys.  Flags and variables take precedence.  Without --data-dir it is "+nodeFile+", if that exists")
 	flags.StringVar(&f.node.DataDir, "data-dir", "", "`directory` of the node's log and snapshots (required)")
-	flags.StringVar(&f.node.Name, "name", "", "`name` for people, beside the id that the node gives itself; no two nodes may have the same")
+	flags.StringVar(&f.node.Name, "name", "", "unique `name` of the node, in addition to its generated id")
 	flags.StringVar(&f.node.Host, "host", "localhost", "`host` to bind and to advertise")
 	flags.IntVar(&f.node.Port, "port", python.DefaultPort, "TCP port for Pyro clients; 0 picks one.  The other ports follow it unless they are given")
 	flags.IntVar(&f.node.BroadcastPort, "udp-port", 9091, "UDP port for broadcast lookups, --port + 1; 0 turns them off, as does a loopback --host unless this flag is given")
 	flags.IntVar(&f.node.RaftPort, "raft-port", 9092, "TCP port for the other nodes, --port + 2; 0 picks one")
-	flags.IntVar(&f.httpPort, "http-port", 9093, "TCP port for /livez, /readyz, /metrics and calls by HTTP, --port + 3; 0 turns it off")
+	flags.IntVar(&f.httpPort, "http-port", 9093, "TCP port for health checks, metrics, the web UI and the gateway, --port + 3; 0 turns it off")
 	flags.BoolVar(&f.pprof, "pprof", false, "serve profiles of the program under /debug/pprof on --http-port")
-	flags.IntVar(&f.node.Expect, "expect", 0, "`number` of fresh nodes that form a new cluster")
-	flags.StringSliceVar(&f.node.Join, "join", nil, "nodes to look for, `host:raftport,...`; the own address may be among them")
+	flags.IntVar(&f.node.Expect, "expect", 0, "`number` of nodes that bootstrap a new cluster")
+	flags.StringSliceVar(&f.node.Join, "join", nil, "nodes to contact, as `host:raftport,...`; may include this one")
 	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` under which clients reach this node, if not --host")
 	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` under which the other nodes reach this one, if not that of --advertise")
-	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "`how long` members of groups that have no id of their own may be dead before they are taken out; 0 keeps them.  The leader's counts: give all nodes the same")
-	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for who changed what and who was refused, as JSON lines in which a missing one shows (pyro-cluster audit)")
-	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` in which the node saves backups from time to time; nodes may share one")
-	flags.DurationVar(&f.backup.Interval, "backup-every", server.DefaultBackupInterval, "`how often` it saves one")
+	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "`how long` a group member without an id of its own may be dead before it is removed; 0 keeps it.  The leader's value applies, so give all nodes the same")
+	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log: who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
+	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; nodes may share one")
+	flags.DurationVar(&f.backup.Interval, "backup-every", server.DefaultBackupInterval, "`interval` between backups")
 	flags.IntVar(&f.backup.Keep, "backup-keep", server.DefaultBackupKeep, "`number` of backups to keep in --backup-dir; fewer if the disk has no room for the next")
-	flags.BoolVar(&f.backup.NoEvents, "backup-no-events", false, "leave the events of durable topics out of them, and so the state of replicated objects")
+	flags.BoolVar(&f.backup.NoEvents, "backup-no-events", false, "omit the events of durable topics from backups, and with them the state of replicated objects")
 	flags.DurationVar(&f.node.ReplaceDeadNodes, "replace-dead", server.DefaultReplaceDeadNodes, "`how long` a node may be dead before the leader removes it, which needs a live node that has taken its place; 0 keeps it")
 	flags.BoolVar(&f.node.ReplaceDeadNodesDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
 	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "`how often` to look for names whose server has been out of reach for 20s, and remove them (Pyro5's NS_AUTOCLEAN); 0 never does")
-	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "time-outs for nodes in one network, in between, or far apart")
+	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "Raft timeouts: for one network, in between, or for distant sites")
 	flags.Var(&enum{&f.logStore, []string{string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)}}, "log-store", "where the Raft log is stored: boltdb is raft-boltdb, wal a faster write-ahead log.  Changing it migrates the log (default: what --data-dir has, and boltdb for a new one)")
 	flags.StringVar(&f.consistency, "consistency", "linearizable", "for clients that do not choose, "+consistencyUsage)
-	flags.StringArrayVar(&f.node.Route, "route", nil, "send stock clients that look up names with this `prefix` to this node, which passes their calls on to a live member; '' means all names.  Repeatable")
-	flags.BoolVar(&f.node.NoRouter, "no-router", false, "pass no calls on to other servers; by default clients can call every registered name at this node")
+	flags.StringArrayVar(&f.node.Route, "route", nil, "send stock clients that look up names with this `prefix` to this node, which forwards their calls to a live member; '' means all names.  Repeatable")
+	flags.BoolVar(&f.node.NoRouter, "no-router", false, "do not forward calls; by default clients can call every registered name at this node")
 	f.gateway.Add(flags)
-	flags.BoolVar(&f.noGateway, "no-gateway", false, "serve no objects by HTTP; by default those whose names match --gateway-expose can be called on --http-port")
+	flags.BoolVar(&f.noGateway, "no-gateway", false, "disable the HTTP gateway; by default objects whose names match --gateway-expose can be called on --http-port")
 	flags.BoolVar(&f.node.Insecure, "insecure", false, "allow plain TCP between nodes of different machines")
-	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "`number` of clients' connections that the node takes, and an eighth more for clients that have few")
-	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "`number` of connections that one client may have; 0 means as many as there are.  All programs of a host are one client, unless their handshakes name them")
-	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "`number` of calls a second that one client may make: more of them have to wait; 0 means any number")
-	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "`number` of calls of one client that may run at once on connections that calls share: more of them have to wait")
-	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "`size` that the large requests of one client may have together until they are answered: more of them have to wait")
-	flags.DurationVar(&f.node.PollTime, "poll-time", 50*time.Microsecond, "`time` for which the node polls for the next request of a busy client before it sleeps, and with other nodes for its linearizable reads: answers come sooner, and take more processor time; 0 turns it off")
+	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "maximum `number` of client connections, plus an eighth for clients that have few")
+	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "maximum `number` of connections of one client; 0 means no limit.  A client is an authenticated name, or else a host")
+	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "maximum `number` of calls per second of one client; further ones wait.  0 means no limit")
+	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "maximum `number` of concurrent calls of one client on multiplexed connections; further ones wait")
+	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "maximum total `size` of one client's large requests in progress; further ones wait")
+	flags.DurationVar(&f.node.PollTime, "poll-time", 50*time.Microsecond, "`time` for which the node busy-polls for a client's next request before it sleeps, which trades CPU time for latency; 0 turns it off")
 	flags.BoolVar(&f.node.AcceptPickle, "accept-pickle", false, acceptPickleUsage)
-	flags.StringVar(&f.nodeCert, "node-cert", "", "PEM `file` with this node's certificate, for mutual TLS between nodes")
+	flags.StringVar(&f.nodeCert, "node-cert", "", "PEM `file` with this node's certificate, for mutual TLS (mTLS) between nodes")
 	flags.StringVar(&f.nodeKey, "node-key", "", "PEM `file` with the key of --node-cert")
-	flags.StringVar(&f.nodeCA, "node-ca", "", "PEM `file` with the authority that signed the certificates of all nodes")
-	flags.StringVar(&f.node.NodeURI, "node-uri", cluster.DefaultNodeURI, "`URI` that certificates of nodes have as subjectAltName; nobody else is let in among the nodes")
-	flags.Var(&enum{&f.nodeTLS, []string{tlsRequired, tlsOptional}}, "node-tls", "optional also takes nodes without TLS, to switch it on or off in a running cluster")
-	flags.StringVar(&f.clientCA, "tls-client-ca", "", "PEM `file` or directory with the authorities that sign certificates of clients, who need one then")
-	flags.Var(&enum{&f.clientTLS, []string{tlsRequired, tlsOptional}}, "tls", "optional also takes clients without TLS, who then need no certificate, until all have changed over")
-	flags.Var(&enum{&f.logLevel, []string{"debug", "info", "warn", "error"}}, "log-level", "the least that is logged")
-	flags.Var(&enum{&f.logFormat, []string{"text", "json"}}, "log-format", "how it is logged")
+	flags.StringVar(&f.nodeCA, "node-ca", "", "PEM `file` with the CA of the nodes' certificates")
+	flags.StringVar(&f.node.NodeURI, "node-uri", cluster.DefaultNodeURI, "`URI` that a certificate needs as subjectAltName to be accepted as a node's")
+	flags.Var(&enum{&f.nodeTLS, []string{tlsRequired, tlsOptional}}, "node-tls", "optional also accepts nodes without TLS, to migrate a running cluster")
+	flags.StringVar(&f.clientCA, "tls-client-ca", "", "PEM `file` or directory with the CAs of client certificates; clients then need one (mTLS)")
+	flags.Var(&enum{&f.clientTLS, []string{tlsRequired, tlsOptional}}, "tls", "optional also accepts clients without TLS or a certificate, until all have migrated")
+	flags.Var(&enum{&f.logLevel, []string{"debug", "info", "warn", "error"}}, "log-level", "minimum log level")
+	flags.Var(&enum{&f.logFormat, []string{"text", "json"}}, "log-format", "log format")
 }
 
 // followPorts sets the ports that were not given, which depend on others.

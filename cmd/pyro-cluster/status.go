@@ -15,11 +15,12 @@ import (
 func newClusterStatus(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Say whether all is well, and what to do if not",
-		Long: `status asks all nodes, and needs no majority.  It says who leads, how many nodes may fail, what is wrong and what to do about it.
-It also names the objects, topics and subscriptions that are stuck: see docs/status.md.
+		Short: "Check the health of the cluster, and suggest fixes",
+		Long: `status queries all nodes, and needs no quorum. It reports the leader, how many nodes may fail, and each problem with
+its fix. That includes objects, topics and subscriptions that are stuck: see docs/status.md.
 
-The exit code is 0 if all is well, 1 if something needs a person, and 3 without a majority: then names can be neither changed nor surely read.`,
+The exit code is 0 if the cluster is healthy, 1 if something needs an operator, and 3 without a quorum, when neither
+writes nor linearizable reads work.`,
 		Example: "  pyro-cluster cluster status\n  pyro-cluster cluster status -o json",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {

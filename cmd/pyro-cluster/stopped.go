@@ -96,11 +96,12 @@ func newRecover(g *globals) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "recover DIR [DIR...]",
-		Short: "Begin a new cluster with what a stopped node has, after the loss of a majority",
-		Long: `recover is for a cluster that has lost the majority of its nodes for good, with their disks.  It makes the data directory of a stopped node that of the first
-node of a new cluster.  The data that was there is kept in a directory inside.
+		Short: "Start a new cluster from a stopped node's data, after quorum loss",
+		Long: `recover is for a cluster that has permanently lost its quorum, disks included. It turns the data directory of a
+stopped node into that of the first node of a new cluster. The old data is kept in a subdirectory.
 
-Given the directories of several nodes it takes the one with the latest entry, and leaves the others alone.  --dry-run says which, and what would be lost.`,
+Given the directories of several nodes, it takes the one with the latest log entry, and leaves the others alone.
+--dry-run says which, and what would be lost.`,
 		Example: `  pyro-cluster recover /var/lib/pyro-cluster --dry-run
   pyro-cluster recover /var/lib/pyro-cluster`,
 		Args: func(cmd *cobra.Command, args []string) error {

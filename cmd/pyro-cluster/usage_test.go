@@ -53,7 +53,7 @@ func TestErrors(t *testing.T) {
 	free := freePorts(t, devPorts...)
 	nobody := fmt.Sprintf("localhost:%d", free)
 	noConnection := fmt.Sprintf(": dial tcp 127.0.0.1:%d: connect: connection refused: check that its servers run", free)
-	refused := fmt.Sprintf(": dial tcp 127.0.0.1:%d: connect: connection refused: check --ns, and that a majority of the nodes runs", free)
+	refused := fmt.Sprintf(": dial tcp 127.0.0.1:%d: connect: connection refused: check --ns, and that a quorum of the nodes runs", free)
 
 	node := func(args ...string) []string {
 		return append([]string{"server", "--data-dir", filepath.Join(dir, "new"), "--port", "0", "--raft-port", "0", "--http-port", "0", "--expect", "1"}, args...)

@@ -77,7 +77,7 @@ func Commands(p Program) []*cobra.Command {
 func (p Program) keygen() *cobra.Command {
 	return p.Without(&cobra.Command{
 		Use:   "keygen NAME",
-		Short: "Make a key for those who send agents",
+		Short: "Generate a key for signing agents",
 		Long: `keygen writes a private key to NAME.key, and to NAME.pub the line by which hosts know it.  Add that line to the file that hosts read ("agent host
 --signers").  Whoever has the private key can send agents in this name.`,
 		Example: "  pyro-cluster agent keygen joe",

@@ -25,10 +25,11 @@ type Program struct {
 func Command(p Program) *cobra.Command {
 	return p.Offline(&cobra.Command{
 		Use:   "audit FILE...",
-		Short: "Check that no line of an audit log is missing or was changed",
-		Long: `audit reads the files that a node has written with --audit-log, the oldest first, and checks that each line follows the one before.
+		Short: "Verify the hash chain of an audit log",
+		Long: `audit verifies the hash chain of the files that a node wrote with --audit-log, oldest first. That reveals missing
+and changed lines.
 
-Lines that are missing at the very end do not show.  Keep what audit prints, and compare it with what it prints later.`,
+It cannot detect lines missing at the very end. Keep its output, and compare it with that of a later run.`,
 		Example: "  pyro-cluster audit /var/lib/pyro-cluster/audit.jsonl.1 /var/lib/pyro-cluster/audit.jsonl",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {

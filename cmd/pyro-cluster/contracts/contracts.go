@@ -29,9 +29,9 @@ type Program struct {
 func New(p Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "contract",
-		Short: "Show and compare what the methods of objects promise",
-		Long: `contract shows what methods promise to callers: whether a call may run again when its outcome is unknown, how long it may take, and whether a slow
-one may be sent to a second server, too.`,
+		Short: "Show and compare the contracts of methods",
+		Long: `contract shows the contracts of methods: whether a call may be retried when its outcome is unknown, how long it may
+take, and whether a slow call may be hedged to a second server.`,
 	}
 	cmd.AddCommand(p.show(), p.diff())
 	return cmd
@@ -46,7 +46,7 @@ type method struct {
 func (p Program) show() *cobra.Command {
 	return &cobra.Command{
 		Use:     "show OBJECT",
-		Short:   "Show what the methods of an object, or of a group, promise",
+		Short:   "Show the contracts of an object or a group",
 		Example: "  pyro-cluster contract show PYRONAME:bank",
 		Args:    p.Exactly("OBJECT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -78,9 +78,9 @@ type difference struct {
 func (p Program) diff() *cobra.Command {
 	return &cobra.Command{
 		Use:   "diff OBJECT OBJECT",
-		Short: "Compare what the methods of two objects promise",
-		Long: `diff lists the methods that promise something else in one object than in the other, or that only one of them has.  It ends with exit code 1 if
-there are some.  So a server of a new version can be compared with the group that it is going to join.`,
+		Short: "Compare the contracts of two objects",
+		Long: `diff lists the methods whose contracts differ between two objects, or that only one has, and exits with 1 if there
+are any. Use it to compare a new version of a server with the group that it is going to join.`,
 		Example: "  pyro-cluster contract diff PYRONAME:bank PYRO:bank@db4.example.org:7000",
 		Args:    p.Exactly("OBJECT", "OBJECT"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -37,7 +37,7 @@ func (f *Flags) Add(flags *pflag.FlagSet) {
 	flags.Lookup("gateway-expose").DefValue = "" // the help would double its backslash
 	flags.StringVar(&f.keyFile, "gateway-key-file", "", "`file` with the key that HTTP clients have to send; of several lines each is a key")
 	flags.StringSliceVar(&f.origins, "gateway-cors", nil, "web sites whose pages may call objects, `https://host,...`; '*' means all sites")
-	flags.DurationVar(&f.timeout, "gateway-timeout", time.Minute, "for a call by HTTP")
+	flags.DurationVar(&f.timeout, "gateway-timeout", time.Minute, "timeout of a call through the gateway")
 }
 
 // Options checks the flags and returns what they say.
@@ -82,7 +82,7 @@ func New(p Program) *cobra.Command {
 	var address string
 	cmd := &cobra.Command{
 		Use:   "gateway",
-		Short: "Let programs call objects by HTTP, beside any name server",
+		Short: "Serve the HTTP gateway for any name server",
 		Long: `gateway serves the HTTP gateway that every node has on its HTTP port, for the names of the name server in --ns.  That can be a stock one (pyro5-ns).
 
 It has the addresses of Pyro5's own gateway (pyro5-httpgateway).  See docs/gateway.md.`,

@@ -96,7 +96,7 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 	cmd.Flags().StringVar(&d.From, "from", "", "`URI` of the member whose state a new object starts with")
 	cmd.AddCommand(&cobra.Command{
 		Use:     "status NAME",
-		Short:   "Show how a replicated object and its members are",
+		Short:   "Show the status of a replicated object and its members",
 		Example: "  pyro-cluster replicate status bank",
 		Args:    p.Exactly("NAME"),
 		RunE:    func(cmd *cobra.Command, args []string) error { return p.status(cmd, "status", args[0]) },

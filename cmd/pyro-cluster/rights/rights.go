@@ -42,9 +42,8 @@ func (p Program) set() *cobra.Command {
 	var revision uint64
 	cmd := &cobra.Command{
 		Use:   "set FILE",
-		Short: "Make the rules in a file those of the cluster",
-		Long: `set replaces the rules of the cluster by those in a file, or on standard input if FILE is "-".  It takes the right admin.  Rules that would take
-this right from whoever sets them are refused, so that nobody can lock out everybody.`,
+		Short: "Replace the ACL with the rules in a file",
+		Long:  `set replaces the rules of the cluster by those in a file, or on standard input if FILE is "-".  It requires the admin permission.  Rules that would take it from the caller are refused, so that nobody can lock out everybody.`,
 		Example: `  pyro-cluster acl test rules.yaml --as joe --do call:bank.deposit
   pyro-cluster acl set rules.yaml
   pyro-cluster acl set --default`,
@@ -122,7 +121,7 @@ func (p Program) list() *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls", "show"},
-		Short:   "Print the rules of the cluster",
+		Short:   "Print the ACL",
 		Example: "  pyro-cluster acl list > rules.yaml",
 		Args:    p.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -163,7 +162,7 @@ func (p Program) test() *cobra.Command {
 	var q question
 	cmd := &cobra.Command{
 		Use:   "test FILE --do ACTION:NAME",
-		Short: "Say what the rules in a file would allow",
+		Short: "Test the rules in a file, without a cluster",
 		Long:  `test needs no cluster.  It prints the rule that decides.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
 		Example: `  pyro-cluster acl test rules.yaml --as joe --do call:bank.deposit
   pyro-cluster acl test rules.yaml --local --do admin`,
@@ -184,7 +183,7 @@ func (p Program) explain() *cobra.Command {
 	var q question
 	cmd := &cobra.Command{
 		Use:   "explain --do ACTION:NAME",
-		Short: "Say what the rules of the cluster allow, and which rule decides",
+		Short: "Show whether the ACL allows an action, and which rule decides",
 		Long: `explain asks about the caller that --as names, or about this program if there is neither --as nor --local: the answer says who the cluster takes it
 for.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
 		Example: `  pyro-cluster acl explain --do admin

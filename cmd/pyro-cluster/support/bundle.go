@@ -64,7 +64,7 @@ func Bundle(p Program) *cobra.Command {
 .tar.gz with a README.txt, by default in the current directory.  It works while nodes are down, and says what it could not get.
 If no node answers, the exit code is 3.
 
-Logs, settings and profiles take the right to administer the cluster, which programs on a node's own machine have: see docs/rights.md.
+Logs, settings and profiles require the admin permission, which programs on a node's own machine have: see docs/rights.md.
 
 Secrets are left out: passwords, tokens, handshakes and private keys.  --hide-names also replaces the names of objects, groups and topics.  Addresses of
 machines stay.  Look into the file before you give it to others.`,

@@ -53,9 +53,10 @@ Programs read files that change again, without a restart.  docs/security.md says
 func (p Program) init() *cobra.Command {
 	name, days := "", 0
 	cmd := &cobra.Command{
-		Use:     "init DIR",
-		Short:   "Make the authority of a cluster",
-		Long:    `init makes an authority in DIR: its certificate, ca.pem, which everybody may have, and its key, ca.key, which must not leave DIR.  It replaces nothing.`,
+		Use:   "init DIR",
+		Short: "Create the CA of a cluster",
+		Long: `init creates a CA in DIR: its certificate ca.pem, which is public, and its key ca.key, which must not leave DIR. It
+overwrites nothing.`,
 		Example: "  pyro-cluster tls init pki\n  pyro-cluster tls issue pki --for node n1.example.org n2.example.org n3.example.org",
 		Args:    p.Exactly("DIR"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -101,9 +102,9 @@ func (p Program) issue() *cobra.Command {
 	f := issue{use: forClient}
 	cmd := &cobra.Command{
 		Use:   "issue DIR NAME...",
-		Short: "Make certificates for clients, servers or nodes",
+		Short: "Issue certificates for clients, servers or nodes",
 		Long: `issue makes a certificate, DIR/NAME.pem, and its key, DIR/NAME.key, for each NAME.  With --replace it does so for
-a NAME that has a certificate already: for other hosts, or another key.  "tls renew" is for certificates that end soon.
+a NAME that has a certificate already: for other hosts, or another key.  "tls renew" is for certificates that expire soon.
 
   --for client   for programs that only call.  NAME is the name by which servers know them
   --for server   for programs that serve objects, and may call, too
@@ -181,9 +182,8 @@ func (p Program) renew() *cobra.Command {
 	days := 0
 	cmd := &cobra.Command{
 		Use:   "renew DIR [NAME...]",
-		Short: "Renew certificates, by default those that end soon",
-		Long: `renew replaces certificates by new ones with the same names.  Without a NAME it does so with all that have less than a third of their time left, the
-authority's own included: run it once a week.
+		Short: "Renew certificates, by default those that expire soon",
+		Long: `renew replaces certificates by new ones with the same names.  Without a NAME it does so with all that have less than a third of their time left, the CA's own included: run it once a week.
 
 The keys stay as they are.  So only DIR/NAME.pem is to be copied to where it is used, and the key need not be in DIR.  For other keys, see "tls issue --replace".`,
 		Example: "  pyro-cluster tls renew pki\n  pyro-cluster tls renew pki joe --days 30",
@@ -243,8 +243,8 @@ func endingSoon(d *authority.Dir) (names []string, err error) {
 func (p Program) list() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list DIR",
-		Short: "List certificates, and say which end soon",
-		Long: `list shows the certificates in DIR that its authority has signed.  STATE is "ends soon" when less than a third of a certificate's time is left; then
+		Short: "List certificates and their expiry",
+		Long: `list shows the certificates in DIR that its CA has signed.  STATE is "ends soon" when less than a third of a certificate's time is left; then
 "tls renew" renews it.`,
 		Example: "  pyro-cluster tls list pki\n  pyro-cluster tls list pki -o json",
 		Args:    p.Exactly("DIR"),

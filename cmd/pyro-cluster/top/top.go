@@ -47,14 +47,14 @@ type Program struct {
 const long = `top asks all nodes for their metrics, each second, and shows what happened in between: what each server does, and which methods are called most,
 take longest or fail.  Calls of all servers are added up.
 
-Nodes count their own calls and those that they pass on.  Calls that go straight to object servers are counted there: name those that have metrics
+Nodes count their own calls and those that they forward.  Calls that go straight to object servers are counted there: name those that have metrics
 with --target.  RUNNING is how many calls are under way on average.
 
 With --clients, or the key u, the rows are those who call the nodes, by the name in their handshakes or certificates, or else by host.  To see them you
-need the right to look up all names.
+need permission to look up all names.
 
 Keys: c calls, t time, f failures, r running, b bytes sort by that; o shows objects instead of methods, u clients, w also calls that wait for changes; q ends.
-Without a terminal, with --once or -o json it prints one picture and ends.`
+Without a terminal, with --once or -o json it prints once and exits.`
 
 // New returns the command.
 func New(p Program) *cobra.Command {

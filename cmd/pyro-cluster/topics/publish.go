@@ -26,8 +26,7 @@ func (p Program) pub() *cobra.Command {
 		Use:     "pub TOPIC MESSAGE...|-",
 		Aliases: []string{"publish"},
 		Short:   "Publish an event for each message, or for each line of standard input",
-		Long: `pub publishes one event for each MESSAGE; with - one for each line of standard input.  It ends when a node has them all, and a majority of the nodes if
-the topic is durable.
+		Long: `pub publishes one event for each MESSAGE; with - one for each line of standard input.  It exits when a node has them all, or a quorum if the topic is durable.
 
 A message that is JSON is sent as what it means (5, true, null, [1,2], {"a":1}, "5"), every other one as text; --string sends all as text.
 

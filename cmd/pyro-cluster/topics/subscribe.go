@@ -37,9 +37,9 @@ regular expression, matched at the beginning of topics.  Case makes no differenc
 names, groups and nodes.  When its node dies, sub goes on with another one of --ns.
 
 With --durable it prints the events of one durable topic that nobody who subscribed with that name has printed yet, and acknowledges each when it is
-printed.  Several that run at once share the events.
+printed.  Subscribers with the same name form a consumer group, and share the events.
 
-Lost events are told on standard error.  --timeout is for the beginning only.`,
+Lost events are reported on standard error.  --timeout applies only to connecting.`,
 		Example: `  pyro-cluster events sub news 'prices.>'
   pyro-cluster events sub --regex '(news|alerts)$' -o json
   pyro-cluster events sub '$cluster.name' '$cluster.member'
@@ -76,7 +76,7 @@ Lost events are told on standard error.  --timeout is for the beginning only.`,
 	flags.Var(p.Choice(&f.policy, "drop-oldest", "drop-new", "block", "disconnect"), "policy", "what happens when the queue is full")
 	flags.IntVar(&f.queue, "queue", events.DefaultQueue, "`events` that a node keeps while they are not read")
 	flags.StringVar(&f.durable, "durable", "", "`name` of a durable subscription")
-	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription begins: first, last, the number of an event, a time, or an age such as 2h (default the next event)")
+	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription begins: first, last, an offset, a time, or an age such as 2h (default the next event)")
 	return cmd
 }
 
@@ -187,9 +187,9 @@ func (p Program) replay() *cobra.Command {
 	var latest bool
 	cmd := &cobra.Command{
 		Use:   "replay TOPIC",
-		Short: "Print the events that a durable topic has",
+		Short: "Print the stored events of a durable topic",
 		Long: `replay prints the events that a durable topic has, and ends.  Nothing is acknowledged, and no subscription is needed.  With --latest it prints the last
-event of each key, and none without a key.  --timeout is for the beginning only.`,
+event of each key, and none without a key.  --timeout applies only to connecting.`,
 		Example: `  pyro-cluster events replay orders --from 2h
   pyro-cluster events replay temperatures --latest`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -232,7 +232,7 @@ event of each key, and none without a key.  --timeout is for the beginning only.
 			})
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "first", "`place` to begin: first, last, the number of an event, a time, or an age such as 2h")
+	cmd.Flags().StringVar(&from, "from", "first", "`place` to begin: first, last, an offset, a time, or an age such as 2h")
 	cmd.Flags().BoolVar(&latest, "latest", false, "only the last event of each key")
 	return cmd
 }

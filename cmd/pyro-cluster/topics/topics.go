@@ -60,9 +60,9 @@ func (p Program) create() *cobra.Command {
 	var maxEvents int64
 	cmd := &cobra.Command{
 		Use:   "create TOPIC",
-		Short: "Make a topic durable, or change its limits",
-		Long: `create makes a topic durable: from then on all its events are kept, on every node.  When a limit is exceeded, the oldest events go.  For a topic that
-is durable already it sets the limits anew.`,
+		Short: "Make a topic durable, or change its retention",
+		Long: `create makes a topic durable: from then on every node stores all its events. When a retention limit is exceeded, the
+oldest events are dropped. For a topic that is already durable, it sets new limits.`,
 		Example: `  pyro-cluster events create orders --keep 7d --max-bytes 10GiB
   pyro-cluster events create temperatures --max-events 1000`,
 		Args: p.Exactly("TOPIC"),
@@ -87,7 +87,7 @@ is durable already it sets the limits anew.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&keep, "keep", "0", "`age` at which events go, such as 7d; 0 means never")
+	flags.StringVar(&keep, "keep", "0", "retention `age` of events, such as 7d; 0 means forever")
 	flags.StringVar(&maxBytes, "max-bytes", "0", "`size` that the topic may have on the disk of each node, such as 10GiB; 0 means any")
 	flags.Int64Var(&maxEvents, "max-events", 0, "`events` that are kept; 0 means all")
 	return cmd
@@ -142,9 +142,10 @@ type problem struct {
 func (p Program) info() *cobra.Command {
 	return &cobra.Command{
 		Use:   "info TOPIC",
-		Short: "Show what a durable topic has, and its subscriptions",
-		Long: `info shows the numbers of the oldest event and of the newest, what is kept, and for each durable subscription how many events are PENDING: nobody
-has acknowledged them yet.  Subscriptions that are stuck or have lost events are listed with their PROBLEM.`,
+		Short: "Show the offsets and subscriptions of a durable topic",
+		Long: `info shows the oldest and the newest offset, the retention limits, and for each durable subscription how many events
+are PENDING, that is, not yet acknowledged. Subscriptions that are stuck or have lost events are listed with their
+PROBLEM.`,
 		Example: `  pyro-cluster events info orders
   pyro-cluster events info orders -o json`,
 		Args: p.Exactly("TOPIC"),
@@ -218,7 +219,7 @@ func (p Program) purge() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "purge TOPIC --before PLACE",
 		Short: "Drop the oldest events of a durable topic",
-		Long: `purge drops the events before a PLACE: the number of an event, a time, or "last", which leaves the newest event.  Subscriptions do not get them any
+		Long: `purge drops the events before a PLACE: an offset, a time, or "last", which leaves the newest event.  Subscriptions do not get them any
 more.  An offset beyond the end of the topic is refused; --before 0s drops all events.`,
 		Example: `  pyro-cluster events purge orders --before 120000
   pyro-cluster events purge orders --before 30d`,
