@@ -11,15 +11,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
-// newGroup returns a command that only holds others.
+// newGroup returns a command that only has subcommands.
 func newGroup(use, short, long string, subcommands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short, Long: long, Args: subcommandArgs, RunE: showHelp}
 	cmd.AddCommand(subcommands...)
 	return cmd
 }
 
-// subcommandArgs complains about a command that does not exist; cobra itself does so only at the
-// root.
+// subcommandArgs rejects an unknown subcommand, which cobra does only at the root.
 func subcommandArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -34,7 +33,7 @@ func subcommandArgs(cmd *cobra.Command, args []string) error {
 
 func showHelp(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 
-// exactly returns a check that the arguments are those of these names.
+// exactly returns a check that there is one argument for each name.
 func exactly(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) == len(names) {
@@ -58,7 +57,7 @@ func exclusive(flags ...string) cobra.PositionalArgs {
 	}
 }
 
-// without takes global flags that mean nothing to cmd out of its help, and refuses them.
+// without hides global flags that do not apply to cmd from its help, and rejects them.
 func without(cmd *cobra.Command, flags ...string) *cobra.Command {
 	if slices.Contains(flags, "ns") {
 		flags = append(flags, "context")

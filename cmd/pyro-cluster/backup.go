@@ -60,15 +60,15 @@ check the exit code.  A symbolic link is followed.`,
 	return cmd
 }
 
-// reportLost says which events a backup lacks.
+// reportLost lists the events that a backup lacks.
 func reportLost(cmd *cobra.Command, info backups.Info) {
 	for _, l := range info.Lost {
 		fmt.Fprintf(cmd.ErrOrStderr(), "events %d to %d of topic %q are damaged or missing in the backup, since no node has them any more\n", l.First, l.Last, l.Topic)
 	}
 }
 
-// saveBackup begins anew when a node ends in the midst of its answer: another one can make the
-// backup.  That works for a regular file only.  The path "-" is standard output.
+// saveBackup starts again at another node if one fails in the middle of the backup, which works only
+// for a regular file.  The path "-" is standard output.
 func (g *globals) saveBackup(cmd *cobra.Command, path string, events bool) (info backups.Info, err error) {
 	_, cancel, err := g.context(cmd) // each part has one of its own; this one is for a --timeout that is none
 	if err != nil {
@@ -104,7 +104,7 @@ func (g *globals) saveBackup(cmd *cobra.Command, path string, events bool) (info
 
 const backupTries = 3
 
-// fileError gives the advice for a file that cannot be read or written.
+// fileError adds a hint to the error of a file that cannot be read or written.
 func fileError(err error) error {
 	if path, ok := errors.AsType[*fs.PathError](err); ok && !isFailure(err) {
 		return &failure{exitFailed, path, "check the file's name, and what you may do there"}

@@ -10,8 +10,7 @@ import (
 	"strconv"
 )
 
-// bindError makes an error about a socket name the flag that chooses the port.  Other errors stay
-// as they are.
+// bindError adds the flag that selects the port to a failure to listen.  Other errors are unchanged.
 func bindError(err error, flag string) error {
 	op, ok := errors.AsType[*net.OpError](err)
 	if !ok || op.Op != "listen" {
@@ -35,7 +34,7 @@ func bindError(err error, flag string) error {
 	return err
 }
 
-// dataError makes an error of the disk say what to do about it.  Other errors stay as they are.
+// dataError adds a hint to a file system error.  Other errors are unchanged.
 func dataError(err error) error {
 	code, hint := classify(err)
 	if _, ok := errors.AsType[*fs.PathError](err); !ok || code != exitFailed || hint != "" {

@@ -119,7 +119,7 @@ func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 	return f.explain(cmd.ErrOrStderr(), target.Name, member, err)
 }
 
-// hintReference says how to write what was meant by s, which is no URI.
+// hintReference suggests the URI that s may have meant.
 func hintReference(s string) string {
 	if !strings.Contains(s, ":") && s != "" {
 		return fmt.Sprintf("did you mean PYRONAME:%s?", s)
@@ -127,8 +127,7 @@ func hintReference(s string) string {
 	return "give a URI such as PYRONAME:bank or PYRO:bank@host:port"
 }
 
-// target finds the members that ref stands for.  It is asked before the call, to tell a name that
-// does not exist from a member that does not answer.
+// target resolves ref before the call, to tell an unknown name from an unreachable member.
 func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference) (failover.Group, error) {
 	if ref.Protocol == "PYRO" {
 		return failover.Static(ref.URIs()...).Group(ctx, ref.Object)
@@ -153,8 +152,8 @@ func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference
 	return failover.Static(uri).Group(ctx, ref.Object)
 }
 
-// members is the resolver of one call.  Its first answer is the group that was looked up already.
-// The proxy asks again when no member answered: by then another one may have taken over.
+// members is the resolver for one call.  It first returns the group that was already looked up.  The
+// proxy asks again when no member answered, since another one may have taken over.
 type members struct {
 	known *failover.Group // nil once it was given
 	ask   func(context.Context) (failover.Group, error)
@@ -211,8 +210,8 @@ func (f *callFlags) proxy(g *globals) (core.ProxyOptions, error) {
 	return proxy, err
 }
 
-// handshake is what the object's servers are told of us; the secret of --secret-file is the nodes'
-// alone.
+// handshake returns the handshake for the object's servers.  They never get the secret of
+// --secret-file.
 func (f *callFlags) handshake() (any, error) {
 	if f.handshakeFile == "" {
 		return nil, nil
@@ -245,8 +244,8 @@ func (f *callFlags) handshake() (any, error) {
 // objectStart tells an attempt at a JSON object from a random secret that begins with a brace.
 var objectStart = regexp.MustCompile(`^\{\s*(?:$|["'][\w-]+["']\s*:)`)
 
-// explain says what is known of a call that failed.  An exception of the method is a plain failure,
-// whatever its class: the exit codes of the name server's exceptions are for its own.
+// explain reports what is known about a failed call.  An exception of the method always exits with 1:
+// the other exit codes are for the name server's own exceptions.
 func (f *callFlags) explain(stderr io.Writer, target, member string, err error) error {
 	raised, ok := errors.AsType[*python.Exception](err)
 	if ok && f.traceback {
@@ -268,7 +267,7 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 	return &failure{exitFailed, fmt.Errorf("%s of %s may have run: %w", member, target, rootCause(err)), "find out before calling again"}
 }
 
-// isUnanswered tells calls that no server answered from those that one did.
+// isUnanswered reports whether no server answered a call.
 func isUnanswered(err error) bool {
 	if _, ok := errors.AsType[*failover.CallError](err); ok {
 		return true
@@ -293,7 +292,7 @@ func (f *callFlags) value(arg string) any {
 	return jsonValue(arg)
 }
 
-// jsonValue returns what s means, or s itself if it is no JSON.
+// jsonValue parses s as JSON, or returns s if it is not JSON.
 func jsonValue(s string) any {
 	if !utf8.ValidString(s) { // the decoder would replace the bytes silently
 		return s

@@ -51,8 +51,8 @@ func newClusterLeader(g *globals) *cobra.Command {
 	}
 }
 
-// findLeader asks until there is a leader that is known to clients: the nodes of a new cluster lead
-// first and publish their addresses then.
+// findLeader polls until the leader has published its address, which in a new cluster happens after the
+// election.
 func findLeader(ctx context.Context, c *naming.Client) (naming.NodeInfo, error) {
 	for {
 		nodes, err := c.Nodes(ctx)

@@ -14,16 +14,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// completionPatience is how long a shell waits for suggestions.  Somebody has pressed a key and
-// looks at it.
-const completionPatience = 700 * time.Millisecond
+// completionTimeout is how long a shell waits for suggestions.  It is short, because a person is
+// waiting.
+const completionTimeout = 700 * time.Millisecond
 
 // completer suggests arguments and values of flags to a shell.
 type completer struct{ g *globals }
 
-// completeArgs makes suggestions for the arguments of a command: a function for each, which is
-// given the arguments before.  Nothing is ever said of errors, since that would end up in the
-// middle of somebody's line.
+// completeArgs completes the arguments of a command, with one function per position.  Errors are never
+// printed, since they would garble the user's line.
 func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) >= len(suggest) || settingsLoader(co).load(cmd) != nil {
@@ -43,7 +42,7 @@ func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 
 // ask runs f with a client, for as long as a shell waits.
 func (co completer) ask(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client)) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
 	c, err := co.g.client()
 	if err != nil {
@@ -85,7 +84,7 @@ func (co completer) objects(cmd *cobra.Command, before []string) []string {
 
 // methods are those of the object that the first argument names.
 func (co completer) methods(cmd *cobra.Command, before []string) []string {
-	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
 	ref, err := python.ParseReference(before[0])
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// contexts is what the file of contexts holds.  A context is a set of flags by their names, all of
-// them among [connectionFlags].  Secrets are never in it, only the names of their files.
+// contexts is the content of the contexts file.  A context is a set of [connectionFlags].  It holds the
+// names of files with secrets, never the secrets.
 type contexts struct {
 	Version  uint64                       `yaml:"version,omitempty"`
 	Current  string                       `yaml:"current,omitempty"`
@@ -99,8 +99,7 @@ func typedConnection(flags *pflag.FlagSet) (map[string]string, error) {
 	return saved, nil
 }
 
-// printDone says what was done to a context, and warns of variables that count more than the
-// current one.
+// printDone reports the change of a context, and warns of variables that override the current one.
 func (g *globals) printDone(cmd *cobra.Command, done, name string, current bool) error {
 	if current {
 		for _, v := range []string{variablePrefix + "NS", variablePrefix + "CONTEXT", "PYRO_NS_HOST", "PYRO_NS_PORT"} {

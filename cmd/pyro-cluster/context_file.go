@@ -117,7 +117,7 @@ func (s contextStore) damaged(err error, hint string) error {
 	return &failure{exitDamaged, inFile(s.path(), err), hint}
 }
 
-// update writes the file anew.  Nobody ever reads half of it, and nobody else may read it.
+// update replaces the file atomically, readable only by its owner.
 func (s contextStore) update(change func(*contexts) error) error {
 	if s.dir == "" {
 		return usageError(errors.New("there is no configuration directory"), "set HOME or XDG_CONFIG_HOME")

@@ -39,8 +39,7 @@ func newReplica(id string, t *otlp.Traces) (*core.Daemon, python.URI, error) {
 	uri, err := d.Register(demoGroup, &jokes{replica: id}, expose.Options{
 		Params: map[string][]string{"joke": {"name"}},
 		Docs:   map[string]string{"joke": "Tells a joke about somebody.", "who": "Tells which replica answers."},
-		// A joke may be told twice, so that a call whose answer got lost is made again with another
-		// replica.
+		// The methods are idempotent, so a call whose reply was lost is retried at another replica.
 		Contracts: map[string]expose.Contract{"joke": expose.Idempotent, "who": expose.ReadOnly},
 		Intercept: t.Serve(),
 	})

@@ -54,13 +54,13 @@ func (g *globals) describeArg(cmd *cobra.Command, object string, f *callFlags) (
 	return g.describe(ctx, ref, f)
 }
 
-// described is what is known of an object.
+// described is the metadata of a remote object.
 type described struct {
 	name    string
 	members int // of the group, or servers
 	uri     python.URI
 	meta    core.Metadata
-	details *expose.Details // nil if the server does not tell
+	details *expose.Details // nil if the server provides none
 }
 
 // describe asks the first server of ref that answers.
@@ -193,8 +193,7 @@ func (d *described) has(member string, attribute bool) bool {
 	return slices.Contains(d.meta.Methods, member)
 }
 
-// unknownMember says what could have been meant by a method, or an attribute, that does not exist,
-// the nearest first.
+// unknownMember suggests what an unknown method or attribute may have meant, the nearest first.
 func (d *described) unknownMember(name string, attribute bool) string {
 	known := d.meta.Methods
 	switch {

@@ -142,8 +142,8 @@ func closeAll(nodes []*server.Node) {
 	}
 }
 
-// claimDir remembers in the directory for which port it is.  The nodes know each other by address,
-// so that all three of them under new ones would not find each other again.
+// claimDir records the port in the directory.  The nodes know each other by address, and would not find
+// each other if all three moved.
 func (d *dev) claimDir() error {
 	var kept struct {
 		Port int `json:"port"`
@@ -198,13 +198,13 @@ func (d *dev) serve(ctx context.Context, nodes []*server.Node, began time.Time) 
 	return context.Cause(running)
 }
 
-// serveDemo serves the replicas of the demo group and tells when all of it works.
+// serveDemo serves the replicas of the demo group, and prints when everything works.
 func (d *dev) serveDemo(ctx context.Context, fail context.CancelCauseFunc, nodes []*server.Node, began time.Time) error {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	members := make(map[string]python.URI, devNodes)
 	for i := range devNodes {
-		// Ids are the same in every life: joining replaces the member that the last one left behind
+		// The ids are the same in every run, so joining replaces the members that an earlier run left
 		// in a kept directory.
 		id := fmt.Sprintf("replica-%d", i+1)
 		daemon, uri, err := newReplica(id, d.g.traces)

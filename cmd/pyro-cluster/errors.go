@@ -37,7 +37,7 @@ const (
 	exitDuplicate   = 7 // another process runs this node
 )
 
-// failure is an error whose exit code and advice are known where it was found.
+// failure is an error with its exit code and a hint.
 type failure struct {
 	code int
 	err  error
@@ -100,8 +100,8 @@ func withoutPackageNames(err error) error {
 	return reworded{packagePrefix.ReplaceAllString(text, "$1") + remote, err}
 }
 
-// oneLine keeps what others wrote into an error (a remote text, a path) from making more than one
-// line of it, and from controlling the terminal.
+// oneLine keeps untrusted text in an error, such as a remote message or a path, from adding lines or
+// controlling the terminal.
 func oneLine(s string) string {
 	return escape.String(strings.Join(strings.FieldsFunc(s, func(r rune) bool { return r == '\n' || r == '\r' }), "; "))
 }
@@ -112,7 +112,7 @@ const (
 	hintRemove  = `keep its directory until "pyro-cluster cluster members" at the other nodes no longer lists it; then give it an empty --data-dir to join anew`
 )
 
-// codes maps what the packages below report to exit codes and advice.  The first match counts.
+// codes maps the errors of the libraries to exit codes and hints.  The first match wins.
 var codes = []struct {
 	err  error
 	code int
@@ -148,7 +148,7 @@ var codes = []struct {
 	{context.Canceled, exitFailed, ""},
 }
 
-// classify finds the exit code and the advice for an error.
+// classify returns the exit code and the hint for an error.
 func classify(err error) (code int, hint string) {
 	if err == nil {
 		return exitOK, ""
@@ -189,8 +189,8 @@ func isTLSError(err error) bool {
 	return untrusted || plain || ok && (op.Op == "remote error" || op.Op == "local error")
 }
 
-// namingError says what the name server at nodes answered, or that none of them did, without the
-// layers in between.
+// namingError reduces a client's error to the name server's answer, or to the fact that no node
+// answered.
 func namingError(err error, nodes []string) error {
 	call, ok := errors.AsType[*failover.CallError](err)
 	if ok {
@@ -214,10 +214,10 @@ func namingError(err error, nodes []string) error {
 // changes are the name server's methods that change something.
 var changes = map[string]bool{"register": true, "remove": true, "set_metadata": true, "join": true, "leave": true, "transfer": true}
 
-// rootCause is what the last server that was tried had to say.
+// rootCause returns the error of the last server that was tried.
 func rootCause(err error) error {
 	if e, ok := errors.AsType[*core.TransportError](err); ok {
-		return rootCause(e.Err) // that of a publisher who gave up has the one of its last try
+		return rootCause(e.Err) // a publisher that gave up wraps the error of its last attempt
 	}
 	if e, ok := errors.AsType[*python.Exception](err); ok {
 		return errors.New(e.Text())
@@ -228,9 +228,8 @@ func rootCause(err error) error {
 	return err
 }
 
-// webServer returns the first of the addresses at which a web server answers, such as the node's
-// own port for probes.  Most web servers wait for more when they get a message of Pyro's, so that
-// nothing but the time-out would be seen.
+// webServer returns the first address that speaks HTTP, such as a node's HTTP port.  Most web servers
+// wait for more input after a Pyro message, so the user would see only a timeout.
 func webServer(addresses []string) string {
 	for _, a := range addresses {
 		conn, err := net.DialTimeout("tcp", a, webProbeTimeout)
@@ -253,5 +252,5 @@ func webServer(addresses []string) string {
 	return ""
 }
 
-// webProbeTimeout bounds each step of the question whether a web server is at an address.
+// webProbeTimeout bounds each step of webServer's probe.
 const webProbeTimeout = 300 * time.Millisecond

@@ -22,7 +22,7 @@ import (
 // errors that follow from them.
 type globals struct {
 	env         environment
-	contextName string // that was asked for; empty means the current one
+	contextName string // from --context; empty means the current one
 	nodes       []string
 	timeout     time.Duration
 	output      string
@@ -33,9 +33,9 @@ type globals struct {
 
 	traces *otlp.Traces // nil without --otlp
 
-	contextNodes []string // those of the context in use; nil if there is none
+	contextNodes []string // nodes of the context in use; nil if there is none
 
-	log *slog.Logger // of clients of the name server; nil discards
+	log *slog.Logger // for name server clients; nil discards
 }
 
 // client returns a client of the name server.  The caller closes it.
@@ -55,8 +55,8 @@ func (g *globals) clientOf(nodes []string) (*naming.Client, error) {
 	return c, nil
 }
 
-// secureFor returns how to connect to these nodes.  The secret and the certificates of a context
-// are for its own nodes alone.
+// secureFor returns the credentials for these nodes.  Those of a context are sent only to its own
+// nodes.
 func (g *globals) secureFor(nodes []string) *security {
 	if g.contextNodes != nil && slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(g.contextNodes, n) }) {
 		return &security{intercept: g.secure.intercept}
@@ -114,7 +114,8 @@ func (g *globals) withEvents(ctx context.Context, f func(ctx context.Context, c 
 	return err
 }
 
-// viewsError makes an error of [naming.Client.Views] say what other commands say when no node answers.
+// viewsError rewords an error of [naming.Client.Views] like those of other commands when no node
+// answers.
 func (g *globals) viewsError(err error) error {
 	e, ok := errors.AsType[*core.TransportError](err)
 	if !ok {

@@ -15,13 +15,12 @@ import (
 )
 
 const (
-	viewsTimeout    = 3 * time.Second        // for one round of questions: a node waits 2 s for another one
-	electionTimeout = 3 * time.Second        // for a leader, which a cluster that has none may have soon
+	viewsTimeout    = 3 * time.Second        // for one poll: a node waits 2 s for a peer
+	electionTimeout = 3 * time.Second        // for a leader to be elected
 	electionPause   = 100 * time.Millisecond // between two rounds
 )
 
-// listNodes prints the nodes and how they are.  What is not as it should be goes to standard error,
-// below the table.
+// listNodes prints the nodes and their health.  Problems go to standard error, below the table.
 func (g *globals) listNodes(cmd *cobra.Command) error {
 	return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
 		rows, noQuorum := nodeHealth(ctx, c)
@@ -47,8 +46,8 @@ func (g *globals) listNodes(cmd *cobra.Command) error {
 	})
 }
 
-// nodeHealth asks all nodes for their views until one is ready, and returns what they say together.
-// The error says that there is no majority, or that nobody answered.
+// nodeHealth polls all nodes until one is ready, and returns their merged views.  The error means that
+// there is no quorum, or that no node answered.
 func nodeHealth(ctx context.Context, c *naming.Client) ([]diagnosis.Node, error) {
 	giveUp := time.Now().Add(electionTimeout)
 	for {
@@ -56,7 +55,7 @@ func nodeHealth(ctx context.Context, c *naming.Client) ([]diagnosis.Node, error)
 		views, err := c.Views(asking)
 		cancel()
 		if err != nil {
-			_, err := c.Nodes(ctx) // tries as long as other commands do, and says the same
+			_, err := c.Nodes(ctx) // retries and fails like other commands
 			if err != nil {
 				return nil, err
 			}

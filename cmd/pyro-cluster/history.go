@@ -104,7 +104,7 @@ func (g *globals) watch(cmd *cobra.Command, opts naming.WatchOptions, count int)
 	return nil
 }
 
-// historyError says what to do when changes are forgotten.
+// historyError adds a hint when the history no longer reaches back far enough.
 func historyError(err error, nodes []string) error {
 	if errors.Is(err, naming.ErrForgotten) {
 		return &failure{exitNotFound, err, "the name server remembers the latest 50,000 changes, for 30 days at most"}

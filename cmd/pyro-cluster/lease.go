@@ -46,9 +46,8 @@ func addLeaseFlag(cmd *cobra.Command, ttl *time.Duration) {
 	cmd.Flags().DurationVar(ttl, "lease", 0, "go on until stopped, and keep it for as long; `how long` it stays after a sudden end")
 }
 
-// withLease has register register something within --timeout, and then calls registered.  If ttl is
-// not 0 a lease keeps what was registered, and withLease returns when the command is told to stop.
-// After the loss of a lease register is called again.
+// withLease calls register within --timeout, and then registered.  With a ttl it keeps the lease alive
+// until the command is stopped, and calls register again after the lease was lost.
 func (g *globals) withLease(cmd *cobra.Command, ttl time.Duration,
 	register func(context.Context, *naming.Client, *naming.Lease) error, registered func() error) error {
 	if !cmd.Flags().Changed("lease") {
@@ -83,7 +82,7 @@ func checkTTL(flag string, ttl time.Duration) error {
 	return nil
 }
 
-// warnings returns the log of a command that runs for long: it tells of lost leases.
+// warnings returns the logger of a long-running command, which reports lost leases.
 func warnings(cmd *cobra.Command) *slog.Logger {
 	return slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 }

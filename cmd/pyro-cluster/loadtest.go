@@ -168,9 +168,8 @@ func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 	return missed(rep)
 }
 
-// refusal makes one error of all that keeps a run from beginning, so that nobody learns of one
-// thing after the other.  Errors that were joined count one by one; those that are no [failure] are
-// the user's.
+// refusal combines all errors that prevent a run, so that the user sees them at once.  Joined errors
+// count one by one, and those that are no [failure] are usage errors.
 func refusal(errs ...error) error {
 	var all []*failure
 	for _, err := range apart(errs) {
@@ -198,7 +197,7 @@ func refusal(errs ...error) error {
 	return sum
 }
 
-// apart returns the errors one by one, those that [errors.Join] has joined, too.
+// apart flattens errors, including those of [errors.Join].
 func apart(errs []error) []error {
 	var single []error
 	for _, err := range errs {
@@ -306,7 +305,7 @@ func (g *globals) printReport(w io.Writer, rep *report.Report) error {
 	return rep.WriteText(w)
 }
 
-// missed returns the error of a run that is not what was wanted of it.
+// missed returns the error of a run that missed its SLOs or checks.
 func missed(rep *report.Report) error {
 	if rep.OK {
 		return nil
@@ -324,7 +323,7 @@ func missed(rep *report.Report) error {
 	return &failure{exitFailed, errors.New(strings.Join(problems, "; ")), ""}
 }
 
-// loadtestError says what a run that could not begin, or had to end, found.
+// loadtestError classifies the error of a run that could not start, or was aborted.
 func loadtestError(err error, cfg *loadtest.Config) error {
 	if call, ok := errors.AsType[*failover.CallError](err); ok {
 		code, hint := classifyUnreachable(rootCause(call), "--secret-file", hintServers)
@@ -340,8 +339,7 @@ func loadtestError(err error, cfg *loadtest.Config) error {
 	return err
 }
 
-// outputs are the files that a run writes.  That they can be written is found out before it starts;
-// no file is ever half a report.
+// outputs are the report files.  They are checked before the run, and written atomically.
 type outputs []output
 
 type output struct {
@@ -351,7 +349,7 @@ type output struct {
 	write func(*report.Report, io.Writer) error
 }
 
-// newFileMode is that of a file that was not there.
+// newFileMode is the mode of a newly created file.
 const newFileMode = 0o644
 
 func (f *runFlags) outputs() (outputs, error) {

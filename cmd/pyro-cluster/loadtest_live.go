@@ -24,7 +24,7 @@ const (
 	liveRates  = 60          // of the latest intervals, in the little plot
 )
 
-// live shows a run under way: in a terminal a block that is drawn again and again, elsewhere lines.
+// live shows the progress of a run: as a block that is redrawn in a terminal, and as lines elsewhere.
 type live struct {
 	out      io.Writer
 	terminal *os.File // behind out, which then escapes nothing; nil if there is none
@@ -75,8 +75,8 @@ func newLive(stderr io.Writer, cfg *loadtest.Config) *live {
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return &live{out: stderr, flush: func() {}, length: cfg.Length()}
 	}
-	// stderr would escape the cursor movements.  An outlet of its own keeps a terminal that stands
-	// still (Ctrl-S) from holding up the run.
+	// stderr would escape the cursor movements.  A separate asynchronous writer keeps a stalled
+	// terminal (Ctrl-S) from blocking the run.
 	out := outlet.Start(f)
 	return &live{out: out, terminal: f, flush: out.Close, length: cfg.Length()}
 }
@@ -193,7 +193,7 @@ func cut(line string, width int) string {
 	return string(runes[:min(len(runes), max(width, 0))])
 }
 
-// say prints a line for good, below a block that stays as it is.
+// say prints a permanent line below the current block.
 func (l *live) say(format string, args ...any) {
 	l.drawn = 0
 	fmt.Fprintln(l.out, escape.String(fmt.Sprintf(format, args...)))

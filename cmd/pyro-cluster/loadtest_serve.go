@@ -83,7 +83,8 @@ func (f *serveFlags) check(nodes []string) error {
 	return errors.Join(errs...)
 }
 
-// secure lets the object be called by TLS, if there is a certificate, and the nodes be.
+// secure configures TLS for serving the object, if there is a certificate, and for connecting to the
+// nodes.
 func (f *serveFlags) secure(s *security) (err error) {
 	if !f.alone {
 		if f.opts.Names, err = s.client(); err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// fenceVariable tells a command the fence of the lock that it runs under.
+// fenceVariable passes the lock's fencing token to the command.
 const fenceVariable = variablePrefix + "FENCE"
 
 func newLock(g *globals) *cobra.Command {
@@ -118,7 +118,7 @@ func lockArgs(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// withLocks runs f with a client for as long as it takes, and with the signals that ask to stop.
+// withLocks runs f with a client and the shutdown signals, without a timeout.
 func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func(c *naming.Client, stops <-chan os.Signal) error) error {
 	if err := checkTTL("ttl", opts.TTL); err != nil {
 		return err
@@ -162,17 +162,17 @@ func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func
 // errStopped means that the program was told to stop before it ran its command.
 var errStopped = errors.New("told to stop")
 
-// exitStatus is the exit code of a command that was run, which is passed on without a word.
+// exitStatus is an exit code that is passed on without a message.
 type exitStatus int
 
 func (s exitStatus) Error() string { return fmt.Sprintf("exit code %d", int(s)) }
 
-// unlockTimeout is how long a command that has ended waits for the cluster to take the lock back:
-// as long as an election may take.  Without an answer the lock ends by itself.
+// unlockTimeout bounds the release of the lock after the command has ended.  It covers an election.
+// Without a release the lock's lease expires.
 const unlockTimeout = 3 * time.Second
 
-// runLocked runs a command, and gives the lock back when all of its processes are gone.  It returns
-// true if the lock was lost, and the command was stopped for that.
+// runLocked runs a command, and releases the lock when all its processes are gone.  It returns true if
+// the command was stopped because the lock was lost.
 func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, ttl time.Duration, args []string, stops <-chan os.Signal) (lost bool, err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), unlockTimeout)

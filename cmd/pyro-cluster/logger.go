@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
-// newLogger returns a logger that writes to w, and the same to copies.
+// newLogger returns a logger that writes to w and to all copies.
 func newLogger(w io.Writer, level, format string, copies ...io.Writer) *slog.Logger {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(level)); err != nil {
@@ -22,7 +22,7 @@ func newLogger(w io.Writer, level, format string, copies ...io.Writer) *slog.Log
 		}
 		return slog.NewTextHandler(w, opts)
 	}
-	if o, ok := w.(*outlet.Outlet); ok { // a program may read the log: what is said about lost lines has the form of the others
+	if o, ok := w.(*outlet.Outlet); ok { // the notice of lost lines must parse like the other lines
 		o.DescribeLost(func(count int) []byte {
 			var line bytes.Buffer
 			slog.New(handler(&line)).Error("lines of the log were lost: nobody read them, or they could not be written", "count", count)

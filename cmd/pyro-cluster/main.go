@@ -18,9 +18,9 @@ import (
 
 func main() {
 	ctx, restore := signal.NotifyContext(context.Background(), stopSignals()...)
-	// The first signal asks for an orderly stop.  Soon after it signals have their usual effect
-	// again, so that one more ends a stop that takes too long; not at once, since some (timeout(1),
-	// for one) send theirs to the process and to its group.
+	// The first signal requests a graceful shutdown.  A second later signals get their default effect
+	// back, so that another one ends a slow shutdown.  The delay is for senders such as timeout(1),
+	// which signal both the process and its group.
 	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, restore) })
 	// Commands print text from other users and servers, which must not control the terminal.
 	stdout, stderr := escape.Terminal(os.Stdout), outlet.Start(escape.Terminal(os.Stderr))
@@ -30,8 +30,8 @@ func main() {
 	os.Exit(code)
 }
 
-// run is the whole program.  The end of ctx is the request to stop, which is no error for commands
-// that run until then.
+// run is the whole program.  The end of ctx requests a shutdown, which is no error for long-running
+// commands.
 func run(ctx context.Context, env environment, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	root := newRoot(env)
 	root.SetArgs(args)

@@ -450,7 +450,7 @@ already, and counts only if it says something about its methods.`,
 	return cmd
 }
 
-// promises asks a server what its methods promise; nil if it does not answer, or does not tell.
+// promises returns the contracts of a server's methods, or nil if it is unreachable or declares none.
 func (g *globals) promises(ctx context.Context, uri python.URI) map[string]expose.Contract {
 	opts, err := g.secure.client()
 	if err != nil || uri.Protocol != python.ProtocolObject {

@@ -25,9 +25,8 @@ type importer struct {
 	opts naming.RegisterOptions // for every name
 }
 
-// registerFrom registers the names in a file, a line each, and says of each when it is registered.
-// A line that is refused does not keep the others from being registered; without an answer there is
-// no point in going on.
+// registerFrom registers the names in a file, one per line, and reports each.  A refused line does not
+// stop it; an unreachable name server does.
 func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 	in := cmd.InOrStdin()
 	if path != stdinName {
@@ -79,8 +78,7 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 	return nil
 }
 
-// maxFromLines is how many lines are under way at once: the name server writes them to its log
-// together.
+// maxFromLines is the number of lines in flight, which the name server can batch.
 const maxFromLines = 256
 
 // maxNameLineBytes bounds a line of a file with names.

@@ -47,8 +47,8 @@ func printJSON(w io.Writer, value any) error {
 // alignedRows is how many lines of a long table are held back, so that their columns are aligned.
 const alignedRows = 20_000
 
-// printEntries is print for a list of any length: it writes the names while they come.  After an
-// error JSON lacks its end, so that no program takes a part for the whole.
+// printEntries is print for a list of any length, which it streams.  After an error the JSON is left
+// unterminated, so that no program mistakes a part for the whole.
 func printEntries[R interface{ cells() []any }](g *globals, w io.Writer, entries iter.Seq2[naming.Entry, error], rowOf func(naming.Entry) R, head ...any) error {
 	out := bufio.NewWriter(w)
 	if g.output == "json" {

@@ -18,16 +18,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
-// systemCA is the --tls-ca that means the authorities of the operating system.
+// systemCA is the --tls-ca that selects the operating system's CAs.
 const systemCA = "system"
 
-// security is what the flags say about TLS and the shared secret.
+// security holds the flags for TLS and the shared secret.
 type security struct {
 	cert, key, ca string
 	commonName    bool
 	secretFile    string
 
-	intercept func(ctx context.Context, to python.URI, method string, run func(context.Context) error) error // makes the calls; may be nil
+	intercept func(ctx context.Context, to python.URI, method string, run func(context.Context) error) error // wraps each call, for tracing; may be nil
 }
 
 // securityFlags are the names of the flags, for commands to which they mean nothing.
@@ -72,8 +72,7 @@ func (s *security) client() (core.ProxyOptions, error) {
 	return opts, err
 }
 
-// withoutSecret returns options for connections to others than nodes: the secret is the nodes'
-// alone.
+// withoutSecret removes the secret, which only nodes may see.
 func withoutSecret(opts core.ProxyOptions) core.ProxyOptions {
 	opts.Handshake = nil
 	return opts

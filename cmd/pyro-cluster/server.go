@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 
-// What --tls and --node-tls say.
+// The values of --tls and --node-tls.
 const (
 	tlsRequired = "required"
 	tlsOptional = "optional"
@@ -149,7 +149,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.Var(&enum{&f.logFormat, []string{"text", "json"}}, "log-format", "log format")
 }
 
-// followPorts sets the ports that were not given, which depend on others.
+// followPorts derives the ports that were not given from --port.
 func (f *serverFlags) followPorts(flags *pflag.FlagSet) {
 	n := &f.node
 	fixed := hasFixedPorts(n.DataDir)

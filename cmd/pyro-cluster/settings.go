@@ -23,7 +23,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
 )
 
-// environment is what the program finds around it.  Tests pass their own.
+// environment is the program's view of its process and machine.  Tests pass their own.
 type environment struct {
 	variables       map[string]string
 	configDir       string // the user's directory for this program; empty if there is none
@@ -57,9 +57,8 @@ func systemEnvironment() environment {
 
 const variablePrefix = "PCLUSTER_" // stock Pyro5 refuses to start when it sees an unknown PYRO_ variable
 
-// variable returns the name of the variable that sets a flag of cmd.  The flags that all commands
-// have, and those of server, are called by their own name alone.  Those of other commands have the
-// command's name in front, so that a variable never means two things.
+// variable returns the environment variable for a flag of cmd.  Global flags and those of server use
+// their own name.  The others are prefixed with their command, so that no variable has two meanings.
 func variable(cmd *cobra.Command, flag string) string {
 	words := []string{flag}
 	if path := strings.Fields(cmd.CommandPath())[1:]; cmd.Root().PersistentFlags().Lookup(flag) == nil && !isServer(cmd) {
@@ -117,8 +116,8 @@ func setOrigin(f *pflag.Flag, from string) {
 	f.Annotations[originNote] = []string{from}
 }
 
-// set gives a flag a value that was not typed.  For the command it is as if it had been.  An error
-// begins with what, which names the setting as its user wrote it.
+// set assigns a value from a variable or a file, as if it had been typed.  An error begins with what,
+// which names the setting as the user wrote it.
 func set(flags *pflag.FlagSet, name, value, what, from string) error {
 	if err := flags.Set(name, value); err != nil {
 		if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
@@ -130,11 +129,11 @@ func set(flags *pflag.FlagSet, name, value, what, from string) error {
 	return nil
 }
 
-// settingsLoader gives values to the flags that were not typed, and shows where each value came from.
+// settingsLoader fills in the flags that were not typed, and shows where each value came from.
 type settingsLoader struct{ g *globals }
 
-// install gives all flags the common parsers, and makes each command look for settings before it
-// checks its arguments.  For "config show" that is all it does.
+// install gives all flags the common parsers, and makes each command load its settings before it checks
+// its arguments.  Under "config show" the command only prints them.
 func (st settingsLoader) install(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(settings.UseParsers)
 	cmd.PersistentFlags().VisitAll(settings.UseParsers)
@@ -161,8 +160,8 @@ func (st settingsLoader) shows() bool {
 	return st.g.mode == settings.Show || st.g.mode == settings.ShowOrigins
 }
 
-// load looks for the values of flags that were not typed: in variables, then in the configuration
-// file of a server, then in a context.
+// load fills in the flags that were not typed: from variables, then from a server's configuration file,
+// then from a context.
 func (st settingsLoader) load(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	typedContext := flags.Changed("context")
@@ -192,8 +191,8 @@ func (st settingsLoader) load(cmd *cobra.Command) error {
 	return st.loadContext(cmd)
 }
 
-// loadPyroVariables reads Pyro's own variables: for clients they say where the name server is, for a node
-// its port, as they do for pyro5-ns.
+// loadPyroVariables reads Pyro's own variables.  They give a client the name server's address, and a
+// node its port, as for pyro5-ns.
 func (st settingsLoader) loadPyroVariables(cmd *cobra.Command) error {
 	const hostVariable, portVariable = "PYRO_NS_HOST", "PYRO_NS_PORT"
 	host, port := textfile.Trim(st.g.env.variables[hostVariable]), textfile.Trim(st.g.env.variables[portVariable])
@@ -214,8 +213,8 @@ func (st settingsLoader) loadPyroVariables(cmd *cobra.Command) error {
 	return nil
 }
 
-// loadFile reads the file that --config names, which only server has.  A server that is not told
-// its --data-dir is this machine's node, and has the settings of that.
+// loadFile reads the --config file of server.  Without --config and --data-dir it reads the file of
+// this machine's node.
 func (st settingsLoader) loadFile(cmd *cobra.Command) error {
 	f := cmd.Flags().Lookup("config")
 	if f == nil {
@@ -285,7 +284,7 @@ func setFromYAML(flags *pflag.FlagSet, e yamlfile.Entry, place string) error {
 	return nil
 }
 
-// loadContext takes the connection from a context, unless the nodes were named in another way.
+// loadContext takes the connection flags from a context, unless the nodes were named otherwise.
 func (st settingsLoader) loadContext(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	if !settable(cmd, "ns") || flags.Changed("ns") {
@@ -318,8 +317,8 @@ func (st settingsLoader) loadContext(cmd *cobra.Command) error {
 	return nil
 }
 
-// newConfig returns the commands that look at the settings of others.  They do it in a second tree
-// of commands, so that nothing that was set for them gets into it.
+// newConfig returns the commands that inspect the settings of other commands.  They build a second
+// command tree, so that their own flags do not leak into it.
 func newConfig(g *globals) *cobra.Command {
 	cmd := settings.New(settings.Program{
 		Do: func(cmd *cobra.Command, mode settings.Mode, line []string) error {
@@ -406,7 +405,7 @@ func flagText(f *pflag.Flag) string {
 	return f.Value.String()
 }
 
-// unknownVariables complains about variables that look like ours and set nothing, a line each.
+// unknownVariables returns a line for each variable with our prefix that sets no flag.
 func (st settingsLoader) unknownVariables(root *cobra.Command) []string {
 	var known []string
 	for _, name := range variables(root) {

@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
 )
 
-// asService prepares a command that others depend on for the loss of its terminal, and of the
-// readers of its output.  The caller runs the function that it returns at the end.
+// asService lets a long-running command survive the loss of its terminal, and of the readers of its
+// output.  The caller calls flush at the end.
 //
 // Go ends a program that writes to a closed pipe on standard output or error, unless SIGPIPE is
 // caught (os/signal).  That is right for "ns list | head -1" and wrong for a node whose log goes to
@@ -28,8 +28,8 @@ func asService(cmd *cobra.Command) (flush func()) {
 	return out.Close
 }
 
-// stopSignals are those that ask for an orderly stop.  The end of the terminal is one, except for a
-// program that was started by nohup.
+// stopSignals are the signals that request a graceful shutdown.  The terminal's SIGHUP is one, except
+// under nohup.
 func stopSignals() []os.Signal {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if hasTerminal() && !signal.Ignored(syscall.SIGHUP) {
@@ -38,12 +38,12 @@ func stopSignals() []os.Signal {
 	return signals
 }
 
-// hasTerminal reports whether there is a terminal whose end would be told by SIGHUP.
+// hasTerminal reports whether the process has a controlling terminal.
 func hasTerminal() bool {
 	tty, err := os.OpenFile("/dev/tty", os.O_RDONLY|syscall.O_NOCTTY, 0)
 	if err != nil {
 		return false
 	}
-	tty.Close() // of a file that was only looked for
+	tty.Close() // nothing was written
 	return true
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/manual"
 )
 
-// section is a part of a list of flags or commands, for people who see it for the first time.
+// section is a titled group of flags or commands in the help.
 type section struct {
 	title string
 	names []string
 }
 
-// connectionSection is that of the flags which say whom a command talks to.
+// connectionSection has the flags that select a cluster.
 var connectionSection = section{"Connection", append([]string{"ns", "context"}, securityFlags...)}
 
 // flagSections order the flags of commands that have many.
@@ -122,8 +122,7 @@ func (h help) writeFlags(w io.Writer, cmd *cobra.Command) {
 	}
 }
 
-// flagsOf returns the flags that mean something to a command, in the order in which people read
-// about them.
+// flagsOf returns the flags that apply to a command, grouped as in its help.
 func flagsOf(cmd *cobra.Command) (all []manual.Section) {
 	var names []string
 	flags := cmd.Flags()
@@ -154,8 +153,8 @@ func flagsOf(cmd *cobra.Command) (all []manual.Section) {
 	return all
 }
 
-// inSections divides names as the sections say.  Empty ones are left out; names in none are put
-// into a last one.
+// inSections groups names by section.  Empty sections are omitted, and the remaining names form a last
+// one.
 func inSections(names []string, sections []section, others string) []section {
 	var result []section
 	rest := slices.Clone(names)

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-// Judged writes what a caller was refused, and what an administrator was allowed.  It is for
+// Judged records a refusal, or an action that an administrator was allowed.  It is for
 // [acl.GuardOptions].
 func (l *Log) Judged(c acl.Caller, do acl.Action, name string, d acl.Decision) {
 	r := Record{Event: "refused", Who: c.String(), Action: do, Name: name, Reason: d.String()}
@@ -18,15 +18,15 @@ func (l *Log) Judged(c acl.Caller, do acl.Action, name string, d acl.Decision) {
 	l.Add(r)
 }
 
-// events names the changes that are written.  The health of members, locks and events are not.
+// events names the changes that are recorded.  Member health, locks and published events are not.
 var events = map[fsm.ChangeKind]string{
 	fsm.ChangeNameSet: "registered", fsm.ChangeNameTags: "tagged", fsm.ChangeNameRemoved: "removed",
 	fsm.ChangeMemberJoined: "joined", fsm.ChangeMemberLeft: "left",
 	fsm.ChangeNodeRemoved: "node removed", fsm.ChangeDocument: "rules set",
 }
 
-// Changed writes what an entry of the replicated log has changed.  Entries that the node applies
-// again after a restart are left out.
+// Changed records the effects of a Raft log entry.  It skips entries that the node replays after a
+// restart.
 func (l *Log) Changed(changes []fsm.Change) {
 	known := l.Revision()
 	for i := range changes {

@@ -1,9 +1,8 @@
-// Package audit writes a log of who changed what and who was refused, in which a missing line
-// shows.
+// Package audit writes and verifies a tamper-evident log of who changed what and who was refused.
 //
-// The log has a JSON object in each line.  Its last field, "chain", is the SHA-256 of the chain of
-// the line before, as text, and of the line itself without that field: everything up to `,"chain"`.
-// The first line of all follows an empty chain.  A line of a later format has the field "version".
+// The log has one JSON object per line, and the lines form a hash chain.  The last field, "chain", is
+// the SHA-256 of the previous line's chain, as text, followed by this line up to `,"chain"`.  The first
+// line follows an empty chain.  A line in a later format has the field "version".
 package audit
 
 import (
@@ -25,38 +24,37 @@ import (
 
 // Record is a line of the log, without its chain.
 type Record struct {
-	Number uint64    `json:"number"` // of the line, from 1
+	Number uint64    `json:"number"` // line number, from 1
 	Time   time.Time `json:"time"`
 	// Event is "started", "refused", "allowed" for what administrators do, "lost", or what happened
 	// to a name, a member, a node or the rules.
 	Event  string `json:"event"`
 	Who    string `json:"who,omitempty"`    // name and address of the caller
-	Action string `json:"action,omitempty"` // what the caller wanted to do, as rules call it
+	Action string `json:"action,omitempty"` // the ACL action that the caller attempted
 	Name   string `json:"name,omitempty"`
 	URI    string `json:"uri,omitempty"`
 	Reason string `json:"reason,omitempty"`
-	Count  int    `json:"count,omitempty"` // of events that have no line of their own
-	// Revision is that of the latest change of the registry that the log has.
+	Count  int    `json:"count,omitempty"` // number of events that were dropped
+	// Revision is the latest registry revision that the log has recorded.
 	Revision uint64 `json:"revision"`
 }
 
-// formatVersion is that of the lines.
+// formatVersion is the version of the line format.
 const formatVersion = 1
 
 const (
-	maxQueued    = 100_000         // records that wait to be written; more are counted
-	maxRefusals  = 100             // in each flushEvery; more are counted
-	flushEvery   = time.Second     // at the latest
-	maxLineBytes = 1 << 20         // of a line that is read
-	maxTextBytes = 1024            // of a text in a record; callers may send names of many megabytes
+	maxQueued    = 100_000         // records in the queue; further ones are only counted
+	maxRefusals  = 100             // refusals per flushEvery; further ones are only counted
+	flushEvery   = time.Second     // interval of the checks for rotation and for lost records
+	maxLineBytes = 1 << 20         // longest line that is read
+	maxTextBytes = 1024            // longest string in a record; callers may send names of many megabytes
 	chainField   = `,"chain":"`    // begins the last field of a line
 	chainBytes   = sha256.Size * 2 // in hexadecimal digits
 )
 
-// Log appends records to a file.  It is safe for concurrent use, and nobody waits for the disk.
+// Log appends records to a file, asynchronously.  It is safe for concurrent use.
 //
-// A program such as logrotate may move the file away.  The log goes on in a new one then, whose
-// first line follows the last one of the old file.
+// If a program such as logrotate moves the file away, the log continues the chain in a new file.
 type Log struct {
 	path string
 	log  *slog.Logger
@@ -66,19 +64,19 @@ type Log struct {
 
 	mu       sync.Mutex // guards what follows
 	queue    []Record
-	lost     int // records that have no line, of which the next flush tells
+	lost     int // dropped records, which the next flush reports
 	refusals int // since the last flush
 	revision uint64
 
-	// These belong to the goroutine that writes.
+	// These belong to the writer goroutine.
 	file    *os.File
 	number  uint64
 	chain   string
 	failing bool // the latest records could not be written
 }
 
-// Open opens a log, or begins one.  A last line that was not written to its end is removed, and the
-// next one says so.  The caller closes the log.
+// Open opens or creates a log.  It truncates a torn last line, and records that.  The caller closes the
+// log.
 func Open(path string, log *slog.Logger) (*Log, error) {
 	l := &Log{path: path, log: log, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	if err := l.open(); err != nil {
@@ -104,7 +102,8 @@ func (l *Log) open() (err error) {
 	return err
 }
 
-// last reads the last whole line, and removes what is behind it.  It changes no file that it refuses.
+// last reads the last complete line, and truncates the file after it.  It does not modify a file that
+// it refuses.
 func (l *Log) last() (r Record, torn int64, err error) {
 	size, err := l.file.Seek(0, io.SeekEnd)
 	if err != nil {
@@ -134,16 +133,16 @@ func (l *Log) last() (r Record, torn int64, err error) {
 	return r, torn, err
 }
 
-// Revision returns that of the latest change that the log has.  Changes up to it may come again
-// after a restart, and are to be left out.
+// Revision returns the latest registry revision in the log.  Changes up to it may be replayed after a
+// restart, and must be skipped.
 func (l *Log) Revision() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.revision
 }
 
-// Add has a record written soon.  Time is now unless it is set.  Of refusals, which strangers can
-// cause, some are only counted when there are many.
+// Add queues a record.  A zero Time means now.  Unauthenticated callers can cause refusals, so those
+// are rate-limited, and the excess is only counted.
 func (l *Log) Add(r Record) {
 	if r.Time.IsZero() {
 		r.Time = time.Now()
@@ -171,7 +170,7 @@ func (l *Log) Add(r Record) {
 	}
 }
 
-// Close writes what waits, and closes the file.
+// Close flushes the queue and closes the file.
 func (l *Log) Close() error {
 	close(l.done)
 	l.wait.Wait()
@@ -199,7 +198,7 @@ func (l *Log) run() {
 	}
 }
 
-// take writes what waits.  At the end of a period it tells how many records were lost, too.
+// take flushes the queue.  At the end of a period it also records how many records were dropped.
 func (l *Log) take(period bool) {
 	l.mu.Lock()
 	records := l.queue
@@ -255,7 +254,7 @@ func (l *Log) write(records []Record) error {
 	return err
 }
 
-// next returns the chain of a line, given without it.
+// next returns the hash of a line, given the previous hash and the line without its chain field.
 func next(chain string, body []byte) string {
 	h := sha256.New()
 	io.WriteString(h, chain)
@@ -263,7 +262,7 @@ func next(chain string, body []byte) string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// follow begins a new file if somebody has moved the old one away.
+// follow reopens the path if the file was rotated.
 func (l *Log) follow() {
 	own, err := l.file.Stat()
 	if err != nil {
@@ -295,7 +294,7 @@ func parseLine(line []byte, r *Record) (body []byte, chain string, err error) {
 	return body, chain, json.Unmarshal(body, r)
 }
 
-// split divides a line into what the chain is made of, as JSON, and the chain.
+// split separates a line into its record, as JSON, and its hash.
 func split(line []byte) (body []byte, chain string, err error) {
 	at := len(line) - len(chainField) - chainBytes - len(`"}`)
 	if at < 1 || !bytes.HasPrefix(line[at:], []byte(chainField)) || !bytes.HasSuffix(line, []byte(`"}`)) {

@@ -6,17 +6,17 @@ import (
 	"os"
 )
 
-// Summary is what [Verify] found.
+// Summary is the result of [Verify].
 type Summary struct {
 	Lines int    `json:"lines"`
 	First uint64 `json:"first"` // number of the first line
 	Last  uint64 `json:"last"`
-	Chain string `json:"chain"` // of the last line
+	Chain string `json:"chain"` // hash of the last line
 }
 
-// Verify reads the files of a log, the oldest first.  Its error names the first line that does not
-// follow the one before: a line is missing there, or was changed.  Lines that are missing at the
-// end do not show: compare [Summary].Last and Chain with what an earlier Verify has told.
+// Verify checks the hash chain of a log's files, oldest first.  Its error names the first line where
+// the chain breaks.  It cannot detect lines missing at the end: compare [Summary].Last and Chain with
+// an earlier result.
 func Verify(files ...string) (Summary, error) {
 	var s Summary
 	chain := ""
@@ -43,7 +43,7 @@ func (s *Summary) add(name string, chain *string) error {
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", name, i, err)
 		}
-		if s.Lines == 0 && r.Number > 1 { // older files are not here, so the first line has to be believed
+		if s.Lines == 0 && r.Number > 1 { // older files are absent, so the first line is trusted
 			*chain = told
 		} else if *chain = next(*chain, body[:len(body)-1]); *chain != told {
 			return fmt.Errorf("%s:%d: the line does not follow the one before: lines are missing here, or were changed", name, i)

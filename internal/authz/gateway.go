@@ -9,18 +9,18 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// nameServer has the rights that callers of the name server's methods need, for all names.  The
-// others need the right to administer the cluster.
+// nameServer lists the permission, for all names, that each name server method requires.  Other methods
+// require admin.
 var nameServer = map[string]acl.Action{
 	"ping": acl.Lookup, "count": acl.Lookup, "lookup": acl.Lookup, "list": acl.Lookup, "yplookup": acl.Lookup,
 	"register": acl.Register, "set_metadata": acl.Register, "remove": acl.Remove,
 }
 
-// Authorize applies the rights of a cluster to the callers of a node's gateway.
+// Authorize applies the cluster's ACL to the callers of a node's gateway.
 //
-// The gateway calls objects as the node.  Servers of objects are called only after the caller's
-// rights were checked here.  But the nodes' own objects check rights themselves, and would find
-// those of a node: so a caller needs here what lets it use the method for any name.
+// The gateway calls objects with the node's identity.  The nodes' own objects check permissions
+// themselves, but would see those of a node.  So for them the caller needs the permission for all
+// names.
 func Authorize(guard *acl.Guard) func(ctx context.Context, object, method string) error {
 	return func(ctx context.Context, object, method string) error {
 		action, name := permission(object, method)

@@ -12,20 +12,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// catchUpTimeout is how long callers wait for a node that does not know the rules yet, from the first one
-// on.  It is longer than an election takes.
+// catchUpTimeout is how long callers wait for a node to learn the ACL, counted from the first caller.
+// It is longer than an election.
 const catchUpTimeout = 5 * time.Second
 
-// Known says whether a node knows the rules of its cluster.  When it starts it has old ones, or
-// none, until it has applied what the other nodes have.
+// Known tracks whether a node has its cluster's current ACL.  After a start it has a stale one, or
+// none, until it has caught up with the leader.
 type Known struct {
-	// CatchUp returns nil once the node has applied all that was committed before some moment after
-	// its start.
+	// CatchUp returns nil once the node has been up to date with a leader at any time since its start.
 	CatchUp func(ctx context.Context) error
 
 	known atomic.Bool
 	once  sync.Once
-	until time.Time // callers wait; set by once
+	until time.Time // deadline for callers; set by once
 }
 
 // Check is for [acl.GuardOptions].Ready.
@@ -37,7 +36,7 @@ func (k *Known) Check(ctx context.Context) error {
 	ctx, cancel := context.WithDeadline(ctx, k.until)
 	defer cancel()
 	if err := k.CatchUp(ctx); err != nil {
-		e := python.ConnectionClosedError.New("this node has started, and does not know the rules yet: %v", err) // the client asks another one
+		e := python.ConnectionClosedError.New("this node has started, and does not know the rules yet: %v", err) // the client retries at another node
 		e.NotExecuted = true
 		return e
 	}
@@ -45,9 +44,8 @@ func (k *Known) Check(ctx context.Context) error {
 	return nil
 }
 
-// CheckAdmin returns what lets those who may administer the cluster see how a node is.  Programs on
-// its machine may, too, while it does not know the rules: a cluster without a majority is repaired
-// like that.
+// CheckAdmin returns the check for diagnostics, which require the admin permission.  While the ACL is
+// unknown it also admits local callers, so that a cluster without a quorum can be repaired.
 func (k *Known) CheckAdmin(guard *acl.Guard) func(ctx context.Context) error {
 	return func(ctx context.Context) error {
 		err := guard.Check(ctx, acl.Admin, "")

@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// JSON returns v with everything replaced that JSON does not have: tuples and sets become
-// lists, keys of dicts their text, bytes base64, and the rest the text that people know it by.
+// JSON converts a Python value to one that encodes as JSON: tuples and sets become lists, dict keys
+// become strings, bytes become base64, and other types their usual text.
 func JSON(v any) any {
 	switch v := v.(type) {
 	case float64:

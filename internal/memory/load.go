@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// loadingPercent is GOGC while a program loads its state.  Most of what it allocates then stays,
-// and the collector would look at all of that again each time that the heap has doubled.
+// loadingPercent is GOGC while a program loads its state.  Most allocations survive then, and the
+// collector would scan them again each time that the heap doubles.
 const loadingPercent = 400
 
 var loading struct {
@@ -16,7 +16,7 @@ var loading struct {
 	before int // GOGC
 }
 
-// Loading has the collector run less often until done is called, unless GOGC is set.
+// Loading makes the collector run less often until done is called, unless GOGC is set.
 func Loading() (done func()) {
 	if os.Getenv("GOGC") != "" {
 		return func() {}

@@ -9,16 +9,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// After much work, such as loading many names, a heap may hold as much garbage as live data.  A
-// program that then does little collects it minutes later, and even then keeps the memory for a
-// while.  So a node that has become calm collects at once, and gives the memory back.
+// After a burst of work, such as loading many names, the heap may hold as much garbage as live data.
+// An idle program collects it only minutes later, and returns the memory later still.  So a node that
+// has become idle collects at once, and releases the memory.
 const (
 	idleInterval = 500 * time.Millisecond
 	idleBytes    = 2 << 20  // allocated in an interval at most
 	wasteBytes   = 16 << 20 // at least, and a quarter of the live data
 )
 
-// usage is what the runtime tells of the heap.
+// usage is a sample of the runtime's heap metrics.
 type usage struct {
 	allocated uint64 // bytes, ever
 	live      uint64 // at the last collection
@@ -26,12 +26,13 @@ type usage struct {
 	free      uint64 // kept for new objects
 }
 
-// isWasteful reports whether it is worth to collect now, an interval after before.
+// isWasteful reports whether the program was idle since before, and has enough garbage to collect.
 func (u usage) isWasteful(before usage) bool {
 	return u.allocated-before.allocated <= idleBytes && u.objects+u.free > u.live+max(wasteBytes, u.live/4)
 }
 
-// ReleaseWhenIdle works until ctx ends.
+// ReleaseWhenIdle returns unused memory to the operating system whenever the program is idle, until ctx
+// ends.
 func ReleaseWhenIdle(ctx context.Context) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},

@@ -20,21 +20,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// client sends spans to a collector by OTLP over HTTP.  OpenTelemetry's own client, otlptracehttp,
-// does the same and links all of gRPC into the program.  Package otlptrace, which makes the
-// messages, does not.
+// client sends spans by OTLP over HTTP.  OpenTelemetry's own otlptracehttp would link all of grpc-go,
+// several megabytes, because its request message shares a Go package with the gRPC service.  Package
+// otlptrace, which only encodes, does not.
 type client struct {
 	url    string
 	header http.Header
 	http   *http.Client
-	failed atomic.Pointer[error] // why the collector has not taken the latest spans
+	failed atomic.Pointer[error] // error of the latest failed upload
 
-	// notBefore is the end of the pause that the collector has asked for.  It outlasts an upload.
-	// The SDK makes one upload at a time.
+	// notBefore is the end of the collector's Retry-After, which may outlast an upload.  It needs no
+	// lock, since the SDK uploads one batch at a time.
 	notBefore time.Time
 
-	// life ends with quit.  It is kept because the SDK gives the last upload a context of its own,
-	// which goes on when nobody waits for it any more.
+	// life ends with quit.  The SDK gives the last upload a context of its own, which would continue
+	// after Stop has given up.
 	life context.Context
 	quit context.CancelFunc
 }
@@ -89,7 +89,7 @@ func (c *client) Stop(context.Context) error {
 	return nil
 }
 
-// The pauses before spans are sent again.
+// The bounds of the backoff between attempts.
 const (
 	firstRetryDelay = 500 * time.Millisecond
 	maxRetryDelay   = 5 * time.Second

@@ -1,5 +1,4 @@
-// Package otlp sends the spans of the program's calls to an OpenTelemetry collector, for the flag
-// --otlp.
+// Package otlp exports the program's spans to an OpenTelemetry collector, by OTLP over HTTP.
 package otlp
 
 import (
@@ -24,15 +23,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/tracing"
 )
 
-// Options say where spans go.
+// Options configure [Start].
 type Options struct {
-	Endpoint  string            // of the collector: host:port or a URL; empty means that there are no spans
+	Endpoint  string            // collector's host:port or URL; empty disables tracing
 	Variables map[string]string // the program's environment
-	Version   string            // of the program
-	Report    func(error)       // is told why spans were lost
+	Version   string            // version of the program
+	Report    func(error)       // receives the reason when spans are lost
 }
 
-// Traces are the spans of a program.  Nil is a program without any; all methods do nothing then.
+// Traces exports the spans of a program.  A nil *Traces is valid, and creates none.
 type Traces struct {
 	client   *client
 	exporter *exporter
@@ -40,8 +39,7 @@ type Traces struct {
 	tracer   *tracing.Tracer
 }
 
-// exporter reports errors itself.  The SDK would give them to a function that belongs to the whole
-// process.
+// exporter reports errors itself, because the SDK's error handler is process-wide.
 type exporter struct {
 	sdk.SpanExporter
 	queue *queue
@@ -68,18 +66,18 @@ func (e *exporter) tell(err error) {
 	e.report(err)
 }
 
-// reportTo has further errors reported to somebody else.
+// reportTo replaces the receiver of errors.
 func (e *exporter) reportTo(report func(error)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.report = report
 }
 
-// Start returns what sends spans until Stop.  It connects to nobody: a collector that is away loses
-// spans, and stops nothing.
+// Start exports spans until Stop is called.  It does not connect: an unreachable collector loses spans,
+// and blocks nothing.
 //
-// OpenTelemetry's variables count: OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES,
-// OTEL_TRACES_SAMPLER, OTEL_BSP_..., and OTEL_EXPORTER_OTLP_HEADERS.
+// It honors OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER, OTEL_BSP_... and
+// OTEL_EXPORTER_OTLP_HEADERS.
 func Start(ctx context.Context, opts Options) (*Traces, error) {
 	if opts.Endpoint == "" {
 		return nil, nil
@@ -103,7 +101,7 @@ func Start(ctx context.Context, opts Options) (*Traces, error) {
 	return &Traces{c, e, p, tracing.New(p)}, nil
 }
 
-// LogTo has spans that were lost reported to log, and returns t.
+// LogTo reports lost spans to log from now on, and returns t.
 func (t *Traces) LogTo(log *slog.Logger) *Traces {
 	if t != nil {
 		t.exporter.reportTo(func(err error) { log.Warn("spans were lost", "error", err) })
@@ -111,10 +109,10 @@ func (t *Traces) LogTo(log *slog.Logger) *Traces {
 	return t
 }
 
-// flushTimeout is how long the last spans may take.
+// flushTimeout bounds the export of the last spans.
 const flushTimeout = 3 * time.Second
 
-// Stop sends the last spans.  Afterwards nothing is reported any more.
+// Stop flushes the last spans.  No errors are reported afterwards.
 func (t *Traces) Stop() {
 	if t == nil {
 		return
@@ -132,8 +130,8 @@ func (t *Traces) Stop() {
 	t.exporter.tell(t.exporter.queue.takeLoss())
 }
 
-// Call makes spans of calls; it is for [core.ProxyOptions].Intercept.  Calls that belong to no
-// command, such as questions for changes, have none.
+// Call returns the [core.ProxyOptions].Intercept that traces calls.  Calls outside a command's trace,
+// such as long polls, get no span.
 func (t *Traces) Call() func(ctx context.Context, to python.URI, method string, run func(ctx context.Context) error) error {
 	if t == nil {
 		return nil
@@ -141,7 +139,7 @@ func (t *Traces) Call() func(ctx context.Context, to python.URI, method string, 
 	return t.tracer.Joining().Call
 }
 
-// Group is the same for groups.
+// Group is like Call, for group proxies.
 func (t *Traces) Group() func(ctx context.Context, group, method string, run func(ctx context.Context) error) error {
 	if t == nil {
 		return nil
@@ -149,7 +147,7 @@ func (t *Traces) Group() func(ctx context.Context, group, method string, run fun
 	return t.tracer.Joining().Group
 }
 
-// Serve makes spans of the methods of an object, for Intercept of expose.Options.
+// Serve returns the expose.Options.Intercept that traces the methods of an object.
 func (t *Traces) Serve() Intercept {
 	if t == nil {
 		return nil
@@ -157,7 +155,7 @@ func (t *Traces) Serve() Intercept {
 	return t.tracer.Serve
 }
 
-// Intercept is what expose.Options has.
+// Intercept is the type of expose.Options.Intercept.
 type Intercept = func(ctx context.Context, member string, run func(ctx context.Context) error) error
 
 // untraced are the commands that get no span of their own: servers, where each served call is a

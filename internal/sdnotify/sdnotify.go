@@ -1,6 +1,5 @@
-// Package sdnotify tells systemd how a service of Type=notify is.  It speaks the protocol of
-// sd_notify(3): a datagram with lines of NAME=VALUE to the socket that systemd names in the
-// variable NOTIFY_SOCKET.
+// Package sdnotify reports the state of a Type=notify service to systemd, by the protocol of
+// sd_notify(3): a datagram of NAME=VALUE lines to the socket in NOTIFY_SOCKET.
 package sdnotify
 
 import (
@@ -9,8 +8,8 @@ import (
 	"strings"
 )
 
-// Service is the path of systemd's socket.  A name that begins with @ is in the abstract namespace.
-// The empty Service stands for a program that systemd did not start, and tells nobody.
+// Service is the path of systemd's socket.  A leading @ means the abstract namespace.  An empty Service
+// means that systemd did not start the program, and its methods do nothing.
 type Service string
 
 // Ready says that the service has started, so that "systemctl start" returns, and sets the status.

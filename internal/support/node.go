@@ -23,8 +23,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// ObjectID is the object by which a node tells about itself to those who may administer the
-// cluster.
+// ObjectID is the object that serves a node's diagnostics to administrators.
 const ObjectID = "Pyro.Support"
 
 // Parts lists the files that each node contributes to a bundle.
@@ -71,7 +70,7 @@ func Servant(log func() []byte, settings any, metrics prometheus.Gatherer, autho
 			}
 			text, err := part()
 			if err == nil && !strings.HasSuffix(name, ".pprof") {
-				text = []byte(NewRedactor(nil).Redact(string(text))) // what need not travel stays here
+				text = []byte(NewRedactor(nil).Redact(string(text))) // secrets do not even leave the node
 			}
 			return text, err
 		},
@@ -81,7 +80,7 @@ func Servant(log func() []byte, settings any, metrics prometheus.Gatherer, autho
 func metricsText(g prometheus.Gatherer) ([]byte, error) {
 	families, err := g.Gather()
 	var b bytes.Buffer
-	for _, f := range families { // what can be read, even if something else cannot
+	for _, f := range families { // partial results are better than none
 		if _, err := expfmt.MetricFamilyToText(&b, f); err != nil {
 			return nil, err
 		}
@@ -108,7 +107,7 @@ func runtimeState() ([]byte, error) {
 	}, "", "  ")
 }
 
-// tailBytes is the least that a node keeps when it trims the log that it remembers.
+// tailBytes is how much of a log is kept.
 const tailBytes = 1 << 20
 
 // Tail keeps the latest lines that are written to it.  It is safe for concurrent use.

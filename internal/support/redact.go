@@ -11,13 +11,13 @@ import (
 	"strings"
 )
 
-// Removed is in place of a secret.
+// Removed replaces a secret.
 const Removed = "[removed]"
 
 // secretWords are parts of the names of settings whose values are secrets.
 const secretWords = `secret|password|passwd|passphrase|token|handshake|credential|hmac|api[_-]?key|private[_-]?key|cookie|authorization|ticket`
 
-// secrets are texts that look like secrets, and what stays of them.
+// secrets lists patterns that look like secrets, each with its replacement.
 var secrets = []struct {
 	pattern *regexp.Regexp
 	stays   string
@@ -29,33 +29,33 @@ var secrets = []struct {
 	{regexp.MustCompile(`(?i)([\w.-]*(?:` + secretWords + `)[\w.-]*\\?["']?\s*[=:]\s*)(?:\\"(?:[^"\\]|\\[^"])*\\"|"(?:[^"\\]|\\.)*"|'[^']*'|[^\s,;&}\])"']+)`), "${1}" + Removed},
 }
 
-// Redactor takes out of texts what must not leave a cluster.
+// Redactor removes secrets, and optionally names, from text that leaves a cluster.
 type Redactor struct {
 	known   *strings.Replacer // secrets
-	names   map[string]string // what stands for each name; nil leaves them
-	phrases *strings.Replacer // names that are no single words
+	names   map[string]string // pseudonym of each name; nil keeps the names
+	phrases *strings.Replacer // names that are not single words
 }
 
-// NewRedactor returns a Redactor that knows some secrets.  Others it finds by what they look like, or
-// what stands before them.
+// NewRedactor returns a Redactor for some known secrets.  It recognizes others by their form, or by the
+// key in front of them.
 func NewRedactor(known []string) *Redactor {
 	var pairs []string
 	add := func(secret string) {
-		if len(secret) >= 4 { // a shorter one would take half of the text with it
+		if len(secret) >= 4 { // a shorter one would match all over the text
 			pairs = append(pairs, secret, Removed)
 		}
 	}
 	for _, secret := range known {
 		add(secret)
-		if _, own, named := strings.Cut(secret, ":"); named { // the name in front is none
+		if _, own, named := strings.Cut(secret, ":"); named { // the name in front is no secret
 			add(own)
 		}
 	}
 	return &Redactor{known: strings.NewReplacer(pairs...)}
 }
 
-// HideNames makes c replace names.  The same name gets the same substitute everywhere in a bundle, and
-// another one in the next.
+// HideNames makes c replace names by pseudonyms, which are stable within one Redactor and differ
+// between two.
 func (c *Redactor) HideNames(names []string) {
 	key := make([]byte, 32)
 	rand.Read(key)
@@ -76,8 +76,8 @@ func (c *Redactor) HideNames(names []string) {
 	c.phrases = strings.NewReplacer(pairs...)
 }
 
-// word is what a name mostly is.  Words are looked up as wholes, so that the name "a" does not
-// spoil all texts.
+// word matches a typical name.  Only whole words are replaced, so that the name "a" does not garble the
+// text.
 var word = regexp.MustCompile(`[\p{L}\p{N}_.$-]+`)
 
 // Redact returns a text without secrets, and without names if they are to be hidden.

@@ -1,5 +1,5 @@
-// Package webauth is the door of a node's HTTP port: it takes plain connections and TLS on one port,
-// finds out who makes a request, and lets people sign in.
+// Package webauth authenticates requests to a node's HTTP port, by secret, client certificate or
+// session cookie.  It accepts plain and TLS connections on the same port.
 package webauth
 
 import (
@@ -18,10 +18,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/authn"
 )
 
-// Options set up a [Authenticator].
+// Options configure an [Authenticator].
 type Options struct {
-	// TLS is that of the port for Pyro's clients; nil takes plain connections alone.  A client may
-	// show a certificate and need not, since probes and browsers have none.
+	// TLS is the configuration of the Pyro port; nil accepts only plain connections.  Client
+	// certificates are optional here, since probes and browsers have none.
 	TLS *tls.Config
 	// Policy authenticates callers, as on the Pyro port.  Those who lack a credential that it
 	// requires are strangers ([acl.Caller]).
@@ -29,17 +29,17 @@ type Options struct {
 	// Refused is called for each request that [Authenticator.Handler] refuses for lack of credentials.  It
 	// may be nil.
 	Refused func(r *http.Request)
-	Port    int          // tells the cookies of several nodes on one host apart
+	Port    int          // part of the cookie's name, for several nodes on one host
 	Logger  *slog.Logger // gets successful and failed sign-ins
 }
 
-// Authenticator says who makes requests.  It is safe for concurrent use.
+// Authenticator identifies the caller of each request.  It is safe for concurrent use.
 type Authenticator struct {
 	opts     Options
 	sessions *sessions
 }
 
-// New returns a door.
+// New returns an Authenticator without sessions.
 func New(opts Options) *Authenticator {
 	return &Authenticator{opts: opts, sessions: newSessions()}
 }
@@ -47,8 +47,7 @@ func New(opts Options) *Authenticator {
 // Closed reports whether callers must present credentials.
 func (a *Authenticator) Closed() bool { return a.opts.Policy.Closed() }
 
-// Guard puts the [acl.Caller] of each request into its context.  Whoever shows wrong credentials
-// gets status 401.
+// Guard puts the [acl.Caller] of each request into its context.  Wrong credentials get status 401.
 func (a *Authenticator) Guard(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, err := a.caller(r)
@@ -92,13 +91,13 @@ var (
 	errDenied = errors.New("access denied")
 )
 
-// caller is who makes a request, with the identity whose revocation ends that.
+// caller is the author of a request, with the identity whose revocation ends its access.
 type caller struct {
 	acl.Caller
 	identity authn.Identity
 }
 
-// caller finds out who makes a request: by its session cookie, or by its Authorization header and
+// caller identifies the author of a request by its session cookie, or by its Authorization header and
 // certificate.
 func (a *Authenticator) caller(r *http.Request) (caller, error) {
 	secret, given := credentials(r)
@@ -115,9 +114,9 @@ func (a *Authenticator) caller(r *http.Request) (caller, error) {
 	return c, err
 }
 
-// mayBeForged reports whether a request of a browser may call an object for a page of somebody
-// else.  A GET does that, too, and pages of other hosts in the same domain send the cookie along.
-// Browsers say where a request comes from if they reach the node by TLS or as localhost.
+// mayBeForged reports whether a request may be a cross-site request forgery.  At the gateway even a GET
+// calls an object, and SameSite does not stop other hosts of the same domain.  Browsers send
+// Sec-Fetch-Site only by TLS or to localhost.
 func mayBeForged(r *http.Request) bool {
 	if !isGateway(r) {
 		return false // no GET changes anything there
@@ -126,8 +125,7 @@ func mayBeForged(r *http.Request) bool {
 	return site != "same-origin" && site != "none"
 }
 
-// credentials returns the secret in a request: a bearer token, or name and password as the name in
-// front of a secret.
+// credentials returns the secret in a request: a bearer token, or basic authentication as name:secret.
 func credentials(r *http.Request) (secret string, given bool) {
 	if user, password, ok := r.BasicAuth(); ok {
 		if user == "" {
@@ -171,7 +169,7 @@ func (a *Authenticator) Who(r *http.Request) string {
 	return c.Name
 }
 
-// SignIn remembers who makes the request, by a cookie.  Secret is that of a client, or a ticket of
+// SignIn starts a session and sets its cookie.  secret is a client's secret, or a ticket from
 // [Authenticator.Ticket].  The session ends when the client's secret is removed.
 func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
 	c, ok := a.sessions.useTicket(secret)
@@ -193,20 +191,20 @@ func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret st
 	return nil
 }
 
-// SignOut forgets who makes the request.
+// SignOut ends the request's session.
 func (a *Authenticator) SignOut(w http.ResponseWriter, r *http.Request) {
 	a.sessions.end(a.cookie(r))
 	a.setCookie(w, r, "", -time.Second)
 }
 
-// Ticket returns a text with which a browser can sign in once, within two minutes, as the caller of
-// ctx.
+// Ticket returns a single-use token with which a browser can sign in as the caller of ctx, within two
+// minutes.
 func (a *Authenticator) Ticket(ctx context.Context) (string, error) {
 	c, ok := acl.CallerFrom(ctx)
 	if !ok {
 		return "", errors.New("nobody asks")
 	}
-	if c.Local = c.IsLocal(); c.Name == "" && !c.Local { // a session would change nothing but end that of somebody else
+	if c.Local = c.IsLocal(); c.Name == "" && !c.Local { // a session would grant nothing, and could evict another
 		return "", errors.New("nobody knows who you are: run this on the node's own machine, or show a secret or a certificate")
 	}
 	return a.sessions.issue(caller{c, authn.FromContext(ctx)}), nil

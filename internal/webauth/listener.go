@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	firstByteTimeout = 5 * time.Second // for a client to send something
-	maxPending       = 1000            // connections that have not sent anything
+	firstByteTimeout = 5 * time.Second // for a client's first byte
+	maxPending       = 1000            // connections that have sent nothing yet
 	acceptPause      = 50 * time.Millisecond
-	tlsHandshake     = 0x16 // the first byte of a connection by TLS
+	tlsHandshake     = 0x16 // the first byte of a TLS connection
 )
 
-// Listen returns a listener that takes plain connections and those by TLS from l.  Those by TLS are
-// a *tls.Conn, which is what an http.Server looks for.
+// Listen returns a listener that accepts both plain and TLS connections from l.  The latter are a
+// *tls.Conn, as an http.Server expects.
 func (a *Authenticator) Listen(l net.Listener) net.Listener {
 	if a.opts.TLS == nil {
 		return l
@@ -26,8 +26,7 @@ func (a *Authenticator) Listen(l net.Listener) net.Listener {
 	return both
 }
 
-// optionalCertificates returns a configuration that asks clients for a certificate and goes
-// without.
+// optionalCertificates returns a configuration that verifies a client certificate only if one is given.
 func optionalCertificates(c *tls.Config) *tls.Config {
 	next := c.Clone()
 	if next.ClientAuth == tls.RequireAndVerifyClientCert {
@@ -45,7 +44,7 @@ func optionalCertificates(c *tls.Config) *tls.Config {
 	return next
 }
 
-// sniffingListener finds out by the first byte what a connection speaks.
+// sniffingListener tells TLS from plain connections by their first byte.
 type sniffingListener struct {
 	net.Listener
 	config  *tls.Config
@@ -56,7 +55,7 @@ type sniffingListener struct {
 	running sync.WaitGroup
 
 	mu     sync.Mutex        // guards silent
-	silent map[net.Conn]bool // connections that have not sent anything
+	silent map[net.Conn]bool // connections that have sent nothing yet
 }
 
 func (b *sniffingListener) run() {
@@ -77,9 +76,8 @@ func (b *sniffingListener) run() {
 	}
 }
 
-// add remembers a connection that has not sent anything.  If there are too many it closes one of
-// them, taken at random: a client sends something at once, so those who only hold connections lose
-// theirs.
+// add registers a connection that has sent nothing yet.  At the limit it closes a random one: real
+// clients send at once, so mostly idle connections are hit.
 func (b *sniffingListener) add(conn net.Conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -109,7 +107,7 @@ func (b *sniffingListener) pause() bool {
 	}
 }
 
-// look waits for the first byte of a connection, and hands the connection on.
+// look reads the first byte of a connection, and passes the connection to Accept.
 func (b *sniffingListener) look(conn net.Conn) {
 	first := make([]byte, 1)
 	conn.SetReadDeadline(time.Now().Add(firstByteTimeout))

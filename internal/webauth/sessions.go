@@ -12,7 +12,7 @@ const (
 	maxSessions = 1000 // after which the oldest ends
 )
 
-// sessions remembers who has signed in.  It is safe for concurrent use.
+// sessions stores sessions and tickets.  It is safe for concurrent use.
 type sessions struct {
 	mu      sync.Mutex // guards what follows
 	byID    map[string]session

@@ -15,9 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
-// events is the node's event server, as an ordinary client of events sees it, and its service for
-// replicated objects.  The clients reach them within the process, so they need neither a port nor a
-// secret.  The node has them do what the callerAddr may do who looks at the page.
+// events calls the node's broker and its service for replicated objects like an ordinary client, but
+// over in-process pipes.  So it needs neither a port nor a secret, and each call has the permissions of
+// the web UI's user.
 type events struct {
 	daemon       *core.Daemon
 	pipeListener *pipeListener
@@ -45,7 +45,7 @@ func newEvents(server, objects *expose.Servant, value func(any) any, log *slog.L
 	return e, nil
 }
 
-// replicas asks how the members of a replicated object are, which the node that leads knows.
+// replicas returns the status of a replicated object's members, which comes from the leader.
 func (e *events) replicas(ctx context.Context, name string) ([]console.Replica, error) {
 	p := core.NewProxy(e.daemon.URI(conductor.ObjectID), core.ProxyOptions{Dial: e.pipeListener.dialFor(ctx)})
 	defer p.Close()
@@ -64,10 +64,10 @@ func (e *events) replicas(ctx context.Context, name string) ([]console.Replica, 
 	return list, nil
 }
 
-// serve returns when ctx has ended, and all calls.
+// serve returns when ctx and all calls have ended.
 func (e *events) serve(ctx context.Context) { e.daemon.Serve(ctx) } // its error is that ctx ended
 
-// client returns a client for the callerAddr whose request ctx belongs to.
+// client returns a client with the identity of ctx's caller.
 func (e *events) client(ctx context.Context) (*pyroevents.Client, error) {
 	return pyroevents.NewClient([]string{pipeAddress}, pyroevents.ClientOptions{Proxy: core.ProxyOptions{Dial: e.pipeListener.dialFor(ctx)}, Logger: e.log})
 }
@@ -124,7 +124,7 @@ func (e *events) Listen(ctx context.Context, topic string, heard func(console.Ev
 	s, err := c.Subscribe(ctx, pyroevents.SubscribeOptions{Topics: []string{topic}})
 	switch {
 	case ctx.Err() != nil:
-		return nil // as later: nobody listens any more
+		return nil // the browser has gone away
 	case err != nil:
 		return err
 	}
@@ -149,9 +149,9 @@ func (e *events) toConsole(event *pyroevents.Event) console.Event {
 	return x
 }
 
-// pipeListener connects the client and the server within the process.  It is a net.Listener.
+// pipeListener is a net.Listener for in-process connections.
 type pipeListener struct {
-	conns  chan net.Conn // without room: a connection is accepted or was not made
+	conns  chan net.Conn // unbuffered, so a dial succeeds only if it is accepted
 	closed chan struct{}
 	once   sync.Once
 }
@@ -179,7 +179,7 @@ func (w *pipeListener) Accept() (net.Conn, error) {
 	}
 }
 
-// callerAddr is the address that a connection comes from: whoever looks at the page.
+// callerAddr carries the web UI's user as the remote address of a connection.
 type callerAddr struct {
 	pipeAddr
 	acl.Caller
@@ -195,7 +195,7 @@ type callerConn struct {
 
 func (c callerConn) RemoteAddr() net.Addr { return c.from }
 
-// dialFor returns what makes connections for the callerAddr whose request ctx belongs to.
+// dialFor returns a dialer whose connections have the identity of ctx's caller.
 func (w *pipeListener) dialFor(ctx context.Context) func(context.Context, string, string) (net.Conn, error) {
 	caller, _ := acl.CallerFrom(ctx)
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -12,14 +12,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/console"
 )
 
-// Traffic has the metrics of calls once more, apart from all others.  So the page can read them
-// each second, and calls are counted once.
+// Traffic is a second registry with only the call metrics, so that the web UI can gather them cheaply
+// every second.  The collectors are shared, so each call is counted once.
 type Traffic struct{ own *prometheus.Registry }
 
-// NewTraffic returns a Traffic that counts nothing yet.
+// NewTraffic returns an empty Traffic.
 func NewTraffic() *Traffic { return &Traffic{prometheus.NewRegistry()} }
 
-// And returns where to register the metrics of calls: in reg, and here.
+// And returns a Registerer that registers with both reg and t.
 func (t *Traffic) And(reg prometheus.Registerer) prometheus.Registerer { return both{reg, t.own} }
 
 type both [2]prometheus.Registerer
@@ -104,7 +104,7 @@ func label(m *dto.Metric, name string) string {
 	return m.GetLabel()[i].GetValue()
 }
 
-// isFailure reports whether a counter is of calls without an answer.
+// isFailure reports whether a counter counts calls that got no reply.
 func isFailure(m *dto.Metric) bool {
 	outcome := label(m, "outcome")
 	return strings.HasPrefix(outcome, "not_") || outcome == "unknown"
@@ -117,7 +117,7 @@ func count(c *console.Calls, m *dto.Metric) {
 	}
 }
 
-// spread adds the calls of a histogram, whose buckets have those of all lower ones as well.
+// spread adds a cumulative histogram to c's non-cumulative buckets.
 func spread(c *console.Calls, h *dto.Histogram) {
 	before := uint64(0)
 	for i, b := range h.GetBucket() {

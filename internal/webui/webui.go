@@ -1,4 +1,5 @@
-// Package webui gives a node its page (package console), and the page what it shows of the node.
+// Package webui connects the web UI (package console) to a node: it supplies the node's facts, traffic,
+// events and drain switch.
 package webui
 
 import (
@@ -20,36 +21,36 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
 )
 
-// Options set up a [Page].
+// Options configure a [Page].
 type Options struct {
-	// Events is the event server of the node, and Objects its service for replicated objects.
+	// Events is the node's event broker, and Objects its service for replicated objects.
 	Events, Objects *expose.Servant
 	// Traffic counts the node's calls.
 	Traffic *Traffic
-	// Certificates are those of the node; nil means none.
+	// Certificates lists the node's certificates; nil means none.
 	Certificates func() []node.Certificate
-	// BackupEvery is how often the node saves a backup, and Backup returns when the latest one was
-	// made, in Unix time.  Nil means that it saves none.
+	// BackupEvery is the interval of scheduled backups, and Backup returns the Unix time of the latest.
+	// A nil Backup means that there are none.
 	BackupEvery time.Duration
 	Backup      func() int64
-	// Ask asks a server what its object offers.  The details are nil if it does not tell.
+	// Ask returns the metadata of a remote object.  The details are nil if its server provides none.
 	Ask func(ctx context.Context, uri python.URI) (core.Metadata, *expose.Details, error)
-	// Value makes a message fit for JSON.
+	// Value converts an event's message to something that encodes as JSON.
 	Value func(any) any
-	// Stage says why the node is not ready, if that is not the cluster's doing.
+	// Stage is the reason why the node itself is not ready, or empty.  Draining sets it.
 	Stage *atomic.Pointer[string]
-	// Console has who may do what.  The page completes it.
+	// Console holds the options for authentication and authorization.  New fills in the rest.
 	Console console.Options
 	Logger  *slog.Logger
 }
 
-// Node is what the page needs of its node.
+// Node is what the web UI needs of its node.
 type Node interface {
 	console.Node
 	Stats() cluster.Stats
 }
 
-// Page is the page of a node.
+// Page is the web UI of a node.
 type Page struct {
 	*console.Page
 	opts    Options
@@ -63,7 +64,7 @@ type Page struct {
 	asked time.Time // when facts were gathered
 }
 
-// New returns the page of a node, which says that the node is starting until Run is called.
+// New returns the web UI of a node, which shows it as starting until Run is called.
 func New(opts Options) (*Page, error) {
 	p := &Page{opts: opts, started: time.Now(), load: &load{stage: opts.Stage}}
 	var err error
@@ -83,7 +84,7 @@ func New(opts Options) (*Page, error) {
 // Load returns the switch that drains the node, which the web UI shares with other callers.
 func (p *Page) Load() console.Load { return p.load }
 
-// Run keeps the page up to date until ctx ends.
+// Run keeps the web UI up to date until ctx ends.
 func (p *Page) Run(ctx context.Context, n Node) {
 	p.node.Store(&n)
 	var running sync.WaitGroup
@@ -92,7 +93,7 @@ func (p *Page) Run(ctx context.Context, n Node) {
 	running.Wait()
 }
 
-// factsTTL is how long facts are told without a new look: some need a walk through the directory.
+// factsTTL is how long facts are cached.  Some of them need a walk through the data directory.
 const factsTTL = 2 * time.Second
 
 func (p *Page) tell() console.Facts {
@@ -119,8 +120,8 @@ func (p *Page) tell() console.Facts {
 	return f
 }
 
-// maxCertificates is how many a node tells of: a directory may have all authorities of an operating
-// system.
+// maxCertificates bounds the certificates that a node reports, since it may trust all CAs of the
+// operating system.
 const maxCertificates = 10
 
 func certificates(all []node.Certificate) []console.Certificate {
@@ -134,7 +135,7 @@ func certificates(all []node.Certificate) []console.Certificate {
 	return list[:min(len(list), maxCertificates)]
 }
 
-// describe asks the server of an object what that offers.
+// describe returns the methods and attributes of a remote object.
 func (p *Page) describe(ctx context.Context, address string) (*console.Object, error) {
 	uri, err := python.ParseURI(address)
 	if err != nil {
@@ -159,7 +160,7 @@ func (p *Page) describe(ctx context.Context, address string) (*console.Object, e
 	return o, nil
 }
 
-// load takes the node out of the load by the stage that it is in.
+// load drains the node by setting its stage.
 type load struct {
 	stage *atomic.Pointer[string]
 	out   atomic.Pointer[string] // the stage that Drain made
@@ -186,10 +187,10 @@ func (l *load) Drain(reason string) error {
 	return nil
 }
 
-// Resume implements console.Load.  A node that stops meanwhile goes on to stop.
+// Resume implements console.Load.  It has no effect on a node that has begun to shut down.
 func (l *load) Resume() { l.stage.CompareAndSwap(l.out.Load(), new(string)) }
 
-// textOf returns a message for people, cut if it is long.
+// textOf returns a message for display, truncated if it is long.
 func textOf(v any, value func(any) any) string {
 	text, ok := v.(string)
 	if !ok {

@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Program is what the commands need of the program that has them.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	// Names and Topics return clients of the nodes that the flags name, and Proxy how to connect to
 	// servers.
@@ -31,30 +31,29 @@ type Program struct {
 	// the nodes.
 	HostProxy func(host python.URI) (core.ProxyOptions, error)
 	HasSecret func() bool
-	// Serve sets up the daemon of a host by the flags about security.
+	// Serve applies the security flags to the daemon of a host.
 	Serve func(clientCA string, opts *core.DaemonOptions) error
 	// Ask runs f with a client and a context that ends after --timeout, and returns its error as
 	// the program reports it.
 	Ask func(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error
-	// Print writes value as JSON, or calls table for the form that people read, with tabs between
-	// cells.
+	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// Row writes a line of such a table.
 	Row func(w io.Writer, cells ...any)
-	// Value returns what an argument means, and Result prints what a call returned.
+	// Value parses a command-line argument, and Result prints the result of a call.
 	Value  func(arg string) any
 	Result func(ctx context.Context, w io.Writer, v any) error
 	// Text returns a text without control characters.
 	Text func(s string) string
-	// Usage is a mistake of the user, with advice.  Bind makes an error about a socket name its
-	// flag.
+	// Usage returns a usage error with a hint.  Bind adds the flag for the address to a failure to
+	// listen.
 	Usage func(err error, hint string) error
 	Bind  func(err error, flag string) error
 	// Exactly checks the number of arguments.  Without refuses global flags that mean nothing to a
 	// command.
 	Exactly func(names ...string) cobra.PositionalArgs
 	Without func(cmd *cobra.Command, flags ...string) *cobra.Command
-	// Service prepares a command that runs until it is stopped.
+	// Service prepares a long-running command for the loss of its terminal.
 	Service func(cmd *cobra.Command) (flush func())
 }
 
@@ -103,7 +102,7 @@ func (p Program) keygen() *cobra.Command {
 	}, "ns", "output", "timeout")
 }
 
-// writeNew writes a file that is not there yet.
+// writeNew creates a file, and fails if it exists.
 func writeNew(path string, data []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {

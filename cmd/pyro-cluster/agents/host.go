@@ -148,8 +148,8 @@ func (p Program) run() *cobra.Command {
 			if dir, err := os.UserCacheDir(); err == nil {
 				cache = filepath.Join(dir, "pyro-cluster", "agents")
 			}
-			// The host stops it.  Signals of a terminal reach both, and the host has to end visits
-			// in order.
+			// Only the host stops it.  A terminal's signals reach both processes, and the host must
+			// stop its agents gracefully first.
 			return agents.RunAgents(context.WithoutCancel(cmd.Context()), args[0], cache, cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	}, "ns", "output", "timeout")

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// Program is what the command needs of the program that it is part of.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	Print   func(w io.Writer, value any, table func(w io.Writer)) error
 	Usage   func(err error, hint string) error

@@ -12,12 +12,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
-// Program is what the commands need of the program that has them.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
-	// Ask asks an object, or a member of a group, what it offers.
+	// Ask returns the metadata of an object, or of a member of a group.
 	Ask func(cmd *cobra.Command, object string) (core.Metadata, error)
-	// Print writes value as JSON, or calls table for the form that people read, with tabs between
-	// cells.
+	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// Exactly checks the number of arguments.
 	Exactly func(names ...string) cobra.PositionalArgs
@@ -37,7 +36,7 @@ take, and whether a slow call may be hedged to a second server.`,
 	return cmd
 }
 
-// method is a method and what it promises.
+// method is a method with its contract.
 type method struct {
 	Method   string `json:"method"`
 	Contract string `json:"contract"`
@@ -68,7 +67,7 @@ func (p Program) show() *cobra.Command {
 	}
 }
 
-// difference is a method that promises something else in b than in a.
+// difference is a method whose contract differs between a and b.
 type difference struct {
 	Method string `json:"method"`
 	A      string `json:"a"` // empty: there is no such method

@@ -21,11 +21,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Program is what the commands need of the program that they are part of.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	Connect func(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error
 	Client  func() (*naming.Client, error)
-	// Backup reads a file, or has the cluster make a backup if there is none.
+	// Backup reads a backup file.  With an empty name it takes a new backup of the cluster.
 	Backup  func(cmd *cobra.Command, file string) (*backups.Backup, error)
 	Print   func(w io.Writer, value any, table func(w io.Writer)) error
 	Exactly func(names ...string) cobra.PositionalArgs
@@ -90,7 +90,7 @@ With --backup it prints what is in a file of "pyro-cluster backup save": so sing
 	return cmd
 }
 
-// exportRows returns what is in a backup, or in one that is made now.
+// exportRows returns the names in a backup file, or in a new backup.
 func (p Program) exportRows(cmd *cobra.Command, backup string) ([]exportRow, error) {
 	if backup == "" {
 		if rows, err := p.exportStock(cmd); err != nil || rows != nil {
@@ -246,8 +246,8 @@ func sameTags(a, b []string) bool {
 	return slices.Equal(own(a), own(b))
 }
 
-// importWorkers is how many groups are made at once: the name server writes them to its log
-// together.
+// importWorkers is the number of groups that are created concurrently, so that the name server can
+// batch them.
 const importWorkers = 64
 
 func (i *importer) join(ctx context.Context, c *naming.Client, groups []exportRow) error {

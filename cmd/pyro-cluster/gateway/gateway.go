@@ -20,9 +20,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Flags are the settings of a gateway, which a node has, too.
+// Flags are the gateway's flags, which the commands "gateway" and "server" share.
 type Flags struct {
-	// Log is told of a key file that has become unusable; nil discards that.
+	// Log receives a warning when the key file becomes unusable; nil discards it.
 	Log *slog.Logger
 
 	expose  string
@@ -40,7 +40,7 @@ func (f *Flags) Add(flags *pflag.FlagSet) {
 	flags.DurationVar(&f.timeout, "gateway-timeout", time.Minute, "timeout of a call through the gateway")
 }
 
-// Options checks the flags and returns what they say.
+// Options validates the flags and converts them.
 func (f *Flags) Options(usage func(err error, hint string) error) (gateway.Options, error) {
 	opts := gateway.Options{Expose: f.expose, Origins: f.origins, Timeout: f.timeout}
 	if f.expose == "" {
@@ -62,15 +62,15 @@ func (f *Flags) Options(usage func(err error, hint string) error) (gateway.Optio
 	return opts, nil
 }
 
-// Program is what the command needs of the program that has it.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	// Names returns a client of the name server that the flags name.
 	Names func() (*naming.Client, error)
 	// Proxy returns how to connect to the servers of objects.
 	Proxy func() (core.ProxyOptions, error)
-	// Bind makes an error about a socket name the flag that chooses its address.
+	// Bind adds the flag for the address to a failure to listen.
 	Bind func(err error, flag string) error
-	// Usage is a mistake of the user, with advice.
+	// Usage returns a usage error with a hint.
 	Usage func(err error, hint string) error
 	// Exactly checks the number of arguments.
 	Exactly func(names ...string) cobra.PositionalArgs
@@ -103,7 +103,7 @@ It has the addresses of Pyro5's own gateway (pyro5-httpgateway).  See docs/gatew
 	return cmd
 }
 
-// shutdownTimeout bounds how long calls under way may take when the command is told to stop.
+// shutdownTimeout bounds the draining of calls at shutdown.
 const shutdownTimeout = 10 * time.Second
 
 // serve serves the gateway until the command's context ends.

@@ -19,7 +19,7 @@ type Section struct {
 	Flags []*pflag.Flag
 }
 
-// Program is what the command needs of the program that has it.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	Version string
 	// Flags returns the flags of a command in the order in which its help has them.

@@ -1,4 +1,5 @@
-// Package outlet keeps those who read a program's output from holding it up.
+// Package outlet is an asynchronous writer for standard streams, so that a stalled reader cannot block
+// the program.
 package outlet
 
 import (
@@ -14,14 +15,12 @@ const (
 	goodbye   = 500 * time.Millisecond // for the reader, at the end of the program
 )
 
-// Outlet is a standard stream whose reader cannot hold the program up.  Whoever reads a log
-// (journald, tee, a terminal, a full disk) may stand still, and then a plain write would wait, and
-// with it whoever logs: in a node that is raft.
+// Outlet is an asynchronous writer.  The reader of a log (journald, tee, a terminal, a full disk) may
+// stall.  A plain write would then block whoever logs, which in a node includes Raft.
 //
-// As long as the reader keeps up, Write returns when the text has been written, so that a crash
-// loses nothing.  Once the reader has made one Write wait for 20 ms, texts queue up without a wait
-// until the reader has caught up.  What does not fit into the queue, or cannot be written, is
-// counted, and the count is written as soon as that works again.
+// While the reader keeps up, Write is synchronous, so a crash loses nothing.  Once one Write has waited
+// for 20 ms, writes are queued until the reader has caught up.  Those that overflow the queue or fail
+// are counted, and the count is written as soon as possible.
 type Outlet struct {
 	w     io.Writer
 	wake  chan struct{} // of size 1: there is something to write, or the end
@@ -42,7 +41,7 @@ type message struct {
 	written chan struct{} // closed when it is written, or cannot be
 }
 
-// Start returns an outlet to w, which works until Close.
+// Start returns an Outlet that writes to w until Close is called.
 func Start(w io.Writer) *Outlet {
 	o := &Outlet{w: w, wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	o.lost = func(count int) []byte {

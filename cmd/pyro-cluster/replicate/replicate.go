@@ -1,4 +1,5 @@
-// Package replicate has the command "replicate", which makes several Pyro servers one object.
+// Package replicate has the command "replicate", which turns several Pyro servers into one replicated
+// object.
 package replicate
 
 import (
@@ -19,23 +20,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
-// Program is what the commands need of the program that has them.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
-	// Ask calls ask with the nodes and how to connect to them.  The context ends when the command
-	// has taken too long.
+	// Ask calls ask with the nodes and their connection options.  The context ends after --timeout.
 	Ask func(cmd *cobra.Command, ask func(ctx context.Context, nodes []string, proxy core.ProxyOptions) error) error
-	// Print writes value as JSON, or calls table for the form that people read, with tabs between
-	// cells.
+	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// PrintValue writes a Python value as the result of a call.
 	PrintValue func(cmd *cobra.Command, value any) error
 	// Exactly checks the number of arguments.
 	Exactly func(names ...string) cobra.PositionalArgs
-	// Usage makes an error one of wrong usage.
+	// Usage returns a usage error with a hint.
 	Usage func(err error, hint string) error
 }
 
-// ErrUnknownObject is returned for a name that is not the one of a replicated object.
+// ErrUnknownObject means that no replicated object has the name.
 var ErrUnknownObject = errors.New("is no replicated object")
 
 // New returns the command "replicate".
@@ -120,7 +119,7 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 	return cmd
 }
 
-// contracts name the methods that may be called again at another node: all but skip.
+// contracts mark the methods that may be retried at another node: all but skip.
 var contracts = map[string]expose.Contract{
 	"replicate": expose.Idempotent, "define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
 	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent,

@@ -1,4 +1,4 @@
-// Package rights has the commands of "pyro-cluster acl": who may do what in a cluster.
+// Package rights has the commands of "pyro-cluster acl", which manage a cluster's access control list.
 package rights
 
 import (
@@ -22,7 +22,7 @@ const Long = `acl says who may do what: look up, register and remove names, call
 The rules are kept by the cluster and hold on all nodes.  Without any, everybody may do everything, but only programs on a node's own machine may
 administer the cluster.  docs/rights.md has examples.`
 
-// Program is what the commands need of the program that they are part of.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	Connect func(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client) error) error
 	Print   func(w io.Writer, value any, table func(w io.Writer)) error
@@ -145,7 +145,7 @@ func (p Program) list() *cobra.Command {
 	}
 }
 
-// question is whether somebody may do something.
+// question is a request to check against the ACL.
 type question struct {
 	who   string
 	local bool

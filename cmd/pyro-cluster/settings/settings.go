@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Mode says what the program does with a command line.
+// Mode selects whether a command line is run, shown or checked.
 type Mode int
 
 const (
@@ -19,14 +19,14 @@ const (
 	Check            // check them as the command does when it starts
 )
 
-// Program is what the commands need of the program that has them.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	// Do handles a command line in a certain mode.  It writes where cmd does.
 	Do func(cmd *cobra.Command, mode Mode, line []string) error
 	// HasCommand reports whether a command line names a command.  A name that no command has is an
 	// error.
 	HasCommand func(line []string) (bool, error)
-	// Usage returns an error that was made by who typed the command, with a hint what to do.
+	// Usage returns a usage error with a hint.
 	Usage func(err error, hint string) error
 }
 

@@ -30,7 +30,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Program is what the command needs of the program that has it.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	Version string
 	// Client returns a client of the nodes that the flags name, and Proxy how to connect to nodes.
@@ -42,11 +42,11 @@ type Program struct {
 	Context func(cmd *cobra.Command) (context.Context, context.CancelFunc, error)
 	// Origin says where the value of a flag comes from.
 	Origin func(f *pflag.Flag) string
-	// Print writes value as JSON, or calls text for the form that people read.
+	// Print writes value as JSON, or calls text for the human-readable form.
 	Print func(w io.Writer, value any, text func(w io.Writer)) error
-	// Error makes an error of the client one that says what to do.
+	// Error adds an exit code and a hint to an error of the client.
 	Error func(err error) error
-	// Usage is a mistake of the user, with advice.
+	// Usage returns a usage error with a hint.
 	Usage func(err error, hint string) error
 }
 
@@ -111,7 +111,7 @@ machines stay.  Look into the file before you give it to others.`,
 	return cmd
 }
 
-// file is one of a bundle.
+// file is a file in a bundle.
 type file struct {
 	name, about string
 	data        []byte
@@ -132,8 +132,7 @@ type bundle struct {
 	missing []string // what could not be had, and why
 }
 
-// add asks for a part on a goroutine of its own, so that one that does not answer holds up no
-// other.
+// add fetches a part concurrently, so that an unresponsive node delays no other part.
 func (b *bundle) add(name, about string, get func(ctx context.Context) ([]byte, error)) {
 	b.asking.Go(func() {
 		ctx, cancel := b.timeout()
@@ -160,7 +159,7 @@ func (b *bundle) addJSON(name, about string, get func(ctx context.Context) (any,
 	})
 }
 
-// gather asks everybody, for about twice --timeout at most.
+// gather collects all parts, in at most about twice --timeout.
 func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, error) {
 	if _, cancel, err := p.Context(cmd); err != nil {
 		return nil, err
@@ -201,7 +200,7 @@ func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, 
 // historyTail is how many changes are in a bundle.
 const historyTail = 500
 
-// addState asks for what the nodes have in common, and returns the nodes.
+// addState collects the cluster-wide state, and returns the nodes.
 func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 	ctx, cancel := b.timeout()
 	defer cancel()
@@ -242,7 +241,7 @@ func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 	return nodes
 }
 
-// addNodes asks each node about itself.
+// addNodes collects the diagnostics of each node.
 func (p Program) addNodes(b *bundle, nodes []diagnosis.Node, proxy core.ProxyOptions) {
 	for _, n := range nodes {
 		name := cmp.Or(n.Name, n.ID)

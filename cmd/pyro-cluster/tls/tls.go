@@ -20,22 +20,21 @@ import (
 
 const day = 24 * time.Hour
 
-// Program is what the commands need of the program that has them.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
-	// Print writes value as JSON, or calls table for the form that people read.
+	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// Row writes a line of such a table.
 	Row func(w io.Writer, cells ...any)
 	// Exactly checks the number of arguments.
 	Exactly func(names ...string) cobra.PositionalArgs
-	// Usage returns an error about how a command was called, and NotFound one about a name that is
-	// not there.  hint says what to do.
+	// Usage returns a usage error, and NotFound one for a name that does not exist.  Both take a hint.
 	Usage, NotFound func(err error, hint string) error
 	// Choice is a flag that takes one of a few words.
 	Choice func(value *string, allowed ...string) pflag.Value
-	// Offline takes the flags out of a command that say how to reach a cluster.
+	// Offline removes the connection flags from a command.
 	Offline func(cmd *cobra.Command) *cobra.Command
-	// NodeURI is the alternative name by which nodes know each other, unless the user says another.
+	// NodeURI is the default subjectAltName that marks the certificate of a node.
 	NodeURI string
 }
 
@@ -79,7 +78,7 @@ overwrites nothing.`,
 	return cmd
 }
 
-// What certificates are for.
+// The uses of certificates.
 const (
 	forClient = "client"
 	forServer = "server"
@@ -305,7 +304,7 @@ func (p Program) print(cmd *cobra.Command, entries []authority.Entry) error {
 	})
 }
 
-// use tells what a certificate is for.  Only those of nodes have a URI.
+// use returns the use of a certificate.  Only those of nodes have a URI.
 func use(c *x509.Certificate) string {
 	switch {
 	case c.IsCA:

@@ -10,13 +10,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// picture is what was going on between two looks at all servers.
+// picture is the activity of all servers between two polls.
 type picture struct {
 	At      time.Time   `json:"at"`
 	Servers []serverRow `json:"servers"`
 	Methods []methodRow `json:"methods"`
 	Clients []clientRow `json:"clients"`
-	// ClientsTrouble is why some clients are missing; empty if none are.
+	// ClientsTrouble is the error that left the list of clients incomplete, or empty.
 	ClientsTrouble string `json:"clients_trouble"`
 }
 
@@ -33,7 +33,7 @@ type serverRow struct {
 	Memory  int64   `json:"memory_bytes"`
 }
 
-// clientRow is somebody who calls the nodes.
+// clientRow is a client of the nodes.
 type clientRow struct {
 	Client      string  `json:"client"` // name or host
 	Connections int     `json:"connections"`
@@ -53,14 +53,13 @@ type methodRow struct {
 	Sent     float64 `json:"sent_bytes_per_second"`
 }
 
-// waits are methods of the nodes that answer when something has changed.  They say nothing about
-// load.
+// waits are the nodes' long polls, which say nothing about load.
 var waits = map[method]bool{
 	{"Pyro.NameServer", "changes"}: true, {"Pyro.NameServer", "members_after"}: true, {"Pyro.NameServer", "lock"}: true,
 	{"Pyro.EventService", "next_events"}: true, {"Pyro.EventService", "read_events"}: true,
 }
 
-// looked is one look at a server: what it told, or why it told nothing.
+// looked is the result of polling one server: its metrics, or an error.
 type looked struct {
 	server
 	*scraped
@@ -78,8 +77,8 @@ type options struct {
 	sort     order
 }
 
-// compare makes the picture of what happened between two looks.  Servers that were not there
-// before, or did not answer, have no figures yet.
+// compare computes the activity between two polls.  Servers that are new, or did not answer, have no
+// figures yet.
 func compare(before, now []looked, o options) picture {
 	p := picture{At: time.Now(), Servers: []serverRow{}, Methods: []methodRow{}, Clients: []clientRow{}}
 	methods := map[method]*counts{} // per second
@@ -161,7 +160,7 @@ func (p *picture) compareClients(before, now []looked) {
 	})
 }
 
-// since returns by how much a counter has grown.  One that is smaller began anew with its server.
+// since returns the increase of a counter.  A smaller value means that its server has restarted.
 func since(now, before float64) float64 {
 	if now < before {
 		return now
@@ -192,8 +191,7 @@ func (c *counts) add(d *counts) {
 	}
 }
 
-// quantile returns the time within which a part of the calls ended, as Prometheus's
-// histogram_quantile does.
+// quantile estimates a latency quantile, as Prometheus's histogram_quantile does.
 func (c *counts) quantile(part float64) float64 {
 	rank := part * c.within[math.Inf(1)]
 	low, below := 0.0, 0.0

@@ -19,11 +19,10 @@ import (
 // method is a method of an object.
 type method struct{ object, name string }
 
-// passedOn is in place of a method for the calls that a node passes on to other servers.  Nodes
-// count them by group.
+// passedOn stands for the method of forwarded calls, which nodes count only by group.
 const passedOn = "(passed on)"
 
-// counts are what a server has counted of a method since its start, or within some time.
+// counts are the counters of a method, since the server's start or within an interval.
 type counts struct {
 	calls, failed  float64
 	seconds        float64             // that the calls took together
@@ -31,7 +30,7 @@ type counts struct {
 	within         map[float64]float64 // calls by the time that they took at most, in seconds
 }
 
-// scraped is what a server tells about itself.
+// scraped holds the metrics of one server.
 type scraped struct {
 	at             time.Time
 	opened, closed float64 // connections of clients

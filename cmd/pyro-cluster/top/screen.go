@@ -76,7 +76,7 @@ func (p *picture) clientLines() []string {
 	return lines
 }
 
-// widest is the most that a text takes of a line.
+// widest is the maximum width of a cell.
 const widest = 40
 
 // table returns a heading and a line for each row.  The last cell of a short row takes what room
@@ -116,7 +116,7 @@ func table(columns []column, rows [][]string) []string {
 	return lines
 }
 
-// clean makes a name harmless, which anybody may have registered, and cuts it off.
+// clean escapes and truncates a name, which is untrusted input.
 func clean(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {

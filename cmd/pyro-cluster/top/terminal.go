@@ -50,7 +50,7 @@ func openScreen(out *os.File) (*screen, error) {
 	return s, nil
 }
 
-// raw makes keys come without Enter.
+// raw puts the terminal into raw mode.
 func (s *screen) raw() error {
 	c, err := s.in.SyscallConn() // Fd would end the deadlines
 	if err != nil {
@@ -84,7 +84,7 @@ func (s *screen) draw(lines func(room size) []string) {
 	s.out.WriteString(b.String())
 }
 
-// close gives the terminal back.
+// close restores the terminal.
 func (s *screen) close() {
 	if s.canceled {
 		s.in.SetReadDeadline(time.Now())

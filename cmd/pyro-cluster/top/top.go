@@ -24,19 +24,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Program is what the command needs of the program that has it.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	// Client returns a client of the nodes that the flags name.
 	Client func() (*naming.Client, error)
 	// Proxy returns the options for connections to the nodes.  Nil scrapes them anonymously.
 	Proxy func() (core.ProxyOptions, error)
-	// Error makes an error of the client one that says what to do.
+	// Error adds an exit code and a hint to an error of the client.
 	Error func(err error) error
-	// Print writes value as JSON, or calls text for the form that people read.
+	// Print writes value as JSON, or calls text for the human-readable form.
 	Print func(w io.Writer, value any, text func(w io.Writer)) error
 	// IsJSON reports whether -o json was given.
 	IsJSON func() bool
-	// Usage is a mistake of the user, with advice.
+	// Usage returns a usage error with a hint.
 	Usage func(err error, hint string) error
 	// Exactly checks the number of arguments.
 	Exactly func(names ...string) cobra.PositionalArgs
@@ -143,7 +143,7 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 	return t.Print(out, p, func(w io.Writer) { fmt.Fprintln(w, strings.Join(p.lines(size{}, t.show), "\n")) })
 }
 
-// live shows one picture after the other until somebody ends it.
+// live refreshes the screen until the user quits.
 func (t *top) live(ctx context.Context, l *poller, s *screen) error {
 	defer s.close()
 	ctx, cancel := context.WithCancel(ctx)
@@ -188,7 +188,7 @@ func (t *top) live(ctx context.Context, l *poller, s *screen) error {
 	}
 }
 
-// press does what a key means.  It returns false if that is to end.
+// press handles a key.  It returns false to quit.
 func (o *options) press(key byte) bool {
 	switch key {
 	case 'q', 'Q', 3, 4: // also Ctrl-C and Ctrl-D, which are no signals here
@@ -217,7 +217,7 @@ const (
 	scrapeTimeout = 2 * time.Second
 )
 
-// poller looks at all servers.  It is for one goroutine.
+// poller polls all servers.  It is not safe for concurrent use.
 type poller struct {
 	names         *naming.Client
 	http          *http.Client
@@ -230,7 +230,7 @@ type poller struct {
 	asking  bool           // it runs
 }
 
-// look asks all servers at once.  It is an error only if there is nobody to ask.
+// look polls all servers concurrently.  It fails only if there are none.
 func (l *poller) look(ctx context.Context) ([]looked, error) {
 	if err := l.findNodes(ctx); err != nil && len(l.targets) == 0 {
 		return nil, err
@@ -260,8 +260,8 @@ func (l *poller) look(ctx context.Context) ([]looked, error) {
 	return all, nil
 }
 
-// findNodes waits for the list of nodes the first time.  Later it takes what has come meanwhile, so
-// that a node that is silent does not hold up the others' figures.
+// findNodes waits for the list of nodes only the first time.  Later it refreshes the list in the
+// background, so that an unresponsive node does not delay the figures.
 func (l *poller) findNodes(ctx context.Context) error {
 	if l.nodes == nil {
 		var err error
@@ -286,7 +286,7 @@ func (l *poller) findNodes(ctx context.Context) error {
 	return nil
 }
 
-// ask returns the nodes of the cluster.  It needs no majority of them.
+// ask returns the nodes of the cluster.  It needs no quorum.
 func (l *poller) ask(ctx context.Context) ([]server, error) {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()

@@ -53,14 +53,14 @@ func ParseSize(s string) (int64, error) {
 	return n, nil
 }
 
-// place is where in a topic something begins.
+// place is a position in a topic.
 type place struct {
 	number uint64
 	last   bool
 	at     time.Time
 }
 
-// parsePlace reads first, last, a number, a time, or an age, which is a time before now.
+// parsePlace parses first, last, an offset, a time or an age.
 func parsePlace(s string) (place, error) {
 	switch word, _ := parse.Choice(s, "first", "last"); word {
 	case "first":

@@ -111,7 +111,7 @@ func (f *publication) lines(ctx context.Context, c *events.Client, in io.Reader)
 	}
 }
 
-// readLines reads beside its caller, since nothing interrupts a read of a terminal.
+// readLines reads in a goroutine of its own, since a read from a terminal cannot be interrupted.
 func readLines(ctx context.Context, in io.Reader) (lines <-chan string, failed <-chan error) {
 	out, end := make(chan string), make(chan error, 1)
 	go func() {

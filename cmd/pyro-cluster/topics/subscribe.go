@@ -140,7 +140,7 @@ func (f *subFlags) runDurable(cmd *cobra.Command, topic string) error {
 	})
 }
 
-// follow prints events, and acknowledges those that are printed while it goes on.
+// follow prints events, and acknowledges them concurrently.
 func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, out, stderr io.Writer) error {
 	printed := make(chan events.Event, 100)
 	acked := make(chan error, 1)
@@ -168,7 +168,7 @@ func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, ou
 
 const ackTimeout = 10 * time.Second
 
-// acknowledge acknowledges events, all that have come since the last call together.
+// acknowledge acknowledges events in batches.
 func acknowledge(s *events.DurableSubscription, printed <-chan events.Event) (err error) {
 	for e := range printed {
 		batch := []events.Event{e}

@@ -14,26 +14,26 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
-// Program is what the commands need of the program that has them.
+// Program holds the dependencies that the main program supplies.
 type Program struct {
 	// Connect runs f with a client of the nodes that the flags name, and returns its error as the
 	// program reports it.
 	Connect func(ctx context.Context, f func(ctx context.Context, c *events.Client) error) error
 	// Context ends with the command, or after --timeout.
 	Context func(cmd *cobra.Command) (context.Context, context.CancelFunc, error)
-	// Print writes value as JSON, or calls table for the form that people read, with tabs between
-	// cells.
+	// Print writes value as JSON, or calls table for the human-readable form, with tabs between cells.
 	Print func(w io.Writer, value any, table func(w io.Writer)) error
 	// Row writes a line of such a table.
 	Row func(w io.Writer, cells ...any)
 	// IsJSON reports whether -o json was given.
 	IsJSON func() bool
-	// Value returns what an argument means, and JSON what a message is in JSON.
+	// Value parses a command-line argument, and JSON converts a message to a value that encodes as
+	// JSON.
 	Value func(arg string) any
 	JSON  func(message any) any
 	// Text returns a text without control characters.
 	Text func(s string) string
-	// Usage is a mistake of the user, with advice.
+	// Usage returns a usage error with a hint.
 	Usage func(err error, hint string) error
 	// Exactly checks the number of arguments. WithoutOutput refuses the flag -o.
 	Exactly       func(names ...string) cobra.PositionalArgs
@@ -309,7 +309,7 @@ func (p Program) explainOffset(flag string, err error) error {
 	return p.Usage(fmt.Errorf("%s: %s", flag, strings.TrimPrefix(err.Error(), "events: ")), "a plain number is an offset: write a date as 2026-01-31, and an age as 30d")
 }
 
-// place returns the number of the event that a flag means.
+// place resolves the value of a flag to an offset.
 func (p Program) place(ctx context.Context, c *events.Client, topic, flag, text string) (uint64, error) {
 	place, err := parsePlace(text)
 	switch {

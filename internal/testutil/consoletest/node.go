@@ -1,5 +1,4 @@
-// Package consoletest has a cluster in memory for tests of the page: its nodes do what they are
-// told.
+// Package consoletest is a fake in-memory cluster for tests of the web UI.
 package consoletest
 
 import (
@@ -17,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Self is the id of the node that the page belongs to.
+// Self is the id of the node that serves the web UI.
 const Self = "n1"
 
 // Node is a console.Node.
@@ -59,7 +58,7 @@ func (n *Node) Do(commands ...fsm.Command) {
 	}
 }
 
-// Change changes how a node is.
+// Change modifies the health of a node.
 func (n *Node) Change(id string, f func(h *naming.NodeHealth)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
