@@ -130,7 +130,6 @@ func (n *Node) clusterOptions() cluster.Options {
 		Join:              n.cfg.Join,
 		Profile:           n.cfg.Profile,
 		LogStore:          n.cfg.LogStore,
-		PollTime:          n.cfg.PollTime,
 		ReplaceDead:       n.cfg.ReplaceDeadNodes,
 		ReplaceDeadDryRun: n.cfg.ReplaceDeadNodesDryRun,
 		TLSSource:         n.cfg.NodeTLS,
