@@ -61,6 +61,7 @@ func newRoot(env environment) *cobra.Command {
 }
 
 func (g *globals) newRoot() *cobra.Command {
+	var printVersion bool
 	root := &cobra.Command{
 		Use:   "pyro-cluster",
 		Short: "Highly available Pyro: a replicated name server, object groups, and calls that survive failures",
@@ -70,11 +71,15 @@ See it work with "pyro-cluster dev".
 
 Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, or no quorum;
 4 no such name, group or node; 5 refused; 6 damaged data; 7 another process runs this node.`,
-		Version:       currentVersion().String(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          subcommandArgs,
-		RunE:          showHelp,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if printVersion {
+				return g.printVersion(cmd, args)
+			}
+			return showHelp(cmd, args)
+		},
 	}
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError(err, seeHelp(cmd)) })
 	flags := root.PersistentFlags()
@@ -88,8 +93,7 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	root.SetHelpCommand(newHelp(root))
 	root.SetHelpFunc(h.printHelp)
 	root.SetUsageFunc(h.printUsage)
-	root.Flags().Bool("version", false, "print the version") // cobra's own would take -v
-	root.SetVersionTemplate("{{.Version}}\n")
+	root.Flags().BoolVar(&printVersion, "version", false, "print the version")
 	settingsLoader{g}.install(root)
 	completer{g}.addCompletion(root)
 	return root

@@ -268,7 +268,7 @@ func TestVersion(t *testing.T) {
 	if got := must(t, "version"); !strings.HasPrefix(got, "pyro-cluster "+programVersion()+" go1.") {
 		t.Errorf("version: got %q", got)
 	}
-	if got, want := must(t, "--version"), must(t, "version"); got != want {
+	if got, want := must(t, "--version", "-o", "json"), must(t, "version", "-o", "json"); got != want {
 		t.Errorf("--version: got %q, want %q", got, want)
 	}
 	if got := must(t, "version", "-o", "json"); !strings.Contains(got, `"version": `) {

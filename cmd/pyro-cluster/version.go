@@ -25,30 +25,24 @@ func programVersion() string {
 	return "(devel)"
 }
 
-// versionInfo is what "version" and --version print.
-type versionInfo struct {
-	Version  string `json:"version"`
-	Go       string `json:"go"`
-	Platform string `json:"platform"`
-}
-
-func currentVersion() versionInfo {
-	return versionInfo{programVersion(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
-}
-
-func (v versionInfo) String() string {
-	return fmt.Sprintf("pyro-cluster %s %s %s", v.Version, v.Go, v.Platform)
-}
-
 func newVersion(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version",
 		Example: "  pyro-cluster version\n  pyro-cluster version -o json",
 		Args:    exactly(),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			v := currentVersion()
-			return g.print(cmd.OutOrStdout(), v, func(w io.Writer) { fmt.Fprintln(w, v) })
-		},
+		RunE:    g.printVersion,
 	}
+}
+
+// printVersion is both "version" and --version.
+func (g *globals) printVersion(cmd *cobra.Command, _ []string) error {
+	v := struct {
+		Version  string `json:"version"`
+		Go       string `json:"go"`
+		Platform string `json:"platform"`
+	}{programVersion(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+	return g.print(cmd.OutOrStdout(), v, func(w io.Writer) {
+		fmt.Fprintf(w, "pyro-cluster %s %s %s\n", v.Version, v.Go, v.Platform)
+	})
 }
