@@ -13,7 +13,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
-	"github.com/pyro-cluster/pyro-cluster/internal/memory"
 )
 
 func main() {
@@ -24,7 +23,6 @@ func main() {
 	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, restore) })
 	// Commands print text from other users and servers, which must not control the terminal.
 	stdout, stderr := escape.Terminal(os.Stdout), outlet.Start(escape.Terminal(os.Stderr))
-	memory.SpareCollector()
 	code := printError(stderr, run(ctx, systemEnvironment(), os.Args[1:], os.Stdin, stdout, stderr))
 	stderr.Close()
 	os.Exit(code)
