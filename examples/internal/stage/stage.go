@@ -230,9 +230,13 @@ func (p *Program) launch() (*spawn.Process, error) {
 	return spawn.Start(p.Name, cmd)
 }
 
-// KillLeader kills the node that leads.
+// KillLeader kills the node that leads. It waits for the end of an election.
 func (s *Stage) KillLeader(ctx context.Context) error {
 	leader, err := s.Leader(ctx)
+	for err != nil && ctx.Err() == nil {
+		time.Sleep(50 * time.Millisecond)
+		leader, err = s.Leader(ctx)
+	}
 	if err != nil {
 		return err
 	}
