@@ -8,7 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
+	"net/http"
+
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/server"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
@@ -30,20 +31,20 @@ func TestTopSendsCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 	serveUntilEnd(t, replica)
-	must(t, as("ns", "register", "merger", uri.String())...)
+	must(t, as("ns", "register", "http.merger", uri.String())...)
 
 	// top shows only what is called between two scrapes.
-	routed := node.Server().URI()
-	routed.Object = "merger"
-	p := core.NewProxy(routed, core.ProxyOptions{Handshake: secretOf("joe")})
-	defer p.Close()
+	url := "http://" + secretOf("joe") + "@" + node.HTTPAddr() + "/pyro/http.merger/who"
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	ctx, stop := context.WithCancel(t.Context())
 	var calling sync.WaitGroup
 	defer calling.Wait()
 	defer stop()
 	calling.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
-			p.Call(ctx, "who", nil) // failed calls are counted too
+			if r, err := client.Get(url); err == nil {
+				r.Body.Close()
+			}
 		}
 	})
 	eventually(t, "top with the routed name", "", func() string {

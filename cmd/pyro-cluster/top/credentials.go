@@ -13,13 +13,14 @@ import (
 type authenticated struct {
 	*http.Transport
 	secret string // empty if there is none
+	useTLS bool   // not derived from TLSClientConfig, which the Transport sets at its first request
 }
 
 // newAuthenticated returns nil if opts has no credentials.
 func newAuthenticated(opts core.ProxyOptions) *authenticated {
 	a := &authenticated{Transport: &http.Transport{}, secret: auth.SecretOf(opts.Handshake)} // no HTTP proxy, which would see the secret
 	if opts.TLSSource != nil {
-		a.TLSClientConfig = opts.TLSSource()
+		a.TLSClientConfig, a.useTLS = opts.TLSSource(), true
 	} else if a.secret == "" {
 		return nil
 	}
@@ -29,7 +30,7 @@ func newAuthenticated(opts core.ProxyOptions) *authenticated {
 // RoundTrip implements http.RoundTripper.
 func (a *authenticated) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if a.TLSClientConfig != nil {
+	if a.useTLS {
 		r.URL.Scheme = "https"
 	}
 	if a.secret != "" {
