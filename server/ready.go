@@ -33,8 +33,9 @@ const (
 	StateStopping State = "stopping"
 )
 
-// Ready waits until the node is ready, in the sense of its /readyz health check: it knows a leader,
-// and has applied what that had committed.  It may be called before [Node.Run] has started.
+// Ready waits until the node passes its /readyz health check and has published its address: it knows a
+// leader, has applied what that had committed, and appears in the cluster's list of nodes.  It may be
+// called before [Node.Run] has started.
 //
 // If ctx ends first, the error wraps ctx's cause and says why the node is not ready.  If the node
 // stops first, it wraps [ErrStopped] and the error of Run.
@@ -43,7 +44,10 @@ func (n *Node) Ready(ctx context.Context) error {
 	for {
 		err := n.checkReady(ctx)
 		if err == nil {
-			return nil
+			if self, _ := n.raft.Load().LocalView().Node(n.ID()); self.PyroAddress == n.Addr() {
+				return nil
+			}
+			err = errors.New("it has not published its address yet")
 		}
 		if reason == nil || ctx.Err() == nil { // else err says only that ctx has ended
 			reason = err

@@ -85,7 +85,8 @@ func Start(t testing.TB, n int, configure ...func(i int, cfg *server.Config)) *C
 	for _, node := range c.nodes {
 		node.start()
 	}
-	c.waitReady()
+	c.waitReady() // each node has published its address
+	c.waitReady() // each node has applied those of the others
 	return c
 }
 
