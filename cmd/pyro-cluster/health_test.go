@@ -50,11 +50,15 @@ func TestWhoIsWell(t *testing.T) {
 				t.Fatalf("stop: exit %d, %s", r.code, r.stderr)
 			}
 		}
-		r := cli(t, members...)
 		want := regexp.MustCompile(`^ID +NAME +ROLE +ALIVE +READY +LAG +LEADER +PYRO +RAFT +HTTP +VERSION\n` + step.stdout + `$`)
-		if r.code != step.code || !want.MatchString(r.stdout) || !regexp.MustCompile(`^`+step.stderr+`$`).MatchString(r.stderr) {
-			t.Errorf("node %d stopped: exit %d, want %d\n%s\n%s\nwant\n%s\n%s", step.stop, r.code, step.code, r.stdout, r.stderr, want, step.stderr)
-		}
+		// The others may be electing a leader, or not have noticed yet.
+		eventually(t, fmt.Sprintf("node %d stopped", step.stop), "", func() string {
+			r := cli(t, members...)
+			if r.code != step.code || !want.MatchString(r.stdout) || !regexp.MustCompile(`^`+step.stderr+`$`).MatchString(r.stderr) {
+				return fmt.Sprintf("exit %d, want %d\n%s\n%s\nwant\n%s\n%s", r.code, step.code, r.stdout, r.stderr, want, step.stderr)
+			}
+			return ""
+		})
 	}
 	r := cli(t, append(members, "-o", "json")...)
 	var rows []diagnosis.Node

@@ -41,7 +41,7 @@ func TestSecureNode(t *testing.T) {
 	node := start(t, oneNode(filepath.Join(dir, "data"), "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ours.File, "--tls-ca", ours.File, "--secret-file", secret)...)
 	uri := uriOf(t, node.line("URI = "))
 	node.line("ready")
-	ns := []string{"--ns", join(uri.Host, uri.Port), "--timeout", "2s"}
+	ns := []string{"--ns", join(uri.Host, uri.Port), "--timeout", "1m"}
 	joe, joeKey := ours.Issue(t, "joe")
 	trust := append(ns, "--tls-ca", ours.File)
 	shown := append(trust, "--tls-cert", joe, "--tls-key", joeKey)

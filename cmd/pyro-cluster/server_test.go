@@ -423,6 +423,7 @@ func TestLogStore(t *testing.T) {
 			must(t, "ns", "register", "bank", "PYRO:bank@localhost:7000", "--ns", ns)
 		}
 		must(t, "ns", "lookup", "bank", "--ns", ns)
+		publishedNodes(t, ns, 1)
 		if !strings.Contains(must(t, "cluster", "members", "-o", "json", "--ns", ns), `"log_store": "`+step.want+`"`) {
 			t.Errorf("--log-store %q: cluster members does not show %s", step.flag, step.want)
 		}
