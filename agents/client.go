@@ -23,20 +23,28 @@ type Client struct {
 	ProxyFor func(host python.URI) (core.ProxyOptions, error)
 }
 
+// leaseWait is how long [Client.Send] retries at a host that has no lease.
+const leaseWait = 5 * time.Second
+
 // Send sends a signed module ([Sign]) to a host, with a state that may be nil, and returns the id
 // of the agent.  If id is empty, the host generates one.
 func (c Client) Send(ctx context.Context, host string, module []byte, state any, id string) (string, error) {
-	e, err := c.Names.Lookup(ctx, host)
-	if err != nil {
-		return "", err
+	for began := time.Now(); ; {
+		e, err := c.Names.Lookup(ctx, host)
+		if err != nil {
+			return "", err
+		}
+		p, err := c.proxy(e.URI)
+		if err != nil {
+			return "", err
+		}
+		err = p.Call(ctx, "send", &id, module, state, id)
+		_ = p.Close() // always nil
+		// The name of a host is visible a moment before the host knows that it has its lease.
+		if !errors.Is(err, python.NamingError) || time.Since(began) > leaseWait || !deadline.Sleep(ctx, pollInterval) {
+			return id, err
+		}
 	}
-	p, err := c.proxy(e.URI)
-	if err != nil {
-		return "", err
-	}
-	defer p.Close()
-	err = p.Call(ctx, "send", &id, module, state, id)
-	return id, err
 }
 
 func (c Client) proxy(host python.URI) (p *core.Proxy, err error) {
