@@ -26,7 +26,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/memory"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
 )
 
@@ -90,9 +89,6 @@ func runPeer(ctx context.Context, args []string, stdout io.Writer) error {
 	s, err := systemsNamed(args[0])
 	if err != nil {
 		return fmt.Errorf("peer: %w", err)
-	}
-	if s[0].name == oursTuned {
-		memory.SpareCollector() // as the program pyro-cluster does
 	}
 	return peer.Main(ctx, s[0].peer, args[1:], stdout)
 }
