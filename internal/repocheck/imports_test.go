@@ -27,11 +27,12 @@ var layerRules = []layerRule{
 	{"the name server sees its store through an interface", "naming/...", "...", "naming/... core/... failover fsm internal/..."},
 	{"events need no name server, and see their store through an interface", "events/...", "...", "events/... core/... failover fsm internal/..."},
 	{"what is built on the clients knows no node", "acl/... agents/... console/... gateway/... loadtest/... metrics replica/... tracing/...", "cluster/... metrics/node", ""},
+	{"only the command line, tests and examples assemble a node", "acl/... agents/... cluster/... console/... gateway/... loadtest/... metrics/... replica/... tracing/...", "server/...", ""},
 	{"the guest library is compiled into every agent", "agents/agent", "...", ""},
 	{"the ledger judges the product, and shares no code with it", "loadtest/ledger", "...", ""},
 	{"nothing imports the command line", "...", "cmd/...", ""},
 	{"the product does not depend on its examples", "...", "examples/...", ""},
-	{"only tests and tools use the test suites and the release tools", "acl/... agents/... cluster/... cmd/... console/... core/... events/... failover/... gateway/... loadtest/... metrics/... naming/... replica/... tracing/...", "internal/e2e/... internal/release/...", ""},
+	{"only tests and tools use the test suites and the release tools", "acl/... agents/... cluster/... cmd/... console/... core/... events/... failover/... gateway/... loadtest/... metrics/... naming/... replica/... server/... tracing/...", "internal/e2e/... internal/release/...", ""},
 }
 
 // forbids reports whether the rule forbids an import.  Imports within one pattern of notTo, as from
@@ -60,7 +61,9 @@ var foreign = map[string][]string{
 	"cluster":  {"github.com/prometheus/"},
 	"metrics":  {"github.com/hashicorp/", "go.etcd.io/"},
 	// Programs choose how spans are exported, and ours does it without gRPC, which has 7 MB.
-	"tracing":          {"github.com/hashicorp/", "github.com/prometheus/", "go.opentelemetry.io/otel/sdk", "go.opentelemetry.io/proto", "google.golang.org/"},
+	"tracing": {"github.com/hashicorp/", "github.com/prometheus/", "go.opentelemetry.io/otel/sdk", "go.opentelemetry.io/proto", "google.golang.org/"},
+	// A library parses no flags, and registers nothing with http.DefaultServeMux.
+	"server":           {"github.com/spf13/", "net/http/pprof", "google.golang.org/grpc"},
 	"cmd/pyro-cluster": {"google.golang.org/grpc"},
 }
 
