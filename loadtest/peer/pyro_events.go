@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 )
 
 const (
@@ -22,8 +23,8 @@ func serveEvents(ctx context.Context, ln net.Listener) error {
 	if err != nil {
 		return err
 	}
-	broker := events.NewBroker(events.BrokerOptions{})
-	if _, err := d.Register(events.ObjectID, broker.Servant(), expose.Options{}); err != nil {
+	eventBroker := broker.New(broker.Options{})
+	if _, err := d.Register(events.ObjectID, eventBroker.Servant(), expose.Options{}); err != nil {
 		d.Close()
 		return err
 	}
@@ -31,7 +32,7 @@ func serveEvents(ctx context.Context, ln net.Listener) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	running.Go(func() { broker.Run(ctx, events.NewStandalone(broker.Changes)) })
+	running.Go(func() { eventBroker.Run(ctx, broker.NewStandalone(eventBroker.Changes)) })
 	return d.Serve(ctx)
 }
 
