@@ -70,7 +70,7 @@ var (
 	grouping   = regexp.MustCompile(`\b(by|without|on|ignoring|group_left|group_right)\s*\(([^)]*)\)`)
 	identifier = regexp.MustCompile(`\b[a-zA-Z_:][a-zA-Z0-9_:]*`)
 	functions  = map[string]bool{"sum": true, "max": true, "min": true, "avg": true, "count": true, "rate": true, "increase": true,
-		"histogram_quantile": true, "time": true, "scalar": true, "floor": true, "predict_linear": true}
+		"histogram_quantile": true, "time": true, "scalar": true, "floor": true, "predict_linear": true, "absent": true}
 )
 
 // find returns the metric that a name in an expression stands for; "up" is Prometheus' own.
