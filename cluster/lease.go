@@ -21,7 +21,7 @@ func (t *term) renew(ctx context.Context, v voucher, ids []string) (gone []strin
 	return gone, nil
 }
 
-// Renew implements naming.Store.  It renews leases, so that each lasts for at least its TTL from
+// Renew implements nameserver.Store.  It renews leases, so that each lasts for at least its TTL from
 // now on.  It returns the ids of those that have expired or never existed.
 //
 // The errors are those of [Node.View].  After an error the leases may or may not have been renewed.
@@ -64,7 +64,7 @@ func (t *term) timeLeft(ctx context.Context, id string) ([]byte, error) {
 	return binary.AppendUvarint(nil, uint64(t.leases.Left(id))), err
 }
 
-// TimeLeft implements naming.Store.  It asks the leader how long a lease lasts if nobody renews it.
+// TimeLeft implements nameserver.Store.  It asks the leader how long a lease lasts if nobody renews it.
 // It returns 0 if the lease has ended or never was.
 //
 // The errors are those of [Node.Renew], and [errors.ErrUnsupported] if the leader runs a version

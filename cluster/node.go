@@ -510,7 +510,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	return n.Close()
 }
 
-// Apply implements naming.Store.  It runs a command at most once, wherever the leader is and even
+// Apply implements nameserver.Store.  It runs a command at most once, wherever the leader is and even
 // across a change of leader, and returns the result when a quorum has it on disk.  It retries until
 // ctx ends, or for 10 s if ctx has no deadline.  It may check ctx only after 50 ms, so a command
 // whose ctx has ended by then may still run.  A command without a session (its idempotency key)

@@ -20,7 +20,7 @@ import (
 // The error of those with a context is [ErrNoLeader] or [ErrStopped], with ctx's cause.  Without a
 // deadline they wait 10 s.
 
-// View implements naming.Store with a linearizable read (Raft thesis, section 6.4).  On any node
+// View implements nameserver.Store with a linearizable read (Raft thesis, section 6.4).  On any node
 // the state has every change that was acknowledged before the call.  A read costs one round of
 // messages, which all reads that wait at the time share.
 func (n *Node) View(ctx context.Context) (*fsm.View, error) {
