@@ -205,7 +205,7 @@ lint: venv ## formatting, vet, staticcheck; ruff, mypy
 	.venv/bin/mypy
 
 .PHONY: test-kube
-test-kube: image ## the story on the Kubernetes of KUBECONFIG, see docs/kubernetes-story.md (STORY='-out story', IMAGE_LOAD=...)
+test-kube: image ## the story on the Kubernetes of KUBECONFIG, see CONTRIBUTING.md (STORY='-out story', IMAGE_LOAD=...)
 	@go build -o bin/story ./deploy/k8s/story
 	bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' $(STORY)
 

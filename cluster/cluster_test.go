@@ -204,8 +204,6 @@ func TestThreeNodesServe(t *testing.T) {
 
 // Raft itself would wait for an hour before it elects somebody: restarted nodes do not wait for
 // that.
-//
-// spec: H1
 func TestRestartOfAll(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 3)
@@ -268,7 +266,6 @@ func TestRestartWithOtherAddresses(t *testing.T) {
 	})
 }
 
-// spec: H2
 func TestLeaderKilledUnderWrites(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 3)
@@ -419,7 +416,6 @@ func TestPrepareSeesExactState(t *testing.T) {
 	}
 }
 
-// spec: H2
 func TestMinorityRefuses(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 3)

@@ -38,7 +38,6 @@ func (k *taker) Sum(b *Blob) (sum int, err error) {
 
 func (k *taker) Plain(n int) int { return n }
 
-// spec: S5
 func TestBlob(t *testing.T) {
 	t.Parallel()
 	for _, serializer := range []string{"msgpack", "serpent", "marshal", "json", "xml"} {

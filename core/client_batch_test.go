@@ -25,7 +25,6 @@ func collected(ctx context.Context, b *Batch) (results []any, err error) {
 	return results, err
 }
 
-// spec: C7
 func TestClientBatch(t *testing.T) {
 	t.Parallel()
 	for _, serializer := range []string{"", "serpent", "marshal", "json", "msgpack"} {

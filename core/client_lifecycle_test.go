@@ -36,7 +36,6 @@ func (m *moving) Resolve(context.Context, python.URI) (python.URI, error) {
 // modes are the ways in which a proxy speaks with a daemon of this project.
 var modes = map[string]ProxyOptions{"many calls at once": {}, "one call at a time": {Plain: true}}
 
-// spec: C10 C11 A2
 func TestBindAndRelease(t *testing.T) {
 	t.Parallel()
 	for name, opts := range modes {
@@ -143,7 +142,6 @@ func (c *noticedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// spec: C9
 func TestReconnect(t *testing.T) {
 	t.Parallel()
 	for name, opts := range modes {
@@ -201,7 +199,6 @@ func TestReconnect(t *testing.T) {
 	}
 }
 
-// spec: C11 C14
 func TestProxyOfState(t *testing.T) {
 	t.Parallel()
 	handshakes := make(chan any, 10)
@@ -260,7 +257,6 @@ func TestProxyOfState(t *testing.T) {
 	}
 }
 
-// spec: C18
 func TestRaw(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string]ProxyOptions{"json": {Serializer: "json"}, "msgpack": {}, "plain": {Plain: true}} {
@@ -286,7 +282,6 @@ func TestRaw(t *testing.T) {
 	}
 }
 
-// spec: R6 C13
 func TestTransportErrorClasses(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -365,7 +360,6 @@ func answerRequests(t *testing.T, c *rawClient) {
 	}
 }
 
-// spec: O19
 func TestProxyOnConn(t *testing.T) {
 	t.Parallel()
 	for _, serializer := range []string{"", "msgpack", "json"} {

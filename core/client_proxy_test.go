@@ -74,8 +74,6 @@ func proxyFor(t testing.TB, uri python.URI, opts ProxyOptions) *Proxy {
 }
 
 // TestScriptedReplies is the table of what a proxy does with what servers send.
-//
-// spec: C13 R6
 func TestScriptedReplies(t *testing.T) {
 	t.Parallel()
 	exception := func(class python.ExceptionClass, text string, traceback ...string) any {
@@ -200,7 +198,6 @@ func TestScriptedReplies(t *testing.T) {
 	}
 }
 
-// spec: C5 C16
 func TestHandshakeFailures(t *testing.T) {
 	t.Parallel()
 	answer := func(typ uint8, serializer uint8, v any) func(c *rawClient) {
@@ -372,8 +369,6 @@ type resolverFunc func(python.URI) (python.URI, error)
 func (f resolverFunc) Resolve(_ context.Context, u python.URI) (python.URI, error) { return f(u) }
 
 // TestResolveAtEveryConnect moves the object.
-//
-// spec: A2
 func TestResolveAtEveryConnect(t *testing.T) {
 	t.Parallel()
 	_, d1, _ := serveAccount(t, DaemonOptions{}, ProxyOptions{})
@@ -394,8 +389,6 @@ func TestResolveAtEveryConnect(t *testing.T) {
 
 // TestRestartIsInvisible stops a server between calls, whose connections the proxies keep, and
 // starts another one at its address.
-//
-// spec: C9 O15
 func TestRestartIsInvisible(t *testing.T) {
 	t.Parallel()
 	uri := python.URI{Protocol: "PYRO", Object: "account", Host: "127.0.0.1"}
@@ -464,8 +457,6 @@ func TestStaleWithoutPeek(t *testing.T) {
 
 // TestMethodIsNoLongerOneway has a server that is replaced, behind a connection that nobody can
 // look at, by one whose method answers.
-//
-// spec: C6
 func TestMethodIsNoLongerOneway(t *testing.T) {
 	t.Parallel()
 	var connects atomic.Int32
@@ -517,7 +508,6 @@ func (c *plainConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// spec: C13
 func TestContextEndsCall(t *testing.T) {
 	t.Parallel()
 	a, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{Plain: true})
@@ -696,7 +686,6 @@ func TestConnectTimeout(t *testing.T) {
 	})
 }
 
-// spec: C11
 func TestProxyClose(t *testing.T) {
 	t.Parallel()
 	a, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})
@@ -713,7 +702,6 @@ func TestProxyClose(t *testing.T) {
 	}
 }
 
-// spec: C12
 func TestConcurrentCalls(t *testing.T) {
 	t.Parallel()
 	a, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{Plain: true, MaxIdle: 3})
@@ -832,7 +820,6 @@ func TestSequenceWraps(t *testing.T) {
 	}
 }
 
-// spec: C4 C5
 func TestLocalChecks(t *testing.T) {
 	t.Parallel()
 	a, d, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})
@@ -891,7 +878,6 @@ func isLocal(err error, executed bool) bool {
 	return ok && e.Executed == executed
 }
 
-// spec: C5
 func TestMetadata(t *testing.T) {
 	t.Parallel()
 	_, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})
@@ -918,7 +904,6 @@ func TestMetadata(t *testing.T) {
 	}
 }
 
-// spec: S8 S9 S10 O17
 func TestCallContext(t *testing.T) {
 	t.Parallel()
 	_, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{Serializer: "json"})
@@ -949,7 +934,6 @@ func TestCallContext(t *testing.T) {
 	AnnotateReply(t.Context(), "TEST", nil)
 }
 
-// spec: S9
 func TestReplyAnnotations(t *testing.T) {
 	t.Parallel()
 	_, d, _ := serveAccount(t, DaemonOptions{}, ProxyOptions{})
@@ -1015,7 +999,6 @@ func streamServer(t testing.TB, called chan<- string) python.URI {
 	})
 }
 
-// spec: S1
 func TestStream(t *testing.T) {
 	t.Parallel()
 	called := make(chan string, 100)
@@ -1236,8 +1219,6 @@ func selfSigned(t testing.TB) (tls.Certificate, *x509.CertPool) {
 }
 
 // TestAllSerializers makes a call and reads an attribute in each.
-//
-// spec: C17 Z1
 func TestAllSerializers(t *testing.T) {
 	t.Parallel()
 	_, d, _ := serveAccount(t, DaemonOptions{}, ProxyOptions{})
@@ -1262,8 +1243,6 @@ func TestAllSerializers(t *testing.T) {
 }
 
 // TestProxyAsValue sends a proxy, which arrives as what it knew.
-//
-// spec: C11 Z6
 func TestProxyAsValue(t *testing.T) {
 	t.Parallel()
 	_, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})

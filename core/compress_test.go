@@ -13,7 +13,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// spec: Z2
 func TestCompressMessage(t *testing.T) {
 	t.Parallel()
 	random := make([]byte, 1000)
@@ -59,8 +58,6 @@ func (o *sizeObserver) ObserveCall(x Observation) {
 }
 
 // TestCompressedCalls counts what the requests and replies of calls take.
-//
-// spec: Z2
 func TestCompressedCalls(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("text ", 1000)
@@ -92,8 +89,6 @@ func (c *byteCounter) ObserveCall(o Observation)          { c.last = o }
 
 // TestCompressedWays makes calls whose messages are compressed by none, one or both sides, on all
 // ways that messages take.
-//
-// spec: Z2
 func TestCompressedWays(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("text ", 200)

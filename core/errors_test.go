@@ -11,8 +11,6 @@ import (
 )
 
 // TestExceptionHierarchy is Pyro5's errors.py.
-//
-// spec: R1 R6
 func TestExceptionHierarchy(t *testing.T) {
 	t.Parallel()
 	above := map[python.ExceptionClass][]python.ExceptionClass{

@@ -61,7 +61,6 @@ func newVault() *vault {
 	return v
 }
 
-// spec: O1 C3
 func TestFieldsAreAskedFor(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -123,8 +122,6 @@ func errorText(err error) string {
 }
 
 // The lock of an object is held until the value of its field has been encoded.
-//
-// spec: C3
 func TestFieldsAreLocked(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -152,8 +149,6 @@ func TestFieldsAreLocked(t *testing.T) {
 }
 
 // The fields of an object can be read and set while its methods change them.
-//
-// spec: C3
 func TestFieldsWhileMethodsRun(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -190,8 +185,6 @@ func TestFieldsWhileMethodsRun(t *testing.T) {
 }
 
 // The methods of a batch take the lock themselves, whatever the message says that they are.
-//
-// spec: C3
 func TestBatchCalledAttribute(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -236,7 +229,6 @@ func (textual) Close() error                     { return nil }
 func (textual) Read(n int) string                { return "" }
 func (textual) Items() iter.Seq[int]             { return nil }
 
-// spec: O1
 func TestMethodsForCallers(t *testing.T) {
 	t.Parallel()
 	made := func(like any) *expose.Factory {

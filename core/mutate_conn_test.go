@@ -70,8 +70,6 @@ func recordCalls(t *testing.T, uri python.URI, opts ProxyOptions) []byte {
 
 // TestMutatedConnections sends a daemon what proxies sent, spoilt: some 14,000 messages.  It
 // answers the next client as if nothing had been.
-//
-// spec: Z1
 func TestMutatedConnections(t *testing.T) {
 	t.Parallel()
 	connections := tier.Samples(2000)

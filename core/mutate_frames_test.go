@@ -60,8 +60,6 @@ func TestMutatedFrames(t *testing.T) {
 }
 
 // TestInflatedSize checks that the limit on a message holds for its inflated payload, to the byte.
-//
-// spec: Z2 Z4
 func TestInflatedSize(t *testing.T) {
 	const size = 1000
 	var z bytes.Buffer

@@ -54,7 +54,6 @@ func (*regBank) All(accounts []callAccount, by map[string]*callAccount) map[stri
 	return map[string][]callAccount{"all": append(accounts, *by["x"])}
 }
 
-// spec: Z5 R2 R3 R6
 func TestRegisteredTypesInCalls(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})

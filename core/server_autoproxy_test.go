@@ -67,7 +67,6 @@ func nameOf(t *testing.T, v any) string {
 	return name
 }
 
-// spec: O23
 func TestAutoproxyResults(t *testing.T) {
 	t.Parallel()
 	d, _ := nodesOn(t, "a", "b")
@@ -114,8 +113,6 @@ func TestAutoproxyUnregistered(t *testing.T) {
 
 // A method's own daemon, or that of the options, makes proxies of arguments; the callee calls back,
 // in a circle if need be.
-//
-// spec: S6 S7
 func TestAutoproxyArguments(t *testing.T) {
 	t.Parallel()
 

@@ -221,8 +221,6 @@ func serveUnix(t testing.TB, opts DaemonOptions) *Daemon {
 
 // TestSlowClients are clients that take their time, or stop in the midst: each is ended in time,
 // however it spreads its bytes.
-//
-// spec: X7
 func TestSlowClients(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")

@@ -36,8 +36,6 @@ func fileLimit(t *testing.T) int {
 // TestIdleConnections holds 10,000 of them, or as many as there may be open files: each takes one
 // or two goroutines and a bounded amount of memory, and a client that makes calls notices nothing.
 // It has no t.Parallel: it measures memory.
-//
-// spec: X1 X7
 func TestIdleConnections(t *testing.T) {
 	tier.Long(t)
 	hello := func(a Annotations) []byte {
@@ -151,8 +149,6 @@ func connectIdle(t *testing.T, d *Daemon, hello []byte) net.Conn {
 }
 
 // TestKeepAlive: both ends find out when the other one's machine is gone.
-//
-// spec: X8
 func TestKeepAlive(t *testing.T) {
 	t.Parallel()
 	_, d, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})

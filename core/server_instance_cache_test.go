@@ -49,8 +49,6 @@ func (c *closable) register(t *testing.T, d *Daemon, mode expose.InstanceMode, o
 }
 
 // An instance is not closed while it serves, whoever gives it up.
-//
-// spec: O6
 func TestInstanceClosesAfterCalls(t *testing.T) {
 	t.Parallel()
 	t.Run("oneway call of a session that has ended", func(t *testing.T) {
@@ -168,8 +166,6 @@ func TestAutoproxyTwoIDs(t *testing.T) {
 }
 
 // Objects are proxies wherever they are in a result, or in an exception.
-//
-// spec: O23
 func TestAutoproxyNested(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{AcceptXML: true})
@@ -210,8 +206,6 @@ func TestAutoproxyNested(t *testing.T) {
 }
 
 // CallFailed hears of calls in batches and of iterators, and not of the ends of streams.
-//
-// spec: O21
 func TestCallFailed(t *testing.T) {
 	t.Parallel()
 	failed := make(chan error, 10)

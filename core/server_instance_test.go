@@ -39,7 +39,6 @@ func countedFactory(mode expose.InstanceMode) (*expose.Factory, <-chan int64) {
 	}}, closed
 }
 
-// spec: O6
 func TestInstanceModes(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -121,7 +120,6 @@ func TestInstancesAtOnce(t *testing.T) {
 	wg.Wait()
 }
 
-// spec: O7
 func TestFactoryErrors(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -182,7 +180,6 @@ func factoryOf(v any) func(context.Context) (any, error) {
 	return func(context.Context) (any, error) { return v, nil }
 }
 
-// spec: O3
 func TestForce(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -225,7 +222,6 @@ func (r *resource) Close() error {
 	return nil
 }
 
-// spec: O22
 func TestTrack(t *testing.T) {
 	t.Parallel()
 	kept, given := &resource{make(chan struct{})}, &resource{make(chan struct{})}
@@ -259,7 +255,6 @@ func TestTrack(t *testing.T) {
 	Untrack(t.Context(), outside)
 }
 
-// spec: O9
 func TestIdleObject(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -311,7 +306,6 @@ func TestIdleObject(t *testing.T) {
 	})
 }
 
-// spec: O21
 func TestHooks(t *testing.T) {
 	t.Parallel()
 	gone := make(chan ClientInfo, 1)
@@ -378,7 +372,6 @@ func TestHooks(t *testing.T) {
 	}
 }
 
-// spec: O19
 func TestServeConn(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})

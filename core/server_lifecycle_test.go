@@ -27,7 +27,6 @@ func start(f func() error) <-chan error {
 	return done
 }
 
-// spec: O20
 func TestShutdown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -168,7 +167,6 @@ func TestCloseEndsMethods(t *testing.T) {
 	within(t, d.served) // both methods have seen their contexts end
 }
 
-// spec: O18
 func TestServe(t *testing.T) {
 	t.Parallel()
 	t.Run("ends with its context", func(t *testing.T) {
@@ -251,7 +249,6 @@ func (m *meter) Enter() {
 	m.now.Add(-1)
 }
 
-// spec: O8
 func TestSerial(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -284,8 +281,6 @@ func TestSerial(t *testing.T) {
 }
 
 // TestCircularCalls goes from A to B and back to A.
-//
-// spec: S7
 func TestCircularCalls(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -342,8 +337,6 @@ func TestCircularCalls(t *testing.T) {
 }
 
 // TestDaemonObject calls what every daemon offers, as proxies do.
-//
-// spec: A6 O11
 func TestDaemonObject(t *testing.T) {
 	t.Parallel()
 	_, d, _ := serveAccount(t, DaemonOptions{}, ProxyOptions{})
@@ -384,7 +377,6 @@ func TestDaemonObject(t *testing.T) {
 	}
 }
 
-// spec: A5 A6 O3 O5
 func TestRegister(t *testing.T) {
 	t.Parallel()
 	d, err := Listen("127.0.0.1:0", DaemonOptions{Advertise: "bank.example:7"})
@@ -408,7 +400,6 @@ func TestRegister(t *testing.T) {
 	}
 }
 
-// spec: O12 O14 X5
 func TestAdvertise(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -454,7 +445,6 @@ func TestAdvertise(t *testing.T) {
 	}
 }
 
-// spec: O13
 func TestUnixSocket(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
@@ -518,8 +508,6 @@ func (r logRecords) WithAttrs([]slog.Attr) slog.Handler { return r }
 func (r logRecords) WithGroup(string) slog.Handler      { return r }
 
 // TestPanicTraceback shows where a method panicked.
-//
-// spec: R3
 func TestPanicTraceback(t *testing.T) {
 	t.Parallel()
 	_, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})

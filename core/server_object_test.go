@@ -124,7 +124,6 @@ func (streaming) Feed(c chan int)             {}
 func (channels) Items() <-chan int            { return nil }
 func (*fieldAndMethod) Size_() int            { return 0 }
 
-// spec: O1
 func TestRegisterRefuses(t *testing.T) {
 	t.Parallel()
 	nothing := func(context.Context, []any) (any, error) { return nil, nil }

@@ -297,8 +297,6 @@ func TestConnectOK(t *testing.T) {
 }
 
 // TestReactions is the table of what a daemon does to messages after the handshake.
-//
-// spec: O1 R5
 func TestReactions(t *testing.T) {
 	t.Parallel()
 	account, d, _ := serveAccount(t, DaemonOptions{MaxMessageBytes: 1000}, ProxyOptions{})
@@ -556,8 +554,6 @@ func TestBatch(t *testing.T) {
 }
 
 // TestMaxConnections: clients beyond the limit are refused in Pyro's words.
-//
-// spec: X1 O16
 func TestMaxConnections(t *testing.T) {
 	t.Parallel()
 	_, d, _ := serveAccount(t, DaemonOptions{MaxConnections: 2}, ProxyOptions{})
@@ -626,8 +622,6 @@ func TestIdleTimeout(t *testing.T) {
 }
 
 // TestValidateHandshake has both sides judge the other one's part of the handshake.
-//
-// spec: X2 C16
 func TestValidateHandshake(t *testing.T) {
 	t.Parallel()
 	validate := func(ctx context.Context, handshake any) (any, error) {

@@ -43,8 +43,6 @@ func (s *stopper) Close() error { s.shutdown(); return nil }
 
 // Whatever the daemon runs can shut it down: Shutdown does not wait for its caller, whose reply is
 // sent, and Serve returns.
-//
-// spec: O12
 func TestShutdownFromInside(t *testing.T) {
 	t.Parallel()
 	call := func(method string) func(*testing.T, *Proxy) {

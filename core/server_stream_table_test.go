@@ -94,8 +94,6 @@ func (c *rawClient) open(method string) string {
 
 // A stream ends when its client has gone, though an item is waited for and with it the goroutine
 // that would see the end of the connection.
-//
-// spec: S2
 func TestItemStreamClientGone(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -209,7 +207,6 @@ func serveWaiter(t *testing.T, opts DaemonOptions, proxy ProxyOptions) (*waiter,
 	return w, d, proxyFor(t, uri, proxy)
 }
 
-// spec: S2
 func TestItemStreamSharedClientGone(t *testing.T) {
 	t.Parallel()
 	w, _, p := serveWaiter(t, DaemonOptions{StreamLinger: -1}, ProxyOptions{})

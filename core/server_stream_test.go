@@ -106,7 +106,6 @@ func read(t *testing.T, s *Stream) (items []any, err error) {
 	return items, nil
 }
 
-// spec: S1
 func TestItemStreams(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -177,8 +176,6 @@ func TestItemStreams(t *testing.T) {
 }
 
 // An attribute, and a Servant's method that does not say so beforehand, may be an iterator, too.
-//
-// spec: S1
 func TestItemStreamOfServant(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -215,8 +212,6 @@ func rawStream(t *testing.T, p *Proxy, method string, args ...any) *Stream {
 
 // A stream that is closed, by whichever connection, stops its iterator, and its context ends,
 // though a call runs it.
-//
-// spec: S1
 func TestItemStreamClose(t *testing.T) {
 	t.Parallel()
 	o := newStreamer()
@@ -321,7 +316,6 @@ func TestItemStreamConcurrent(t *testing.T) {
 	}
 }
 
-// spec: S2
 func TestItemStreamLimits(t *testing.T) {
 	t.Parallel()
 	register := func(opts DaemonOptions) (*streamer, *Proxy) {
@@ -363,7 +357,6 @@ func TestItemStreamLimits(t *testing.T) {
 	})
 }
 
-// spec: S4
 func TestItemStreamInBatch(t *testing.T) {
 	t.Parallel()
 	d := serve(t, DaemonOptions{})
@@ -441,8 +434,6 @@ func (c *rawClient) hasItem(id string) bool {
 
 // Streams end after their lifetime, and after they have lingered; another connection can go on with
 // one that lingers.
-//
-// spec: S2
 func TestItemStreamTimes(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

@@ -61,8 +61,6 @@ func serveWho(t *testing.T, opts DaemonOptions) (*Daemon, python.URI) {
 }
 
 // TestTLSPeers covers who may connect to whom, and what either side is told.
-//
-// spec: X4
 func TestTLSPeers(t *testing.T) {
 	t.Parallel()
 	ours, theirs := testcert.New(t, "ca"), testcert.New(t, "ca") // a client shows no certificate of an authority of another name
@@ -154,8 +152,6 @@ func equalValues(a, b any) bool {
 
 // TestPrincipal: who a validator says that the client is is known to its calls, and to those of
 // nobody else.
-//
-// spec: X2
 func TestPrincipal(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")
@@ -224,8 +220,6 @@ func must[T any](v T, err error) T {
 }
 
 // TestTLSFilesReload: a new certificate, and a new authority, hold from the next handshake on.
-//
-// spec: X4
 func TestTLSFilesReload(t *testing.T) {
 	t.Parallel()
 	first, second := testcert.New(t, "ca"), testcert.New(t, "ca")
@@ -363,8 +357,6 @@ func TestTLSFilesBroken(t *testing.T) {
 
 // TestTLSClients are clients that do not get as far as Pyro: they hold up nobody, and are hung up
 // on.
-//
-// spec: X4 X7
 func TestTLSClients(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")
@@ -410,8 +402,6 @@ func TestTLSClients(t *testing.T) {
 
 // TestTLSOptional has a daemon that asks for certificates take clients that do not use TLS; what it
 // refuses it goes on to refuse.
-//
-// spec: X4
 func TestTLSOptional(t *testing.T) {
 	t.Parallel()
 	ca, other := testcert.New(t, "ca"), testcert.New(t, "other")
@@ -462,8 +452,6 @@ func portOf(u python.URI) string {
 }
 
 // TestTLSRefusal: a daemon that is full says so by TLS, too.
-//
-// spec: X1
 func TestTLSRefusal(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")

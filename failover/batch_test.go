@@ -12,8 +12,6 @@ import (
 )
 
 // TestBatch sends batches to a replica that fails, and sees whether the other one gets them.
-//
-// spec: C7 C8
 func TestBatch(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

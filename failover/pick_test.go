@@ -27,7 +27,6 @@ func checkShares(t *testing.T, got, want map[string]float64) {
 	}
 }
 
-// spec: C19
 func TestPickByTier(t *testing.T) {
 	t.Parallel()
 	member := func(name, zone string, alive bool, weight int) Member {
@@ -96,8 +95,6 @@ func TestPickSkipsTheTried(t *testing.T) {
 
 // Of three that are equal but for one that is slower or busier, the two draws have that one in two
 // of three pairs, and it loses, always or nearly so.  If it is much faster, it wins.
-//
-// spec: C19
 func TestPickOfTwoChoices(t *testing.T) {
 	t.Parallel()
 	tests := []struct {

@@ -49,8 +49,6 @@ func callError(t *testing.T, err error, want core.CallOutcome) *CallError {
 var idempotent = Options{Contracts: map[string]expose.Contract{"get": expose.ReadOnly, "put": expose.Idempotent}}
 
 // What one replica does, and whether the call is sent to the other one.
-//
-// spec: C8
 func TestRetryByOutcomeAndContract(t *testing.T) {
 	t.Parallel()
 	overdrawn := python.ValueError.New("overdrawn")
@@ -141,7 +139,6 @@ func TestEarlierAttemptMayHaveRun(t *testing.T) {
 	}
 }
 
-// spec: C8 C3
 func TestReadingAttributesIsRetried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -163,8 +160,6 @@ func TestReadingAttributesIsRetried(t *testing.T) {
 
 // A repetition would undo what others have set meanwhile: it takes somebody who says that there are
 // none.
-//
-// spec: C8 C3
 func TestSettingAttributesIsPlain(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -219,7 +214,6 @@ func TestInvocationsAreRetried(t *testing.T) {
 	})
 }
 
-// spec: C6
 func TestOneway(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -478,7 +472,6 @@ func TestEveryMemberOncePerRound(t *testing.T) {
 	})
 }
 
-// spec: C8
 func TestPauses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -580,7 +573,6 @@ func TestNewMemberServesACallUnderWay(t *testing.T) {
 	})
 }
 
-// spec: C19
 func TestRefusedMemberIsEjectedAndProbed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

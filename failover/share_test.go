@@ -67,8 +67,6 @@ func sharesOf(t *testing.T, workers []worker, callers, calls int) []float64 {
 
 // Members that are equally fast get shares by weight, whether their calls come one after the other
 // or together.
-//
-// spec: C19
 func TestShares(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
@@ -109,8 +107,6 @@ func TestShares(t *testing.T) {
 
 // A member that is three times as slow as two others gets half of their shares, and one that is
 // twenty times as slow next to nothing.
-//
-// spec: C19
 func TestSharesOfSlowMembers(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

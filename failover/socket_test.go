@@ -521,8 +521,6 @@ func TestExceptionsAreReturnedAsTheyAre(t *testing.T) {
 }
 
 // TestRealBatch sends batches to servers, one of which is down.
-//
-// spec: C7
 func TestRealBatch(t *testing.T) {
 	t.Parallel()
 	l := &ledger{runs: make(map[int]int)}

@@ -242,8 +242,6 @@ func TestNodeAddress(t *testing.T) {
 }
 
 // One of two nodes dies under load; no call fails and nothing is lost or done twice.
-//
-// spec: H3
 func TestNodeDies(t *testing.T) {
 	t.Parallel()
 	store := newFakeStore()
@@ -376,7 +374,6 @@ func wasThere(there bool, err error) error {
 	return err
 }
 
-// spec: D5
 func TestLookupDelay(t *testing.T) {
 	t.Parallel()
 	unknown := withSentinel(unknownName("a"))
@@ -428,7 +425,6 @@ func TestLookupDelayEndsWithContext(t *testing.T) {
 	})
 }
 
-// spec: A2 A3 H3
 func TestResolve(t *testing.T) {
 	t.Parallel()
 	here, there := newFakeStore(), newFakeStore()

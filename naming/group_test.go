@@ -47,8 +47,6 @@ func TestLeaveDead(t *testing.T) {
 }
 
 // From the death of a real daemon to the answer that stock clients get.
-//
-// spec: H4
 func TestDeathIsSeen(t *testing.T) {
 	t.Parallel()
 	store, leader := newFakeStore(), &namingtest.Leadership{}

@@ -130,8 +130,6 @@ func TestRenewalIsRepeated(t *testing.T) {
 }
 
 // What a lease keeps goes with it.
-//
-// spec: H5
 func TestLeaseKeeps(t *testing.T) {
 	t.Parallel()
 	store := newFakeStore().Latest(t)

@@ -15,7 +15,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
-// spec: D3 G1
 func TestReadEnvironment(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -96,8 +95,6 @@ func TestLocateOnThisHost(t *testing.T) {
 }
 
 // The node that answers the broadcast tells of the other, so the client goes on when it dies.
-//
-// spec: D3
 func TestLocateByBroadcast(t *testing.T) {
 	t.Parallel()
 	store := newFakeStore()

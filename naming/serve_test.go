@@ -17,7 +17,6 @@ type greeting struct{ Text string }
 
 func (g *greeting) Greet() string { return g.Text }
 
-// spec: O24
 func TestServe(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, newFakeStore())

@@ -95,8 +95,6 @@ func connect(t *testing.T, peer net.Addr, check Check, handshake any) (principal
 }
 
 // TestFrom: the allow-list of addresses.
-//
-// spec: X2
 func TestFrom(t *testing.T) {
 	t.Parallel()
 	check := mustCheck(t)(From("10.1.0.0/16", "192.0.2.7", "2001:db8::/32", "unix"))
@@ -133,8 +131,6 @@ func TestFrom(t *testing.T) {
 }
 
 // TestSecret: the shared secret.
-//
-// spec: X2 H7
 func TestSecret(t *testing.T) {
 	t.Parallel()
 	check := mustCheck(t)(Secret("old secret", "new"))
@@ -237,8 +233,6 @@ func wantReason(t *testing.T, name string, err error, reason string) {
 }
 
 // TestCombined: All and Any, and whom they take the client for.
-//
-// spec: X2
 func TestCombined(t *testing.T) {
 	t.Parallel()
 	is := func(name string, err error) Check {
@@ -275,8 +269,6 @@ func TestCombined(t *testing.T) {
 }
 
 // TestCertificate: who shows a certificate of a name that is listed passes.
-//
-// spec: X2 X4
 func TestCertificate(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")
@@ -352,8 +344,6 @@ func writeUsers(t *testing.T, file string, users ...string) {
 }
 
 // TestPasswords: users and passwords, before and after their file changed.
-//
-// spec: X2
 func TestPasswords(t *testing.T) {
 	t.Parallel()
 	file := userFile(t, "joe:secret", "ann:s:ü")
@@ -492,8 +482,6 @@ func TestPasswordsBusy(t *testing.T) {
 }
 
 // TestTokens: signed tokens, their clocks, and tokens that come twice.
-//
-// spec: X2 X3
 func TestTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -85,7 +85,6 @@ func serve(t *testing.T, obj any) *core.Proxy {
 	return p
 }
 
-// spec: C15
 func TestContainer(t *testing.T) {
 	t.Parallel()
 	for name, iterable := range map[string]bool{"with __iter__": true, "by index": false} {

@@ -9,8 +9,6 @@ import (
 )
 
 // TestBind compares with CPython 3.11 calling a function with these parameters.
-//
-// spec: C2
 func TestBind(t *testing.T) {
 	t.Parallel()
 	param := func(names ...string) (params []Param) {
@@ -72,7 +70,6 @@ func TestBind(t *testing.T) {
 	}
 }
 
-// spec: O2
 func TestIsPrivate(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]bool{

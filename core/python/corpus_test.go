@@ -16,8 +16,6 @@ var corpusText string
 // TestCorpus reads random values that Pyro5 wrote as Pyro5 reads them, and writes them to be read
 // as the same.  TestValuesFromPython of internal/e2e/interop does it with values that are new for each
 // seed.
-//
-// spec: Z1 Z8
 func TestCorpus(t *testing.T) {
 	t.Parallel()
 	count := make(map[string]int)

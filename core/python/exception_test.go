@@ -4,8 +4,6 @@ import "testing"
 
 // TestExceptionClasses reads the names under which Python sends exceptions, and those that Python
 // cannot be sent.
-//
-// spec: R1 R2
 func TestExceptionClasses(t *testing.T) {
 	t.Parallel()
 	for sent, want := range map[string]ExceptionClass{

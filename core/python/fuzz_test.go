@@ -310,8 +310,6 @@ func pickleCopies() []byte {
 
 // TestHostileMessages has no t.Parallel: it measures the memory that the program takes.  Among what
 // is refused is code (marshal's).
-//
-// spec: X6
 func TestHostileMessages(t *testing.T) {
 	const limit = 1 << 20
 	for _, h := range hostileMessages() {

@@ -47,8 +47,6 @@ func valueSources(t *testing.T, s Serializer) [][]byte {
 
 // TestMutatedValues has no t.Parallel, as it measures the memory that the program takes.  What can
 // be read of spoilt messages is also written, and read as the same.
-//
-// spec: Z1
 func TestMutatedValues(t *testing.T) {
 	inputs := tier.Samples(mutate.Inputs)
 	for _, s := range []Serializer{Serpent{}, Marshal{}, JSON{}, Msgpack{}, XML{}} {

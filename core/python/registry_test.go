@@ -78,7 +78,6 @@ func init() {
 	RegisterErrorValue("regtest.Stop", errRegStop)
 }
 
-// spec: Z5
 func TestRegisteredClasses(t *testing.T) {
 	t.Parallel()
 	home := &regPlace{"Utrecht"}
@@ -170,7 +169,6 @@ func TestRegisteredClassOnTheWire(t *testing.T) {
 	}
 }
 
-// spec: Z5
 func TestConvertRegistered(t *testing.T) {
 	t.Parallel()
 	home := regPlace{"Utrecht"}
@@ -220,7 +218,6 @@ func TestConvertRegistered(t *testing.T) {
 	}
 }
 
-// spec: R2 R4 R6 Z7
 func TestRegisteredErrors(t *testing.T) {
 	t.Parallel()
 	short := &regShort{Code: 7, Missing: []string{"a"}}
@@ -264,7 +261,6 @@ type uncomparable struct{ list []int }
 
 func (uncomparable) Error() string { return "uncomparable" }
 
-// spec: R6
 func TestRegisteredErrorsAreFound(t *testing.T) {
 	t.Parallel()
 	read := func(err error) error {

@@ -6,7 +6,6 @@ import (
 	"testing"
 )
 
-// spec: A1 A3
 func TestParseURI(t *testing.T) {
 	t.Parallel()
 	object := func(id, host string, port int) URI { return URI{Protocol: "PYRO", Object: id, Host: host, Port: port} }
@@ -56,7 +55,6 @@ func TestParseURI(t *testing.T) {
 	}
 }
 
-// spec: A1 A4
 func TestParseURIRejects(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]string{
@@ -98,7 +96,6 @@ func TestParseURIRejects(t *testing.T) {
 	}
 }
 
-// spec: A1 O13
 func TestURIAddress(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string][2]string{
@@ -117,7 +114,6 @@ func TestURIAddress(t *testing.T) {
 	}
 }
 
-// spec: A1 A2 A3 A4
 func TestParseReference(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -17,7 +17,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// spec: E1 E2 E3 E4 E5 E6
 func TestAcrossNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -48,8 +47,6 @@ func TestAcrossNodes(t *testing.T) {
 }
 
 // Values arrive as what they are, whatever serializer the publisher has.
-//
-// spec: E2
 func TestMessageKinds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -73,7 +70,6 @@ func TestMessageKinds(t *testing.T) {
 	})
 }
 
-// spec: E7
 func TestPolicies(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -122,8 +118,6 @@ func contents(q *queue) []any {
 }
 
 // A queue is bounded by bytes, too.
-//
-// spec: E7
 func TestQueueBytes(t *testing.T) {
 	t.Parallel()
 	q := newQueue(protocol.DropOldest, protocol.MaxQueue, func(dropReason, int) {})
@@ -138,8 +132,6 @@ func TestQueueBytes(t *testing.T) {
 
 // Publishers wait for a subscriber with the policy Block, whatever node it is at, and for nobody
 // else.
-//
-// spec: E7
 func TestBlock(t *testing.T) {
 	t.Parallel()
 	for _, at := range []string{"a", "b"} {
@@ -177,8 +169,6 @@ func TestBlock(t *testing.T) {
 
 // A callback whose node dies is called by another one; events are delivered once, in order, and the
 // gap is told.
-//
-// spec: E10
 func TestTakeOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -336,8 +326,6 @@ func TestPassedOn(t *testing.T) {
 
 // A callback that is too slow for the policy Disconnect loses its subscription, and can subscribe
 // again.
-//
-// spec: E8
 func TestCallbackDisconnected(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -16,8 +16,6 @@ import (
 )
 
 // TestBus: the message bus has topics of its own, and forgets subscribers that are gone.
-//
-// spec: E11
 func TestBus(t *testing.T) {
 	t.Parallel()
 	inVirtualTime(t, func(t *testing.T, c *events.Client, s *broker.Standalone, net *fakeNet) {

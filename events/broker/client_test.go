@@ -37,7 +37,6 @@ func next(t *testing.T, s *events.Subscription, losses *int) any {
 	}
 }
 
-// spec: E9
 func TestClient(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -43,8 +43,6 @@ func takeSome(q *queue, n int) (got []string) {
 
 // TestQueueOfRuns holds a queue that gets events in runs to what one does that gets them one by
 // one.
-//
-// spec: E7
 func TestQueueOfRuns(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []protocol.Policy{protocol.DropOldest, protocol.DropNew, protocol.Block} {

@@ -48,8 +48,6 @@ type dict = map[string]any
 var own = ownURI.String()
 
 // TestRules follows Pyro5's nameserver.py line by line.
-//
-// spec: N3 N4 N5 N6 N7 N8 N9 N10
 func TestRules(t *testing.T) {
 	t.Parallel()
 	tests := []struct {
@@ -342,7 +340,6 @@ func member(id, uri, zone string, weight int, alive bool, reason string) dict {
 	return dict{"id": id, "uri": uri, "zone": zone, "weight": weight, "alive": alive, "reason": reason, "standby": false}
 }
 
-// spec: N11
 func TestEveryArgumentByKeyword(t *testing.T) {
 	t.Parallel()
 	want := map[string][]string{
@@ -504,7 +501,6 @@ func TestTooLong(t *testing.T) {
 	}
 }
 
-// spec: N15
 func TestPrepare(t *testing.T) {
 	t.Parallel()
 	s := newSubject()
@@ -528,8 +524,6 @@ func TestPrepare(t *testing.T) {
 }
 
 // Exactly one of many callers wins, so that register can serve as a lock.
-//
-// spec: N14
 func TestRegisterSafeIsAtomic(t *testing.T) {
 	t.Parallel()
 	s := newSubject()

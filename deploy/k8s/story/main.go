@@ -2,7 +2,7 @@
 // programs there: updates, kills, a node that crashes, drains, scaling, while a load test calls and
 // names are registered.  It prints a table of what callers noticed, and exits with 1 if a call
 // failed in a step that was planned or a registration got lost in any.  "make test-kube" runs it;
-// docs/kubernetes-story.md tells how to give it what it needs.
+// CONTRIBUTING.md tells how to give it what it needs.
 package main
 
 import (

@@ -14,8 +14,6 @@ import (
 )
 
 // TestChat has a Go and a Python program in one channel, each at a node of its own.
-//
-// spec: E1 E2 E3 E9
 func TestChat(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()

@@ -73,8 +73,6 @@ func (wallet) GoTypes(v []any) string {
 }
 
 // TestRegisteredClasses has stock programs with registered classes call Go, and Go call them.
-//
-// spec: Z5 R2 R3 R4
 func TestRegisteredClasses(t *testing.T) {
 	t.Parallel()
 	pythonSide := parseURI(t, start(t, nil, "classes.py", "server").expect(t, "uri "))

@@ -15,7 +15,6 @@ import (
 
 // TestPythonClient calls Go objects with stock Pyro5 proxies.
 //
-// spec: A7 C1 C2 C3 C4 C5 C6 C7 C9 C11 O1 O2 O11 R1 R2 R3 R4 R5 R6 S8 S9 S10 S11 Z1 Z2 Z4 Z5 Z6 Z7
 // Z8
 func TestPythonClient(t *testing.T) {
 	t.Parallel()
@@ -44,8 +43,6 @@ func sessions() *expose.Factory {
 }
 
 // TestPythonConnectedSocket serves a stock proxy that was given its socket.
-//
-// spec: O19
 func TestPythonConnectedSocket(t *testing.T) {
 	t.Parallel()
 	d := serve(t, core.DaemonOptions{}, func(d *core.Daemon) error {

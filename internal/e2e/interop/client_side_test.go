@@ -58,7 +58,6 @@ func TestPythonForProxies(t *testing.T) {
 	}
 }
 
-// spec: C7
 func testBatch(t *testing.T, p *core.Proxy, serializer string) {
 	ctx := patient(t)
 	got, err := results(p.Batch().Call("set_balance", 0).Call("deposit", 1).Call("deposit", 2, python.Kwargs{"times": 10}).Do(ctx))
@@ -96,7 +95,6 @@ func testBatch(t *testing.T, p *core.Proxy, serializer string) {
 	}
 }
 
-// spec: C15 S1
 func testContainer(t *testing.T, p *core.Proxy) {
 	ctx := patient(t)
 	call(ctx, t, p, "fill", []string{"a", "b", "c"})
@@ -127,14 +125,12 @@ func testContainer(t *testing.T, p *core.Proxy) {
 	}
 }
 
-// spec: C15
 func testSequence(t *testing.T, p *core.Proxy) {
 	if got, err := results(container.Items(patient(t), p)); err != nil || !slices.Equal(got, []any{int64(10), int64(20), int64(30)}) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
 
-// spec: C11 C14 Z6
 func testProxyValues(t *testing.T, caller *core.Proxy, uri python.URI) {
 	ctx := patient(t)
 	sent := newProxy(t, uri, core.ProxyOptions{Handshake: "hello", Serializer: "json"})
@@ -193,7 +189,6 @@ func (r relay) Ids(ctx context.Context) ([]string, error) {
 	return append(ids, uuid(core.CallInfoFrom(ctx).CorrelationID)), err
 }
 
-// spec: S7 S8 S10
 func testNestedCalls(t *testing.T, caller *core.Proxy) {
 	ctx := patient(t)
 	r := &relay{caller: caller}
@@ -222,7 +217,6 @@ func testNestedCalls(t *testing.T, caller *core.Proxy) {
 	}
 }
 
-// spec: C18
 func testRaw(t *testing.T, p *core.Proxy) {
 	ctx := patient(t)
 	call(ctx, t, p, "fill", []string{"a", "b", "c"})
@@ -240,8 +234,6 @@ func testRaw(t *testing.T, p *core.Proxy) {
 }
 
 // TestPythonOnConnection calls a stock daemon on a connection that was there before both.
-//
-// spec: O19
 func TestPythonOnConnection(t *testing.T) {
 	t.Parallel()
 	for _, serializer := range append([]string{""}, serializerNames...) {

@@ -170,8 +170,6 @@ func decoded(body []byte) any {
 }
 
 // TestGateway sends the same requests to Pyro5's own gateway and to ours.
-//
-// spec: G3 G4 G5 G7 G8 G9
 func TestGateway(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -269,8 +267,6 @@ func TestGateway(t *testing.T) {
 }
 
 // TestGatewayKey compares who gets in with a key, and what browsers are told about other sites.
-//
-// spec: G6
 func TestGatewayKey(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -338,8 +334,6 @@ func BenchmarkGateway(b *testing.B) {
 }
 
 // TestGatewayCommand serves a gateway beside a stock name server.
-//
-// spec: G3
 func TestGatewayCommand(t *testing.T) {
 	t.Parallel()
 	bin := e2e.Program(t)

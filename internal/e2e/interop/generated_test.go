@@ -52,8 +52,6 @@ func (answering) Unnamed(_ context.Context, n int, s string) (string, error) {
 }
 
 // TestGeneratedServant calls a generated skeleton with stock Pyro5 proxies.
-//
-// spec: C1 C6 O1
 func TestGeneratedServant(t *testing.T) {
 	t.Parallel()
 	for _, serializer := range serializerNames {
@@ -74,8 +72,6 @@ func TestGeneratedServant(t *testing.T) {
 
 // TestCalculator runs the programs of examples/calculator, in Go and in Python, each server with
 // each client.
-//
-// spec: C1
 func TestCalculator(t *testing.T) {
 	t.Parallel()
 	const examples = "../../../examples/calculator/"

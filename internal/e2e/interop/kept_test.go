@@ -24,8 +24,6 @@ func (ledger) Options(k python.Kwargs) python.Kwargs    { return k }
 func (ledger) Spiral() complex128                       { return 1i }
 
 // TestKeptValues passes what arrived as nothing, or in another order, once.
-//
-// spec: C2 Z5 Z8
 func TestKeptValues(t *testing.T) {
 	t.Parallel()
 	d := serve(t, core.DaemonOptions{}, func(d *core.Daemon) error {

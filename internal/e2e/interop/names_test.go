@@ -83,8 +83,6 @@ func withoutSelf(answer string) string {
 }
 
 // TestNames asks both name servers the same, with every serializer, and compares the answers.
-//
-// spec: N1 N3 N4 N5 N6 N7 N8 N9 N10 N11 N13 A7
 func TestNames(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)

@@ -79,8 +79,6 @@ func (m *member) shutdownDuringCall(ctx context.Context, t *testing.T) {
 }
 
 // TestPythonLocates finds the name server as stock programs do.
-//
-// spec: A2 A3 D1 D3 D4 D5
 func TestPythonLocates(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -106,8 +104,6 @@ func TestPythonGroups(t *testing.T) {
 
 // TestPythonServersRegister calls stock servers by the names under which they registered
 // themselves.
-//
-// spec: A2 A3 N3 N7 N8
 func TestPythonServersRegister(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -198,8 +194,6 @@ func testGroupFailover(ctx context.Context, t *testing.T, names *naming.Client, 
 
 // TestStockClientDuringDrain moves a name from one Go daemon to another while a stock client with
 // MAX_RETRIES=1 calls it: no call may fail, and none may run twice.
-//
-// spec: C8 O20
 func TestStockClientDuringDrain(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -232,8 +226,6 @@ func TestStockClientDuringDrain(t *testing.T) {
 }
 
 // TestGoClientOfStockNameServer uses Pyro5's own name server from Go.
-//
-// spec: N3 N4 N5 N6 N7 N8 N9
 func TestGoClientOfStockNameServer(t *testing.T) {
 	t.Parallel()
 	ctx := patient(t)

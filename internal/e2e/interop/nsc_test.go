@@ -6,8 +6,6 @@ import (
 )
 
 // TestNsc runs every command of the stock control tool against a node.
-//
-// spec: T2 N3 N4 N5 N6 N7 N8
 func TestNsc(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)

@@ -90,8 +90,6 @@ func askWho(t *testing.T, env []string, uri python.URI, handshakes ...any) (outc
 }
 
 // TestPythonClientTLS has stock clients call a Go object by TLS.
-//
-// spec: X4
 func TestPythonClientTLS(t *testing.T) {
 	t.Parallel()
 	ca, other := testcert.New(t, "ca"), testcert.New(t, "other")
@@ -139,8 +137,6 @@ func TestPythonClientTLS(t *testing.T) {
 }
 
 // TestPythonServerTLS calls stock servers by TLS.
-//
-// spec: X4
 func TestPythonServerTLS(t *testing.T) {
 	t.Parallel()
 	ca, other := testcert.New(t, "ca"), testcert.New(t, "other")
@@ -193,8 +189,6 @@ func TestPythonServerTLS(t *testing.T) {
 }
 
 // TestPythonValidators has stock clients pass the ready-made validators, or not.
-//
-// spec: X2 X3 C16
 func TestPythonValidators(t *testing.T) {
 	t.Parallel()
 	secret, err := auth.Secret("open sesame")
@@ -257,8 +251,6 @@ func TestPythonValidators(t *testing.T) {
 
 // TestNameServerSecured has a name server that lets in only who shows a certificate, or knows a
 // secret.
-//
-// spec: H7 X4
 func TestNameServerSecured(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")

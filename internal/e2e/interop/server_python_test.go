@@ -59,8 +59,6 @@ func call(ctx context.Context, t *testing.T, c core.Caller, method string, args 
 }
 
 // TestPythonServer calls an object of a stock Pyro5 daemon.
-//
-// spec: A7 C1 C2 C3 C5 C6 C12 C16 R1 R2 R3 R4 R5 R6 S1 S8 S9 S10 S11 Z1 Z5 Z6 Z7 Z8
 func TestPythonServer(t *testing.T) {
 	t.Parallel()
 	uri := startServer(t, "PYRO_COMPRESSION=true") // of what is longer than 100 bytes
@@ -230,7 +228,7 @@ func (s *pythonServer) testValuesOfPython(t *testing.T) {
 		})
 	}
 	if s.serializer != "marshal" { // stock's attempt to send it in marshal spoils the object for the others
-		var got python.ProxyState // spec: O23
+		var got python.ProxyState
 		if err := s.proxy.Call(ctx, "python_value", &got, "registered"); err != nil || got.URI != s.uri || !slices.Contains(got.Methods, "echo") {
 			t.Errorf("registered object: got %+v, %v, want a proxy of %v", got, err, s.uri)
 		}
@@ -535,8 +533,6 @@ func (s *pythonServer) testCallback(t *testing.T) {
 }
 
 // testBlobs has Python read a blob, and pass one on to a Go object.
-//
-// spec: S5
 func (s *pythonServer) testBlobs(t *testing.T) {
 	ctx := patient(t)
 	value := map[string]any{"a": []any{int64(1), "x"}}
@@ -562,8 +558,6 @@ func (s *pythonServer) testBlobs(t *testing.T) {
 
 // testBigMessages sends and gets more than fits into buffers, compressed on the way back, and there
 // if the proxy is told.
-//
-// spec: Z2 Z4
 func (s *pythonServer) testBigMessages(t *testing.T) {
 	ctx := patient(t)
 	compressing := newProxy(t, s.uri, core.ProxyOptions{Serializer: s.serializer, Compress: true})
@@ -615,8 +609,6 @@ func (s *pythonServer) testCancelledCall(t *testing.T) {
 
 // TestFullPythonServer meets a stock server without a free thread: that refuses, and nothing was
 // executed.
-//
-// spec: O16
 func TestFullPythonServer(t *testing.T) {
 	t.Parallel()
 	ctx := patient(t)
@@ -643,8 +635,6 @@ func TestFullPythonServer(t *testing.T) {
 }
 
 // TestPyro5Echoserver calls every member of Pyro5's own test object.
-//
-// spec: T6 S1 C3 C6 O2
 func TestPyro5Echoserver(t *testing.T) {
 	t.Parallel()
 	for _, serializer := range serializerNames {

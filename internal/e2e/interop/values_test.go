@@ -24,8 +24,6 @@ var (
 
 // TestValuesFromPython has Python make random values.  Go reads what Python reads in its own
 // messages; and what Go writes of that, Python reads as the same again.
-//
-// spec: Z1 Z5 Z6 Z7 Z8
 func TestValuesFromPython(t *testing.T) {
 	t.Parallel()
 	t.Logf("-values.seed %d -values.count %d", *valuesSeed, *valuesCount)
@@ -66,8 +64,6 @@ func TestValuesFromPython(t *testing.T) {
 
 // TestValuesFromGo has Go make random values.  Python reads what Go reads in its own messages,
 // which is what docs/values.md says; and what Python writes of that, Go reads as the same again.
-//
-// spec: Z1 Z5 Z6 Z7 Z8
 func TestValuesFromGo(t *testing.T) {
 	t.Parallel()
 	t.Logf("-values.seed %d -values.count %d", *valuesSeed, *valuesCount)

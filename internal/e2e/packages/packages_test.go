@@ -20,8 +20,6 @@ const patience = 3 * time.Minute
 
 // TestPackages runs a job of each package with a node of its own.  The jobs use the packages as
 // their documentation tells, and print a line "result" with what came of it.
-//
-// spec: G11
 func TestPackages(t *testing.T) {
 	t.Parallel()
 	program := e2e.Program(t)

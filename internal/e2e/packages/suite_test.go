@@ -147,8 +147,6 @@ func route(t *testing.T, server python.URI) python.URI {
 // over the network, with an object in Go and a node in the place of theirs (testdata/suite.py and
 // suite4.py).  The tests of a server run once more through a router, where all must be as it is
 // with a direct call.
-//
-// spec: G11
 func TestSuites(t *testing.T) {
 	t.Parallel()
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{AcceptPickle: true})

@@ -36,8 +36,6 @@ const (
 )
 
 // examples are all of them.  Plays begin with the servers; what the programs ask is typed in.
-//
-// spec: G11
 var examples = []example{
 	{name: "attributes", inGo: true, play: func(s *stage) {
 		server := s.server("server.py")

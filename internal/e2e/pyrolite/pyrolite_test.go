@@ -198,8 +198,6 @@ func serve(t *testing.T, ctx context.Context, nodes []string) {
 }
 
 // TestPyrolite runs Client.java, each of whose checks is a subtest.
-//
-// spec: G11, N3, N4, N5, N6, N7, N8, C3, C6, R2, R3, S9, S10, X2, Z8
 func TestPyrolite(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

@@ -460,7 +460,6 @@ func collect[T any](stream iter.Seq2[T, error], n int) (items []T, err error) {
 	return items, nil
 }
 
-// spec: S1
 func TestStreams(t *testing.T) {
 	t.Parallel()
 	uri := serve(t, echo{})

@@ -71,7 +71,7 @@ def value(name, v, go, back=same_value):
     add("value " + name, round_trip)
 
 
-# The rows of the table of types (spec: Z8; what is refused is refused by the stock serializer, before or after the call).
+# The rows of the table of types (what is refused is refused by the stock serializer, before or after the call).
 refused = Fails(Pyro5.errors.SerializeError, TypeError, ValueError, AttributeError, KeyError)
 
 value("None", None, "nil")
@@ -120,11 +120,11 @@ value("timedelta", datetime.timedelta(seconds=90), "float64 90" if SERPENT else 
 value("array", array.array("i", [1, -2]), "list[int64 1, int64 -2]", [1, -2])
 value("array of characters", array.array("u", "ab"), "string ab", "ab")
 value("enum", Color.RED, "string red" if SERPENT else refused, "red")
-value("URI", Pyro5.api.URI("PYRO:o@h:1"), "URI PYRO:o@h:1")  # spec: A7
+value("URI", Pyro5.api.URI("PYRO:o@h:1"), "URI PYRO:o@h:1")
 value("URI name", Pyro5.api.URI("PYRONAME:n@h"), "URI PYRONAME:n@h:9090")
 value("URI unix socket", Pyro5.api.URI("PYRO:o@./u:/tmp/s"), "URI PYRO:o@./u:/tmp/s")
 value("URI in a list", [Pyro5.api.URI("PYRO:o@h:1")], refused if MARSHAL else "list[URI PYRO:o@h:1]")
-value("exception", ValueError("x", 1), "exception builtins.ValueError [string x, int64 1]")  # spec: Z7
+value("exception", ValueError("x", 1), "exception builtins.ValueError [string x, int64 1]")
 value("Pyro exception", Pyro5.errors.NamingError("n"), "exception Pyro5.errors.NamingError [string n]")
 value("deep", [[[[[[[[[[{"k": [(1,)]}]]]]]]]]]],
       "list[" * 10 + 'dict{"k": list[%s[int64 1]]}' % ("list" if LISTS else "tuple") + "]" * 10,
@@ -147,7 +147,6 @@ def value_uri_of_metadata():
 
 @check
 def value_proxy():
-    # spec: Z6, C11
     got = thing.echo(thing)
     equal(type(got), Pyro5.api.Proxy)
     equal(got, thing)
@@ -158,7 +157,6 @@ def value_proxy():
 
 @check
 def autoproxy():
-    # spec: O23
     if MARSHAL:
         return  # which has no proxies in Pyro5 either
     got = thing.self()
@@ -169,7 +167,6 @@ def autoproxy():
 
 @check
 def blobs():
-    # spec: S5
     if MARSHAL:
         return  # the stock client writes only sequences there
     blob = Pyro5.api.SerializedBlob("some info", {"a": [1, "x"]})
@@ -179,7 +176,6 @@ def blobs():
 
 @check
 def sessions():
-    # spec: O6
     location = "PYRO:session@" + LOCATION
     with Pyro5.api.Proxy(location) as first, Pyro5.api.Proxy(location) as second:
         a, b = first.number(), second.number()
@@ -189,7 +185,6 @@ def sessions():
 
 @check
 def streams():
-    # spec: S1
     equal(list(thing.count_to(5)), [0, 1, 2, 3, 4])
     equal(list(thing.count_to(0)), [])
     got = []
@@ -216,7 +211,6 @@ def streams():
 
 @check
 def streams_in_batches():
-    # spec: S4
     if MARSHAL:
         return  # the stock client cannot send batches with it
     batch = Pyro5.api.BatchProxy(thing)
@@ -227,7 +221,7 @@ def streams_in_batches():
 
 @check
 def streams_after_reconnect():
-    # spec: S2: the server keeps a stream for a while, and the client comes back for it
+    # the server keeps a stream for a while, and the client comes back for it
     stream = thing.count_to(10)
     equal(next(stream), 0)
     thing._pyroReconnect()
@@ -238,7 +232,7 @@ def streams_after_reconnect():
 
 @check
 def value_unknown_class():
-    # spec: Z5: Go keeps it as it is, and Python gets it back if it knows how
+    # Go keeps it as it is, and Python gets it back if it knows how
     point = checks.Point(1, 2)
     equal(thing.describe(point), 'class checks.Point{"x": int64 1, "y": int64 2}')
     raises(Pyro5.errors.SerializeError, "unsupported serialized class: checks.Point", thing.echo, point)
@@ -295,7 +289,6 @@ def unicode_names():
 
 @check
 def keywords_and_defaults():
-    # spec: N11, C2
     equal(thing.add(1, 2), 3)
     equal(thing.add(a=1, b=2), 3)
     equal(thing.add(1, b=2), 3)
@@ -337,7 +330,6 @@ if MARSHAL:
 else:
     @check
     def attributes():
-        # spec: C3
         thing.name = "first"
         equal(thing.name, "first")
         thing.name = "second"
@@ -351,7 +343,6 @@ else:
 
     @check
     def attribute_errors():
-        # spec: C5, O2, C4
         raises(AttributeError, "remote object '%s' has no exposed attribute or method 'hidden'" % URI, lambda: thing.hidden)
         for name in ("_x", "__init__", "hidden", "name.x", ""):
             text = "type object 'Thing' has no attribute '%s'" % name
@@ -365,7 +356,6 @@ else:
 
     @check
     def batch():
-        # spec: C7
         calls = Pyro5.api.BatchProxy(thing)
         calls.add(1, 2)
         calls.add(a=3, b=4)
@@ -412,7 +402,7 @@ else:
 
 @check
 def method_errors():
-    # spec: O1, O2; asked of the server itself, since the stock proxy refuses by the metadata
+    # asked of the server itself, since the stock proxy refuses by the metadata
     raises(AttributeError, "remote object '%s' has no exposed attribute or method 'hidden_method'" % URI, lambda: thing.hidden_method)
     call = thing._pyroInvoke
     raises(AttributeError, "attempt to access private attribute '_private'", call, "_private", (), {})
@@ -436,7 +426,6 @@ def remote_traceback(x):
 
 @check
 def exceptions():
-    # spec: R1 to R4, R6
     x = raises(RuntimeError, "plain error", thing.fail, "plain")
     assert "plain error" in remote_traceback(x)
     raises(RuntimeError, "outer: plain error", thing.fail, "wrapped plain")
@@ -458,7 +447,6 @@ def exceptions():
 
 @check
 def exception_that_cannot_be_sent():
-    # spec: R5
     x = raises(Pyro5.errors.PyroError, None, thing.fail, "unserializable")
     assert str(x).startswith("Error serializing exception: "), x
     x = raises(Pyro5.errors.SerializeError, None, thing.channel)
@@ -486,7 +474,6 @@ def exceptions_that_close_the_connection():
 
 @check
 def oneway():
-    # spec: C6
     text = "oneway by " + SERIALIZER
     equal(thing.notify(text), None)
     equal(thing.notified(text), True)  # waits for it
@@ -510,7 +497,6 @@ def oneway_does_not_hold_up_the_connection():
 
 @check
 def context():
-    # spec: S8, S9, S10
     current_context.correlation_id = uuid.UUID("12345678-1234-5678-1234-567812345678")
     current_context.annotations = {"TEST": b"\x00 from python"}
     try:
@@ -551,7 +537,6 @@ def handshake():
 
 @check
 def metadata():
-    # spec: C1, O25
     proxy = Pyro5.api.Proxy("PYRO:servant@" + LOCATION)
     proxy._pyroBind()
     equal(proxy._pyroMethods, {"greet", "ow"})
@@ -562,7 +547,6 @@ def metadata():
 
 @check
 def ping():
-    # spec: S11
     for serializer_id in (1, 2, 3, 4, 42):
         message = Pyro5.protocol.SendingMessage(Pyro5.protocol.MSG_PING, 0, 77, serializer_id, b"ping")
         thing._pyroConnection.send(message.data)
@@ -573,7 +557,6 @@ def ping():
 
 @check
 def daemon_object():
-    # spec: O11
     if ROUTED:
         return  # each server has its own
     registered = daemon.registered()
@@ -601,7 +584,6 @@ def unknown_object():
 
 @check
 def big_messages():
-    # spec: Z4
     big = "x" * (8 << 20)
     equal(len(thing.echo(big)), len(big))
     too_big = "x" * (17 << 20)  # the daemon takes 16 MiB
@@ -611,7 +593,6 @@ def big_messages():
 
 @check
 def compression():
-    # spec: Z2
     Pyro5.config.COMPRESSION = True
     try:
         for size in (99, 100, 101, 1000, 1 << 20):
@@ -626,7 +607,6 @@ def compression():
 
 @check
 def timeout():
-    # spec: C13
     thing._pyroTimeout = 0.2
     try:
         raises(Pyro5.errors.TimeoutError, None, thing.notified, "never sent by " + SERIALIZER)
@@ -637,7 +617,6 @@ def timeout():
 
 @check
 def reconnect():
-    # spec: C9, C11
     thing._pyroRelease()
     equal(thing.echo(1), 1)
     thing._pyroReconnect(tries=1)

@@ -13,7 +13,6 @@ URI = "PYRO:Pyro.NameServer@%s:%d" % (HOST, PORT)
 
 @check
 def by_host_and_port():
-    # spec: D3
     ns = Pyro5.api.locate_ns(HOST, PORT)
     equal(str(ns._pyroUri), URI)
     ns.ping()
@@ -21,17 +20,15 @@ def by_host_and_port():
 
 @check
 def by_broadcast():
-    # spec: D1, D3
     ns = Pyro5.api.locate_ns()
     equal(str(ns._pyroUri), URI)
     ns.ping()
-    ns = Pyro5.api.locate_ns(port=UDP_PORT)  # spec: D4: without a host, the port is that of the broadcasts
+    ns = Pyro5.api.locate_ns(port=UDP_PORT)  # without a host, the port is that of the broadcasts
     equal(str(ns._pyroUri), URI)
 
 
 @check
 def other_datagrams_get_no_answer():
-    # spec: D1
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.settimeout(30)
         for data in (b"", b"get_nsuri", b"GET_NSURI ", b"GET_NSURI\n", b"GET_NSURIGET_NSURI", b"x" * 2000, b"GET_NSURI"):
@@ -45,7 +42,7 @@ def other_datagrams_get_no_answer():
 
 @check
 def the_event_server():
-    # spec: E1: every node is one, by a name that is not among the registered
+    # every node is one, by a name that is not among the registered
     uri = "PYRO:Pyro.EventService@%s:%d" % (HOST, PORT)
     for serializer in ("serpent", "json", "msgpack"):
         ns = Pyro5.api.locate_ns(HOST, PORT)
@@ -62,7 +59,6 @@ def the_event_server():
 
 @check
 def names_without_a_name_server():
-    # spec: A2, A3
     ns = Pyro5.api.locate_ns(HOST, PORT)
     ns.register("self", URI, metadata={"one", "two"})
     for uri in ("PYRONAME:self", "PYRONAME:self@%s:%d" % (HOST, PORT), "PYROMETA:one", "PYROMETA:two,one@%s:%d" % (HOST, PORT)):
@@ -76,7 +72,7 @@ def names_without_a_name_server():
     equal(str(x), "unknown name: nobody")
     raises(Pyro5.errors.NamingError, None, Pyro5.api.Proxy("PYROMETA:one,three")._pyroBind)
     raises(Pyro5.errors.NamingError, "unknown name: nobody", Pyro5.api.resolve, "PYRONAME:nobody")
-    raises(Pyro5.errors.NamingError, "unknown name: nobody", Pyro5.api.resolve, "PYRONAME:nobody", 0.3)  # spec: D5
+    raises(Pyro5.errors.NamingError, "unknown name: nobody", Pyro5.api.resolve, "PYRONAME:nobody", 0.3)
     equal(str(Pyro5.api.resolve("PYRONAME:self")), URI)
 
 
