@@ -66,7 +66,7 @@ func backupOf(ctx context.Context, n *cluster.Node, events bool) (*backups.Backu
 		v, err := n.View(ctx)
 		return &backups.Backup{View: v, Saved: time.Now()}, err
 	}
-	held, err := cluster.Hold(ctx, n)
+	held, err := n.Hold(ctx)
 	if err != nil {
 		return nil, err
 	}
