@@ -30,7 +30,7 @@ const (
 	exitOK          = 0
 	exitFailed      = 1 // the operation failed: a remote error, a port in use
 	exitUsage       = 2
-	exitUnreachable = 3 // no node answers, or there is no majority
+	exitUnreachable = 3 // no node answers, or there is no quorum
 	exitNotFound    = 4 // no such name, group or node
 	exitRefused     = 5 // permission, wrong cluster, removed node
 	exitDamaged     = 6 // damaged data
@@ -143,7 +143,7 @@ var codes = []struct {
 	{cluster.ErrNoLeader, exitUnreachable, hintReach},
 	{python.SecurityError, exitRefused, ""},
 	{python.PermissionError, exitRefused, `see "pyro-cluster acl explain"`},
-	{python.ConnectionClosedError, exitUnreachable, hintReach}, // how a node without a majority answers
+	{python.ConnectionClosedError, exitUnreachable, hintReach}, // how a node without a quorum answers
 	{context.DeadlineExceeded, exitUnreachable, hintReach},
 	{context.Canceled, exitFailed, ""},
 }

@@ -1,7 +1,7 @@
-// Command demo tells what pyro-cluster is for: three name server nodes, three replicas of one
-// object (two in Go, one a stock Python Pyro5 server), three clients that call all the time (in Go,
-// with the Python package, with stock Pyro5), and a program that registers names. While they do, a
-// replica and then the leader of the name servers are killed with SIGKILL and started again.
+// Command demo shows what pyro-cluster is for.  It runs three nodes, three replicas of one object (two
+// in Go, one a stock Pyro5 server), three clients that call continuously (in Go, with the Python
+// package, with stock Pyro5), and a program that registers names.  Meanwhile it kills a replica and
+// then the Raft leader with SIGKILL, and restarts them.
 //
 // It ends by itself, with status 0 only if no call of the Go client or the Python package failed and
 // no acknowledged registration is missing.

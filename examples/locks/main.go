@@ -44,8 +44,8 @@ func addLocked(ctx context.Context, ns *naming.Client, file string) error {
 	return errors.Join(add(working, file, lock.Fence), lock.Unlock(ctx))
 }
 
-// add replaces the number by the next one.  It refuses to do so for a program that has lost the
-// lock and does not know yet: then a later holder has written a higher fence.
+// add increments the number.  It refuses a program that has lost the lock without knowing it, because a
+// later holder has then written a higher fencing token.
 func add(ctx context.Context, file string, fence uint64) error {
 	var number int
 	var highest uint64

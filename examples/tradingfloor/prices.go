@@ -7,8 +7,8 @@ const Prices = "prices"
 // Quote is what protection against the default of each company costs: its spread, in basis points
 // of the insured amount for each year.
 type Quote struct {
-	// Fence is that of the market which sends the quote.  One with a lower fence than before comes
-	// from a market that was replaced, and does not know yet.
+	// Fence is the fencing token of the market that sends the quote.  A lower one than before comes
+	// from a market that was replaced and does not know it yet.
 	Fence   uint64
 	Spreads map[string]float64
 }

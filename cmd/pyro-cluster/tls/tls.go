@@ -231,7 +231,7 @@ The keys stay as they are.  So only DIR/NAME.pem is to be copied to where it is 
 
 func endingSoon(d *authority.Dir) (names []string, err error) {
 	all, err := d.List()
-	for _, e := range all { // the authority first, as no certificate outlives it
+	for _, e := range all { // the CA first, as no certificate outlives it
 		if e.EndsSoon(time.Now()) {
 			names = append(names, e.Name)
 		}

@@ -84,7 +84,7 @@ func read(families map[string]*dto.MetricFamily) *scraped {
 		"received_bytes_total":  func(c *counts, m *dto.Metric) { c.received += m.GetCounter().GetValue() },
 	} {
 		for _, m := range families["pyro_server_"+name].GetMetric() {
-			if object := label(m, "object"); object != "unknown" { // which no server has; also that of calls which are passed on
+			if object := label(m, "object"); object != "unknown" { // the label of calls to missing objects, and of forwarded ones
 				add(s.of(method{object, label(m, "method")}), m)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
-// audience has the users, and remembers what they noticed during each scene.
+// audience holds the users, and their observations in each scene.
 type audience struct {
 	mu     sync.Mutex // guards all below
 	scenes []noticed  // the last one is on
@@ -27,7 +27,7 @@ type audience struct {
 	silent  sync.WaitGroup // one for each user who has not said anything yet
 }
 
-// noticed is what all users noticed during a scene.
+// noticed is the observations of all users in one scene.
 type noticed struct {
 	scene   string
 	answers int
@@ -36,7 +36,7 @@ type noticed struct {
 	first   string // of the errors
 }
 
-// Line is what a user said besides "waited" and "failed".
+// Line is a line of a user's output other than "waited" and "failed".
 type Line struct{ User, Text string }
 
 // User starts the program of a user. Its command is like that of [Stage.Serve].
@@ -69,7 +69,7 @@ func (a *audience) add(user *spawn.Process) {
 	})
 }
 
-// settle waits until every user has said something, or has left.
+// settle waits until every user has printed something, or has exited.
 func (a *audience) settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -86,7 +86,7 @@ func (a *audience) settle(ctx context.Context) error {
 	}
 }
 
-// left checks that a user's program has ended in order.
+// left checks that a user's program has exited cleanly.
 func (a *audience) left(user *spawn.Process) {
 	code, _ := user.Exit(context.Background())
 	a.mu.Lock()
@@ -103,7 +103,7 @@ func (a *audience) trouble() error {
 	return a.wrong
 }
 
-// hear takes a line of a user's program.
+// hear processes a line of a user's output.
 func (a *audience) hear(user, line string) {
 	what, rest, _ := strings.Cut(line, " ")
 	switch what {
@@ -167,12 +167,12 @@ func (a *audience) print(out io.Writer) {
 	w.Flush()
 }
 
-// Notice counts what a user noticed who is no program: how long it took to get an answer, or the
-// error. It is safe for concurrent use.
+// Notice records the latency or the error of a request made by a user that is no separate program.  It
+// is safe for concurrent use.
 func (s *Stage) Notice(waited time.Duration, err error) { s.audience.notice(waited, err) }
 
-// EndUsers sends all users home with SIGTERM, and waits until each has finished its work. It is an
-// error if one of their programs has crashed, now or before. Without users EndUsers does nothing.
+// EndUsers sends SIGTERM to all users, and waits until each has finished its work.  It fails if one of
+// them has crashed, now or before.  Without users it does nothing.
 func (s *Stage) EndUsers() error {
 	a := &s.audience
 	a.mu.Lock()

@@ -1,6 +1,6 @@
-// Package stage directs the example applications. It starts nodes and the programs of an
-// application on this machine, breaks them at set moments, collects what their users notice, and
-// prints that as a table. At last it says which promises held.
+// Package stage is the end-to-end harness of the example applications.  It starts nodes and an
+// application's programs on this machine, injects faults at set times, and prints a table of what the
+// users saw.  At the end it reports which guarantees held.
 //
 //	func main() { stage.Main(play) }
 //
@@ -66,8 +66,8 @@ type Stage struct {
 	killed   int // the node that was killed last
 }
 
-// Main plays, stops everything, and ends the program: with exit code 1 and the reason if the play
-// returns an error or a promise did not hold.
+// Main runs the play, stops everything and exits.  If the play returns an error or a guarantee was
+// violated, it prints the reason and exits with 1.
 func Main(play func(context.Context, *Stage) error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := run(ctx, play)
@@ -176,7 +176,7 @@ func (p *Program) Kill(context.Context) error {
 	return err
 }
 
-// Restart returns what a scene does that kills programs, and starts them again at once.
+// Restart returns a scene's action that kills programs and restarts them at once.
 func Restart(programs ...*Program) func(context.Context) error {
 	return func(ctx context.Context) (err error) {
 		for _, p := range programs {
@@ -189,8 +189,8 @@ func Restart(programs ...*Program) func(context.Context) error {
 	}
 }
 
-// First returns the first of several programs that prints a line which begins with prefix, and the
-// rest of the line. So a scene can strike in the midst of something. Lines before a Skip do not
+// First returns the first of several programs to print a line that begins with prefix, and the rest of
+// that line.  So a scene can inject a fault in the middle of an operation.  Lines before a Skip do not
 // count.
 func First(ctx context.Context, prefix string, programs ...*Program) (first *Program, rest string, err error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -331,7 +331,7 @@ func do(ctx context.Context, scene Scene) error {
 	return nil
 }
 
-// Promise prints whether a promise held: broken says why not, and nil means that it did.
+// Promise prints whether a guarantee held.  broken is the violation, or nil.
 func (s *Stage) Promise(what string, broken error) {
 	if broken == nil {
 		s.Say("held: %s", what)
