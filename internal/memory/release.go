@@ -1,3 +1,5 @@
+// Package memory tunes the garbage collector of a process that runs nodes: it collects less while
+// they load their state, and returns memory to the system when they are idle.
 package memory
 
 import (
