@@ -112,6 +112,40 @@ func TestMissedAgent(t *testing.T) {
 	}
 }
 
+// startingHost refuses the first agent, as a host does until it learns that it has its name.
+type startingHost struct{ asked atomic.Bool }
+
+func (h *startingHost) Send(_, _ any, id string) (string, error) {
+	if !h.asked.Swap(true) {
+		return "", python.NamingError.New("the host site.0 has no lease now: try again")
+	}
+	return id, nil
+}
+
+// Others can see the name of a host before the host has the reply to its registration.
+func TestSendToStartingHost(t *testing.T) {
+	t.Parallel()
+	w := startWorld(t)
+	serving, stop := context.WithCancel(t.Context())
+	served := make(chan error, 1)
+	go func() {
+		served <- naming.Serve(serving, map[string]any{"site.0": new(startingHost)}, naming.ServeOptions{Nodes: w.Addresses()})
+	}()
+	defer func() {
+		stop()
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	}()
+	w.awaitHost(t, "site.0")
+	if id, err := w.Client.Send(t.Context(), "site.0", []byte("module"), nil, "early"); err != nil || id != "early" {
+		t.Errorf("got %q, %v, want the id of the agent", id, err)
+	}
+	if _, err := w.Client.Send(t.Context(), "typo", []byte("module"), nil, ""); !errors.Is(err, naming.ErrUnknownName) {
+		t.Errorf("send to a name that nobody has: got %v, want ErrUnknownName", err)
+	}
+}
+
 // A host without a lease sends its callers back to the name server.
 func TestHostWithoutLease(t *testing.T) {
 	t.Parallel()
