@@ -77,7 +77,7 @@ func run(ctx context.Context, args []string) error {
 	fs.DurationVar(&s.duration, "duration", 3*time.Second, "time measured")
 	fs.StringVar(&s.program, "program", filepath.Join("bin", "pyro-cluster"), "the program pyro-cluster")
 	works := fs.String("work", "P1,P64,P256,L,F", "`works` to do")
-	names := fs.String("systems", "pyro-cluster,jetstream,rawtcp,rawtcp+disks", "`systems` to compare")
+	names := fs.String("systems", "pyro-cluster,pyro-cluster-wal,jetstream,rawtcp,rawtcp+disks", "`systems` to compare")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -106,7 +106,8 @@ func run(ctx context.Context, args []string) error {
 func (s *settings) measure(ctx context.Context, name string, works []string, results map[string][]string) error {
 	systems := map[string]system{
 		"pyro-cluster": &pyroCluster{program: s.program}, "jetstream": &jetStream{},
-		"rawtcp": &rawTCP{}, "rawtcp+disks": &rawTCP{disks: 3},
+		"pyro-cluster-wal": &pyroCluster{program: s.program, flags: []string{"--log-store", "wal"}},
+		"rawtcp":           &rawTCP{}, "rawtcp+disks": &rawTCP{disks: 3},
 	}
 	sys, ok := systems[name]
 	if !ok {

@@ -8,14 +8,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
-// pyroCluster is this project, with the default settings of its nodes.
+// pyroCluster is this project.  Its nodes have the default settings, apart from flags.
 type pyroCluster struct {
 	program string
+	flags   []string
 	nodes   *spawn.Cluster
 }
 
 func (p *pyroCluster) start(ctx context.Context, dir string) (func(), error) {
-	p.nodes = &spawn.Cluster{Program: p.program, Dir: dir}
+	p.nodes = &spawn.Cluster{Program: p.program, Dir: dir, NodeFlags: func(int) []string { return p.flags }}
 	stop := func() { p.nodes.Stop(syscall.SIGKILL) }
 	err := p.nodes.Start(ctx, 3)
 	if err == nil {
