@@ -65,7 +65,6 @@ func check(m *manifests) problems {
 	return *p
 }
 
-// spec: T4
 func TestRules(t *testing.T) {
 	t.Parallel()
 	for install := range installs {

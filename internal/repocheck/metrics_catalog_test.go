@@ -13,7 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
@@ -36,7 +36,7 @@ func (source) Stats() cluster.Stats {
 	return cluster.Stats{State: "leader", SnapshotTime: time.Unix(1, 0), DiskBytes: 1}
 }
 func (source) LocalView() *fsm.View {
-	s := events.NewStandalone(nil)
+	s := broker.NewStandalone(nil)
 	// A metric without series would be missing.
 	s.Apply(context.Background(), fsm.Command{Kind: fsm.KindPutTopic, Name: "orders"})
 	s.Apply(context.Background(), fsm.Command{Kind: fsm.KindPutCursor, Name: "orders", Cursor: &fsm.Cursor{Name: "billing"}})
@@ -53,7 +53,7 @@ var catalog = sync.OnceValues(func() (map[string]*metric, error) {
 		return nil, err
 	}
 	n.Follow(source{})
-	if _, err := node.NewEvents(reg, events.NewBroker(events.BrokerOptions{})); err != nil {
+	if _, err := node.NewEvents(reg, broker.New(broker.Options{})); err != nil {
 		return nil, err
 	}
 	if err := node.NewReplicated(reg, func() conductor.Stats {
