@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // node is a cluster of one, put together as the program does it.
@@ -64,13 +65,13 @@ func startNodeGuarded(t testing.TB, opts core.DaemonOptions, client core.ProxyOp
 	n := &node{uri: uri, host: uri.Host, port: strconv.Itoa(uri.Port), udpPort: strconv.Itoa(udp.LocalAddr().(*net.UDPAddr).Port)}
 	raft, err := cluster.Open(patient(t), cluster.Options{
 		DataDir: t.TempDir(), Listen: "127.0.0.1:0", PyroAddress: n.address(), Version: "test",
-		Expect: 1, Profile: cluster.ProfileLAN, Prepare: naming.Prepare,
+		Expect: 1, Profile: cluster.ProfileLAN, Prepare: nameserver.Prepare,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { raft.Close() })
-	names := naming.NewServer(raft, naming.ServerOptions{URI: uri, Guard: guard, Events: d.URI(naming.EventsID), Route: []string{"routed."}})
+	names := nameserver.NewServer(raft, nameserver.ServerOptions{URI: uri, Guard: guard, Events: d.URI(naming.EventsID), Route: []string{"routed."}})
 	router = failover.NewRouter(names.Groups(), failover.Options{SilenceTimeout: time.Minute})
 	publish := func(context.Context, []any) (any, error) { return nil, nil }
 	for id, servant := range map[string]*expose.Servant{
@@ -92,13 +93,13 @@ func startNodeGuarded(t testing.TB, opts core.DaemonOptions, client core.ProxyOp
 		}
 	})
 	services.Go(func() {
-		if err := naming.Respond(ctx, udp, uri, func() bool { return true }); err != nil && ctx.Err() == nil {
+		if err := nameserver.Respond(ctx, udp, uri, func() bool { return true }); err != nil && ctx.Err() == nil {
 			t.Errorf("respond: %v", err)
 		}
 	})
 	services.Go(func() {
 		// Dead servers refuse the connection.  A live one is not suspected, however slow it is.
-		prober := naming.Prober{Store: raft, Leader: raft, Timeout: patience}
+		prober := nameserver.Prober{Store: raft, Leader: raft, Timeout: patience}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
 			t.Errorf("probe: %v", err)
 		}
