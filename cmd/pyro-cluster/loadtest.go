@@ -131,7 +131,7 @@ func (f *runFlags) add(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that breaks processes elsewhere, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
 	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "how long a command of --fault-exec may take")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "show what the faults would do to a target that runs elsewhere, and end")
-	flags.DurationVar(&f.Settle, "load", f.Settle, "how long a fault that is over still counts as under way in the report")
+	flags.DurationVar(&f.Settle, "settle", f.Settle, "how long a fault that is over still counts as under way in the report")
 	flags.StringVar(&f.SLO, "slo", "", "`conditions` that decide the exit code: p99<5ms,errors<0.01%,twice=0,lost=0")
 	flags.StringSliceVar(&f.Baseline, "baseline", nil, "measure these under the same load before: `rawtcp,pyro5`")
 	flags.StringVar(&f.Python, "python", f.Python, "`program` for Python servers and clients; it needs Pyro5, and for some pyro_cluster")
