@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // end leaves the latest state with the members and removes the object.  It refuses unless at least
@@ -35,7 +37,7 @@ func (v *supervisor) handOver(ctx context.Context) error {
 	switch {
 	case v.settings.Suspended:
 		return errors.New("it is suspended, so its members do not get the state")
-	case !slices.ContainsFunc(v.status().Members, func(m MemberStatus) bool { return m.InStep }):
+	case !v.hasMemberInSync(ctx):
 		return errors.New("no member is in sync")
 	}
 	data, _, err := v.seal(ctx)
@@ -59,6 +61,21 @@ func (v *supervisor) handOver(ctx context.Context) error {
 		v.log.Warn("conductor: the object ends, and some members lack its state", "object", v.object, "error", err)
 	}
 	return nil
+}
+
+// hasMemberInSync reports whether any member is in sync.  It waits for members that the engine has
+// yet to try, as after an election.
+func (v *supervisor) hasMemberInSync(ctx context.Context) bool {
+	for began := time.Now(); ; {
+		members := v.status().Members
+		if slices.ContainsFunc(members, func(m MemberStatus) bool { return m.InStep }) {
+			return true
+		}
+		untried := slices.ContainsFunc(members, func(m MemberStatus) bool { return m.Trouble == errNotConnected.Error() })
+		if !untried || time.Since(began) > memberTimeout || !deadline.Sleep(ctx, pollInterval) {
+			return false
+		}
+	}
 }
 
 // leaveState sets a member to the state, and checks that a new connection still finds it.

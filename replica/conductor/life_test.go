@@ -59,6 +59,25 @@ func TestSwitchModesAndEnd(t *testing.T) {
 	})
 }
 
+// A new leader has no member in sync for a moment, which is no reason to advise --force.
+func TestEndAfterElection(t *testing.T) {
+	for _, mode := range []Mode{ModeActive, ModePrimary} {
+		t.Run(string(mode), func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.mustOperate("define", nil, "bank", `{"mode": "`+string(mode)+`"}`)
+				w.deposit(w.proxy("b", "bank"), "deposit", 7, 7)
+				w.elect("b")
+				w.mustOperate("end", nil, "bank")
+				for host, m := range w.members {
+					if got := m.bank.GetState()["irmen"]; got != 7 {
+						w.Errorf("member %s has %d after the end, want 7", host, got)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestEndWithoutMembers(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.deposit(w.proxy("b", "bank"), "deposit", 7, 7)

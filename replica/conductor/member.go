@@ -16,6 +16,9 @@ const (
 	maxRetryDelay = 2 * time.Second
 )
 
+// errNotConnected is why a member is out of sync until its first resync has succeeded or failed.
+var errNotConnected = errors.New("not connected yet")
+
 // errLost is the error of a request whose member was lost, or resynced, before it replied.
 var errLost = errors.New("conductor: the member was lost")
 
@@ -44,7 +47,7 @@ type member struct {
 }
 
 func newMember(c *conductor, e endpoint) *member {
-	return &member{conductor: c, endpoint: e, wake: make(chan struct{}, 1), ended: make(chan struct{}), since: time.Now(), lastErr: errors.New("not connected yet")}
+	return &member{conductor: c, endpoint: e, wake: make(chan struct{}, 1), ended: make(chan struct{}), since: time.Now(), lastErr: errNotConnected}
 }
 
 // startLocked starts the member's goroutine, which waits for those of earlier members with its URI.

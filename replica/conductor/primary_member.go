@@ -70,7 +70,7 @@ func (l *memberLink) hasEnded() bool {
 }
 
 func newStandby(p *primary, e endpoint) *standby {
-	m := &standby{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, lastErr: errors.New("not connected yet"), since: time.Now()}
+	m := &standby{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, lastErr: errNotConnected, since: time.Now()}
 	m.ctx, m.cancel = context.WithCancel(p.ctx)
 	return m
 }

@@ -324,7 +324,7 @@ func (v *supervisor) status() *Status {
 		s = e.status()
 	}
 	s.Mode, s.Group, s.Suspended = d.mode(), d.Group, d.Suspended
-	why := "not connected yet"
+	why := errNotConnected.Error()
 	if d.Suspended {
 		s.Trouble, why, members = suspendedText(v.object), "suspended", d.endpointsIn(v.cluster.LocalView(), v.object)
 	}
