@@ -244,7 +244,12 @@ func testCompletion(t *testing.T, ns, nobody string) {
 		{silent, []string{"call", "PYRO:x@" + nobody, ""}, ":4\n"},
 		{environment{variables: map[string]string{"PCLUSTER_TIMEOUT": "x"}}, []string{"call", ""}, ":4\n"},
 	} {
-		r := cliIn(t, c.env, "", append([]string{"__complete"}, c.args...)...)
+		args := append([]string{"__complete"}, c.args...)
+		r := cliIn(t, c.env, "", args...)
+		// After completionTimeout nothing is offered, which happens on a busy machine.
+		for attempt := 1; r.stdout == ":4\n" && r.stdout != c.want && attempt < 30; attempt++ {
+			r = cliIn(t, c.env, "", args...)
+		}
 		if r.stdout != c.want || strings.Count(r.stderr, "\n") != 1 { // cobra's own line, which the scripts drop
 			t.Errorf("%q: got %q, stderr %q, want %q", c.args, r.stdout, r.stderr, c.want)
 		}
