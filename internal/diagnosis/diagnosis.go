@@ -150,6 +150,9 @@ type Problem struct {
 func Judge(rows []Node) *Status {
 	s := &Status{Problems: []Problem{}, Notes: []string{}}
 	s.judgeQuorum(rows)
+	if slices.ContainsFunc(rows, Node.IsDrained) && !slices.ContainsFunc(rows, func(r Node) bool { return r.Ready }) && s.MayFail >= 0 {
+		s.add("No node is ready, so load balancers and broadcast lookups find none", `Put a drained node back with "pyro-cluster cluster undrain NODE"`)
+	}
 	versions := map[string]bool{}
 	for _, r := range rows {
 		if r.Alive {
@@ -183,12 +186,15 @@ func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{
 // Drained is the prefix of the reason of a node that is not ready because it was drained.
 const Drained = "drained by "
 
+// IsDrained reports whether the node is not ready because it was drained.
+func (r Node) IsDrained() bool { return r.Alive && !r.Ready && strings.HasPrefix(r.Reason, Drained) }
+
 // addNode adds the problems of one node.
 func (s *Status) addNode(r *Node) {
 	name := r.title()
 	switch {
 	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
-	case r.Alive && !r.Ready && strings.HasPrefix(r.Reason, Drained):
+	case r.IsDrained():
 		s.note("%s is out of the load: %s.  Its page puts it back", name, r.Reason)
 	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed
 		s.add(fmt.Sprintf("%s does not answer: %s", name, r.Reason), "Start it with its data directory")

@@ -23,6 +23,9 @@ func TestStatus(t *testing.T) {
 	dead := func(id string) Node {
 		return change(well(id), func(r *Node) { r.Alive, r.Ready, r.Role, r.Reason = false, false, "voter", "connection refused" })
 	}
+	drained := func(id string) Node {
+		return change(well(id), func(r *Node) { r.Ready, r.Reason = false, Drained+"joe" })
+	}
 	for name, row := range map[string]struct {
 		rows    []Node
 		groups  map[string]naming.GroupHealth
@@ -35,7 +38,9 @@ func TestStatus(t *testing.T) {
 		"no majority":      {[]Node{dead("a"), well("b"), dead("c")}, nil, -1, "No majority: 1 of 3 nodes answer, and 2 are needed|a does not|c does not"},
 		"one is late":      {[]Node{well("a"), change(well("b"), func(r *Node) { r.Lag = 5000 }), well("c")}, nil, 1, "b is 5000 log entries behind"},
 		"one is not ready": {[]Node{well("a"), change(well("b"), func(r *Node) { r.Ready, r.Reason = false, "disk" }), well("c")}, nil, 1, "b is not ready: disk"},
-		"one is drained":   {[]Node{well("a"), change(well("b"), func(r *Node) { r.Ready, r.Reason = false, Drained+"joe" }), well("c")}, nil, 1, "All is well: a leads 3 nodes, of which 1 may fail."},
+		"one is drained":   {[]Node{well("a"), drained("b"), well("c")}, nil, 1, "All is well: a leads 3 nodes, of which 1 may fail."},
+		"all are drained":  {[]Node{drained("a"), drained("b"), drained("c")}, nil, 1, "No node is ready"},
+		"the rest is dead": {[]Node{drained("a"), drained("b"), dead("c")}, nil, 0, "No node is ready|c does not answer"},
 		"a broken network": {[]Node{well("a"), change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }), well("c")}, nil, 1, "b is not reached by c"},
 		"a dead group": {[]Node{well("a"), well("b"), well("c")},
 			map[string]naming.GroupHealth{"bank": {Members: 2}, "shop": {Members: 2, Alive: 1}}, 1, "No server answers for bank"},
