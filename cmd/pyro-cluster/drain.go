@@ -52,7 +52,8 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 			return fmt.Errorf("%w: %q", naming.ErrUnknownNode, node)
 		}
 		target := nodes[i]
-		if method == "drain" && target.Ready && !slices.ContainsFunc(nodes, func(n diagnosis.Node) bool { return n.Ready && n.ID != target.ID }) {
+		// Whether the target is ready does not matter: it may only be waiting for an election.
+		if method == "drain" && !target.IsDrained() && !slices.ContainsFunc(nodes, func(n diagnosis.Node) bool { return n.Ready && n.ID != target.ID }) {
 			return &failure{exitFailed, errors.New("no other node is ready"), `see "pyro-cluster status"`}
 		}
 		uri, err := python.ParseURI("PYRO:" + naming.AdminID + "@" + target.PyroAddress)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -28,13 +27,18 @@ func TestDrain(t *testing.T) {
 	if r := cli(t, "cluster", "drain", "node9", ns); r.code != exitNotFound {
 		t.Errorf("an unknown node: got %+v", r)
 	}
-	eventually(t, "drain of the last node", "1 true", func() string {
-		r := cli(t, "cluster", "drain", other.Name(), ns)
-		if r.code == exitOK { // it was not ready just then
-			must(t, "cluster", "undrain", other.Name(), ns)
+	refused := func(n *servertest.Node) {
+		t.Helper()
+		if r := cli(t, "cluster", "drain", n.Name(), ns); r.code != exitFailed || !strings.Contains(r.stderr, "no other node is ready") {
+			t.Errorf("drain of the last node: got %+v", r)
 		}
-		return fmt.Sprint(r.code, strings.Contains(r.stderr, "no other node is ready"))
-	})
+	}
+	refused(other)
 	must(t, "cluster", "undrain", leader.Server().ID(), ns)
 	eventually(t, "readyz after undrain", "200 ok\n", readiness)
+
+	// A node is the last one also while it is not ready itself, as during an election.
+	other.Kill()
+	eventually(t, "readyz without a quorum", "503", func() string { return readiness()[:3] })
+	refused(leader)
 }
