@@ -2,16 +2,14 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"regexp"
 	"strings"
 	"time"
-
-	"crypto/tls"
-
-	"regexp"
 
 	"github.com/pyro-cluster/pyro-cluster/agents"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
@@ -89,8 +87,14 @@ func (r reworded) Error() string { return r.text }
 func (r reworded) Unwrap() error { return r.err }
 
 // withoutPackageNames removes the names of Go packages, which mean nothing to users of the program.
-// The message of a remote exception may be an application's, and is left as it is.
-func withoutPackageNames(err error) error {
+// The message of a remote exception may be an application's, and is left as it is.  So is the whole
+// error if one of the command's arguments could be mistaken for such a name.
+func withoutPackageNames(err error, args ...string) error {
+	for _, arg := range args {
+		if packagePrefix.MatchString(arg+": ") && (strings.Contains(arg, ": ") || strings.Contains(err.Error(), arg+": ")) {
+			return err
+		}
+	}
 	text, remote := err.Error(), ""
 	if e, ok := errors.AsType[*python.Exception](err); ok && e.Text() != "" {
 		if i := strings.Index(text, e.Text()); i >= 0 {

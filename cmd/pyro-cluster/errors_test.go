@@ -3,9 +3,11 @@ package main
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
 func TestWithoutPackageNames(t *testing.T) {
@@ -19,5 +21,14 @@ func TestWithoutPackageNames(t *testing.T) {
 		if got := withoutPackageNames(err); got.Error() != want || !errors.Is(got, err) {
 			t.Errorf("%v: got %q, want %q", err, got, want)
 		}
+	}
+}
+
+func TestErrorKeepsArguments(t *testing.T) {
+	t.Parallel()
+	ns := "--ns=" + servertest.Start(t, 1).Addrs()[0]
+	const name = "shop: core: orders"
+	if r := cli(t, "ns", "lookup", name, ns); !strings.Contains(r.stderr, name) {
+		t.Errorf("got %+v, want an error that has the name %q", r, name)
 	}
 }

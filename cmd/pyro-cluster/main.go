@@ -47,7 +47,7 @@ func run(ctx context.Context, env environment, args []string, stdin io.Reader, s
 	if cmd == root && !isFailure(err) {
 		err = usageError(err, seeHelp(root)) // cobra's own complaints about commands that do not exist
 	}
-	err = withoutPackageNames(err)
+	err = withoutPackageNames(err, cmd.Flags().Args()...)
 	if what := strings.TrimPrefix(cmd.CommandPath(), root.Name()); what != "" {
 		return fmt.Errorf("%s: %w", strings.TrimSpace(what), err)
 	}
