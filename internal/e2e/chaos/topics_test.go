@@ -6,9 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +22,10 @@ import (
 )
 
 const ackedTopic = "chaos.durable"
+
+// maxBacklog is how many events the publishers may be ahead of the slowest subscription.  Subscribers
+// commit each acknowledgement by itself, so on a slow disk they would fall behind without bound.
+const maxBacklog = 100
 
 // durableName says in the environment of the test's own program that it is a member of a durable
 // subscription.
@@ -63,6 +70,13 @@ func (l *eventLedger) publish(value string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.published[value] = core.OutcomeOf(err)
+}
+
+// isBacklogged reports whether a subscription is far behind the event with the number head.
+func (l *eventLedger) isBacklogged(head uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Min(slices.Collect(maps.Values(l.newest)))+maxBacklog < head
 }
 
 // isEnough reports whether there are enough acknowledged events to judge.
@@ -222,11 +236,16 @@ func TestDurableSubscriptions(t *testing.T) {
 	}
 	l := newEventLedger("alone", "group", "callback")
 	var publishers sync.WaitGroup
+	var head atomic.Uint64 // number of the latest event that was appended
 	publish := func(name string, f func(ctx context.Context, value string) error) {
 		publishers.Add(1)
 		w.running.Go(func() {
 			defer publishers.Done()
 			for i := 0; publishing.Err() == nil; i++ {
+				if l.isBacklogged(head.Load()) {
+					time.Sleep(publishPause)
+					continue
+				}
 				value := fmt.Sprint(name, i)
 				ctx, cancel := context.WithTimeout(context.WithoutCancel(publishing), chaosPatience)
 				l.publish(value, f(ctx, value))
@@ -236,7 +255,10 @@ func TestDurableSubscriptions(t *testing.T) {
 		})
 	}
 	publish("append", func(ctx context.Context, value string) error {
-		_, err := c.Append(ctx, ackedTopic, events.NewEvent{Message: value})
+		n, err := c.Append(ctx, ackedTopic, events.NewEvent{Message: value})
+		if err == nil {
+			head.Store(n)
+		}
 		return err
 	})
 	publisher := w.client(t, w.Addresses()...)
