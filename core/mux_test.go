@@ -147,6 +147,7 @@ func TestMuxContextEnds(t *testing.T) {
 		t.Run(fmt.Sprint("others ", others), func(t *testing.T) {
 			t.Parallel()
 			a, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{})
+			connectWithoutKeepalive(t, p)
 			defer close(a.release)
 			if others {
 				go p.Call(context.Background(), "block", nil, "other")
@@ -212,6 +213,19 @@ func (c *rawClient) welcomeWith(abilities []byte) bool {
 	return true
 }
 
+// connectWithoutKeepalive is for tests on a real clock that expect p to keep its connection.  The
+// keepalive would replace it if a busy machine delayed the server for half a second.
+func connectWithoutKeepalive(t *testing.T, p *Proxy) {
+	t.Helper()
+	if err := p.Bind(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	m := p.mux.Load()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.keepalive.every = time.Hour
+}
+
 // What a server may send that it must not is an error of the call that it answers, and ends the
 // connection if it is not known where the next message begins, or whom a message is for.
 func TestMuxBadReplies(t *testing.T) {
@@ -268,12 +282,13 @@ func TestMuxBadReplies(t *testing.T) {
 				if err == nil {
 					tc.answer(c, m)
 				}
-				for err = nil; tc.kept && err == nil; { // PING may come on a busy machine
+				for err = nil; tc.kept && err == nil; {
 					_, err = c.ReadMessage()
 				}
 			})
 			p := NewProxy(uri, ProxyOptions{MaxMessageBytes: 250_000})
 			defer p.Close()
+			connectWithoutKeepalive(t, p)
 			err := p.Call(t.Context(), "m", nil)
 			outcome := eitherOr(tc.kept, CallException, CallUnknown) // the method ran if its answer can be told from others
 			if err == nil || !strings.Contains(err.Error(), tc.want) || OutcomeOf(err) != outcome {
@@ -335,6 +350,7 @@ func TestMuxUnreadableReplies(t *testing.T) {
 				}
 			})
 			p := proxyFor(t, uri, ProxyOptions{MaxMessageBytes: limit})
+			connectWithoutKeepalive(t, p)
 			if _, err := p.Metadata(t.Context()); err != nil {
 				t.Fatal(err)
 			}

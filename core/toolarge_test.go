@@ -128,6 +128,7 @@ func TestTooLargeRequestKeepsConnection(t *testing.T) {
 func TestTooLargeReply(t *testing.T) {
 	t.Parallel()
 	a, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{MaxMessageBytes: 100_000})
+	connectWithoutKeepalive(t, p)
 	defer close(a.release)
 	other := start(func() error { return p.Call(context.Background(), "block", nil, "x") })
 	within(t, a.entered)
