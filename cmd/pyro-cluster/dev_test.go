@@ -17,11 +17,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
+// slowElection is a --timeout for commands that need a leader.  On an overloaded machine an election
+// can take longer than the default.
+const slowElection = "--timeout=1m"
+
 // startDev starts a cluster and returns its first port when it is ready.
 func startDev(t *testing.T, args ...string) (*command, int) {
 	t.Helper()
 	base := freePorts(t, devPorts...)
-	c := start(t, append([]string{"dev", "--port", fmt.Sprint(base)}, args...)...)
+	c := start(t, append([]string{"dev", "--port", fmt.Sprint(base), slowElection}, args...)...)
 	t.Log(c.line("ready"))
 	return c, base
 }
@@ -76,7 +80,7 @@ func TestDevKeepsData(t *testing.T) {
 		t.Fatalf("stopped: exit %d, stderr %q", r.code, r.stderr)
 	}
 
-	c = start(t, "dev", "--port", fmt.Sprint(base), "--data-dir", dir)
+	c = start(t, "dev", "--port", fmt.Sprint(base), "--data-dir", dir, slowElection)
 	c.line("ready")
 	if got := must(t, "ns", "lookup", "bank", "--ns", ns); got != "PYRO:bank@localhost:7000" {
 		t.Errorf("lookup after a restart: got %q", got)
@@ -194,6 +198,9 @@ func TestCommands(t *testing.T) {
 	for _, s := range steps {
 		if !strings.Contains(strings.Join(s.args, " "), "--ns") {
 			s.args = append(s.args, "--ns", all)
+			if !strings.Contains(strings.Join(s.args, " "), "--timeout") {
+				s.args = append(s.args, slowElection)
+			}
 		}
 		t.Run(s.name, func(t *testing.T) {
 			r := cli(t, s.args...)
