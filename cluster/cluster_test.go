@@ -495,9 +495,15 @@ func TestTransferLeadership(t *testing.T) {
 		if err := rest[0].TransferLeadership(t.Context(), rest[1].ID()); err != nil {
 			t.Fatalf("transfer by a follower to another: %v", err)
 		}
-		if got := leaderOf(t, nodes...); got != rest[1] {
-			t.Errorf("leader after transfer: got %s, want %s", got.ID(), rest[1].ID())
+		if got := rest[0].watch.current().ID; got != rest[1].ID() {
+			t.Errorf("leader after transfer: got %s, want %s", got, rest[1].ID())
 		}
+		eventually(t, "the old leader steps down", func() error {
+			if leader.IsLeader() {
+				return errors.New("it still leads")
+			}
+			return nil
+		})
 	}
 	const rounds = 6
 	first := leaderOf(t, nodes...).raft.CurrentTerm()
