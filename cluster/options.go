@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
 // Profile is a set of timeouts.
@@ -206,6 +207,9 @@ func (o *Options) check() error {
 			return err
 		}
 		o.timing = &t
+	}
+	if m := host.Of(o.DataDir); m != nil {
+		o.runOn(m)
 	}
 	if o.wall == nil {
 		o.wall = time.Now

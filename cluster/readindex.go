@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
@@ -61,7 +62,7 @@ type voter struct {
 
 	// A round that gets this lock at once asks the voter itself.  Otherwise serveVoter does, and it
 	// also takes over when the reply is late.
-	asking  sync.Mutex      // guards the next three
+	asking  chanlock.Mutex  // guards the next three
 	line    *transport.Line // nil if there is no connection
 	pending uint64          // the round that the question in flight is for; 0 if there is none
 	sent    time.Time       // when that question was

@@ -42,7 +42,7 @@ func (n *Node) listen() error {
 	if n.cfg.HTTP == nil {
 		return nil
 	}
-	ln, err := listener.TCP(ctx, hostPort(n.cfg.Host, n.cfg.HTTP.Port))
+	ln, err := n.listenTCP(ctx, hostPort(n.cfg.Host, n.cfg.HTTP.Port))
 	if err != nil {
 		return listenError(err, fieldHTTPPort)
 	}
@@ -52,7 +52,7 @@ func (n *Node) listen() error {
 }
 
 func (n *Node) listenPyro(ctx context.Context, files openfiles.Limit) error {
-	ln, err := listener.TCP(ctx, hostPort(n.cfg.Host, n.cfg.Port))
+	ln, err := n.listenTCP(ctx, hostPort(n.cfg.Host, n.cfg.Port))
 	if err != nil {
 		return listenError(err, fieldPort)
 	}

@@ -19,6 +19,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/audit"
 	"github.com/pyro-cluster/pyro-cluster/internal/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/authz"
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/monitor"
 	"github.com/pyro-cluster/pyro-cluster/internal/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/webauth"
@@ -35,6 +37,7 @@ type Node struct {
 	log       *slog.Logger
 	policy    authn.Policy      // credentials that clients must present
 	dial      core.ProxyOptions // for connections to object servers
+	listenTCP func(ctx context.Context, address string) (net.Listener, error)
 	daemon    *core.Daemon
 	uri       python.URI     // advertised URI of the name server
 	udp       net.PacketConn // nil if disabled
@@ -79,7 +82,7 @@ func New(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	n := &Node{cfg: cfg, log: cfg.Logger, done: make(chan struct{})}
+	n := &Node{cfg: cfg, log: cfg.Logger, listenTCP: listener.TCP, done: make(chan struct{})}
 	if cfg.Name != "" {
 		n.log = n.log.With("name", cfg.Name)
 	}
@@ -89,6 +92,9 @@ func New(cfg Config) (*Node, error) {
 		Certificate: cfg.TLS != nil && !cfg.TLSOptional && cfg.TLS().ClientAuth == tls.RequireAndVerifyClientCert,
 	}
 	n.dial = core.ProxyOptions{TLSSource: cfg.DialTLS, TLSCommonName: cfg.DialTLSCommonName}
+	if m := host.Of(cfg.DataDir); m != nil {
+		n.listenTCP, n.dial.Dial = m.Listen, m.Dial
+	}
 	n.aclKnown.CatchUp = n.catchUp
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.auditDecision, Ready: n.aclKnown.Check, Logger: n.log})
 	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
 // WriteFile replaces a file.  After a crash there is either the old file or the new one, and never
@@ -16,8 +18,8 @@ func WriteFile(path string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(b); err == nil {
-		err = f.Sync()
+	if _, err = host.WriteAt(f, b, 0); err == nil {
+		err = host.Sync(f)
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(temp, path)
@@ -38,5 +40,5 @@ func SyncDir(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return errors.Join(host.Sync(d), d.Close())
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
@@ -40,7 +41,7 @@ type pipeline struct {
 	leader leaderState
 	idle   *time.Timer // runs sendCommit
 
-	sending sync.Mutex // held while a request is sent; guards the next two
+	sending chanlock.Mutex // held while a request is sent; guards the next two
 	// next is the request without entries that may follow the latest one.  It has the commit index
 	// that the follower was told.
 	next     raft.AppendEntriesRequest

@@ -2,10 +2,11 @@ package raftext
 
 import (
 	"math"
-	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 )
 
 // currentTerm is raft's key for its term.
@@ -16,8 +17,8 @@ const currentTerm = "CurrentTerm"
 type TermGuard struct {
 	raft.StableStore
 
-	changing sync.RWMutex  // held for writing while current changes, and for reading by During
-	current  atomic.Uint64 // raft's term
+	changing chanlock.Mutex // held while current changes, and by During
+	current  atomic.Uint64  // raft's term
 }
 
 // newTermGuard wraps the stable store on disk.
@@ -34,8 +35,8 @@ func newTermGuard(disk raft.StableStore) *TermGuard {
 // During runs f if term is the current one, and keeps it current until f returns.  It reports
 // whether it ran f.
 func (s *TermGuard) During(term uint64, f func()) bool {
-	s.changing.RLock()
-	defer s.changing.RUnlock()
+	s.changing.Lock()
+	defer s.changing.Unlock()
 	if term != s.current.Load() {
 		return false
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
 // Span is a part of a segment: the bytes from From on, before To.
@@ -277,7 +278,7 @@ func (f *Files) Fill(id ID, offset uint64, b []byte) error {
 		return fmt.Errorf("segments: %w", err)
 	}
 	f.dirty[id] = struct{}{}
-	_, err = file.WriteAt(b, int64(offset))
+	_, err = host.WriteAt(file, b, int64(offset))
 	if err := errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("segments: %w", err)
 	}

@@ -22,6 +22,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
 // Files are the segments of a node.  One goroutine calls Write and Compare, that of the state
@@ -34,10 +36,10 @@ type Files struct {
 
 	written atomic.Int64
 
-	syncing sync.Mutex   // held while files are synced; comes before writing; guards cached
-	cached  map[ID]int64 // segments that were synced, with Written at that time; see spareCache
+	syncing chanlock.Mutex // held while files are synced; comes before writing; guards cached
+	cached  map[ID]int64   // segments that were synced, with Written at that time; see spareCache
 
-	writing   sync.Mutex // held while files are changed; comes before mu; guards what follows
+	writing   chanlock.Mutex // held while files are changed; comes before mu; guards what follows
 	open      map[ID]*os.File
 	dirty     map[ID]struct{} // what was written since it was synced, also directories
 	named     map[uint64]bool // topics whose directories this process has made dirty at some time
@@ -46,7 +48,7 @@ type Files struct {
 	suspended bool            // Write writes nothing
 	inherited map[ID]uint64   // sizes of the files that Open found, until a snapshot covers them
 
-	mu      sync.Mutex // guards what follows
+	mu      chanlock.Mutex // guards what follows
 	places  map[place]uint64
 	missing map[ID][]gap // segments that may be wrong, with the parts that they are known to lack
 	saved   string       // what the file of the missing parts has
@@ -138,7 +140,7 @@ func (f *Files) write(id ID, w *fsm.Write) error {
 	if now := f.written.Add(n); now/growBytes > (now-n)/growBytes {
 		wakeUp(f.Grown)
 	}
-	_, err := file.WriteAt(w.Data, int64(w.Offset))
+	_, err := host.WriteAt(file, w.Data, int64(w.Offset))
 	return err
 }
 
@@ -293,7 +295,7 @@ func (f *Files) sync(id ID) (err error) {
 	if id.Segment == 0 {
 		err = atomicfile.SyncDir(f.file(id))
 	} else if file, err = os.OpenFile(f.file(id), os.O_WRONLY, 0); err == nil { // Windows syncs no other
-		err = errors.Join(file.Sync(), file.Close())
+		err = errors.Join(host.Sync(file), file.Close())
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

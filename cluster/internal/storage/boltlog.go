@@ -7,10 +7,12 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"os"
-	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
 // boltLog is the log store "boltdb": every write is one transaction of raft-boltdb, and returns
@@ -33,7 +35,7 @@ type boltLog struct {
 	// flattens the error of a write to text, which hides a full disk.
 	recent [cachedEntries]atomic.Pointer[raft.Log]
 
-	mu    sync.Mutex // held while entries are written or deleted; guards bound
+	mu    chanlock.Mutex // held while entries are written or deleted; guards bound
 	bound *os.File
 }
 
@@ -63,7 +65,7 @@ func newBoltLog(path string, store Backend) (*boltLog, error) {
 
 func (l *boltLog) setBound(index uint64) error {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, boundBytes), index)
-	_, err := l.bound.WriteAt(binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), 0)
+	_, err := host.WriteAt(l.bound, binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)), 0)
 	return err
 }
 
@@ -117,7 +119,7 @@ func (l *boltLog) DeleteRange(low, high uint64) error {
 	defer l.mu.Unlock()
 	last, err := l.LastIndex()
 	if err == nil && high >= last {
-		err = errors.Join(l.setBound(0), l.bound.Sync())
+		err = errors.Join(l.setBound(0), host.Sync(l.bound))
 	}
 	if err != nil {
 		return err

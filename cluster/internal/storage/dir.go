@@ -12,9 +12,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/internal/flock"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
@@ -109,7 +109,7 @@ type Dir struct {
 
 	// mu guards id.  It is held while the file is written: nobody may act on an identity that is
 	// not yet durable.
-	mu sync.Mutex
+	mu chanlock.Mutex
 	id Identity
 }
 

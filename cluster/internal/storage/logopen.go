@@ -66,7 +66,7 @@ func (s *Log) open(d *Dir, logger *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	s.backend = sealedStore{Backend: bolt, Check: fsm.CheckEntry}
+	s.backend = sealedStore{Backend: onHost(bolt, s.Path), Check: fsm.CheckEntry}
 	id := d.Identity()
 	var old Kind // empty for a new log
 	if id.LogCreated {

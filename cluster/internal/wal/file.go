@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -232,7 +233,7 @@ func (f *file) saveHeader() error {
 	if err := f.writeHeader(); err != nil {
 		return err
 	}
-	return syncData(f.File)
+	return host.SyncData(f.File)
 }
 
 func (f *file) writeHeader() error {
@@ -246,7 +247,7 @@ func (f *file) writeHeader() error {
 	}
 	b = binary.LittleEndian.AppendUint64(b, state)
 	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
-	_, err := f.WriteAt(b, 0)
+	_, err := host.WriteAt(f.File, b, 0)
 	f.length = max(f.length, headerBytes)
 	return err
 }
@@ -270,7 +271,7 @@ func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places [
 
 // append writes a record and returns when it is on the disk.
 func (f *file) append(record []byte) error {
-	if _, err := f.WriteAt(record, f.end); err != nil {
+	if _, err := host.WriteAt(f.File, record, f.end); err != nil {
 		return err
 	}
 	if f.end += int64(len(record)); f.end > f.length {
@@ -281,7 +282,7 @@ func (f *file) append(record []byte) error {
 			}
 		}
 	}
-	return syncData(f.File)
+	return host.SyncData(f.File)
 }
 
 // zeros are written at a time.  Linux keeps what one call has written in one piece of its cache (a
@@ -291,7 +292,7 @@ var zeros [64 << 10]byte
 // grow adds zeros up to the next multiple of growBytes.
 func (f *file) grow() error {
 	for f.length%growBytes != 0 {
-		n, err := f.WriteAt(zeros[f.length%int64(len(zeros)):], f.length)
+		n, err := host.WriteAt(f.File, zeros[f.length%int64(len(zeros)):], f.length)
 		if f.length += int64(n); err != nil {
 			return err
 		}

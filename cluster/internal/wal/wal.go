@@ -24,6 +24,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
 // limits say how large a journal gets.
@@ -52,7 +54,7 @@ type Log struct {
 
 	// writing is held while entries are written or deleted.  It guards what follows, and the files.
 	// A move in the background has the oldest file, spare and failed for itself, until moving.Wait.
-	writing    sync.Mutex
+	writing    chanlock.Mutex
 	files      []*file // by their number
 	active     *file   // gets new entries; nil if they begin another one
 	spare      []*file // those without entries
@@ -115,7 +117,7 @@ func Open(path string, s Store, guard func(func() error) error) (*Log, error) {
 	}
 	for _, f := range l.files {
 		// A process that was killed may have written entries that are not on the disk yet.
-		if err := syncData(f.File); err != nil {
+		if err := host.SyncData(f.File); err != nil {
 			return nil, errors.Join(err, l.closeFiles())
 		}
 	}

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package wal
+package host
 
 import "os"
 

@@ -1,0 +1,89 @@
+// Package host is the seam between a node and its machine: the network, the disk and the wall clock.
+// Outside of internal/e2e/simulation every machine is the operating system.
+//
+// A simulated machine is found by path, as a mounted file system is.  That takes a table for the whole
+// process.  In return the seam is no part of the public API, and code that has a file needs no further
+// parameter.
+package host
+
+import (
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Simulated is a machine in a simulation.
+type Simulated struct {
+	Listen func(ctx context.Context, address string) (net.Listener, error)
+	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
+	Now    func() time.Time // the wall clock
+	Disk   Disk
+
+	// These replace raft's settings of the same names, so that a short run has many snapshots.
+	SnapshotInterval                time.Duration
+	SnapshotThreshold, TrailingLogs uint64
+}
+
+// Disk injects faults above real files, and tracks which of their bytes and names are durable.
+type Disk interface {
+	WriteAt(f *os.File, b []byte, offset int64) (int, error)
+	// Sync makes the content of a file, or the names in a directory, durable.
+	Sync(f *os.File) error
+	// Commit precedes a transaction of a library that writes and syncs the file at path itself.
+	Commit(path string) error
+	// Space returns the size of the disk and its free bytes.
+	Space() (size, free int64)
+}
+
+var (
+	mounts    sync.Map    // directory → *Simulated
+	simulates atomic.Bool // spares real nodes the lookups in mounts
+)
+
+// Mount makes dir, which is a clean path, and the node whose data directory it is, belong to m.
+func Mount(dir string, m *Simulated) (unmount func()) {
+	simulates.Store(true)
+	mounts.Store(dir, m)
+	return func() { mounts.Delete(dir) }
+}
+
+// Of returns the simulated machine that path belongs to, or nil.
+func Of(path string) *Simulated {
+	if !simulates.Load() {
+		return nil
+	}
+	for child := ""; path != child; child, path = path, filepath.Dir(path) {
+		if m, ok := mounts.Load(path); ok {
+			return m.(*Simulated)
+		}
+	}
+	return nil
+}
+
+// WriteAt is f.WriteAt for a file in a data directory.
+func WriteAt(f *os.File, b []byte, offset int64) (int, error) {
+	if m := Of(f.Name()); m != nil {
+		return m.Disk.WriteAt(f, b, offset)
+	}
+	return f.WriteAt(b, offset)
+}
+
+// Sync is f.Sync for a file or directory in a data directory.
+func Sync(f *os.File) error {
+	if m := Of(f.Name()); m != nil {
+		return m.Disk.Sync(f)
+	}
+	return f.Sync()
+}
+
+// SyncData is [Sync] without the metadata that reading the file does not need, such as its times.
+func SyncData(f *os.File) error {
+	if m := Of(f.Name()); m != nil {
+		return m.Disk.Sync(f)
+	}
+	return syncData(f)
+}
