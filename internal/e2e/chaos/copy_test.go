@@ -40,7 +40,7 @@ func TestDiskCopied(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		tr.ledger.await(100)
+		tr.ledger.Await(100)
 		if err := tr.Kill(leader); err != nil {
 			t.Fatal(err)
 		}
@@ -49,8 +49,8 @@ func TestDiskCopied(t *testing.T) {
 		mustHaveEnded(t, twin, dir)
 		tr.restart(t, leader)
 		leader = next
-		tr.ledger.await(5)
-		tr.ledger.next()
+		tr.ledger.Await(5)
+		tr.ledger.Next()
 	}
 	tr.judge(t)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -66,7 +67,7 @@ func TestPreviousFormat(t *testing.T) {
 	if got := b.View.Format(); got != fsm.Format {
 		t.Errorf("format: got %d, want %d", got, fsm.Format)
 	}
-	judgeStates(t, c)
+	workload.CheckStates(t, at(c.Addresses()...))
 }
 
 // mustHaveOldNames checks that a node has what testdata/format2.sh registered.
@@ -79,12 +80,12 @@ func mustHaveOldNames(ctx context.Context, t *testing.T, node *naming.Client) {
 	want := map[string]string{}
 	for i := 1; i <= 4; i++ {
 		name, tags := fmt.Sprint("old.", i), []string{fmt.Sprint("tag", i)}
-		want[name] = uriOf(i).String()
+		want[name] = workload.URIOf(i).String()
 		if e, err := node.Lookup(ctx, name); err != nil || !slices.Equal(e.Tags, tags) {
 			t.Errorf("tags of %s: got %q, %v, want %q", name, e.Tags, err, tags)
 		}
 	}
-	if got := urisOf(entries); !maps.Equal(got, want) {
+	if got := workload.URIsOf(entries); !maps.Equal(got, want) {
 		t.Errorf("names: got %v, want %v", got, want)
 	}
 	members, err := node.Members(ctx, "bank")

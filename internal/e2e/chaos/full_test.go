@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -90,7 +91,7 @@ func testFullDisk(t *testing.T, store string) {
 		time.Sleep(100 * time.Millisecond) // the node looks at its disk once a second
 	}
 	for _, address := range c.Addresses() {
-		if got, _ := readDurables(t, address, "small"); len(got) != 1 {
+		if got := workload.ReadTopic(t, at(address), "small"); len(got) != 1 {
 			t.Errorf("events at %s: got %v, want one", address, got)
 		}
 	}

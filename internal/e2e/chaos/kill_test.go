@@ -1,16 +1,11 @@
 package chaos
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -18,8 +13,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -99,12 +96,16 @@ func launch(t testing.TB, name string, cmd *exec.Cmd) *spawn.Process {
 
 func connect(t testing.TB, addresses []string) *naming.Client {
 	t.Helper()
-	ns, err := naming.NewClient(addresses, naming.ClientOptions{Timeout: 20 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return ns
+	return at(addresses...).Naming(t)
 }
+
+func connectEvents(t *testing.T, addresses ...string) *events.Client {
+	t.Helper()
+	return at(addresses...).Events(t)
+}
+
+// at returns the configuration for clients of some nodes.
+func at(nodes ...string) workload.Config { return workload.Config{Nodes: nodes} }
 
 // leaderIndex asks until a node leads that is not the one of that index, and has told the
 // others where it is.
@@ -137,145 +138,13 @@ func eventually(t *testing.T, what string, isDone func() bool) {
 	}
 }
 
-// gaps measures how long a client had to wait for a good answer, per round.
-type gaps struct {
-	mu      sync.Mutex // guards the following
-	last    time.Time
-	longest time.Duration
-	rounds  []time.Duration
-	answers int       // good ones
-	more    sync.Cond // tells that answers has grown
-}
-
-func newGaps() *gaps {
-	g := &gaps{}
-	g.more.L = &g.mu
-	return g
-}
-
-// good notes a good answer.
-func (g *gaps) good() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	now := time.Now()
-	if !g.last.IsZero() {
-		g.longest = max(g.longest, now.Sub(g.last))
-	}
-	g.last = now
-	g.answers++
-	g.more.Broadcast()
-}
-
-// await returns when there are n good answers more.
-func (g *gaps) await(n int) { g.awaitUntil(context.Background(), n) }
-
-// awaitUntil returns true when there are n good answers more, or false when ctx has ended.
-func (g *gaps) awaitUntil(ctx context.Context, n int) bool {
-	defer context.AfterFunc(ctx, func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.more.Broadcast()
-	})()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for until := g.answers + n; g.answers < until; {
-		if ctx.Err() != nil {
-			return false
-		}
-		g.more.Wait()
-	}
-	return true
-}
-
-// next ends a round and returns its longest gap.
-func (g *gaps) next() time.Duration {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	longest := g.longest
-	g.rounds, g.longest = append(g.rounds, longest), 0
-	return longest
-}
-
-func (g *gaps) String() string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	sorted := slices.SortedFunc(slices.Values(g.rounds), cmp.Compare)
-	return fmt.Sprintf("longest gap per round: median %v, worst %v of %d",
-		sorted[len(sorted)/2].Round(10*time.Microsecond), sorted[len(sorted)-1].Round(10*time.Microsecond), len(sorted))
-}
-
-// ledger holds the registrations that were acknowledged.
-type ledger struct {
-	*gaps
-	mu    sync.Mutex // guards names
-	names map[string]python.URI
-}
-
-// run registers one new name after the other until ctx ends.
-func (l *ledger) run(ctx context.Context, t *testing.T, client int, addresses []string) {
-	ns := connect(t, addresses)
-	defer ns.Close()
-	for i := 0; ctx.Err() == nil; i++ {
-		name := fmt.Sprintf("ledger.%d.%06d", client, i)
-		uri := python.URI{Protocol: "PYRO", Object: name, Host: "localhost", Port: 1}
-		err := ns.Register(context.WithoutCancel(ctx), name, uri, naming.RegisterOptions{Safe: true})
-		if errors.Is(err, python.NamingError) {
-			t.Errorf("register of the new name %s: %v: it ran twice", name, err)
-		}
-		if err == nil {
-			l.good()
-			l.mu.Lock()
-			l.names[name] = uri
-			l.mu.Unlock()
-		}
-	}
-}
-
-// audit compares the ledger with what each node answers by itself.
-func (l *ledger) audit(t *testing.T, c *spawn.Cluster) {
-	t.Helper()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	t.Logf("ledger: %d registrations acknowledged", len(l.names))
-	if len(l.names) < 100 {
-		t.Errorf("only %d registrations were acknowledged: that judges nothing", len(l.names))
-	}
-	for _, address := range c.Addresses() {
-		ns := connect(t, []string{address})
-		entries, err := ns.List(t.Context(), naming.Query{Prefix: "ledger."})
-		if err != nil {
-			t.Fatalf("list at %s: %v", address, err)
-		}
-		there := map[string]python.URI{}
-		for name, e := range entries {
-			there[name] = e.URI
-		}
-		missing := 0
-		for name, uri := range l.names {
-			if there[name] != uri {
-				missing++
-			}
-		}
-		if missing > 0 {
-			t.Errorf("%s misses %d of %d acknowledged registrations", address, missing, len(l.names))
-		}
-		ns.Close()
-	}
-}
-
 // trial is a cluster with clients that register, look up, remove, lock, watch and publish, and a
 // judge of what they saw.
 type trial struct {
 	*spawn.Cluster
 	ns      *naming.Client
-	history history
-	leases  leases
-	ledger  ledger
-	locks   *locks
-	watches *watches
-	durable *durables
-	clients sync.WaitGroup
-	cancel  context.CancelFunc
+	clients *workload.Clients
+	ledger  *workload.Ledger
 }
 
 // startTrial starts a cluster and clients, which end with the test.
@@ -289,30 +158,13 @@ func startTrial(t *testing.T) *trial {
 // startClients starts the clients of a cluster, which end with the test.
 func startClients(t *testing.T, c *spawn.Cluster, seed uint64) *trial {
 	t.Helper()
-	tr := &trial{Cluster: c, history: history{name: "history", start: time.Now()}, ledger: ledger{gaps: newGaps(), names: map[string]python.URI{}}, locks: newLocks(), durable: newDurables(t, c.Addresses())}
-	tr.leases.history = history{name: "leases", start: time.Now()}
-	tr.ns = connect(t, tr.Addresses())
-	tr.watches = startWatches(t, tr.ns, tr.Addresses(), tr.history.start)
-	ctx, cancel := context.WithCancel(t.Context())
-	tr.cancel = cancel
-	for i := range 4 {
-		tr.clients.Go(func() { tr.history.run(ctx, t, i+1, tr.Addresses(), rand.New(rand.NewPCG(seed, uint64(i)))) })
-	}
-	for i := range lessees {
-		tr.clients.Go(func() { tr.leases.run(ctx, t, i, tr.Addresses(), rand.New(rand.NewPCG(seed, uint64(300+i)))) })
-	}
-	tr.clients.Go(func() { tr.ledger.run(ctx, t, 1, tr.Addresses()) })
-	for i := range 3 {
-		tr.clients.Go(func() { tr.locks.run(ctx, t, i+1, tr.Addresses(), rand.New(rand.NewPCG(seed, uint64(100+i)))) })
-	}
-	for i := range 2 {
-		tr.clients.Go(func() { tr.durable.run(ctx, t, i+1, tr.Addresses(), rand.New(rand.NewPCG(seed, uint64(200+i)))) })
-	}
-	t.Cleanup(func() {
-		cancel()
-		tr.clients.Wait()
-		tr.ns.Close()
-	})
+	tr := &trial{Cluster: c, ns: connect(t, c.Addresses()), clients: workload.New(t, workload.Config{Nodes: c.Addresses(), Seed: seed})}
+	t.Cleanup(func() { tr.ns.Close() })
+	tr.clients.StartNames()
+	tr.clients.StartTopic()
+	tr.clients.StartLeases()
+	tr.clients.StartLocks()
+	tr.ledger = tr.clients.StartLedger()
 	return tr
 }
 
@@ -339,17 +191,8 @@ func (tr *trial) judge(t *testing.T) {
 	if err := tr.ns.Register(t.Context(), "last", uri, naming.RegisterOptions{}); err != nil {
 		t.Fatalf("register after the last fault: %v", err)
 	}
-	eventually(t, "enough durable events to judge", tr.durable.isEnough)
-	eventually(t, "enough writes under locks to judge", tr.locks.isEnough)
-	eventually(t, "enough leases to judge", tr.leases.isEnough)
-	tr.cancel()
-	tr.clients.Wait()
-	tr.ledger.audit(t, tr.Cluster)
-	tr.leases.judge(t, leaseModel)
-	tr.locks.judge(t)
-	tr.durable.judge(t, tr.Cluster)
-	tr.watches.judge(t, tr.ns, &tr.history)
-	judgeStates(t, tr.Cluster)
+	tr.clients.AwaitEnough()
+	tr.clients.Check()
 }
 
 // TestLeaderKilled kills the leader again and again; then all three nodes at once.
@@ -366,11 +209,11 @@ func TestLeaderKilled(t *testing.T) {
 		next := leaderIndex(t, tr.Cluster, tr.ns, leader)
 		tr.restart(t, leader)
 		leader = next
-		tr.ledger.await(5)
-		tr.ledger.next()
-		calls.next()
+		tr.ledger.Await(5)
+		tr.ledger.Next()
+		calls.Next()
 	}
-	t.Log("writes, kill -9 of the leader: ", tr.ledger.gaps)
+	t.Log("writes, kill -9 of the leader: ", tr.ledger.Gaps)
 	t.Log("read-only calls of an object group, kill -9 of the leader: ", calls)
 
 	if err := tr.Stop(syscall.SIGKILL); err != nil {
@@ -391,10 +234,10 @@ func TestLeaderPaused(t *testing.T) {
 		next := leaderIndex(t, tr.Cluster, tr.ns, leader)
 		tr.Signal(leader, syscall.SIGCONT)
 		leader = next
-		tr.ledger.await(5)
-		tr.ledger.next()
+		tr.ledger.Await(5)
+		tr.ledger.Next()
 	}
-	t.Log("writes, SIGSTOP of the leader: ", tr.ledger.gaps)
+	t.Log("writes, SIGSTOP of the leader: ", tr.ledger.Gaps)
 	tr.judge(t)
 }
 
@@ -412,8 +255,8 @@ func TestReplicaKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 		replicas.start(t, victim)
-		g.await(1000) // calls that the replica has a part in, so that the next one to die is in use
-		g.next()
+		g.Await(1000) // calls that the replica has a part in, so that the next one to die is in use
+		g.Next()
 	}
 	t.Log("read-only calls, kill -9 of a replica: ", g)
 }
@@ -451,9 +294,9 @@ func (r *replicas) start(t *testing.T, i int) {
 
 // callJokes calls the replicas all the time, until the test ends, and fails it when a call fails.
 // It returns after an answer, so that the proxy knows the members before the first fault.
-func callJokes(t *testing.T, ns *naming.Client) *gaps {
+func callJokes(t *testing.T, ns *naming.Client) *workload.Gaps {
 	p := failover.New("jokegen", ns, failover.Options{})
-	g := newGaps()
+	g := workload.NewGaps()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -464,13 +307,13 @@ func callJokes(t *testing.T, ns *naming.Client) *gaps {
 				t.Errorf("call %d failed: %v", n, err)
 				continue
 			}
-			g.good()
+			g.Good()
 		}
 	}()
 	t.Cleanup(func() { cancel(); <-done; p.Close() })
 	first, stop := context.WithTimeout(ctx, chaosPatience)
 	defer stop()
-	if !g.awaitUntil(first, 1) {
+	if !g.AwaitUntil(first, 1) {
 		t.Fatalf("no joke for %v", chaosPatience)
 	}
 	return g

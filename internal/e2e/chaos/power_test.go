@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -215,7 +216,7 @@ func (a *archive) run(ctx context.Context, t *testing.T, nodes []string) {
 	defer pace.Stop()
 	much := naming.RegisterOptions{Tags: []string{strings.Repeat("much ", 20<<10)}}
 	for n := 0; ctx.Err() == nil; n++ {
-		_ = ns.Register(ctx, "archive", uriOf(n), much) // may fail while there is no majority
+		_ = ns.Register(ctx, "archive", workload.URIOf(n), much) // may fail while there is no majority
 		if revision, err := ns.Revision(ctx); err == nil {
 			a.save(ctx, ns, filepath.Join(a.dir, fmt.Sprint("backup", n%3)), revision)
 		}

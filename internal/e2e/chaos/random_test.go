@@ -16,6 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/machines"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 )
@@ -112,7 +113,7 @@ func strikeWorlds(t *testing.T, kinds []kind) {
 // long run kinds come by chance, and connections may be forgotten while something else goes wrong.
 func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 	w := startWorld(t, program, seed)
-	states := startSampling(t, w.Addresses())
+	states := workload.SampleStates(t, at(w.Addresses()...))
 	for _, i := range w.random.Perm(len(kinds)) {
 		k := kinds[i]
 		if *randomDuration > 0 {
@@ -124,10 +125,10 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 		w.strike(t, k)
 	}
 	// Whether two samples meet is a matter of chance, so a world that was short gets more faults.
-	for end := time.Now().Add(2 * chaosPatience); !states.hasCompared() && time.Now().Before(end); {
+	for end := time.Now().Add(2 * chaosPatience); !states.HasCompared() && time.Now().Before(end); {
 		w.strike(t, kinds[w.random.IntN(len(kinds))])
 	}
-	states.judge(t)
+	states.Check(t)
 	w.goesOn(t, 100) // enough to judge
 	w.objects.judge(t)
 	if w.archive != nil {
@@ -142,7 +143,7 @@ func (w *world) strike(t *testing.T, k kind) {
 	start := time.Now()
 	defer func() {
 		t.Logf("%s, undone after %v: longest time without an acknowledged write: %v", k.name,
-			time.Since(start).Round(time.Millisecond), w.ledger.next().Round(time.Millisecond))
+			time.Since(start).Round(time.Millisecond), w.ledger.Next().Round(time.Millisecond))
 	}()
 	k.strike(t, w)
 	w.goesOn(t, 5)
@@ -179,12 +180,6 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 		w.archive = startArchive(t, w.Addresses(), powercut)
 	}
 	w.objects = startObjects(t)
-	t.Cleanup(func() {
-		if t.Failed() {
-			w.history.keep(t)
-			w.leases.keep(t)
-		}
-	})
 	// A first fault that forgets connections needs some to forget.
 	w.goesOn(t, 1)
 	eventually(t, "a call of the object", func() bool {
@@ -261,7 +256,7 @@ func (w *world) goesOn(t *testing.T, n int) {
 	t.Helper()
 	for range n {
 		ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
-		ok := w.ledger.awaitUntil(ctx, 1)
+		ok := w.ledger.AwaitUntil(ctx, 1)
 		cancel()
 		if !ok {
 			t.Fatalf("no write for %v", chaosPatience)
@@ -356,7 +351,7 @@ func eventsLost(t *testing.T, w *world) {
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
 	defer cancel()
-	if _, err := c.Read(ctx, durableTopic, 1); err != nil { // waits for the first event
+	if _, err := c.Read(ctx, workload.Topic, 1); err != nil { // waits for the first event
 		t.Fatalf("first durable event: %v", err)
 	}
 	w.whileDown(t, node, syscall.SIGKILL, func(string) {
@@ -370,7 +365,7 @@ func eventsLost(t *testing.T, w *world) {
 			}
 		}
 	})
-	readDurables(t, w.Addresses()[node], durableTopic)
+	workload.ReadTopic(t, at(w.Addresses()[node]), workload.Topic)
 }
 
 func diskCopied(t *testing.T, w *world) {

@@ -1,187 +1,22 @@
 package chaos
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/anishathalye/porcupine"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 )
-
-// sharedCall is a call of the replicated object.
-type sharedCall struct {
-	method string
-	number int    // add
-	text   string // swap
-	move   [3]int // from, to, amount
-}
-
-// sharedAnswer is what the caller was told.
-type sharedAnswer struct {
-	unknown  bool // whether it ran
-	refused  bool // move: there was too little money
-	number   int
-	text     string
-	balances [accounts]int
-}
-
-// part returns which part of the object a method is about.  Each can be judged by itself.
-func part(method string) string {
-	switch method {
-	case "add", "count":
-		return "counter"
-	case "swap", "read":
-		return "register"
-	}
-	return "bank"
-}
-
-// sharedState is the part that a history is about.
-type sharedState struct {
-	number   int
-	text     string
-	balances [accounts]int
-}
-
-// sharedModel is the replicated object as callers are promised it: one object that runs one call
-// after the other, each at a moment between its call and its return.
-var sharedModel = porcupine.Model{
-	Partition: func(all []porcupine.Operation) (parts [][]porcupine.Operation) {
-		byPart := map[string][]porcupine.Operation{}
-		for _, op := range all {
-			p := part(op.Input.(sharedCall).method)
-			byPart[p] = append(byPart[p], op)
-		}
-		for _, p := range byPart {
-			parts = append(parts, p)
-		}
-		return parts
-	},
-	Init: func() any {
-		var s sharedState
-		copy(s.balances[:], newShared().Accounts)
-		return s
-	},
-	Step: func(state, input, output any) (bool, any) {
-		s, in, out := state.(sharedState), input.(sharedCall), output.(sharedAnswer)
-		ok := false
-		switch in.method {
-		case "add":
-			s.number += in.number
-			ok = out.number == s.number
-		case "count":
-			ok = out.number == s.number
-		case "swap":
-			ok = out.text == s.text
-			s.text = in.text
-		case "read":
-			ok = out.text == s.text
-		case "move":
-			from, to, amount := in.move[0], in.move[1], in.move[2]
-			enough := s.balances[from] >= amount
-			if enough {
-				s.balances[from] -= amount
-				s.balances[to] += amount
-			}
-			ok = out.refused == !enough
-		case "balances":
-			ok = out.balances == s.balances
-		}
-		return ok || out.unknown, s
-	},
-	DescribeOperation: func(input, output any) string { return fmt.Sprintf("%+v -> %+v", input, output) },
-}
-
-// sharedHistory is what all callers did and saw.
-type sharedHistory struct {
-	start time.Time
-	gaps  *gaps
-
-	mu     sync.Mutex // guards what follows
-	ops    []porcupine.Operation
-	issued map[string]bool // ids of calls that change the object, and whether they were acknowledged
-}
-
-// run calls the object until ctx ends, as one program.
-func (h *sharedHistory) run(ctx context.Context, t *testing.T, client int, members failover.Resolver, random *rand.Rand) {
-	p := failover.New(sharedName, members, failover.Options{CallTimeout: time.Minute})
-	defer p.Close()
-	pace := time.NewTicker(20 * time.Millisecond) // what the checker can judge in a second
-	defer pace.Stop()
-	for n := 0; ; n++ {
-		select {
-		case <-ctx.Done():
-			return
-		case <-pace.C:
-		}
-		id := fmt.Sprintf("%d.%d", client, n)
-		in := sharedCall{method: []string{"add", "count", "swap", "read", "move", "balances"}[random.IntN(6)]}
-		args := []any{id}
-		switch in.method {
-		case "add":
-			in.number = 1 + random.IntN(9)
-			args = append(args, in.number)
-		case "swap":
-			in.text = id
-			args = append(args, in.text)
-		case "move":
-			in.move = [3]int{random.IntN(accounts), random.IntN(accounts), random.IntN(60)}
-			args = append(args, in.move[0], in.move[1], in.move[2])
-		default:
-			args = nil
-		}
-		call := time.Since(h.start)
-		out, err := askShared(context.WithoutCancel(ctx), p, in, args)
-		ret := int64(time.Since(h.start))
-		if err != nil {
-			t.Errorf("%+v after %v: %v", in, time.Since(h.start)-call, err)
-			out.unknown, ret = true, math.MaxInt64
-		} else {
-			h.gaps.good()
-		}
-		h.mu.Lock()
-		if args != nil {
-			h.issued[id] = err == nil
-		}
-		h.ops = append(h.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call), Output: out, Return: ret})
-		h.mu.Unlock()
-	}
-}
-
-// askShared makes one call.
-func askShared(ctx context.Context, p core.Caller, in sharedCall, args []any) (out sharedAnswer, err error) {
-	switch in.method {
-	case "add", "count":
-		err = p.Call(ctx, in.method, &out.number, args...)
-	case "swap", "read":
-		err = p.Call(ctx, in.method, &out.text, args...)
-	case "balances":
-		var all []int
-		err = p.Call(ctx, in.method, &all)
-		copy(out.balances[:], all)
-	case "move":
-		if err = p.Call(ctx, in.method, nil, args...); errors.Is(err, python.ValueError) {
-			return sharedAnswer{refused: true}, nil
-		}
-	}
-	return out, err
-}
 
 // replicaWorld is a cluster and the replicas of an object.
 type replicaWorld struct {
@@ -303,22 +138,19 @@ func strikeReplicas(t *testing.T, program string, seed uint64, opts sharedOption
 	}
 	ns := connect(t, w.Addresses())
 	defer ns.Close()
-	h := &sharedHistory{start: time.Now(), gaps: newGaps(), issued: make(map[string]bool)}
-	ctx, cancel := context.WithCancel(t.Context())
-	var clients sync.WaitGroup
-	for i := range 6 {
-		random := rand.New(rand.NewPCG(seed, uint64(i)+1))
-		clients.Go(func() { h.run(ctx, t, i, ns, random) })
-	}
-	h.gaps.await(100)
-	h.gaps.next()
+	clients := workload.New(t, workload.Config{Nodes: w.Addresses(), Seed: seed})
+	calls := clients.StartCalls(sharedName, 6)
+	calls.Await(100)
+	calls.Next()
 	for _, i := range w.random.Perm(len(replicaFaults)) {
 		replicaFaults[i].strike(w)
-		h.gaps.await(50)
-		t.Logf("%s: longest time without an answer: %v", replicaFaults[i].name, h.gaps.next().Round(time.Millisecond))
+		calls.Await(50)
+		t.Logf("%s: longest time without an answer: %v", replicaFaults[i].name, calls.Next().Round(time.Millisecond))
 	}
-	cancel()
-	clients.Wait()
+	clients.Check()
+	if err := calls.Err(); err != nil {
+		t.Error(err)
+	}
 	if opts.Primary { // the others would refuse to tell
 		g, err := ns.Group(t.Context(), sharedName)
 		if err != nil {
@@ -328,16 +160,8 @@ func strikeReplicas(t *testing.T, program string, seed uint64, opts sharedOption
 			return slices.ContainsFunc(g.Members, func(m failover.Member) bool { return m.URI == uri && m.Standby })
 		})
 	}
-	h.judge(t, w.uris)
-}
-
-// judge checks the history, and what each of the replicas has in the end.
-func (h *sharedHistory) judge(t *testing.T, replicas []python.URI) {
-	t.Helper()
-	t.Logf("history: %d calls", len(h.ops))
-	mustBeLinearizable(t, sharedModel, h.ops)
-	states := make([]string, len(replicas))
-	for i, uri := range replicas {
+	states := make([]string, len(w.uris))
+	for i, uri := range w.uris {
 		p := core.NewProxy(uri, core.ProxyOptions{})
 		if err := p.Call(t.Context(), "state", &states[i]); err != nil {
 			t.Errorf("state of replica %d: %v", i+1, err)
@@ -345,46 +169,6 @@ func (h *sharedHistory) judge(t *testing.T, replicas []python.URI) {
 		p.Close()
 		if states[i] != states[0] {
 			t.Errorf("replica %d has\n%s\nand replica 1\n%s", i+1, states[i], states[0])
-		}
-	}
-	var last shared
-	if err := json.NewDecoder(strings.NewReader(states[0])).Decode(&last); err != nil {
-		t.Fatal(err)
-	}
-	for id, acknowledged := range h.issued {
-		if n := last.Ran[id]; n > 1 || acknowledged && n != 1 {
-			t.Errorf("call %s (acknowledged: %t) ran %d times", id, acknowledged, n)
-		}
-	}
-	total := 0
-	for _, balance := range last.Accounts {
-		total += balance
-	}
-	if total != 100*accounts {
-		t.Errorf("the accounts have %d together, want %d", total, 100*accounts)
-	}
-}
-
-// TestSharedModel holds the judge to histories that it must tell apart.
-func TestSharedModel(t *testing.T) {
-	t.Parallel()
-	op := func(call, ret int64, in sharedCall, out sharedAnswer) porcupine.Operation {
-		return porcupine.Operation{Input: in, Output: out, Call: call, Return: ret}
-	}
-	add, count := sharedCall{method: "add", number: 2}, sharedCall{method: "count"}
-	for _, tt := range []struct {
-		name string
-		ops  []porcupine.Operation
-		want bool
-	}{
-		{"good", []porcupine.Operation{op(0, 1, add, sharedAnswer{number: 2}), op(2, 3, count, sharedAnswer{number: 2})}, true},
-		{"an old answer", []porcupine.Operation{op(0, 1, add, sharedAnswer{number: 2}), op(2, 3, count, sharedAnswer{})}, false},
-		{"a call that ran twice", []porcupine.Operation{op(0, 1, add, sharedAnswer{number: 4})}, false},
-		{"money from nowhere", []porcupine.Operation{op(0, 1, sharedCall{method: "move", move: [3]int{0, 1, 101}}, sharedAnswer{})}, false},
-		{"unknown, and seen", []porcupine.Operation{op(0, math.MaxInt64, add, sharedAnswer{unknown: true}), op(2, 3, count, sharedAnswer{number: 2})}, true},
-	} {
-		if got := porcupine.CheckOperations(sharedModel, tt.ops); got != tt.want {
-			t.Errorf("%s: linearizable %t, want %t", tt.name, got, tt.want)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
@@ -32,72 +33,6 @@ type sharedOptions struct {
 
 const sharedName = "chaos.shared"
 
-// shared is a replicated object: a counter, a register, and a bank.  Each call that changes it has
-// an id, so that calls which run twice are seen.
-type shared struct {
-	Counter  int
-	Register string
-	Accounts []int
-	Ran      map[string]int // calls, by id
-}
-
-const accounts = 8
-
-// Add adds to the counter, and returns it.
-func (s *shared) Add(id string, n int) int {
-	s.Ran[id]++
-	s.Counter += n
-	return s.Counter
-}
-
-// Swap sets the register, and returns what it had.
-func (s *shared) Swap(id, value string) string {
-	s.Ran[id]++
-	old := s.Register
-	s.Register = value
-	return old
-}
-
-// Move moves money from an account to another, unless that has too little.
-func (s *shared) Move(id string, from, to, amount int) error {
-	s.Ran[id]++
-	if s.Accounts[from] < amount {
-		return python.ValueError.New("account %d has %d, want %d", from, s.Accounts[from], amount)
-	}
-	s.Accounts[from] -= amount
-	s.Accounts[to] += amount
-	return nil
-}
-
-// Bump only counts, for measurements.
-func (s *shared) Bump() int {
-	s.Counter++
-	return s.Counter
-}
-
-func (s *shared) Count() int                { return s.Counter }
-func (s *shared) Read() string              { return s.Register }
-func (s *shared) Balances() []int           { return s.Accounts }
-func (s *shared) Snapshot() ([]byte, error) { return json.Marshal(s) }
-func (s *shared) Restore(state []byte) error {
-	*s = shared{}
-	return json.Unmarshal(state, s)
-}
-
-// State returns all of it.
-func (s *shared) State() (string, error) {
-	state, err := s.Snapshot()
-	return string(state), err
-}
-
-func newShared() *shared {
-	s := &shared{Accounts: make([]int, accounts), Ran: make(map[string]int)}
-	for i := range s.Accounts {
-		s.Accounts[i] = 100
-	}
-	return s
-}
-
 // runReplica serves a replica of a shared object.
 func runReplica(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
@@ -113,7 +48,7 @@ func runReplica(ctx context.Context) error {
 		}},
 		Ready: func(uris map[string]python.URI) { fmt.Println("serving", uris[sharedName]) },
 	}}
-	return replica.Serve(ctx, sharedName, newShared(), opts)
+	return replica.Serve(ctx, sharedName, workload.NewShared(), opts)
 }
 
 // startReplica starts a process that is a replica.  It ends with the test.

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -155,7 +156,7 @@ func TestRollingRestart(t *testing.T) {
 	defer cancel()
 	goOn := func() {
 		t.Helper()
-		callers.awaitUntil(patience, 100)
+		callers.AwaitUntil(patience, 100)
 		for _, c := range clients {
 			c.Skip()
 			if _, err := c.Line(patience, "goes on"); err != nil {
@@ -195,14 +196,14 @@ func TestRollingRestart(t *testing.T) {
 
 // depositors are goroutines that call the group all the time.
 type depositors struct {
-	*gaps
+	*workload.Gaps
 	end func() (answered int)
 }
 
 // startDepositors fails the test when a call fails.
 func startDepositors(t *testing.T, ns *naming.Client) depositors {
 	bank := failover.New("bank", ns, failover.Options{})
-	d := depositors{gaps: newGaps()}
+	d := depositors{Gaps: workload.NewGaps()}
 	ctx, cancel := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
 	for range 4 {
@@ -213,7 +214,7 @@ func startDepositors(t *testing.T, ns *naming.Client) depositors {
 					t.Errorf("call of a Go client: got %d, %v, want %d", got, err, i)
 					continue
 				}
-				d.good()
+				d.Good()
 			}
 		})
 	}
@@ -221,7 +222,7 @@ func startDepositors(t *testing.T, ns *naming.Client) depositors {
 		cancel()
 		callers.Wait()
 		bank.Close()
-		return d.answers
+		return d.Answers()
 	})
 	t.Cleanup(func() { d.end() })
 	return d

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,10 +17,10 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -49,12 +50,12 @@ func TestUpgradeFromLatestRelease(t *testing.T) {
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	defer stopWriting()
-	writers.Go(func() { u.ledger.run(writing, t, 1, u.Addresses()) })
+	writers.Go(func() { u.ledger.Run(writing, t, 1, u.Addresses()) })
 	writers.Go(func() { published.run(writing, t) })
 	mustWork := func(format uint8) {
 		t.Helper()
 		u.mustWork(ctx, t)
-		if !published.awaitUntil(ctx, 20) {
+		if !published.AwaitUntil(ctx, 20) {
 			t.Fatalf("wait for events: %v", ctx.Err())
 		}
 		published.audit(ctx, t, u.Addresses())
@@ -101,12 +102,12 @@ func TestUpgradeFromLatestRelease(t *testing.T) {
 	mustWork(fsm.Format)
 	stopWriting()
 	writers.Wait()
-	u.ledger.audit(t, u.Cluster)
+	u.ledger.Check(t, at(u.Addresses()...))
 	published.audit(ctx, t, u.Addresses())
 	if holder, held, err := u.ns.Holder(ctx, "held"); err != nil || !held || holder.Fence != lock.Fence {
 		t.Errorf("the lock: got %+v, %v, want fencing token %d", holder, err, lock.Fence)
 	}
-	judgeStates(t, u.Cluster)
+	workload.CheckStates(t, at(u.Addresses()...))
 }
 
 // TestUpgradeFromFirstRelease tries a rolling upgrade, which these nodes cannot do.  The new node and
@@ -119,9 +120,9 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 	write := func() {
 		writing, stop := context.WithCancel(ctx)
 		var writer sync.WaitGroup
-		client := len(u.ledger.names)
-		writer.Go(func() { u.ledger.run(writing, t, client, u.Addresses()) })
-		u.ledger.awaitUntil(ctx, 101)
+		client := u.ledger.Answers()
+		writer.Go(func() { u.ledger.Run(writing, t, client, u.Addresses()) })
+		u.ledger.AwaitUntil(ctx, 101)
 		stop()
 		writer.Wait()
 	}
@@ -161,8 +162,8 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 		}
 	}
 	eventually(t, "the new format", func() bool { return u.format(ctx, t) == fsm.Format })
-	u.ledger.audit(t, u.Cluster)
-	judgeStates(t, u.Cluster)
+	u.ledger.Check(t, at(u.Addresses()...))
+	workload.CheckStates(t, at(u.Addresses()...))
 }
 
 // startUpgrade starts three nodes of an old program.
@@ -179,7 +180,7 @@ func startUpgrade(t *testing.T, old, present string) *upgrade {
 	u := &upgrade{
 		Cluster: start(t, c),
 		present: present,
-		ledger:  ledger{gaps: newGaps(), names: map[string]python.URI{}},
+		ledger:  workload.NewLedger(),
 	}
 	u.ns = connect(t, u.Addresses())
 	t.Cleanup(func() { u.ns.Close() })
@@ -190,7 +191,7 @@ func startUpgrade(t *testing.T, old, present string) *upgrade {
 func (u *upgrade) format(ctx context.Context, t *testing.T) uint8 {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup")
-	_, err := stateOf(ctx, u.ns, path, false)
+	_, err := backups.Save(path, func(w io.Writer) error { return u.ns.Backup(ctx, w, false) })
 	b, readErr := backups.Read(path)
 	if err := errors.Join(err, readErr); err != nil {
 		t.Fatalf("backup: %v", err)
@@ -247,8 +248,8 @@ func (u *upgrade) needSnapshot(ctx context.Context, t *testing.T, c *events.Clie
 
 // numberedEvents appends the numbers from 1 on to a durable topic.  Each has to be at that offset.
 type numberedEvents struct {
-	client *events.Client
-	*gaps  // counts the acknowledged ones
+	client         *events.Client
+	*workload.Gaps // counts the acknowledged ones
 }
 
 const numberedTopic = "ledger"
@@ -263,7 +264,7 @@ func newNumberedEvents(ctx context.Context, t *testing.T, addresses []string) *n
 	if err := c.CreateTopic(ctx, numberedTopic, events.TopicOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	return &numberedEvents{c, newGaps()}
+	return &numberedEvents{c, workload.NewGaps()}
 }
 
 // run appends until ctx ends.  After an error it repeats the event, whose id has it stored once.
@@ -277,7 +278,7 @@ func (l *numberedEvents) run(ctx context.Context, t *testing.T) {
 			t.Errorf("event %d got offset %d", n, offset)
 			return
 		}
-		l.good()
+		l.Good()
 		n++
 	}
 }
@@ -285,9 +286,7 @@ func (l *numberedEvents) run(ctx context.Context, t *testing.T) {
 // audit reads the topic at each node.
 func (l *numberedEvents) audit(ctx context.Context, t *testing.T, addresses []string) {
 	t.Helper()
-	l.mu.Lock()
-	acknowledged := uint64(l.answers)
-	l.mu.Unlock()
+	acknowledged := uint64(l.Answers())
 	t.Logf("ledger: %d events acknowledged", acknowledged)
 	for _, address := range addresses {
 		c, err := events.NewClient([]string{address}, events.ClientOptions{})

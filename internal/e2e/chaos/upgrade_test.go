@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -36,7 +37,7 @@ func TestUpgrade(t *testing.T) {
 	defer cancel()
 	u := startUpgrade(t, previous, present)
 	var client sync.WaitGroup
-	client.Go(func() { u.ledger.run(ctx, t, 1, u.Addresses()) })
+	client.Go(func() { u.ledger.Run(ctx, t, 1, u.Addresses()) })
 	stopClient := func() { cancel(); client.Wait() }
 	defer stopClient()
 	u.mustWork(ctx, t)
@@ -78,8 +79,8 @@ func TestUpgrade(t *testing.T) {
 	}
 	u.mustWork(ctx, t)
 	stopClient()
-	u.ledger.audit(t, u.Cluster)
-	judgeStates(t, u.Cluster)
+	u.ledger.Check(t, at(u.Addresses()...))
+	workload.CheckStates(t, at(u.Addresses()...))
 }
 
 // buildCommit builds the program of an earlier commit.
@@ -111,7 +112,7 @@ type upgrade struct {
 	*spawn.Cluster
 	present string // the program of this commit
 	ns      *naming.Client
-	ledger  ledger
+	ledger  *workload.Ledger
 	names   int // how many mustWork has registered
 }
 
@@ -162,14 +163,14 @@ func (u *upgrade) mustWork(ctx context.Context, t *testing.T) {
 		u.names++
 		node := connect(t, []string{address})
 		defer node.Close()
-		if err := node.Register(ctx, fmt.Sprint("direct.", u.names), uriOf(u.names), naming.RegisterOptions{Safe: true}); err != nil {
+		if err := node.Register(ctx, fmt.Sprint("direct.", u.names), workload.URIOf(u.names), naming.RegisterOptions{Safe: true}); err != nil {
 			t.Fatalf("register at %s: %v", address, err)
 		}
 	}
-	if !u.ledger.awaitUntil(ctx, 101) { // audit wants 100, and the last may not be noted yet
+	if !u.ledger.AwaitUntil(ctx, 100) {
 		t.Fatalf("wait for registrations: %v", ctx.Err())
 	}
-	u.ledger.audit(t, u.Cluster)
+	u.ledger.Check(t, at(u.Addresses()...))
 }
 
 // mustRefuse checks that the nodes at these addresses refuse new rules, and that a Go program and a

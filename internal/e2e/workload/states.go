@@ -1,4 +1,4 @@
-package chaos
+package workload
 
 import (
 	"context"
@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -45,16 +44,16 @@ func stateOf(ctx context.Context, c *naming.Client, path string, events bool) (r
 	return replicated{b.View.Index(), b.View.Revision(), [sha256.Size]byte(h.Sum(nil))}, nil
 }
 
-// judgeStates compares the states of all nodes: after the same log they must be the same, byte by
+// CheckStates compares the states of all nodes: after the same log they must be the same, byte by
 // byte.  Nodes still change the registry when clients have ended, so it looks until it finds all of
 // them at one entry of the log.
-func judgeStates(t *testing.T, c *spawn.Cluster) {
+func CheckStates(t *testing.T, c Config) {
 	t.Helper()
 	var states []replicated
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 		states = states[:0]
-		for _, address := range c.Addresses() {
-			ns := connect(t, []string{address})
+		for _, address := range c.Nodes {
+			ns := c.at(address).Naming(t)
 			s, err := stateOf(t.Context(), ns, filepath.Join(t.TempDir(), "backup"), true)
 			ns.Close()
 			if err != nil {
@@ -79,12 +78,12 @@ const (
 	// sampleRest is how many times as long as a sample took the next one waits at least.  States
 	// grow, and reading them must not take the processors from the nodes.
 	sampleRest = 3
-	// samplePatience bounds a sample of a node that hangs, is down or is cut off.
-	samplePatience = 2 * time.Second
+	// sampleTimeout bounds a sample of a node that hangs, is down or is cut off.
+	sampleTimeout = 2 * time.Second
 )
 
-// samples are states that nodes had while faults ran, and a judge of them.
-type samples struct {
+// Samples are states that nodes had while faults ran, and a checker of them.
+type Samples struct {
 	stop func() // returns when no more samples come
 
 	mu       sync.Mutex        // guards what follows
@@ -100,14 +99,14 @@ type sample struct {
 	replicated
 }
 
-// startSampling reads the states of all nodes again and again, until judge or the end of the test.
-func startSampling(t *testing.T, addresses []string) *samples {
+// SampleStates reads the states of all nodes again and again, until Check or the end of the test.
+func SampleStates(t *testing.T, c Config) *Samples {
 	ctx, cancel := context.WithCancel(t.Context())
 	var samplers sync.WaitGroup
-	s := &samples{first: map[uint64]sample{}, stop: func() { cancel(); samplers.Wait() }}
-	for node, address := range addresses {
+	s := &Samples{first: map[uint64]sample{}, stop: func() { cancel(); samplers.Wait() }}
+	for node, address := range c.Nodes {
 		path := filepath.Join(t.TempDir(), "backup")
-		samplers.Go(func() { s.run(ctx, t, node, address, path) })
+		samplers.Go(func() { s.run(ctx, t, node, c.at(address), path) })
 	}
 	t.Cleanup(s.stop)
 	return s
@@ -116,8 +115,8 @@ func startSampling(t *testing.T, addresses []string) *samples {
 // run takes samples of one node until ctx ends.  Clients write all the time, so nodes stand at the
 // same entry of the log only if they are asked at the same moment: at a multiple of the beat.  A
 // sampler that rests doubles its beat, and so still meets the others.
-func (s *samples) run(ctx context.Context, t *testing.T, node int, address, path string) {
-	ns := connect(t, []string{address})
+func (s *Samples) run(ctx context.Context, t *testing.T, node int, c Config, path string) {
+	ns := c.Naming(t)
 	defer ns.Close()
 	for beat := sampleBeat; ; {
 		select {
@@ -126,7 +125,7 @@ func (s *samples) run(ctx context.Context, t *testing.T, node int, address, path
 		case <-time.After(time.Until(time.Now().Truncate(beat).Add(beat))):
 		}
 		start := time.Now()
-		reading, cancel := context.WithTimeout(ctx, samplePatience)
+		reading, cancel := context.WithTimeout(ctx, sampleTimeout)
 		state, err := stateOf(reading, ns, path, false)
 		cancel()
 		if errors.Is(err, backups.ErrUnusable) { // it came whole, so no fault explains that
@@ -134,7 +133,7 @@ func (s *samples) run(ctx context.Context, t *testing.T, node int, address, path
 			return
 		}
 		if err != nil {
-			continue // a fault; judge fails if no samples are left to compare
+			continue // a fault; check fails if no samples are left to compare
 		}
 		s.add(sample{node, state})
 		for beat = sampleBeat; beat < min(sampleRest*time.Since(start), 4*sampleBeat); {
@@ -144,7 +143,7 @@ func (s *samples) run(ctx context.Context, t *testing.T, node int, address, path
 }
 
 // add compares a sample with the first one at the same entry of the log.
-func (s *samples) add(next sample) {
+func (s *Samples) add(next sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.taken++
@@ -162,55 +161,29 @@ func (s *samples) add(next sample) {
 	}
 }
 
-// hasCompared reports whether two nodes were found at the same entry of the log.
-func (s *samples) hasCompared() bool {
+// HasCompared reports whether two nodes were found at the same entry of the log.
+func (s *Samples) HasCompared() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.compared > 0
 }
 
 // err tells of states that differ, or that no two nodes were compared.
-func (s *samples) err() error {
+func (s *Samples) err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.compared == 0 {
-		return fmt.Errorf("no two nodes stood at the same entry of the log in %d samples: that judges nothing", s.taken)
+		return fmt.Errorf("no two nodes stood at the same entry of the log in %d samples: that checks nothing", s.taken)
 	}
 	return errors.Join(s.errs[:min(len(s.errs), 10)]...)
 }
 
-// judge ends the sampling, and judges.
-func (s *samples) judge(t *testing.T) {
+// Check ends the sampling, and checks.
+func (s *Samples) Check(t *testing.T) {
 	t.Helper()
 	s.stop()
 	t.Logf("states: %d samples while faults ran, %d compared with those of another node", s.taken, s.compared)
 	if err := s.err(); err != nil {
 		t.Errorf("states: %v", err)
-	}
-}
-
-// TestSamples holds the judge itself to a few samples that it must tell apart.
-func TestSamples(t *testing.T) {
-	t.Parallel()
-	at := func(node int, index uint64, sum byte) sample {
-		return sample{node, replicated{index: index, sum: [sha256.Size]byte{sum}}}
-	}
-	for _, test := range []struct {
-		name    string
-		samples []sample
-		want    bool
-	}{
-		{"the same bytes", []sample{at(0, 1, 1), at(0, 2, 2), at(1, 1, 1)}, true},
-		{"other bytes", []sample{at(0, 1, 1), at(1, 1, 1), at(2, 1, 2)}, false},
-		{"never at the same entry", []sample{at(0, 1, 1), at(1, 2, 1)}, false},
-		{"one node alone", []sample{at(0, 1, 1), at(0, 1, 1)}, false},
-	} {
-		s := samples{first: map[uint64]sample{}}
-		for _, next := range test.samples {
-			s.add(next)
-		}
-		if err := s.err(); (err == nil) != test.want {
-			t.Errorf("%s: got %v, want success %t", test.name, err, test.want)
-		}
 	}
 }

@@ -1,12 +1,8 @@
-package chaos
+package workload
 
 import (
-	"cmp"
 	"errors"
-	"fmt"
 	"math"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,120 +11,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// watchedName is the state of a name in [watchedModel].
-type watchedName struct {
-	last    seen // the registration that holds; zero for none
-	changes int  // how many have happened
-	heard   int  // how many of the changes the watchers have got
-	removes int  // how many of the changes were made by removes of unknown outcome
-	ended   bool // hearAll has happened
-}
-
-// watchedModel returns [model] with watches in it, and the history for it: the clients' operations
-// and the changes that watchers got.  The changes must be all from before the first operation until
-// after the last one has returned.  One linearization must then explain both:
-//
-//   - A write that changes a name makes the next change that the watchers got of that name.
-//   - A change has happened by the time that a watcher has it (hear).  So a lookup that begins
-//     later finds nothing older.  A watcher may be late by any time.
-//   - A lookup tells the revision that the watchers got.
-//   - In the end, every change that the watchers got has happened (hearAll).
-//
-// The model knows the changes in advance, so that a wrong order of writes fails at once, and not
-// only when a late watcher hears of them.
-func watchedModel(ops []porcupine.Operation, changes []heard) (porcupine.Model, []porcupine.Operation) {
-	ops = slices.Clone(ops)
-	slices.SortStableFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
-	names, removes := map[string]bool{}, map[string]int{}
-	for i, op := range ops {
-		in := op.Input.(request)
-		names[in.name] = true
-		if in.action == remove && op.Output.(response).unknown {
-			removes[in.name]++
-			in.nth = removes[in.name]
-			ops[i].Input = in
-		}
-	}
-	add := func(at int64, in request) {
-		ops = append(ops, porcupine.Operation{Input: in, Output: response{}, Call: at, Return: at})
-	}
-	told := map[string][]seen{}
-	for _, c := range changes {
-		if strings.HasPrefix(c.Name, judgedPrefix) {
-			change := seen{portOf(c.Change), c.Revision}
-			names[c.Name], told[c.Name] = true, append(told[c.Name], change)
-			add(int64(c.at), request{action: hear, name: c.Name, seen: change, nth: len(told[c.Name])})
-		}
-	}
-	for name := range names { // after all operations but those of unknown outcome
-		add(math.MaxInt64-1, request{action: hearAll, name: name})
-	}
-	watched := model
-	watched.Init = func() any { return watchedName{} }
-	watched.Step = func(state, input, output any) (bool, any) {
-		in := input.(request)
-		return state.(watchedName).step(told[in.name], in, output.(response))
-	}
-	return watched, ops
-}
-
-// step is the Step of [watchedModel]; told is all changes that the watchers got of the name.
-//
-// Two rules keep Porcupine from trying every subset of the operations of unknown outcome.  Since
-// these never return, neither rule rejects a history that has a linearization:
-//
-//   - One that changes nothing happens after hearAll.  Nobody can tell that from an earlier moment.
-//   - Removes happen in the order of their calls.  They are all alike, so that one that was called
-//     earlier can always take the place of a later one.
-func (s watchedName) step(told []seen, in request, out response) (bool, watchedName) {
-	switch {
-	case s.ended: // only operations of unknown outcome are left, and they ran too late or never
-		return true, s
-	case in.action == hear: // in order, or Porcupine tries all subsets of those with the same time
-		s.heard++
-		return in.nth == s.heard && s.heard <= s.changes, s
-	case in.action == hearAll:
-		s.ended = true
-		return s.changes == len(told), s
-	}
-	ok, after := model.Step(s.last.port, in, out)
-	port := after.(int)
-	if port == s.last.port {
-		return ok && !out.unknown && (in.action != lookup || out.seen == s.last), s
-	}
-	if !ok || s.changes == len(told) || told[s.changes].port != port {
-		return false, s
-	}
-	if s.last = told[s.changes]; port == 0 {
-		s.last = seen{}
-	}
-	s.changes++
-	if in.action == remove && out.unknown {
-		s.removes++
-		return in.nth == s.removes, s
-	}
-	return true, s
-}
-
-// portOf returns the port that a change registers, 0 for a removal, and -1 for a change that no
-// client of a history makes.
-func portOf(c naming.Change) int {
-	if c.Action == "removed" {
-		return 0
-	}
-	var port int
-	_, err := fmt.Sscanf(c.URI, "PYRO:%d@", &port)
-	if err != nil || port == 0 || c.Action != "registered" || c.URI != uriOf(port).String() {
-		return -1
-	}
-	return port
-}
-
-// TestWatchedModel holds the judge of watches to histories that it must tell apart.  The clients'
+// TestWatchedModel holds the checker of watches to histories that it must tell apart.  The clients'
 // part of each is linearizable, so that the verdict depends on the changes.
 func TestWatchedModel(t *testing.T) {
 	t.Parallel()
-	const name = judgedPrefix + "n"
+	const name = checkedPrefix + "n"
 	type ops = []porcupine.Operation
 	type changes = []heard
 	op := func(call, ret int64, a action, port int, out response) porcupine.Operation {
@@ -150,7 +37,7 @@ func TestWatchedModel(t *testing.T) {
 		return heard{naming.Change{Revision: revision, Action: action, Name: name, URI: uri}, at}
 	}
 	set := func(at time.Duration, revision uint64, port int) heard {
-		return change(at, revision, "registered", name, uriOf(port).String())
+		return change(at, revision, "registered", name, URIOf(port).String())
 	}
 	gone := func(at time.Duration, revision uint64) heard { return change(at, revision, "removed", name, "") }
 
@@ -174,8 +61,8 @@ func TestWatchedModel(t *testing.T) {
 		{"invented at the end", inTurn, changes{set(9, 1, 1), set(9, 2, 2), gone(9, 3), set(9, 4, 7)}, false},
 		{"removal invented", inTurn, changes{set(9, 1, 1), gone(9, 2), set(9, 3, 2), gone(9, 4)}, false},
 		{"invented for a name that nobody used", nil, changes{set(9, 1, 1)}, false},
-		{"name that is not judged", nil, changes{change(9, 1, "removed", "other", "")}, true},
-		{"wrong action", inTurn[:1], changes{change(9, 1, "tagged", name, uriOf(1).String())}, false},
+		{"name that is not checked", nil, changes{change(9, 1, "removed", "other", "")}, true},
+		{"wrong action", inTurn[:1], changes{change(9, 1, "tagged", name, URIOf(1).String())}, false},
 		{"wrong host", inTurn[:1], changes{change(9, 1, "registered", name, "PYRO:1@elsewhere:1")}, false},
 		{"told before the call", inTurn, changes{set(1, 1, 1), set(1, 2, 2), gone(9, 3)}, false},
 
@@ -233,7 +120,7 @@ func TestWatchedModel(t *testing.T) {
 	})
 }
 
-// TestWatchersAgree checks how the watchers' changes become the one list that is judged.
+// TestWatchersAgree checks how the watchers' changes become the one list that is checked.
 func TestWatchersAgree(t *testing.T) {
 	t.Parallel()
 	got := func(revision uint64, at time.Duration) heard {

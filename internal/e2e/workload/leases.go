@@ -1,12 +1,10 @@
-package chaos
+package workload
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
-	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -135,19 +133,26 @@ func (r *room) step(in leaseRequest, out response) bool {
 
 // leases is what clients did and saw that keep names and locks by leases.
 type leases struct {
-	history
+	*history
 	locked, ended atomic.Int64 // how often a client got a lock, and was told that its lease had ended
 }
 
-// isEnough reports whether there are enough locks and revoked leases to judge.
+// StartLeases has clients keep names and locks by leases, and revoke those.
+func (c *Clients) StartLeases() {
+	l := &leases{history: c.newHistory("leases")}
+	c.start("leases", lessees, l.run)
+	c.enough["leases"] = l.isEnough
+	c.checks = append(c.checks, func() { l.check(c.t, leaseModel) })
+}
+
+// isEnough reports whether there are enough locks and revoked leases to check.
 func (l *leases) isEnough() bool { return l.locked.Load() >= 5 && l.ended.Load() >= 5 }
 
 // lessee is a client with its latest lease.
 type lessee struct {
 	*leases
+	client *client
 	ns     *naming.Client
-	random *rand.Rand
-	pace   <-chan time.Time
 	calls  int
 
 	room  int
@@ -157,11 +162,11 @@ type lessee struct {
 }
 
 // run uses one lease after the other until ctx ends, as one client.
-func (l *leases) run(ctx context.Context, t *testing.T, client int, addresses []string, random *rand.Rand) {
-	c := &lessee{leases: l, ns: connect(t, addresses), random: random, pace: time.Tick(20 * time.Millisecond)}
+func (l *leases) run(ctx context.Context, t *testing.T, client *client) {
+	c := &lessee{leases: l, client: client, ns: client.Naming(t)}
 	defer c.ns.Close()
 	for n := 1; ctx.Err() == nil; n++ {
-		c.room, c.id, c.lock = int(time.Since(l.start)/roomTime), leaseID{client, n}, nil
+		c.room, c.id, c.lock = int(time.Since(l.start)/roomTime), leaseID{client.id, n}, nil
 		c.useLease(ctx, t)
 	}
 }
@@ -172,9 +177,9 @@ func (c *lessee) useLease(ctx context.Context, t *testing.T) {
 		return
 	}
 	actions := []leaseAction{registerKept, lookupKept, lookupKept, tryLock}
-	for range c.random.IntN(12) {
-		action := actions[c.random.IntN(len(actions))]
-		if action == tryLock && c.lock != nil && c.random.IntN(3) > 0 {
+	for range c.client.random.IntN(12) {
+		action := actions[c.client.random.IntN(len(actions))]
+		if action == tryLock && c.lock != nil && c.client.random.IntN(3) > 0 {
 			action = unlock
 		}
 		if out := c.call(ctx, t, action); action == tryLock && out.fence == 0 {
@@ -197,19 +202,20 @@ func (c *lessee) useLease(ctx context.Context, t *testing.T) {
 
 // call runs and records an operation.  The end of ctx does not cut it short.
 func (c *lessee) call(ctx context.Context, t *testing.T, action leaseAction) response {
-	<-c.pace
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), chaosPatience)
+	c.client.pause(ctx, 20*time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	c.calls++
-	in := leaseRequest{action, c.room, c.id, c.random.IntN(roomNames), c.id.client*100_000_000 + c.calls}
+	in := leaseRequest{action, c.room, c.id, c.client.random.IntN(roomNames), c.id.client*100_000_000 + c.calls}
 	call := time.Since(c.start)
 	out := c.do(ctx, t, in)
-	c.record(c.id.client, call, in, out)
+	c.client.note(out.err)
+	c.record(c.id.client, call, in, out, out.unknown)
 	// A Lock that fails also unlocks, and does not tell what became of that.  The lease tries no
 	// more then, so this matters only if it may have the lock.
 	if action == tryLock && out.unknown {
 		in.action = unlock
-		c.record(c.id.client, call, in, out)
+		c.record(c.id.client, call, in, out, out.unknown)
 	}
 	return out
 }
@@ -224,7 +230,7 @@ func (c *lessee) do(ctx context.Context, t *testing.T, in leaseRequest) response
 	case revoke:
 		err = c.lease.Revoke(ctx)
 	case registerKept:
-		err = c.ns.Register(ctx, name, uriOf(in.port), naming.RegisterOptions{Lease: c.lease})
+		err = c.ns.Register(ctx, name, URIOf(in.port), naming.RegisterOptions{Lease: c.lease})
 	case lookupKept:
 		return do(ctx, t, c.ns, request{action: lookup, name: name, port: in.port})
 	case tryLock:
@@ -245,62 +251,5 @@ func (c *lessee) do(ctx context.Context, t *testing.T, in leaseRequest) response
 	case errors.Is(err, naming.ErrLocked):
 		return response{refused: true}
 	}
-	return response{unknown: true}
-}
-
-// TestLeaseModel holds the judge itself to a few histories that it must tell apart.  Each begins
-// with the grants of the leases a and b, and has one operation after the other.
-func TestLeaseModel(t *testing.T) {
-	t.Parallel()
-	type step struct {
-		action leaseAction
-		lease  leaseID
-		port   int
-		out    response
-	}
-	a, b := leaseID{0, 1}, leaseID{1, 1}
-	unknown, ended, refused := response{unknown: true}, response{ended: true}, response{refused: true}
-	registers := func(l leaseID, port int, out response) step { return step{registerKept, l, port, out} }
-	finds := func(port int) step { return step{lookupKept, b, 0, response{port: port}} }
-	locks := func(l leaseID, fence uint64) step { return step{tryLock, l, 0, response{fence: fence}} }
-	does := func(action leaseAction, l leaseID, out response) step { return step{action, l, 0, out} }
-	var ok response
-	for _, test := range []struct {
-		name  string
-		steps []step
-		want  bool
-	}{
-		{"a name goes with its lease", []step{registers(a, 1, ok), finds(1), does(revoke, a, ok), finds(0), registers(a, 2, ended)}, true},
-		{"a name outlives its lease", []step{registers(a, 1, ok), does(revoke, a, ok), finds(1)}, false},
-		{"a name goes with a lease that lost it", []step{registers(a, 1, ok), registers(b, 2, ok), does(revoke, a, ok), finds(0)}, false},
-		{"a revoked lease takes a name", []step{does(revoke, a, ok), registers(a, 1, ok)}, false},
-		{"a lease is lost", []step{registers(a, 1, ended)}, false},
-		{"unknown revocation seen later", []step{registers(a, 1, ok), does(revoke, a, unknown), finds(1), finds(0)}, true},
-		{"unknown revocation undone", []step{registers(a, 1, ok), does(revoke, a, unknown), finds(0), registers(a, 2, ok)}, false},
-		{"unknown registration after the revocation", []step{registers(a, 1, unknown), does(revoke, a, ok), finds(1)}, false},
-		{"unknown grant ends another lease", []step{does(grant, leaseID{0, 2}, unknown), registers(a, 1, ended)}, false},
-		{"a lock goes round", []step{locks(a, 5), locks(a, 5), does(tryLock, b, refused), does(unlock, a, ok), locks(b, 7)}, true},
-		{"a lock goes with its lease", []step{locks(a, 5), does(revoke, a, ok), locks(b, 7)}, true},
-		{"a lock outlives its lease", []step{locks(a, 5), does(revoke, a, ok), does(tryLock, b, refused)}, false},
-		{"the lock goes, and the name stays", []step{registers(a, 1, ok), locks(a, 5), does(revoke, a, unknown), locks(b, 7), finds(1)}, false},
-		{"two holders", []step{locks(a, 5), locks(b, 7)}, false},
-		{"unlocked by another", []step{locks(a, 5), does(unlock, b, ok), locks(b, 7)}, false},
-		{"the same fence again", []step{locks(a, 5), does(unlock, a, ok), locks(b, 5)}, false},
-		{"a holder gets another fence", []step{locks(a, 5), locks(a, 7)}, false},
-		{"a revoked lease gets the lock", []step{does(revoke, a, ok), locks(a, 5)}, false},
-		{"unknown claim holds", []step{does(tryLock, a, unknown), does(tryLock, b, refused)}, true},
-		{"unknown claim does not hold", []step{does(tryLock, a, unknown), locks(b, 5)}, true},
-	} {
-		var ops []porcupine.Operation
-		for i, s := range append([]step{does(grant, a, ok), does(grant, b, ok)}, test.steps...) {
-			op := porcupine.Operation{Input: leaseRequest{action: s.action, lease: s.lease, port: s.port}, Output: s.out, Call: int64(2 * i), Return: int64(2*i + 1)}
-			if s.out.unknown {
-				op.Return = math.MaxInt64
-			}
-			ops = append(ops, op)
-		}
-		if got := porcupine.CheckOperations(leaseModel, ops); got != test.want {
-			t.Errorf("%s: linearizable %t, want %t", test.name, got, test.want)
-		}
-	}
+	return response{unknown: true, err: err}
 }

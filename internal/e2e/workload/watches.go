@@ -1,4 +1,4 @@
-package chaos
+package workload
 
 import (
 	"context"
@@ -10,13 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/anishathalye/porcupine"
+
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // watchers are how many programs follow all changes.
 const watchers = 2
 
-// watches is what programs saw that followed all changes from the same revision on, and a judge of
+// watches is what programs saw that followed all changes from the same revision on, and a checker of
 // it.
 type watches struct {
 	start  time.Time // of the clients' history
@@ -37,8 +39,8 @@ type heard struct {
 // lastChange is the name whose registration ends a watch.
 const lastChange = "end"
 
-// urisOf returns the URI of each name, except that of the name server: each node tells its own.
-func urisOf(entries iter.Seq2[string, naming.Entry]) map[string]string {
+// URIsOf returns the URI of each name, except that of the name server: each node tells its own.
+func URIsOf(entries iter.Seq2[string, naming.Entry]) map[string]string {
 	uris := map[string]string{}
 	for name, e := range entries {
 		uris[name] = e.URI.String()
@@ -48,8 +50,10 @@ func urisOf(entries iter.Seq2[string, naming.Entry]) map[string]string {
 }
 
 // startWatches begins to follow the changes after the present revision.
-func startWatches(t *testing.T, ns *naming.Client, nodes []string, start time.Time) *watches {
+func startWatches(t *testing.T, config Config, start time.Time) *watches {
 	t.Helper()
+	ns := config.Naming(t)
+	defer ns.Close()
 	after, err := ns.Revision(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -59,9 +63,9 @@ func startWatches(t *testing.T, ns *naming.Client, nodes []string, start time.Ti
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &watches{start: start, after: after, first: urisOf(entries), cancel: cancel}
+	w := &watches{start: start, after: after, first: URIsOf(entries), cancel: cancel}
 	for i := range watchers {
-		w.wg.Go(func() { w.errs[i] = w.run(ctx, t, i, nodes) })
+		w.wg.Go(func() { w.errs[i] = w.run(ctx, t, i, config) })
 	}
 	t.Cleanup(func() { cancel(); w.wg.Wait() })
 	return w
@@ -69,8 +73,8 @@ func startWatches(t *testing.T, ns *naming.Client, nodes []string, start time.Ti
 
 // run watches until the last change.  Where a watch fails since no node answered in time, another
 // one begins after the last change that came.
-func (w *watches) run(ctx context.Context, t *testing.T, i int, nodes []string) error {
-	ns := connect(t, nodes)
+func (w *watches) run(ctx context.Context, t *testing.T, i int, config Config) error {
+	ns := config.Naming(t)
 	defer ns.Close()
 	after := w.after
 	for ctx.Err() == nil {
@@ -91,27 +95,29 @@ func (w *watches) run(ctx context.Context, t *testing.T, i int, nodes []string) 
 	return ctx.Err()
 }
 
-// judge makes the last change, after all clients have ended.  All watchers must have got the same
-// changes.  Porcupine judges those of the names in h together with h, and judgeWatch the rest.
-func (w *watches) judge(t *testing.T, ns *naming.Client, h *history) {
+// check makes the last change, after all clients have ended.  All watchers must have got the same
+// changes.  Porcupine checks those of the names in h together with h, and checkWatch the rest.
+func (w *watches) check(t *testing.T, config Config, h *history) {
 	t.Helper()
-	if err := ns.Register(t.Context(), lastChange, uriOf(0), naming.RegisterOptions{}); err != nil {
+	ns := config.Naming(t)
+	defer ns.Close()
+	if err := ns.Register(t.Context(), lastChange, URIOf(0), naming.RegisterOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	defer time.AfterFunc(chaosPatience, w.cancel).Stop()
+	defer time.AfterFunc(timeout, w.cancel).Stop()
 	w.wg.Wait()
 	changes, err := w.agreed()
 	if err != nil {
 		t.Error(err)
-		h.judge(t, model) // tells whether more than the watches went wrong
+		h.check(t, model) // tells whether more than the watches went wrong
 		return
 	}
 	t.Logf("watches: %d changes after revision %d", len(changes), w.after)
-	entries, err := ns.List(t.Context(), naming.Query{})
+	entries, err := ns.ListAt(t.Context(), changes[len(changes)-1].Revision, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	now := urisOf(entries)
+	now := URIsOf(entries)
 	groups, err := ns.Groups(t.Context(), "")
 	if err != nil {
 		t.Fatal(err)
@@ -119,10 +125,12 @@ func (w *watches) judge(t *testing.T, ns *naming.Client, h *history) {
 	for name := range groups { // members join them, and nobody registers them
 		delete(now, name)
 	}
-	for _, err := range judgeWatch(changes, w.first, now) {
+	for _, err := range checkWatch(changes, w.first, now) {
 		t.Errorf("watches: %v", err)
 	}
-	h.judgeWatched(t, changes)
+	var watched porcupine.Model
+	watched, h.ops = watchedModel(h.ops, changes) // so that a kept history has the changes too
+	h.check(t, watched)
 }
 
 // agreed returns the changes, each with the time at which the first watcher had it.  It is an error
@@ -149,10 +157,10 @@ func (w *watches) agreed() ([]heard, error) {
 	return changes, nil
 }
 
-// judgeWatch judges what [watchedModel] cannot, given the URI of each name before and after: the
+// checkWatch checks what [watchedModel] cannot, given the URI of each name before and after: the
 // order of changes across names, and the names that the model does not know, such as those that go
 // with a lease.  Their changes must come once, and lead to the names that there are now.
-func judgeWatch(seen []heard, names, after map[string]string) (errs []error) {
+func checkWatch(seen []heard, names, after map[string]string) (errs []error) {
 	complain := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 	type place struct {
 		name     string

@@ -1,11 +1,10 @@
-package chaos
+package workload
 
 import (
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -18,7 +17,7 @@ import (
 // lockTTL is short, so that leases end while nodes are down.
 const lockTTL = 2 * time.Second
 
-// locks is what programs did that took turns by locks, and a judge of it.
+// locks is what programs did that took turns by locks, and a checker of it.
 type locks struct {
 	mu      sync.Mutex // guards what follows
 	holders map[string]*holder
@@ -41,35 +40,43 @@ type write struct {
 	revision, fence uint64
 }
 
-func newLocks() *locks { return &locks{holders: map[string]*holder{}, fences: map[string]uint64{}} }
+// StartLocks has clients take turns by locks whose leases may expire, and write with fencing tokens.
+func (c *Clients) StartLocks() {
+	l := &locks{holders: map[string]*holder{}, fences: map[string]uint64{}}
+	c.start("locks", 3, l.run)
+	c.enough["writes under locks"] = l.isEnough
+	c.checks = append(c.checks, func() { l.check(c.t) })
+}
 
 // run takes locks, writes and gives them back, as one client, until ctx ends.
-func (l *locks) run(ctx context.Context, t *testing.T, client int, addresses []string, random *rand.Rand) {
-	ns := connect(t, addresses)
+func (l *locks) run(ctx context.Context, t *testing.T, c *client) {
+	ns := c.Naming(t)
 	defer ns.Close()
-	for ctx.Err() == nil {
+	for c.pause(ctx, 0) {
 		if lease, err := ns.Grant(ctx, lockTTL); err == nil {
-			for ctx.Err() == nil && lease.Left() > 0 {
-				l.hold(ctx, ns, client, lease, fmt.Sprintf("chaos.lock.%d", random.IntN(2)))
+			for c.pause(ctx, 0) && lease.Left() > 0 {
+				c.note(l.hold(ctx, ns, c, lease, fmt.Sprintf("chaos.lock.%d", c.random.IntN(2))))
 			}
 		}
 	}
 }
 
 // hold waits for a lock, writes while it has it, and gives it back.
-func (l *locks) hold(ctx context.Context, ns *naming.Client, client int, lease *naming.Lease, name string) {
-	lock, err := ns.Lock(ctx, name, naming.LockOptions{Lease: lease, Value: fmt.Sprint(client)})
+func (l *locks) hold(ctx context.Context, ns *naming.Client, c *client, lease *naming.Lease, name string) error {
+	lock, err := ns.Lock(ctx, name, naming.LockOptions{Lease: lease, Value: fmt.Sprint(c.id)})
 	if err != nil {
-		return
+		return err
 	}
-	h := &holder{client, lease, lock.Fence}
+	h := &holder{c.id, lease, lock.Fence}
 	l.enter(name, h)
+	c.pause(ctx, 0)
 	var t naming.Transaction
 	t.IfHeld(lock)
-	t.Register(name, python.URI{Protocol: "PYRO", Object: fmt.Sprint(client), Host: "localhost", Port: 1})
+	t.Register(name, python.URI{Protocol: "PYRO", Object: fmt.Sprint(c.id), Host: "localhost", Port: 1})
 	revision, err := ns.Transact(ctx, &t)
 	l.leave(name, h, revision, err)
 	_ = lock.Unlock(ctx) // if it fails the lock goes with the lease, which must do no harm
+	return err
 }
 
 // enter notes a holder.  There must be no other one that may still believe in its lock, and its
@@ -108,15 +115,15 @@ func (l *locks) leave(lock string, h *holder, revision uint64, err error) {
 	}
 }
 
-// isEnough reports whether there are enough writes to judge.
+// isEnough reports whether there are enough writes to check.
 func (l *locks) isEnough() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.writes) >= 10
 }
 
-// judge checks that writes came in the order of the fences.
-func (l *locks) judge(t *testing.T) {
+// check checks that writes came in the order of the fences.
+func (l *locks) check(t *testing.T) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
