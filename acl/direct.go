@@ -26,7 +26,7 @@ func Direct(next func(ctx context.Context, handshake any) (any, error)) func(ctx
 		info := core.CallInfoFrom(ctx)
 		_, passed := info.Annotations[forwarded]
 		if name, byGateway := info.Annotations[calledAs]; passed || byGateway && string(name) != info.Object {
-			return nil, &auth.Denied{Reason: "a node's own services take no calls that others pass on"}
+			return nil, &auth.Denied{Reason: "a node's own services accept no forwarded calls"}
 		}
 		if next == nil {
 			return "hello", nil

@@ -41,7 +41,7 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 			if err == nil {
 				now.Store(&next)
 			} else if reachable && ctx.Err() == nil {
-				g.opts.Logger.Warn("no node tells the rules, so the last ones hold", slog.Any("error", err))
+				g.opts.Logger.Warn("cannot fetch the ACL from any node; the previous one stays in force", slog.Any("error", err))
 			}
 			reachable = err == nil
 		}

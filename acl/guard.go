@@ -77,7 +77,7 @@ func (g *Guard) Rules() *Rules {
 	if text != "" {
 		rules, err := Parse(text)
 		if err != nil { // a later version may have written them
-			g.opts.Logger.Error("the rules cannot be read, so nobody may do anything", "error", err, "revision", revision)
+			g.opts.Logger.Error("cannot read the ACL; all requests are denied", "error", err, "revision", revision)
 			rules = &Rules{}
 		}
 		for _, warning := range rules.Warnings() {
@@ -279,7 +279,7 @@ func (g *Guard) Changed() {
 func (g *Guard) Explain(ctx context.Context, do Action, name string) (allowed bool, reason string) {
 	c, ok := CallerFrom(ctx)
 	if !ok || g == nil {
-		return true, "nobody asks for rights"
+		return true, "no ACL is enforced"
 	}
 	if err := g.ready(ctx); err != nil {
 		return false, err.Error()
@@ -310,7 +310,7 @@ func (g *Guard) CheckRules(ctx context.Context, text string) error {
 	}
 	c, ok := CallerFrom(ctx)
 	if ok && !rules.Decide(c, Admin, "").Allowed {
-		return fmt.Errorf("these rules would lock out %s, who sets them: add {who: %s, may: admin}, or let somebody set them who keeps that right",
+		return fmt.Errorf("these rules would lock out %s, who sets them: add {who: %s, may: admin}, or set them as a user who keeps that permission",
 			cmp.Or(c.Name, "the caller"), cmp.Or(c.Name, local))
 	}
 	return nil

@@ -113,7 +113,7 @@ func (t *leaseTerm) runAgent(ctx, visits context.Context, r *hostedAgent) {
 		if _, stopped := errors.AsType[*sandbox.Stop](err); err != nil && !stopped {
 			asked.finish(nil, python.RuntimeError.New("the host could not run the agent: %v", err))
 			if ctx.Err() == nil {
-				t.opts.Logger.Warn("an agent is run again", slog.String("agent", r.id), slog.Any("error", err))
+				t.opts.Logger.Warn("restarting an agent", slog.String("agent", r.id), slog.Any("error", err))
 				retry.Wait(ctx)
 			}
 			continue
@@ -242,7 +242,7 @@ func (t *leaseTerm) settle(ctx context.Context, r *hostedAgent, o sandbox.Outcom
 const maxReasonBytes = 1000
 
 var (
-	errMovedAway = errors.New("agents: somebody else has the agent")
+	errMovedAway = errors.New("agents: the agent has another owner")
 	errNoSite    = errors.New("there is no such host now")
 )
 

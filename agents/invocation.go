@@ -100,6 +100,6 @@ func (e *invocation) Log(line string) {
 	case n <= maxLines:
 		e.opts.Logger.Info("an agent says", slog.String("agent", e.id), slog.String("signer", e.Signer), slog.String("text", line))
 	case n == maxLines+1:
-		e.opts.Logger.Warn("the agents of a signer write too much: their lines are left out for up to a minute", slog.String("signer", e.Signer))
+		e.opts.Logger.Warn("the agents of a signer exceed the log rate limit: dropping their lines for up to a minute", slog.String("signer", e.Signer))
 	}
 }

@@ -242,7 +242,7 @@ func (h *Host) takeBack(ctx context.Context, arg any, grace time.Duration, forge
 	select {
 	case r.withdrawn <- w:
 	default:
-		return nil, python.RuntimeError.New("somebody else is taking the agent %s back", r.id)
+		return nil, python.RuntimeError.New("another client is recalling the agent %s", r.id)
 	}
 	defer time.AfterFunc(grace, func() { r.abort(errWithdrawn) }).Stop()
 	select {

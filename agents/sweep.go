@@ -28,7 +28,7 @@ func (t *leaseTerm) sweepLoop(ctx context.Context) error {
 			last, err = t.sweep(ctx, last)
 		}
 		if err != nil && ctx.Err() == nil {
-			t.opts.Logger.Warn("the agents could not be looked through", slog.Any("error", err))
+			t.opts.Logger.Warn("cannot scan the agents", slog.Any("error", err))
 		}
 	}
 }

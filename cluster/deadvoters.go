@@ -97,10 +97,10 @@ func (t *term) replaceDead(d *deadVoters) error {
 	log := t.opts.Logger.With("member", id, "dead for", d.For(id).Round(time.Second), "voters", len(voters))
 	if t.opts.ReplaceDeadDryRun {
 		if d.IsNews(id) {
-			log.Warn("cluster: dry run: a node that has been dead for long would be removed: a live one has taken its place")
+			log.Warn("cluster: dry run: would remove a dead node that has been replaced")
 		}
 		return nil
 	}
-	log.Warn("cluster: a node that has been dead for long is removed: a live one has taken its place")
+	log.Warn("cluster: removing a dead node that has been replaced")
 	return t.remove(t.ctx, string(id))
 }

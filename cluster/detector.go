@@ -78,7 +78,7 @@ func (d *faultDetector) run(ctx context.Context) {
 func (d *faultDetector) findFirst(ctx context.Context) {
 	retry := backoff.New(10*time.Millisecond, d.timing.election)
 	for d.watch.seen.Load() == 0 && retry.Wait(ctx) {
-		d.replace(ctx, peer{}, "nobody has led since it was started")
+		d.replace(ctx, peer{}, "no leader since the start")
 	}
 }
 
@@ -145,7 +145,7 @@ func (d *faultDetector) watchSilence(ctx context.Context) {
 			d.replace(ctx, *missed, "another node misses it, too")
 			replaced = time.Now()
 		case missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence():
-			d.replace(ctx, leader, "it is silent")
+			d.replace(ctx, leader, "heartbeat timeout")
 		}
 	}
 }
@@ -209,10 +209,10 @@ func (d *faultDetector) replace(ctx context.Context, leader peer, why string) {
 	if leader.ID == "" {
 		d.log.Debug("cluster: this node stands for election", "why", why)
 	} else {
-		d.log.Warn("cluster: the leader is gone, so this node stands for election", "leader", leader.ID, "why", why)
+		d.log.Warn("cluster: leader lost; starting an election", "leader", leader.ID, "why", why)
 	}
 	if err := d.transport.StandForElection(ctx, raft.ServerID(leader.ID)); err != nil && ctx.Err() == nil {
-		d.log.Warn("cluster: stand for election", "err", err)
+		d.log.Warn("cluster: cannot start an election", "err", err)
 	}
 }
 

@@ -195,7 +195,7 @@ func (e *joinDiagnostics) unreachableFor(others []peer) []string {
 						p.ID, p.Address, e.explainDialled(p.Address, err))
 				default:
 					reasons[i] = fmt.Sprintf("%s: %s: start that node, or check --join, "+
-						"which takes the others' --raft-port (9092 unless they were told otherwise)",
+						"which takes the others' --raft-port (9092 by default)",
 						p.Address, e.explainDialled(p.Address, err))
 				}
 				return

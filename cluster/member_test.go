@@ -181,7 +181,7 @@ func TestRemoveRefuses(t *testing.T) {
 	}
 	rest[0].Close()
 	err := leader.RemoveMember(t.Context(), rest[1].ID())
-	if err == nil || !strings.Contains(err.Error(), "only 1 of 2 voters answer") {
+	if err == nil || !strings.Contains(err.Error(), "only 1 of 2 voters are reachable") {
 		t.Errorf("remove without a majority left: got %v, want a refusal", err)
 	}
 	if err := rest[1].RemoveMember(t.Context(), rest[0].ID()); err != nil {

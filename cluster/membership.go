@@ -68,7 +68,7 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	if ready[id]++; ready[id] < promoteAfter {
 		return nil
 	}
-	t.opts.Logger.Info("cluster: member has caught up and gets a vote", "member", id)
+	t.opts.Logger.Info("cluster: node has caught up; promoting it to voter", "member", id)
 	return t.change(func() raft.IndexFuture { return t.raft.AddVoter(s.ID, s.Address, 0, enqueueTimeout) })
 }
 
@@ -174,7 +174,7 @@ func (t *term) checkQuorumWithout(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
 	if answer += len(t.members.statuses(ctx, others)); answer <= voters/2 {
-		return fmt.Errorf("cluster: without node %s only %d of %d voters answer: no majority",
+		return fmt.Errorf("cluster: without node %s only %d of %d voters are reachable: no quorum",
 			id, answer, voters)
 	}
 	return nil

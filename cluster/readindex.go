@@ -127,7 +127,7 @@ func (c *readIndexer) confirm(ctx context.Context, lease bool) (uint64, error) {
 		select {
 		case <-c.signal:
 		case <-ctx.Done():
-			return 0, fmt.Errorf("%w: no majority answers: %w", errNotRun, context.Cause(ctx))
+			return 0, fmt.Errorf("%w: no quorum: %w", errNotRun, context.Cause(ctx))
 		}
 	}
 	if c.isDeposed() || !c.leads() {

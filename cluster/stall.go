@@ -65,10 +65,10 @@ func (t *term) stepDown(stall error, warned *raftext.Warnings) {
 		return
 	}
 	if warned.Due("stall") {
-		t.opts.Logger.Warn("cluster: this node is stalled, so another node is to lead", "err", stall)
+		t.opts.Logger.Warn("cluster: this node is stalled; transferring leadership", "err", stall)
 	}
 	if err := t.transfer(ctx, ""); err != nil && t.ctx.Err() == nil && warned.Due("transfer") {
-		t.opts.Logger.Warn("cluster: leadership was not handed over", "err", err)
+		t.opts.Logger.Warn("cluster: leadership transfer failed", "err", err)
 	}
 }
 

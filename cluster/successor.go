@@ -41,7 +41,7 @@ func (s *successor) handleLead(ctx context.Context, from *transport.Hello, body 
 	case string(leader) != from.ID || s.raft.CurrentTerm() != term:
 		return fmt.Errorf("cluster: node %s does not lead this node in term %d", from.ID, term)
 	case s.progress().clock > until:
-		return errors.New("cluster: the request to lead came too late")
+		return errors.New("cluster: the leadership transfer arrived too late")
 	}
 	return s.transport.StandForElection(ctx, leader)
 }

@@ -94,11 +94,11 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 	}
 	to, err := t.progressOf(ctx, p)
 	if errors.Is(err, errAnswer) {
-		return fmt.Errorf("%v: node %s goes on leading: name another node", err, t.id)
+		return fmt.Errorf("%v: node %s remains the leader: name another node", err, t.id)
 	} else if err != nil {
 		// Without errNotRun's text and type: this is final, and about the other node.
 		err = errors.New(strings.TrimPrefix(err.Error(), errNotRun.Error()+": "))
-		return fmt.Errorf("cluster: node %s does not answer (%v): node %s goes on leading: "+
+		return fmt.Errorf("cluster: node %s does not answer (%v): node %s remains the leader: "+
 			"start that node, or name another one",
 			id, err, t.id)
 	}
@@ -108,7 +108,7 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 		return fmt.Errorf("%w: the members are being changed", errNotRun)
 	}
 	if last := t.raft.LastIndex(); to.lastIndex+promoteWithin < last {
-		return fmt.Errorf("cluster: node %s lacks %d entries of the log: node %s goes on leading: "+
+		return fmt.Errorf("cluster: node %s lacks %d entries of the log: node %s remains the leader: "+
 			"try again when that node is ready",
 			id, last-to.lastIndex, t.id)
 	}
@@ -125,7 +125,7 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 		if t.ctx.Err() != nil {
 			return errNotRun // another node leads, and the caller can ask the new leader
 		}
-		return fmt.Errorf("cluster: node %s did not take over (%v): node %s goes on leading",
+		return fmt.Errorf("cluster: node %s did not take over (%v): node %s remains the leader",
 			id, err, t.id)
 	}
 	resume()
@@ -196,11 +196,11 @@ func (t *term) takesWrites(ctx context.Context) error {
 		return nil
 	}
 	if _, err := t.apply(ctx, fsm.Command{Kind: fsm.KindNoop}); err != nil {
-		return fmt.Errorf("%w: none was committed for %v: look at the disks of this node and of the others",
+		return fmt.Errorf("%w: none was committed for %v: check the disks of this node and of the others",
 			errNoWrites, waiting.Round(time.Second))
 	}
 	return nil
 }
 
 // errNoWrites is why a leader that commits nothing is not ready.
-var errNoWrites = errors.New("cluster: this node leads and takes no writes")
+var errNoWrites = errors.New("cluster: this node is the leader, and cannot commit writes")

@@ -75,26 +75,26 @@ func (p *Page) planFor(q url.Values) (*plan, error) {
 func planLead(n Node, to *member) *plan {
 	x := &plan{
 		Title: "Make " + title(to) + " the leader", Button: "Make it the leader", Back: "/", action: "admin",
-		Said:    []string{title(to) + " takes over from the node that leads now.", "Changes and lookups wait for a moment, mostly for less than a tenth of a second. None is lost."},
+		Said:    []string{title(to) + " takes over from the current leader.", "Writes and lookups pause, usually for less than a tenth of a second. None is lost."},
 		Command: shellCommand("cluster transfer --to", to.ID),
 	}
 	switch {
 	case to.Role == naming.RoleLeader:
-		x.Blocked = title(to) + " leads already."
+		x.Blocked = title(to) + " is already the leader."
 	case !to.Alive:
-		x.Blocked = title(to) + " does not answer."
+		x.Blocked = title(to) + " is unreachable."
 	case to.Role == "nonvoter":
-		x.Blocked = title(to) + " has no vote, and cannot lead."
+		x.Blocked = title(to) + " is a nonvoter, and cannot be the leader."
 	}
 	x.run = func(ctx context.Context, _, _ string) (string, error) {
-		return title(to) + " leads now.", n.TransferLeadership(ctx, to.ID)
+		return title(to) + " is now the leader.", n.TransferLeadership(ctx, to.ID)
 	}
 	return x
 }
 
 func planRemoveNode(n Node, now *clusterState, gone *member) *plan {
 	x := &plan{
-		Title: "Remove " + title(gone) + " from the cluster", Button: "Remove it for good", Back: "/", action: "admin",
+		Title: "Remove " + title(gone) + " from the cluster", Button: "Remove permanently", Back: "/", action: "admin",
 		Command: shellCommand("cluster remove", gone.ID),
 	}
 	voters, alive := 0, 0
@@ -109,22 +109,22 @@ func planRemoveNode(n Node, now *clusterState, gone *member) *plan {
 	x.Said = []string{fmt.Sprintf("%d of %s stay%s.", len(now.nodes)-1, plural(len(now.nodes), "node"), does(len(now.nodes)-1, "s", ""))}
 	switch {
 	case voters == 0:
-		x.Blocked = "It is the last node with a vote."
+		x.Blocked = "It is the last voter."
 	case mayFail < 0:
-		x.Blocked = fmt.Sprintf("Only %d of the other %s would answer, which is no majority.", alive, plural(voters, "node"))
+		x.Blocked = fmt.Sprintf("Only %d of the other %s would be reachable, which is not a quorum.", alive, plural(voters, "node"))
 	case mayFail == 0:
 		x.Danger = "One more failure stops writes."
 	default:
 		x.Said[0] += fmt.Sprintf(" %d of them may fail.", mayFail)
 	}
 	if gone.Alive {
-		x.Said = append(x.Said, "Its program stops. Programs that are connected to it go to the other nodes.")
+		x.Said = append(x.Said, "Its process exits. Its clients fail over to the other nodes.")
 	}
 	if gone.Role == naming.RoleLeader {
-		x.Said = append(x.Said, "It leads, so another node takes over first.")
+		x.Said = append(x.Said, "It is the leader, so it transfers leadership first.")
 	}
 	if gone.ID == now.self {
-		x.Said = append(x.Said, "This page ends with it. Go on at another node’s.")
+		x.Said = append(x.Said, "This web UI stops with it. Continue at another node.")
 	}
 	x.Said = append(x.Said, "It cannot come back with its data directory. With an empty one it joins as a new node.")
 	x.run = func(ctx context.Context, _, _ string) (string, error) {
@@ -136,37 +136,35 @@ func planRemoveNode(n Node, now *clusterState, gone *member) *plan {
 func (p *Page) planDrain(now *clusterState) (*plan, error) {
 	self := now.nodeCalled(now.self)
 	if p.opts.Load == nil || self == nil {
-		return nil, errors.New("this node cannot be taken out of the load")
+		return nil, errors.New("this node cannot be drained")
 	}
 	x := &plan{
-		Title: "Take " + title(self) + " out of the load", Button: "Take it out of the load", Back: "/", action: "admin",
+		Title: "Drain " + title(self), Button: "Drain", Back: "/", action: "admin",
 		Said: []string{
 			"It reports that it is not ready. Load balancers, and programs that search for a node, go to the others.",
-			"It hands over the leadership, and does not keep it when it is elected again.",
-			"It goes on to vote and to store, so as many nodes may fail as before.",
-			"That lasts until somebody puts it back, or until it is restarted.",
+			"It transfers leadership, also if it is elected again.",
+			"It still votes and stores data, so fault tolerance is unchanged.",
+			"That lasts until it is undrained or restarted.",
 		},
 	}
 	if others := slices.ContainsFunc(now.nodes, func(m member) bool { return m.ID != now.self && m.Alive && m.Ready && !m.isDrained() }); !others {
 		x.Danger = "No other node is ready: programs that search for a node will find none."
 	}
 	if _, connected := p.traffic.now(); connected > 0 {
-		x.Now = fmt.Sprintf("%s to it now. Programs keep such a connection as long as they like; the table of nodes shows how many are left.", connections(connected))
+		x.Now = fmt.Sprintf("It has %s. Draining closes none; the table of nodes shows how many are left.", plural(connected, "client connection"))
 	}
 	if out := p.opts.Load.Out(); out != "" {
-		x.Blocked = "It is out of the load already: " + out + "."
+		x.Blocked = "It is already drained: " + out + "."
 	}
 	x.run = func(_ context.Context, actor, reason string) (string, error) {
 		text := diagnosis.Drained + actor + " at " + clock(time.Now())
 		if reason != "" {
 			text += " (" + reason + ")"
 		}
-		return title(self) + " is out of the load.", p.opts.Load.Drain(text)
+		return title(self) + " is drained.", p.opts.Load.Drain(text)
 	}
 	return x, nil
 }
-
-func connections(n int) string { return plural(n, "connection") + does(n, " leads", " lead") }
 
 // isDrained reports whether the node has been drained.
 func (m *member) isDrained() bool { return m.Facts != nil && m.Out != "" }
@@ -174,18 +172,18 @@ func (m *member) isDrained() bool { return m.Facts != nil && m.Out != "" }
 func (p *Page) planResume(now *clusterState) (*plan, error) {
 	self := now.nodeCalled(now.self)
 	if p.opts.Load == nil || self == nil {
-		return nil, errors.New("this node cannot be taken out of the load")
+		return nil, errors.New("this node cannot be drained")
 	}
 	x := &plan{
-		Title: "Put " + title(self) + " back", Button: "Put it back", Back: "/", action: "admin",
-		Said: []string{"It reports that it is ready, and programs find it again.", "It may lead again."},
+		Title: "Undrain " + title(self), Button: "Undrain", Back: "/", action: "admin",
+		Said: []string{"It reports that it is ready, and programs find it again.", "It can become the leader again."},
 	}
 	if p.opts.Load.Out() == "" {
-		x.Blocked = "It is not out of the load."
+		x.Blocked = "It is not drained."
 	}
 	x.run = func(context.Context, string, string) (string, error) {
 		p.opts.Load.Resume()
-		return title(self) + " takes part again.", nil
+		return title(self) + " is undrained.", nil
 	}
 	return x, nil
 }
@@ -199,15 +197,15 @@ func planUnregister(n Node, name string) (*plan, error) {
 	}
 	x := &plan{
 		Title: "Unregister " + name, Button: "Unregister it", Back: nameURL(name), action: "remove", name: name,
-		Said:    []string{"Programs that look up " + name + " are told that there is no such name."},
+		Said:    []string{"Lookups of " + name + " will fail."},
 		Command: shellCommand("ns remove", name),
 	}
 	if isGroup {
-		x.Said = append(x.Said, fmt.Sprintf("The object group ends, with its %s.", plural(len(g.Members), "member")))
+		x.Said = append(x.Said, fmt.Sprintf("The object group is deleted, with its %s.", plural(len(g.Members), "member")))
 	}
-	x.Said = append(x.Said, "Its server is not told. It runs on, and answers those who know its address.")
+	x.Said = append(x.Said, "Its server is not notified, and keeps serving clients that know its address.")
 	if e.Lease != "" || slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Lease != "" }) {
-		x.Said = append(x.Said, "A program keeps the name by a lease, and may register it again.")
+		x.Said = append(x.Said, "A program holds a lease on the name, and may register it again.")
 	}
 	x.run = func(ctx context.Context, actor, reason string) (string, error) {
 		return name + " is unregistered.", apply(ctx, n, fsm.Command{Kind: fsm.KindRemove, Names: []string{name}, Actor: actor, Reason: reason})
@@ -229,23 +227,23 @@ func planLeave(n Node, group, id string) (*plan, error) {
 		}
 	}
 	x := &plan{
-		Title: "Take " + cmp.Or(where(m.URI), id) + " out of " + group, Button: "Take it out", Back: nameURL(group), action: "register", name: group,
+		Title: "Remove " + cmp.Or(where(m.URI), id) + " from " + group, Button: "Remove member", Back: nameURL(group), action: "register", name: group,
 		Said:    []string{fmt.Sprintf("%d of %s stay%s, and %d of them answer%s.", len(g.Members)-1, plural(len(g.Members), "member"), does(len(g.Members)-1, "s", ""), answering, does(answering, "s", ""))},
 		Command: shellCommand("ns leave", group, id),
 	}
 	switch {
 	case len(g.Members) == 1:
-		x.Said[0], x.Danger = "It is the only member, so the object group ends.", "Programs that look up "+group+" are told that there is no such name."
+		x.Said[0], x.Danger = "It is the only member, so the object group is deleted.", "Lookups of "+group+" will fail."
 	case answering == 0:
-		x.Danger = "No member is left that answers."
+		x.Danger = "No healthy member remains."
 	}
-	x.Said = append(x.Said, "No new calls go to it. Its server is not told, and runs on.")
+	x.Said = append(x.Said, "No new calls go to it. Its server is not notified, and keeps running.")
 	if m.Lease != "" {
-		x.Said = append(x.Said, "Its program keeps its place by a lease, and may join again.")
+		x.Said = append(x.Said, "Its program holds a lease, and may join again.")
 	}
 	x.run = func(ctx context.Context, actor, reason string) (string, error) {
 		c := fsm.Command{Kind: fsm.KindLeave, Name: group, Member: fsm.Member{ID: id}, Actor: actor, Reason: reason}
-		return cmp.Or(where(m.URI), id) + " is no member of " + group + " any more.", apply(ctx, n, c)
+		return cmp.Or(where(m.URI), id) + " was removed from " + group + ".", apply(ctx, n, c)
 	}
 	return x, nil
 }
@@ -368,11 +366,11 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 	did, err := x.run(ctx, who, reason)
 	attrs := []any{"change", q.Get("do"), "node", q.Get("node"), "of", q.Get("name"), "member", q.Get("member"), "by", who, "reason", reason}
 	if err != nil {
-		p.opts.Logger.Warn("a change from the page failed", append(attrs, "error", err)...)
+		p.opts.Logger.Warn("web UI: change failed", append(attrs, "error", err)...)
 		p.askFor(w, r, q, func(page *planPage) { page.Failed, page.Reason = err.Error(), reason })
 		return
 	}
-	p.opts.Logger.Info("changed from the page", attrs...)
+	p.opts.Logger.Info("web UI: change made", attrs...)
 	back, _ := url.Parse(x.Back) // made above
 	to := back.Query()
 	to.Set("note", p.flashMessages.leave(did))
@@ -400,7 +398,7 @@ func (p *Page) keepDrained(ctx context.Context) {
 		}
 		transfer, cancel := context.WithTimeout(ctx, changeTime)
 		if err := p.current().TransferLeadership(transfer, now.nodes[other].ID); err != nil {
-			p.opts.Logger.Warn("the leadership stays for now with a node that is out of the load", "error", err)
+			p.opts.Logger.Warn("cannot transfer leadership away from this drained node", "error", err)
 		}
 		cancel()
 		handedOver = time.Now()

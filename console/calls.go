@@ -37,7 +37,7 @@ func (p *Page) showCalls(w http.ResponseWriter, r *http.Request) {
 	b := p.traffic.bins(time.Now(), min(length, time.Since(p.started).Truncate(time.Minute)+time.Minute))
 	c.Marks = p.visible(r.Context(), p.watch.marks.since(b.begin), 20)
 	c.Charts, c.Rows = append(c.Charts, b.rates()), b.rows()
-	for _, x := range []*chart{b.latencies("Time to answer", b.answered), b.latencies("Time of calls passed on", b.passed)} {
+	for _, x := range []*chart{b.latencies("Latency", b.answered), b.latencies("Latency of forwarded calls", b.passed)} {
 		if x != nil {
 			c.Charts = append(c.Charts, x)
 		}

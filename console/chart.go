@@ -137,10 +137,10 @@ func (b *bins) rates() *chart {
 	add := func(class, label string, value func(i int) float64) {
 		c.Lines = append(c.Lines, line{class, b.path(func(i int) (float64, bool) { return value(i) / top, true }), label, rate(value(latest))})
 	}
-	add("first", "answered here", func(i int) float64 { return perSecond(b.answered, i) })
-	add("second", "passed on", func(i int) float64 { return perSecond(b.passed, i) })
+	add("first", "served", func(i int) float64 { return perSecond(b.answered, i) })
+	add("second", "forwarded", func(i int) float64 { return perSecond(b.passed, i) })
 	if failures > 0 {
-		add("failed", "without an answer", failed)
+		add("failed", "failed", failed)
 	}
 	c.describe()
 	return c
@@ -220,7 +220,7 @@ func (b *bins) latencies(title string, calls []Calls) *chart {
 	for _, x := range []struct {
 		class, label string
 		q            float64
-	}{{"first", "half of the calls took less than", .5}, {"second", "99 of 100 took less than", .99}, {"third", "the slowest took", 1}} {
+	}{{"first", "p50", .5}, {"second", "p99", .99}, {"third", "max", 1}} {
 		path := b.path(func(i int) (float64, bool) {
 			v, ok := calls[i].quantile(x.q)
 			return (math.Log10(max(v.Seconds(), 1e-9)) - low) / (high - low), ok

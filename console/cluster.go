@@ -88,17 +88,17 @@ func rowOf(r *http.Request, n *member, self string) nodeRow {
 	row.DiskLow = n.Facts != nil && n.Disk > 0 && float64(n.Free) < diskLeft*float64(n.Disk)
 	switch {
 	case !n.Alive:
-		row.State, row.Level = "does not answer", "bad"
+		row.State, row.Level = "unreachable", "bad"
 	case n.Facts != nil && n.Out != "":
-		row.State, row.Level = "out of the load", "warn"
+		row.State, row.Level = "drained", "warn"
 	case !n.Ready:
 		row.State, row.Level = "not ready: "+n.Reason, "warn"
 	case n.Role == naming.RoleLeader:
-		row.State = "leads"
+		row.State = "leader"
 	case n.Role == "nonvoter":
-		row.State = "follows, without a vote"
+		row.State = "nonvoter"
 	default:
-		row.State = "follows"
+		row.State = "follower"
 	}
 	return row
 }

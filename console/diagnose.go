@@ -79,16 +79,16 @@ func diagnoseFacts(s *diagnosis.Status, n *member) {
 		s.Problems = append(s.Problems, diagnosis.Problem{What: title(n) + " " + fmt.Sprintf(format, args...), Do: do})
 	}
 	if n.Disk > 0 && float64(n.Free) < diskLeft*float64(n.Disk) {
-		add("Make room, or give it a larger volume: the node stops when it cannot write its log", "has %s of its disk left", size(n.Free))
+		add("Free disk space, or give it a larger volume: the node stops when it cannot write its log", "has %s of its disk left", size(n.Free))
 	}
 	for _, c := range n.Certificates {
 		left := time.Until(c.Expires)
 		switch {
 		case c.Authority && left > 0 && left < authorityLeft:
-			add("Add the new authority to the file of every node first, then issue certificates by it",
+			add("Add the new CA to that file on every node, then issue certificates with it",
 				"trusts %s by --%s, which expires in %s", c.Subject, c.Flag, duration(left))
 		case !c.Authority && left >= 0 && left < certificateLeft:
-			add("Put a new one into the file; it needs no restart", "has a certificate in --%s that expires in %s", c.Flag, duration(left))
+			add("Renew it; the node reloads the file without a restart", "has a certificate in --%s that expires in %s", c.Flag, duration(left))
 		}
 	}
 }

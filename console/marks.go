@@ -69,7 +69,7 @@ func (m *marks) compare(before, now *clusterState) {
 		if n.Role == naming.RoleLeader {
 			leader = title(n)
 			if n.ID != oldLeader {
-				m.add(Mark{Time: time.Now(), Bad: oldLeader != "", Text: leader + " leads"})
+				m.add(Mark{Time: time.Now(), Bad: oldLeader != "", Text: leader + " became the leader"})
 			}
 		}
 		old := was[n.ID]
@@ -77,7 +77,7 @@ func (m *marks) compare(before, now *clusterState) {
 		case old == nil:
 			m.add(Mark{Time: time.Now(), Text: title(n) + " joined the cluster"})
 		case old.Alive && !n.Alive:
-			m.add(Mark{Time: time.Now(), Bad: true, Text: title(n) + " does not answer"})
+			m.add(Mark{Time: time.Now(), Bad: true, Text: title(n) + " is unreachable"})
 		case !old.Alive && n.Alive:
 			m.add(Mark{Time: time.Now(), Text: title(n) + " is back"})
 		}
@@ -87,7 +87,7 @@ func (m *marks) compare(before, now *clusterState) {
 		m.add(Mark{Time: time.Now(), Text: title(n) + " left the cluster"})
 	}
 	if leader == "" && oldLeader != "" {
-		m.add(Mark{Time: time.Now(), Bad: true, Text: "No node leads"})
+		m.add(Mark{Time: time.Now(), Bad: true, Text: "No leader"})
 	}
 }
 
@@ -114,9 +114,9 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 	for _, of := range order[:min(len(order), 10)] { // when a machine dies, each of its groups has one
 		text := plural(counts[of], "member") + " of " + of.group
 		if of.health == fsm.Suspect {
-			text += does(counts[of], " does not answer", " do not answer")
+			text += does(counts[of], " is unreachable", " are unreachable")
 		} else {
-			text += does(counts[of], " answers again", " answer again")
+			text += does(counts[of], " has recovered", " have recovered")
 		}
 		m.add(Mark{Time: time.Now(), Bad: of.health == fsm.Suspect, Text: text, Name: of.group})
 	}

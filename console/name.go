@@ -112,17 +112,17 @@ func (x *namePage) addMembers(g *fsm.Group) {
 	primary, standby := g.Primary()
 	x.Standby = standby
 	for _, m := range g.Members {
-		row := memberRow{Member: m, Silent: m.Health != fsm.Alive, State: "answers", Since: time.Unix(0, m.Since), Where: where(m.URI)}
+		row := memberRow{Member: m, Silent: m.Health != fsm.Alive, State: "healthy", Since: time.Unix(0, m.Since), Where: where(m.URI)}
 		if m.ID != m.URI {
 			row.Called = m.ID
 		}
 		switch {
 		case row.Silent:
-			row.State = "does not answer"
+			row.State = "unreachable"
 		case standby && m.ID == primary.ID:
-			row.State = "answers, and works"
+			row.State = "healthy, active"
 		case standby:
-			row.State = "answers, and stands by"
+			row.State = "healthy, standby"
 		}
 		if !row.Silent {
 			x.Alive++

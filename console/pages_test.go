@@ -55,12 +55,12 @@ func TestCluster(t *testing.T) {
 		facts func(*console.Facts)
 		want  []string
 	}{
-		"all is well": {want: []string{"All is well: node1 leads 3 nodes, of which 1 may fail.", "60 GB of 100 GB", "No node saves any"}},
+		"all is well": {want: []string{"All is well: node1 is the leader of 3 nodes, of which 1 may fail.", "60 GB of 100 GB", "No node saves any"}},
 		"a node is dead": {
 			node: func(n *consoletest.Node) {
 				n.Change("n3", func(h *naming.NodeHealth) { h.Alive, h.Ready, h.Reason = false, false, "connection refused" })
 			},
-			want: []string{"1 thing to do node3 does not answer: connection refused. Start it.", "node3 10.0.0.3:9090 does not answer – – – –"},
+			want: []string{"1 problem node3 is unreachable: connection refused. Start it.", "node3 10.0.0.3:9090 unreachable – – – –"},
 		},
 		"no majority": {
 			node: func(n *consoletest.Node) {
@@ -68,20 +68,20 @@ func TestCluster(t *testing.T) {
 					n.Change(id, func(h *naming.NodeHealth) { h.Alive, h.Leader = id == "n1", "" })
 				}
 			},
-			want: []string{"No majority: 1 of 3 nodes answer, and 2 are needed."},
+			want: []string{"No quorum: 1 of 3 nodes are reachable, and 2 are needed."},
 		},
 		"a node lags": {
 			node: func(n *consoletest.Node) { n.Change("n1", func(h *naming.NodeHealth) { h.Applied = 60_100 }) },
-			want: []string{"node2 is 60000 log entries behind.", "follows 60,000"},
+			want: []string{"node2 lags by 60000 log entries.", "follower 60,000"},
 		},
 		"the disk is almost full": {
-			facts: func(f *console.Facts) { f.Free = 5e9 }, want: []string{"node1 has 5.0 GB of its disk left. Make room"},
+			facts: func(f *console.Facts) { f.Free = 5e9 }, want: []string{"node1 has 5.0 GB of its disk left. Free disk space"},
 		},
 		"a certificate ends": {
 			facts: func(f *console.Facts) {
 				f.Certificates = []console.Certificate{{Flag: "tls-cert", Expires: time.Now().Add(73 * time.Hour)}}
 			},
-			want: []string{"node1 has a certificate in --tls-cert that expires in 3 days. Put a new one", "node1 --tls-cert ends in 3 days"},
+			want: []string{"node1 has a certificate in --tls-cert that expires in 3 days. Renew it", "node1 --tls-cert expires in 3 days"},
 		},
 		"an authority ends": {
 			facts: func(f *console.Facts) {
@@ -104,7 +104,7 @@ func TestCluster(t *testing.T) {
 				joined, _ := n.LocalView().Group("bank")
 				n.Do(fsm.Command{Kind: fsm.KindHealth, Verdicts: []fsm.Verdict{{Group: "bank", Member: "a", Joined: joined.Members[0].Joined, Health: fsm.Suspect}}})
 			},
-			want: []string{"No server answers for bank.", "Their members 1, 1 without an answer"},
+			want: []string{"No healthy member in bank.", "Group members 1, 1 unreachable"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -171,12 +171,12 @@ func TestMarks(t *testing.T) {
 		})
 		_, got, _ := strings.Cut(textOf(get(p, "/").Body.String()), "In the last half hour ")
 		got = regexp.MustCompile(`\d\d:\d\d:\d\d `).ReplaceAllString(got, "| ")
-		want := "| 1 member of bank does not answer | node2 left the cluster | node3 leads | node2 is back | node2 does not answer"
+		want := "| 1 member of bank is unreachable | node2 left the cluster | node3 became the leader | node2 is back | node2 is unreachable"
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 		time.Sleep(31 * time.Minute)
-		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "No node and no member of a group came or went") {
+		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "No changes of nodes or group members") {
 			t.Errorf("after half an hour: got\n%s", got)
 		}
 	})
@@ -201,7 +201,7 @@ func TestReports(t *testing.T) {
 			t.Errorf("nobody reads: got %d looks in 10 s, want 5", got)
 		}
 		got := textOf(get(p, "/").Body.String())
-		if !strings.Contains(got, "node2 10.0.0.2:9090 follows 0 0 0 70 GB of 200 GB v1 node3 10.0.0.3:9090 follows 0 – – – v1") {
+		if !strings.Contains(got, "node2 10.0.0.2:9090 follower 0 0 0 70 GB of 200 GB v1 node3 10.0.0.3:9090 follower 0 – – – v1") {
 			t.Errorf("got\n%s", got)
 		}
 		if got := looks(4); got < 10 {
@@ -237,8 +237,8 @@ func TestNames(t *testing.T) {
 			"/names?q=STOCK":                     "2 names with “STOCK” in the name, a tag or an address. Show all shop. stock .a 10.1.1.1:70",
 			"/names?q=10.1.1.2":                  "1 name with “10.1.1.2” in the name, a tag or an address. Show all shop.till 1 member",
 			"/names?q=floor":                     "5 names with “floor”",
-			"/name?name=clock":                   "clock An object at PYRO:x@10.1.1.1:70 About it Tags floor:2 What it offers Its server does not tell: nobody listens there.",
-			"/name?name=shop.till":               "An object group: 1 of 1 member answers. Members Address State Since Zone Weight 10.1.1.2:71 till-1 answers",
+			"/name?name=clock":                   "clock An object at PYRO:x@10.1.1.1:70 Details Tags floor:2 Methods and attributes Unavailable: nobody listens there.",
+			"/name?name=shop.till":               "An object group: 1 of 1 member healthy. Members Address State Since Zone Weight 10.1.1.2:71 till-1 healthy",
 			"/name?name=shop.stock.b":            "registered PYRO:x@10.1.1.1:70 by joe new <b>shop</b>",
 			"/name?name=nobody":                  "Nothing is registered as nobody.",
 			"/name?" + url.Values{"name": {`<script>alert("x")</script>`}}.Encode(): `<script>alert("x")</script> An object at`,
@@ -274,7 +274,7 @@ func TestSlowServer(t *testing.T) {
 		synctest.Wait()
 		began := time.Now()
 		got := textOf(get(p, "/name?name=clock").Body.String())
-		if took := time.Since(began); !strings.Contains(got, "Its server is being asked") || took > 100*time.Millisecond {
+		if took := time.Since(began); !strings.Contains(got, "Loading…") || took > 100*time.Millisecond {
 			t.Errorf("after %v: got\n%s", took, got)
 		}
 		time.Sleep(2 * time.Second)
@@ -344,8 +344,8 @@ func TestTopics(t *testing.T) {
 		p := n.Serve(console.Options{})
 		synctest.Wait()
 		for path, want := range map[string]string{
-			"/events":            "Not acknowledged orders 2 ",
-			"/topic?name=orders": "billing 2 60 s ago whoever asks",
+			"/events":            "Lag (events) orders 2 ",
+			"/topic?name=orders": "billing 2 60 s ago pull consumers",
 			"/name?name=bank":    "A replicated object: the nodes keep its state, and forward its calls to the members.",
 		} {
 			if got := textOf(get(p, path).Body.String()); !strings.Contains(got, want) {
@@ -379,8 +379,8 @@ func TestCalls(t *testing.T) {
 		for _, path := range []string{"/calls", "/calls?span=30m"} {
 			got := textOf(get(p, path).Body.String())
 			for _, want := range []string{
-				"answered here 100 passed on 10 without an answer 1.0", "Time to answer half of the calls took less than", "the slowest took 1.0 s",
-				"Time of calls passed on", "node2 does not answer", "pay bank 100 1 ms", "1,200 connections of clients, from Client Connections Calls joe 1,000 5,000 10.0.0.8 200 0",
+				"served 100 forwarded 10 failed 1.0", "Latency p50", "max 1.0 s",
+				"Latency of forwarded calls", "node2 is unreachable", "pay bank 100 1 ms", "1,200 connections of clients, from Client Connections Calls joe 1,000 5,000 10.0.0.8 200 0",
 			} {
 				if !strings.Contains(got, want) {
 					t.Errorf("%s: got no %q in\n%s", path, want, got)
@@ -477,7 +477,7 @@ func TestChanges(t *testing.T) {
 		done func(n *consoletest.Node, l *consoletest.Load) bool
 	}{
 		"lead": {
-			"/change?do=lead&node=n2", []string{"Make node2 the leader?", "None is lost."}, "node2 leads now.",
+			"/change?do=lead&node=n2", []string{"Make node2 the leader?", "None is lost."}, "node2 is now the leader.",
 			func(n *consoletest.Node, _ *consoletest.Load) bool {
 				return slices.Equal(n.Done(), []string{"transfer n2"})
 			},
@@ -489,17 +489,17 @@ func TestChanges(t *testing.T) {
 			},
 		},
 		"drain": {
-			"/change?do=drain", []string{"Take node1 out of the load?", "It hands over the leadership"}, "node1 is out of the load.",
+			"/change?do=drain", []string{"Drain node1?", "It transfers leadership"}, "node1 is drained.",
 			func(_ *consoletest.Node, l *consoletest.Load) bool {
 				return strings.HasPrefix(l.Out(), "drained by joe at ") && strings.HasSuffix(l.Out(), " (too old)")
 			},
 		},
 		"unregister": {
-			"/change?do=unregister&name=clock", []string{"are told that there is no such name."}, "clock is unregistered.",
+			"/change?do=unregister&name=clock", []string{"Lookups of clock will fail."}, "clock is unregistered.",
 			func(n *consoletest.Node, _ *consoletest.Load) bool { return n.LocalView().Count() == 1 },
 		},
 		"leave": {
-			"/change?do=leave&name=bank&member=b", []string{"1 of 2 members stays, and 1 of them answers."}, "h:2 is no member of bank any more.",
+			"/change?do=leave&name=bank&member=b", []string{"1 of 2 members stays, and 1 of them answers."}, "h:2 was removed from bank.",
 			func(n *consoletest.Node, _ *consoletest.Load) bool {
 				g, _ := n.LocalView().Group("bank")
 				changes, _ := n.LocalView().Since(n.LocalView().Oldest())
@@ -540,7 +540,7 @@ func furnish(n *consoletest.Node) {
 		fsm.Command{Kind: fsm.KindJoin, Name: "bank", Member: fsm.Member{ID: "b", URI: "PYRO:b@h:2"}})
 }
 
-// TestDrained has a node that is out of the load lose the leadership again and again.
+// TestDrained has a node that is drained lose the leadership again and again.
 func TestDrained(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
 		l := new(consoletest.Load)
@@ -551,7 +551,7 @@ func TestDrained(t *testing.T) {
 		if got := n.Done(); !slices.Equal(got, []string{"transfer n2"}) {
 			t.Errorf("got %v, want one transfer", got)
 		}
-		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "node1 is out of the load: drained by joe. Its page puts it back.") || !strings.Contains(got, "All is well") {
+		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "node1 was drained by joe. Undo that with pyro-cluster cluster undrain n1") || !strings.Contains(got, "All is well") {
 			t.Errorf("got\n%s", got)
 		}
 	})
@@ -584,7 +584,7 @@ func TestRefusedChanges(t *testing.T) {
 				n.Change("n2", func(h *naming.NodeHealth) { h.Alive = false })
 				time.Sleep(2 * time.Second)
 			},
-			code: 200, want: "This cannot be done now. Only 1 of the other 2 nodes would answer, which is no majority.",
+			code: 200, want: "This cannot be done now. Only 1 of the other 2 nodes would be reachable, which is not a quorum.",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -122,8 +122,8 @@ func pageOf(r *http.Request, n *member) string {
 func (p *Page) show(w http.ResponseWriter, status int, file string, f *frame) {
 	var b bytes.Buffer
 	if err := templates()[file].ExecuteTemplate(&b, "frame.html", f); err != nil {
-		p.opts.Logger.Error("page", "file", file, "error", err)
-		http.Error(w, "this page has an error, which the node's log tells", http.StatusInternalServerError)
+		p.opts.Logger.Error("web UI: cannot render a page", "file", file, "error", err)
+		http.Error(w, "cannot render this page: see the node's log", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

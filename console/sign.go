@@ -22,7 +22,7 @@ func (p *Page) showSignIn(w http.ResponseWriter, r *http.Request) {
 
 func (p *Page) askSecret(w http.ResponseWriter, r *http.Request, status int, next, failed string) {
 	if p.opts.SignIn == nil {
-		p.refuse(w, r, http.StatusNotFound, "Nobody can sign in at this node.")
+		p.refuse(w, r, http.StatusNotFound, "Sign-in is disabled on this node.")
 		return
 	}
 	f := p.frame(r, "Sign in", "")

@@ -188,7 +188,7 @@ func (p *Page) followTopic(w http.ResponseWriter, r *http.Request) {
 	case p.streams <- struct{}{}:
 		defer func() { <-p.streams }()
 	default:
-		http.Error(w, "too many people follow events here", http.StatusServiceUnavailable)
+		http.Error(w, "too many viewers of live events", http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")

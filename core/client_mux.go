@@ -99,7 +99,7 @@ func newMuxConn(c *clientConn) *muxConn {
 var errRetired = errors.New("core: the connection takes no more calls")
 
 // errFull means that nothing was sent, because all slots are in use.
-var errFull = errors.New("core: too many calls under way on the connection")
+var errFull = errors.New("core: too many calls in flight on the connection")
 
 // Close flushes the buffer and closes the connection.  Calls in flight fail.
 func (m *muxConn) Close() error {

@@ -337,7 +337,7 @@ func TestTLSFilesBroken(t *testing.T) {
 			t.Fatal("broken files replaced good ones")
 		}
 	}
-	if got := within(t, records); got != "certificates cannot be read; the old ones hold" {
+	if got := within(t, records); got != "cannot reload the certificates; the previous ones stay in use" {
 		t.Errorf("logged %q", got)
 	}
 	if err := os.Remove(key); err != nil {

@@ -79,9 +79,9 @@ func (g *Gateway) enter() error {
 	defer g.mu.Unlock()
 	switch {
 	case g.stopping:
-		return &refusal{http.StatusServiceUnavailable, "the gateway is stopping: ask another node"}
+		return &refusal{http.StatusServiceUnavailable, "the gateway is shutting down: use another node"}
 	case g.inflight >= g.opts.MaxRequests:
-		return &refusal{http.StatusServiceUnavailable, fmt.Sprintf("%d requests are under way, which is the limit: try again", g.inflight)}
+		return &refusal{http.StatusServiceUnavailable, fmt.Sprintf("%d requests are in flight, which is the limit: try again", g.inflight)}
 	}
 	g.inflight++
 	return nil

@@ -205,7 +205,7 @@ func TestMaxRequests(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	resp := w.open(t, ctx, http.MethodGet, "http.shop/ticks", "", "Accept", "text/event-stream")
-	if status, body := w.get(t, "http.shop/items"); status != http.StatusServiceUnavailable || !strings.Contains(body, "1 requests are under way") {
+	if status, body := w.get(t, "http.shop/items"); status != http.StatusServiceUnavailable || !strings.Contains(body, "1 requests are in flight") {
 		t.Errorf("got %d %s, want 503", status, body)
 	}
 	cancel()

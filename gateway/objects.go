@@ -77,7 +77,7 @@ func (all *objects) enter(name string) (*object, error) {
 	}
 	if o == nil {
 		if len(all.open) >= maxObjects && !all.dropOldestLocked() {
-			return nil, &refusal{http.StatusServiceUnavailable, "calls of too many objects are under way: try again"}
+			return nil, &refusal{http.StatusServiceUnavailable, "calls of too many objects are in flight: try again"}
 		}
 		o = &object{name: name, opts: all.opts.Proxy, asking: make(chan struct{}, 1)}
 		opts := all.opts

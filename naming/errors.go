@@ -27,7 +27,7 @@ var (
 	ErrDisagreement = errors.New("naming: the contract differs from that of the group")
 	// ErrLocked is returned by [Coordinator.Lock] if the lock is still held after
 	// [LockOptions].Wait.
-	ErrLocked = errors.New("naming: somebody else has the lock")
+	ErrLocked = errors.New("naming: the lock is held by another client")
 	// ErrOldNodes is returned for a feature, such as leases, that needs all nodes to be upgraded
 	// first.
 	ErrOldNodes = errors.New("naming: a node of the cluster runs an earlier version")

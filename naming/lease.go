@@ -316,11 +316,11 @@ func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func
 			}
 			switch {
 			case err == nil:
-				c.client.opts.Logger.Warn("a lease was lost: what it kept was registered anew")
+				c.client.opts.Logger.Warn("a lease was lost; its entries were registered again")
 			case errors.Is(err, core.ErrClosed) || !deadline.Sleep(life, keepRetryDelay):
 				return
 			default:
-				c.client.opts.Logger.Warn("a lease was lost, and what it kept is not registered yet", slog.Any("error", err))
+				c.client.opts.Logger.Warn("a lease was lost, and its entries are not registered again yet", slog.Any("error", err))
 			}
 		}
 	}()

@@ -88,7 +88,7 @@ func (c *Client) Watch(ctx context.Context, opts WatchOptions) iter.Seq2[Change,
 			}
 			if _, ok := errors.AsType[*failover.CallError](err); ok && answered {
 				if !silent {
-					c.opts.Logger.Warn("no node answers a watch of names, which waits for one", slog.Any("error", err))
+					c.opts.Logger.Warn("a watch of names reaches no node; retrying", slog.Any("error", err))
 				}
 				silent, err = true, nil
 				deadline.Sleep(ctx, watchRetryDelay)

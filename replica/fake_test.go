@@ -145,7 +145,7 @@ type bank struct {
 	Odd        int // added to each deposit: a replica with another program
 	Times      []int64
 	onSnapshot func()
-	random     bool // Snapshot returns other bytes each time
+	random     bool // Snapshot is not deterministic
 	n          int
 }
 

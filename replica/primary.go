@@ -158,7 +158,7 @@ func (p *primary) isActive() bool {
 func (p *primary) takeOver(ctx context.Context) error {
 	for !p.isActive() {
 		if p.dirty {
-			p.logger.Error("another replica has taken over, and changes are lost that were answered")
+			p.logger.Error("another replica has taken over, and acknowledged changes are lost")
 		}
 		p.epoch, p.dirty = 0, false
 		chosen, err := p.isChosen(ctx)
@@ -197,7 +197,7 @@ func (p *primary) takeOver(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		p.logger.Info("this replica works now", slog.Uint64("epoch", p.epoch))
+		p.logger.Info("this replica is now active", slog.Uint64("epoch", p.epoch))
 	}
 	return nil
 }
@@ -271,7 +271,7 @@ func (p *primary) work(ctx context.Context) error {
 		}
 		if p.runQueue(ctx); late && p.isActive() {
 			if err := p.save(ctx); err != nil {
-				p.logger.Error("changes were lost that were answered", slog.Any("error", err))
+				p.logger.Error("acknowledged changes were lost", slog.Any("error", err))
 			}
 		}
 		p.exit()

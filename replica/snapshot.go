@@ -53,7 +53,7 @@ func (m *member) takeSnapshot(number uint64, r *varint.Reader) error {
 func (m *member) isComparable() bool {
 	if !m.unstable && !m.state.isStable() {
 		m.unstable = true
-		m.logger.Warn("Snapshot returns other bytes each time, so replicas cannot compare their states")
+		m.logger.Warn("Snapshot is not deterministic, so replicas cannot compare their states")
 	}
 	return !m.unstable
 }
@@ -72,7 +72,7 @@ func (m *member) countVote(r *varint.Reader) error {
 		return nil
 	}
 	if own != *v.agreed && (own.results != v.agreed.results || m.isComparable()) {
-		m.logger.Error("this replica has another state than most, and leaves", slog.Uint64("event", v.mark))
+		m.logger.Error("this replica has diverged from the majority, and leaves", slog.Uint64("event", v.mark))
 		return ErrDisagrees
 	}
 	if decided && v.saver() == m.id {

@@ -54,7 +54,7 @@ func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, 
 			continue // another node was first
 		}
 		if err := s.save(ctx, backup); err != nil && ctx.Err() == nil {
-			s.Logger.Warn("no backup was saved: the node tries again in a minute", "dir", s.Dir, "error", err)
+			s.Logger.Warn("backup failed; retrying in a minute", "dir", s.Dir, "error", err)
 			deadline.Sleep(ctx, saverRetry)
 		}
 		if ctx.Err() != nil {

@@ -38,7 +38,7 @@ func TestRights(t *testing.T) {
 	}
 	rules := file("rules.yaml", "rules:\n  - who: joe\n    may: all\n  - who: ann\n    may: [\"lookup:open.*\", \"register:open.*\"]\n")
 
-	want(exitOK, "nobody has set rules", as(ann, "acl", "list"))
+	want(exitOK, "no ACL has been set", as(ann, "acl", "list"))
 	want(exitOK, "", as(ann, "ns", "register", "secret", "PYRO:s@h:1"))
 	want(exitFailed, "would lock out ann", as(ann, "acl", "set", rules))
 	want(exitOK, "the rules hold", as(joe, "acl", "set", rules))

@@ -77,7 +77,7 @@ A call that surely did not run is sent again to another server of the group; wit
 }
 
 func (f *callFlags) addHandshake(flags *pflag.FlagSet) {
-	flags.StringVar(&f.handshakeFile, "handshake-file", "", "`file` with what the object's servers ask of clients: a secret or a token in its first line, or a JSON object")
+	flags.StringVar(&f.handshakeFile, "handshake-file", "", "`file` with the handshake that the object's servers require: a secret or a token in its first line, or a JSON object")
 }
 
 func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {

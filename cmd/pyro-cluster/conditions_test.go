@@ -110,7 +110,7 @@ func TestStatusWhileForming(t *testing.T) {
 	node(2)
 	// A node can lead before its monitor has started, or answer too late on a busy machine.
 	eventually(t, "status with the leader checked", "", func() string {
-		if r := awaitStatus(t, ns, exitOK, "leads 3 nodes"); strings.Contains(r.stdout, "not checked") {
+		if r := awaitStatus(t, ns, exitOK, "leader of 3 nodes"); strings.Contains(r.stdout, "not checked") {
 			return r.stdout
 		}
 		return ""

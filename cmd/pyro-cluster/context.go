@@ -24,9 +24,9 @@ type contexts struct {
 
 func newContext(g *globals) *cobra.Command {
 	cmd := newGroup("context", "Save connection settings under a name",
-		`context keeps under a name which nodes to ask, and how: --ns, --timeout, the flags for TLS and --secret-file.
+		`context stores connection settings under a name: --ns, --timeout, the flags for TLS and --secret-file.
 
-Commands use the current context unless --context names another.  None is used when --ns, PCLUSTER_NS or PYRO_NS_HOST says which nodes to ask.
+Commands use the current context unless --context names another.  None is used when --ns, PCLUSTER_NS or PYRO_NS_HOST names the nodes.
 Contexts are in a file in your configuration directory.  It has the names of files with keys and secrets, never their content.`,
 		newContextAdd(g), newContextList(g), newContextUse(g), newContextShow(g), newContextRemove(g))
 	for _, c := range cmd.Commands() {

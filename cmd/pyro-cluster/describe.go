@@ -23,10 +23,10 @@ func newDescribe(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe OBJECT",
 		Short: "Show what an object offers: methods, parameters, attributes",
-		Long: `describe asks an object what it offers, or a member of an object group.  OBJECT is a URI as for "pyro-cluster call".
+		Long: `describe lists the methods and attributes of an object, or of a member of an object group.  OBJECT is a URI as for "pyro-cluster call".
 
-Servers in Go tell the types of parameters, too.  They know the names of parameters if they were registered with them, and descriptions of
-methods if these were given, which code of "pyro-cluster gen" does.  Servers in Python tell the names of methods and attributes, and no more.`,
+Servers in Go publish the types of parameters, too.  They know the names of parameters if they were registered with them, and descriptions of
+methods if these were given, which code of "pyro-cluster gen" does.  Servers in Python publish only the names of methods and attributes.`,
 		Example: "  pyro-cluster describe PYRONAME:jokegen\n  pyro-cluster describe PYRO:bank@db1.example.org:7000 -o json",
 		Args:    exactly("OBJECT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -170,7 +170,7 @@ func (d *described) write(w io.Writer) {
 		fmt.Fprintf(w, "\nAttributes:\n  %s\n", strings.Join(d.meta.Attrs, ", "))
 	}
 	if d.details == nil {
-		fmt.Fprint(w, "\nThis server does not tell parameters and descriptions; those in Python never do.\n")
+		fmt.Fprint(w, "\nThis server does not publish parameters and descriptions; those in Python never do.\n")
 	}
 }
 

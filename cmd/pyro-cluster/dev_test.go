@@ -148,7 +148,7 @@ func TestCommands(t *testing.T) {
 		{"remove a prefix", []string{"ns", "remove", "--prefix", "shop.", "--yes"}, 0, `removed 1 name\n`, ""},
 
 		{"join", []string{"ns", "join", "desk", "PYRO:desk@localhost:7000", "--member", "d1", "--zone", "east", "--weight", "3"}, 0, `d1\n`, ""},
-		{"members", []string{"ns", "members", "desk"}, 0, `MEMBER +URI +ZONE +WEIGHT +ALIVE +WORKS +REASON\nd1 +PYRO:desk@localhost:7000 +east +3 +(true +yes +-|false +no +.*refused)\n`, ""},
+		{"members", []string{"ns", "members", "desk"}, 0, `MEMBER +URI +ZONE +WEIGHT +ALIVE +ACTIVE +REASON\nd1 +PYRO:desk@localhost:7000 +east +3 +(true +yes +-|false +no +.*refused)\n`, ""},
 		{"members of nothing", []string{"ns", "members", "nobody"}, 4, ``, "pyro-cluster: ns members: unknown name: nobody: see \"pyro-cluster ns list\"\n"},
 		{"leave", []string{"ns", "leave", "desk", "d1"}, 0, `d1 left desk\n`, ""},
 		{"leave, all that are dead", []string{"ns", "leave", "jokegen", "--dead"}, 0, `0 dead members left jokegen\n`, ""},
@@ -190,7 +190,7 @@ func TestCommands(t *testing.T) {
 		{"call an unknown name", []string{"call", "PYRONAME:nobody@" + all, "joke"}, 4, ``, "pyro-cluster: call: unknown name: nobody: see \"pyro-cluster ns list\"\n"},
 		{"call unknown tags", []string{"call", "PYROMETA:no,such@" + all, "joke"}, 4, ``, "?"},
 
-		{"cluster status", []string{"cluster", "status"}, 0, `All is well: node\d leads 3 nodes, of which 1 may fail\.\n`, ""},
+		{"cluster status", []string{"cluster", "status"}, 0, `All is well: node\d is the leader of 3 nodes, of which 1 may fail\.\n`, ""},
 		{"cluster members", []string{"cluster", "members"}, 0, `ID +NAME +ROLE +ALIVE +READY +LAG +LEADER +PYRO +RAFT +HTTP +VERSION\n(\S+ +node\d +(leader|voter) +true +true +\d+ +\S+ +localhost:\d+ +localhost:\d+ +localhost:\d+ +.*\n){3}`, ""},
 		{"cluster transfer to nobody", []string{"cluster", "transfer", "--to", "nobody"}, 4, ``, "pyro-cluster: cluster transfer: unknown node: nobody: see \"pyro-cluster cluster members\"\n"},
 		{"cluster remove nobody", []string{"cluster", "remove", "nobody"}, 4, ``, "pyro-cluster: cluster remove: unknown node: nobody: see \"pyro-cluster cluster members\"\n"},

@@ -200,7 +200,7 @@ func namingError(err error, nodes []string) error {
 	if ok {
 		if web := webServer(nodes); web != "" {
 			return &failure{exitUnreachable, fmt.Errorf("no answer from %s: a web server is at %s", strings.Join(nodes, ","), web),
-				"give the port for Pyro's protocol, 9090 unless the node was told otherwise"}
+				"give the port for Pyro's protocol, 9090 by default"}
 		}
 		code, hint := classifyUnreachable(rootCause(call), "--secret-file", hintReach)
 		if call.Outcome == core.CallUnknown && changes[call.Method] {

@@ -24,7 +24,7 @@ should take a context first. With --pyi gen writes type hints for Python as well
 
   //pyro:readonly      it changes nothing: it may be sent again, and to several servers
   //pyro:idempotent    running it again, perhaps later, changes nothing more: it may be sent again
-  //pyro:once          the server keeps its answers: a call that is sent again gets the kept one, and runs once
+  //pyro:once          the server caches its replies: a retry gets the cached reply, so the call runs once
   //pyro:hedged        a slow call of an idempotent method may be sent to a second server, too; one that changes nothing always may
   //pyro:within 200ms  how long a call may take
   //pyro:oneway        the caller does not wait

@@ -59,7 +59,7 @@ type memberRow struct {
 func (r *memberRow) works() string {
 	switch {
 	case r.Standby:
-		return "stands by"
+		return "standby"
 	case !r.Alive:
 		return "no"
 	}
@@ -70,7 +70,7 @@ func newNSMembers(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "members GROUP",
 		Short: "List the members of an object group",
-		Long: `members lists the servers of an object group.  WORKS tells which of them get calls: all that are alive, or one while the others stand by
+		Long: `members lists the servers of an object group.  ACTIVE shows which of them get calls: all that are alive, or one in an active/standby group
 (ns join --style primary).  REASON says why a member is taken for dead.`,
 		Example: "  pyro-cluster ns members jokegen",
 		Args:    exactly("GROUP"),
@@ -85,7 +85,7 @@ func newNSMembers(g *globals) *cobra.Command {
 					rows[i] = memberRow{m.ID, m.URI, m.Zone, max(m.Weight, 1), m.Alive, m.Standby, m.Reason}
 				}
 				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-					row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "WORKS", "REASON")
+					row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "ACTIVE", "REASON")
 					for _, r := range rows {
 						row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), r.Reason)
 					}
@@ -100,7 +100,7 @@ func newNSLeave(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave GROUP MEMBER | GROUP --dead",
 		Short: "Remove a server, or all dead ones, from an object group",
-		Long: `leave takes a server out of an object group, or with --dead all that do not answer the name server.  A group without members ends.
+		Long: `leave removes a server from an object group, or with --dead all that fail their health checks.  An empty group is deleted.
 
 Dead members that have no id of their own leave by themselves after a time (server --remove-dead), but for the last one of a group.`,
 		Example: "  pyro-cluster ns leave bank db1\n  pyro-cluster ns leave bank --dead",

@@ -40,9 +40,9 @@ func TestWhoIsWell(t *testing.T) {
 		stdout, stderr string
 	}{
 		{-1, exitOK, fmt.Sprintf(row+row+row, p, p+1, p+2), ``},
-		{2, exitOK, fmt.Sprintf(row+row, p, p+1) + fmt.Sprintf(`\S+ +- +voter +false +false +- +- +localhost:%d .*\n`, p+2), `n-\w+ does not answer: nobody listens there\n`},
+		{2, exitOK, fmt.Sprintf(row+row, p, p+1) + fmt.Sprintf(`\S+ +- +voter +false +false +- +- +localhost:%d .*\n`, p+2), `n-\w+ is unreachable: nobody listens there\n`},
 		{1, exitUnreachable, fmt.Sprintf(`\S+ +- +voter +true +false +0 +- +localhost:%d .*\n(\S+ +- +voter +false +false +- +- +.*\n){2}`, p),
-			`n-\w+ is not ready: cluster: no leader is known.*\n(n-\w+ does not answer: nobody listens there\n){2}pyro-cluster: cluster members: no node is ready: start nodes until a quorum runs\n`},
+			`n-\w+ is not ready: cluster: no leader is known.*\n(n-\w+ is unreachable: nobody listens there\n){2}pyro-cluster: cluster members: no node is ready: start nodes until a quorum runs\n`},
 	}
 	for _, step := range steps {
 		if step.stop >= 0 {
@@ -71,7 +71,7 @@ func TestWhoIsWell(t *testing.T) {
 func TestWhoWorks(t *testing.T) {
 	t.Parallel()
 	for want, r := range map[string]memberRow{
-		"yes": {Alive: true}, "stands by": {Alive: true, Standby: true}, "no": {},
+		"yes": {Alive: true}, "standby": {Alive: true, Standby: true}, "no": {},
 	} {
 		if got := r.works(); got != want {
 			t.Errorf("%+v: got %q, want %q", r, got, want)

@@ -44,7 +44,7 @@ func newNSWatch(g *globals) *cobra.Command {
 		Use:   "watch [NAME]",
 		Short: "Print changes of names and groups as they come",
 		Long: `watch prints each change of names and groups until it is interrupted: revision, time, what happened, name, address, who did it and why; or with -o json one
-object a line.  It goes on at another node when its own one fails, and leaves out nothing: if changes are missing it ends with an error.
+object a line.  It fails over to another node without gaps: if changes are missing it exits with an error.
 
 Locks and elections are no names: see "pyro-cluster ns locks" and "pyro-cluster ns holder".`,
 		Example: `  pyro-cluster ns watch
@@ -62,7 +62,7 @@ Locks and elections are no names: see "pyro-cluster ns locks" and "pyro-cluster 
 	cmd.Flags().StringVar(&opts.Prefix, "prefix", "", "names that begin with this `text`")
 	cmd.Flags().StringVar(&opts.Tag, "tag", "", "names with this `tag`, and members of groups with it")
 	cmd.Flags().Uint64Var(&opts.After, "after", 0, "begin after this revision `number`; 0 begins now")
-	cmd.Flags().IntVar(&count, "count", 0, "end after this `number` of changes; 0 means never")
+	cmd.Flags().IntVar(&count, "count", 0, "exit after this `number` of changes; 0 means never")
 	return cmd
 }
 

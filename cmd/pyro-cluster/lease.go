@@ -22,7 +22,7 @@ type leaseRow struct {
 func newNSLease(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "lease LEASE",
-		Short:   "Print how long a lease lasts if nobody renews it",
+		Short:   "Print the remaining TTL of a lease",
 		Long:    `lease prints the time that a lease has left, as the leader counts it.  "pyro-cluster ns locks" shows the leases of locks.`,
 		Example: "  pyro-cluster ns lease 7GQ4ZJ2MXK5WBN3RTD6YHCVAEF",
 		Args:    exactly("LEASE"),
@@ -43,7 +43,7 @@ func newNSLease(g *globals) *cobra.Command {
 }
 
 func addLeaseFlag(cmd *cobra.Command, ttl *time.Duration) {
-	cmd.Flags().DurationVar(ttl, "lease", 0, "go on until stopped, and keep it for as long; `how long` it stays after a sudden end")
+	cmd.Flags().DurationVar(ttl, "lease", 0, "keep running and renew a lease; `how long` the entry outlives a crash")
 }
 
 // withLease calls register within --timeout, and then registered.  With a ttl it keeps the lease alive

@@ -33,7 +33,7 @@ func newLock(g *globals) *cobra.Command {
 A signal that ends the wait gives the exit code that it gives a command: 130 for Ctrl-C.
 
 The command gets the signals that lock gets.  If the lock is lost, because no node can be reached for --ttl, the command and the processes that it started
-are stopped: by SIGTERM, and by SIGKILL before anybody else gets the lock.  Processes that the command leaves behind are stopped before the lock is given back.
+are stopped: by SIGTERM, and by SIGKILL before anybody else gets the lock.  Processes that the command leaves behind are stopped before the lock is released.
 The variable ` + fenceVariable + ` has the fencing token, a number that grows with each holder of the lock (docs/locks.md).`,
 		Example: `  pyro-cluster lock nightly-report -- ./report.sh
   pyro-cluster lock nightly-report --wait 0s --ttl 10s -- ./report.sh`,
@@ -93,7 +93,7 @@ when the command ends by itself, with the same exit code, or when a signal ends 
 					if !lost {
 						return err
 					}
-					g.log.Warn("the election was lost, and the command was stopped: this machine stands again")
+					g.log.Warn("the election was lost, and the command was stopped: campaigning again")
 				}
 			})
 		},
@@ -178,7 +178,7 @@ func (g *globals) runLocked(cmd *cobra.Command, l *naming.Lock, ttl time.Duratio
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), unlockTimeout)
 		defer cancel()
 		if err := l.Unlock(ctx); err != nil && !lost {
-			g.log.Warn("the lock was not given back: others get it when its time is over", slog.Any("error", err))
+			g.log.Warn("cannot release the lock; it stays held until its TTL expires", slog.Any("error", err))
 		}
 	}()
 	if cmd.Context().Err() != nil {
@@ -232,7 +232,7 @@ func newNSLocks(g *globals) *cobra.Command {
 	var prefix string
 	cmd := &cobra.Command{
 		Use:     "locks",
-		Short:   "List the locks and elections that somebody holds",
+		Short:   "List the held locks and elections",
 		Example: "  pyro-cluster ns locks --prefix nightly-",
 		Args:    exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -246,7 +246,7 @@ func newNSLocks(g *globals) *cobra.Command {
 					rows[i] = lockRowOf(l)
 				}
 				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-					row(w, "NAME", "HOLDER", "SINCE", "FENCE", "WAITING", "CLIENT", "LEASE")
+					row(w, "NAME", "HOLDER", "SINCE", "TOKEN", "WAITING", "CLIENT", "LEASE")
 					for _, r := range rows {
 						row(w, r.Name, r.Holder, r.Since.Format(time.DateTime), r.Fence, r.Waiting, r.Client, r.Lease)
 					}

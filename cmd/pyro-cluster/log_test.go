@@ -42,7 +42,7 @@ func TestLostLinesInTheLog(t *testing.T) {
 		d.fill(false)
 		log.Error("kept")
 		o.Close()
-		if first, _, _ := strings.Cut(d.text.String(), "\n"); !strings.Contains(first, "lines of the log were lost") || !strings.HasSuffix(first+"\n", want) {
+		if first, _, _ := strings.Cut(d.text.String(), "\n"); !strings.Contains(first, "log lines were dropped") || !strings.HasSuffix(first+"\n", want) {
 			t.Errorf("%s: got %q", format, d.text.String())
 		}
 	}

@@ -25,7 +25,7 @@ func newLogger(w io.Writer, level, format string, copies ...io.Writer) *slog.Log
 	if o, ok := w.(*outlet.Outlet); ok { // the notice of lost lines must parse like the other lines
 		o.DescribeLost(func(count int) []byte {
 			var line bytes.Buffer
-			slog.New(handler(&line)).Error("lines of the log were lost: nobody read them, or they could not be written", "count", count)
+			slog.New(handler(&line)).Error("log lines were dropped: the output is blocked or not writable", "count", count)
 			return line.Bytes()
 		})
 	}

@@ -84,7 +84,7 @@ Exit codes: 0 done; 1 the operation failed; 2 wrong usage; 3 nothing reachable, 
 	flags.StringSliceVar(&g.nodes, "ns", []string{"localhost:9090"}, "nodes to connect to, as `host:port,...`; any one is enough")
 	flags.DurationVar(&g.timeout, "timeout", 10*time.Second, "timeout for the whole operation, retries included")
 	g.secure.add(flags)
-	flags.StringVar(&g.contextName, "context", "", "`name` of the context that says which nodes to ask, and how (default: the current one)")
+	flags.StringVar(&g.contextName, "context", "", "`name` of the context with the connection settings (default: the current one)")
 	flags.Var(urlFlag{&g.otlp}, "otlp", "send spans of the calls to the OpenTelemetry collector with this `address`, such as localhost:4318, or URL")
 	flags.VarP(&enum{&g.output, []string{"table", "json"}}, "output", "o", "output format")
 	h := help{sections: g.addCommands(root), width: g.env.helpColumns()}

@@ -280,7 +280,7 @@ func TestCertificateCommands(t *testing.T) {
 		{[]string{"issue", pki, "bob", "--host", "bob"}, exitUsage, "--host is for servers and nodes"},
 		{[]string{"issue", pki, "bob", "--days", "0"}, exitUsage, "--days is 0"},
 		{[]string{"issue", pki, "bob", "--tls-ca", "ca.pem"}, exitUsage, "--tls-ca means nothing here"},
-		{[]string{"renew", pki}, exitOK, "no certificate ends soon"},
+		{[]string{"renew", pki}, exitOK, "no certificate expires soon"},
 		{[]string{"renew", pki, "ann", "--days", "5", "-o", "json"}, exitOK, `"for": "client"`},
 		{[]string{"renew", pki, "bob"}, exitNotFound, `see "pyro-cluster tls list"`},
 		{[]string{"list", pki}, exitOK, "valid"},

@@ -156,7 +156,7 @@ func newNSRegister(g *globals) *cobra.Command {
 With --from it registers the names in a file, or in standard input (-): lines of NAME URI [TAG...].  Each is reported as soon as it is registered, so
 that another program can feed it; --timeout applies to each name.  Lines that are refused do not stop it, a missing answer does.
 
-With --lease it goes on until it is stopped, and the name is removed then.  If it is killed, the name goes when the lease ends.`,
+With --lease it runs until it is stopped, and the name is removed then.  If it is killed, the name is removed when the lease expires.`,
 		Example: `  pyro-cluster ns register bank PYRO:bank@db1.example.org:7000
   pyro-cluster ns register bank PYRO:bank@db2.example.org:7000 --force --tag branch:1
   pyro-cluster ns register bank PYRO:bank@db1.example.org:7000 --lease 10s &
@@ -414,7 +414,7 @@ func newNSJoin(g *globals) *cobra.Command {
 		Short: "Add a server to an object group; the first one makes the group",
 		Long: `join makes a server a member of an object group.
 
-With --lease it goes on until it is stopped, and the member leaves then.  If it is killed, or its machine dies, the member leaves when the lease ends:
+With --lease it runs until it is stopped, and the member leaves then.  If it is killed, or its machine dies, the member leaves when the lease expires:
 run it beside a server that cannot renew a lease itself.
 
 A server whose contracts differ from the group's is refused (docs/failover.md).  The server is asked for that if it runs
@@ -446,7 +446,7 @@ already, and counts only if it says something about its methods.`,
 	cmd.Flags().StringVar(&opts.Zone, "zone", "", "`zone` in which the server runs")
 	cmd.Flags().IntVar(&opts.Weight, "weight", 1, "its share of the calls")
 	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "the methods of the group promise from now on what this server promises")
-	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "who serves: all members, or one while the others stand by (docs/state.md)")
+	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "who serves: all members, or one (active/standby) (docs/state.md)")
 	return cmd
 }
 

@@ -122,7 +122,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.backup.NoEvents, "backup-no-events", false, "omit the events of durable topics from backups, and with them the state of replicated objects")
 	flags.DurationVar(&f.node.ReplaceDeadNodes, "replace-dead", server.DefaultReplaceDeadNodes, "`how long` a node may be dead before the leader removes it, which needs a live node that has taken its place; 0 keeps it")
 	flags.BoolVar(&f.node.ReplaceDeadNodesDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
-	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "`how often` to look for names whose server has been out of reach for 20s, and remove them (Pyro5's NS_AUTOCLEAN); 0 never does")
+	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "`how often` to check for names whose server has been unreachable for 20s, and remove them (Pyro5's NS_AUTOCLEAN); 0 never does")
 	flags.Var(&enum{&f.profile, []string{"lan", "default", "wan"}}, "profile", "Raft timeouts: for one network, in between, or for distant sites")
 	flags.Var(&enum{&f.logStore, []string{string(cluster.LogStoreBoltDB), string(cluster.LogStoreWAL)}}, "log-store", "where the Raft log is stored: boltdb is raft-boltdb, wal a faster write-ahead log.  Changing it migrates the log (default: what --data-dir has, and boltdb for a new one)")
 	flags.StringVar(&f.consistency, "consistency", "linearizable", "for clients that do not choose, "+consistencyUsage)
@@ -199,7 +199,7 @@ func runServer(cmd *cobra.Command, cfg server.Config, service sdnotify.Service) 
 			err = service.Stopping()
 		}
 		if err != nil {
-			cfg.Logger.Warn("the service manager was not told how the node is", "error", err)
+			cfg.Logger.Warn("cannot notify the service manager", "error", err)
 		}
 	}
 	n, err := server.New(cfg)

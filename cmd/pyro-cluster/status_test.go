@@ -41,7 +41,7 @@ func TestNodesFail(t *testing.T) {
 	nodes[2].stop()
 	status("without one node", exitFailed, "node2")
 	nodes[1].stop()
-	status("without a majority", exitUnreachable, "majority")
+	status("without a quorum", exitUnreachable, "No quorum")
 
 	if got := must(t, "ns", "lookup", "bank", "--ns", ns); got != bank {
 		t.Errorf("a lookup that leaves the choice to the node: got %q, want %q", got, bank)

@@ -170,7 +170,7 @@ func (r *recovery) explain() string {
 	}
 	switch {
 	case r.Complete:
-		b.WriteString("Nothing that was acknowledged is lost: these directories are those of a majority.  If their machines run, start the nodes instead, and the cluster goes on.\n")
+		b.WriteString("Nothing that was acknowledged is lost: these directories are those of a quorum.  If their machines run, start the nodes instead, and the cluster goes on.\n")
 	default:
 		since := cmp.Or(chosen.written(), "its last snapshot")
 		fmt.Fprintf(&b, "At most lost: what was acknowledged after %s.  Only %s can have it.\n", since, strings.Join(r.Missing, ", "))

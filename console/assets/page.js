@@ -153,11 +153,11 @@ if (live) {
     while (list.children.length > maxEvents) list.lastElementChild.remove();
     return row;
   };
-  const missed = (n) => add(cell("Number", "", "num"), cell("Time", "", ""), cell("Key", "", ""), cell("Message", `${n} more were not shown`, "soft wide"));
+  const missed = (n) => add(cell("Offset", "", "num"), cell("Time", "", ""), cell("Key", "", ""), cell("Message", `${n} more were not shown`, "soft wide"));
   const listen = () => {
     source = new EventSource(live.dataset.live);
-    source.onopen = () => say("ok", "As they come");
-    source.onerror = () => say("warn", source.readyState === EventSource.CLOSED ? "The node refuses more readers" : "The node does not answer; trying again");
+    source.onopen = () => say("ok", "Live");
+    source.onerror = () => say("warn", source.readyState === EventSource.CLOSED ? "The node refuses more readers" : "The node is unreachable; reconnecting");
     source.addEventListener("trouble", (event) => say("warn", event.data));
     source.onmessage = (message) => {
       const event = JSON.parse(message.data);
@@ -165,7 +165,7 @@ if (live) {
       if (event.Number && event.Number <= last) return;
       if (event.Missed) missed(event.Missed);
       else if (event.Number && last && event.Number > last + 1) missed(event.Number - last - 1);
-      const row = add(cell("Number", event.Number ?? "", "num"), cell("Time", event.Clock, ""), cell("Key", event.Key, ""), cell("Message", event.Text, "mono wide"));
+      const row = add(cell("Offset", event.Number ?? "", "num"), cell("Time", event.Clock, ""), cell("Key", event.Key, ""), cell("Message", event.Text, "mono wide"));
       if (event.Number) row.dataset.number = event.Number;
     };
   };
@@ -173,7 +173,7 @@ if (live) {
   button.hidden = false;
   button.onclick = () => {
     const paused = button.textContent === "Pause";
-    button.textContent = paused ? "Go on" : "Pause";
+    button.textContent = paused ? "Resume" : "Pause";
     paused ? pause() : listen();
   };
   document.addEventListener("visibilitychange", () => {

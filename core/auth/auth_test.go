@@ -394,7 +394,7 @@ func TestPasswords(t *testing.T) {
 	for len(records) > 0 {
 		logged = append(logged, (<-records).Message)
 	}
-	if want := []string{"users read again", "users cannot be read; the old ones hold", "users read again"}; fmt.Sprint(logged) != fmt.Sprint(want) {
+	if want := []string{"users reloaded", "cannot reload the users; the previous ones stay valid", "users reloaded"}; fmt.Sprint(logged) != fmt.Sprint(want) {
 		t.Errorf("logged %q, want %q", logged, want)
 	}
 }

@@ -178,10 +178,10 @@ func (p *Passwords) current() *users {
 	switch err := p.readLocked(); {
 	case err == nil:
 		p.failed = ""
-		p.opts.Logger.Info("users read again", "file", p.opts.File)
+		p.opts.Logger.Info("users reloaded", "file", p.opts.File)
 	case err.Error() != p.failed:
 		p.failed = err.Error()
-		p.opts.Logger.Error("users cannot be read; the old ones hold", "error", err)
+		p.opts.Logger.Error("cannot reload the users; the previous ones stay valid", "error", err)
 	}
 	return p.users
 }

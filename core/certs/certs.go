@@ -115,10 +115,10 @@ func (f *Files) reloadLocked() {
 	switch {
 	case err == nil:
 		f.failed = ""
-		f.opts.Logger.Info("certificates read again", "cert", f.opts.Cert, "ca", f.opts.CA)
+		f.opts.Logger.Info("certificates reloaded", "cert", f.opts.Cert, "ca", f.opts.CA)
 	case err.Error() != f.failed:
 		f.failed = err.Error()
-		f.opts.Logger.Error("certificates cannot be read; the old ones hold", "error", err)
+		f.opts.Logger.Error("cannot reload the certificates; the previous ones stay in use", "error", err)
 	}
 }
 
@@ -207,14 +207,14 @@ func authorityFiles(path string) ([]string, error) {
 	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return nil, fmt.Errorf("core: TLS: authorities: %w", err)
+		return nil, fmt.Errorf("core: TLS: CA certificates: %w", err)
 	}
 	if !info.IsDir() {
 		return []string{path}, nil
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return nil, fmt.Errorf("core: TLS: authorities: %w", err)
+		return nil, fmt.Errorf("core: TLS: CA certificates: %w", err)
 	}
 	var files []string
 	for _, e := range entries {
@@ -237,7 +237,7 @@ func readAuthorities(path string, log *slog.Logger) ([]*x509.Certificate, error)
 	for _, name := range files {
 		text, err := os.ReadFile(name)
 		if err != nil {
-			return nil, fmt.Errorf("core: TLS: authorities: %w", err)
+			return nil, fmt.Errorf("core: TLS: CA certificates: %w", err)
 		}
 		// A directory may also hold files that are not text.
 		if text, err = textfile.NormalizePEM(text); err != nil && name == path {
@@ -257,7 +257,7 @@ func readAuthorities(path string, log *slog.Logger) ([]*x509.Certificate, error)
 		}
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("core: TLS: no certificate in %s, which should hold authorities in PEM", path)
+		return nil, fmt.Errorf("core: TLS: no certificate in %s, which should hold CA certificates in PEM", path)
 	}
 	return all, nil
 }

@@ -21,7 +21,7 @@ const (
 func (c *callbacks) reassign() {
 	for deadline.WaitTick(c.ctx, c.peers.pollPeriod(reassignPeriod)) {
 		if c.cluster.IsLeader() {
-			c.assign(c.ctx, c.orphans(time.Now()), "its node does not answer")
+			c.assign(c.ctx, c.orphans(time.Now()), "its node is unreachable")
 		}
 	}
 }

@@ -106,7 +106,7 @@ func (cs *cursors) member(key string) *member {
 }
 
 // errNotLeader means that this node is not the leader, or no longer.
-var errNotLeader = errors.New("events: this node does not lead")
+var errNotLeader = errors.New("events: this node is not the leader")
 
 // follow runs the push consumers and the health checks while this node is the leader, and drops the
 // delivery state when it steps down.
@@ -377,7 +377,7 @@ func (c *cursor) deadLetter(ctx context.Context, e *fsm.Event) {
 	if err == nil {
 		c.counters.dead.Add(1)
 	}
-	c.log.Warn("events: nobody could handle an event", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "moved to", x.Dead, "error", err)
+	c.log.Warn("events: an event has exhausted its delivery attempts", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "moved to", x.Dead, "error", err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.health.deadLetter.record(err)

@@ -94,11 +94,11 @@ func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 		t, _ := cs.cluster.LocalView().Topic(id.topic)
 		from, ok := map[string]uint64{"new": 0, "first": 1, "last": max(t.Last, 1)}[start]
 		if !ok {
-			return nil, python.ValueError.New("start: got %q, want new, first, last or a number", start)
+			return nil, python.ValueError.New("start: got %q, want new, first, last or an offset", start)
 		}
 		want.from = from
 	default:
-		return nil, python.TypeError.New("start: want new, first, last or a number")
+		return nil, python.TypeError.New("start: want new, first, last or an offset")
 	}
 	if err := cs.ensure(ctx, id, want); err != nil {
 		return nil, err

@@ -250,7 +250,7 @@ func (ps *peers) failed(p *peer, err error) (lost bool) {
 	defer ps.mu.Unlock()
 	if p.failingSince.IsZero() {
 		p.failingSince = time.Now()
-		ps.log.Debug("events: node does not answer", "node", p.node, "error", err)
+		ps.log.Debug("events: node is unreachable", "node", p.node, "error", err)
 	}
 	since := time.Since(p.failingSince)
 	if since > suspectAfter && !p.suspect {

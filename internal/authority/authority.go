@@ -138,7 +138,7 @@ func (a *Authority) sign(template *x509.Certificate, public crypto.PublicKey) (*
 		parent = template
 	} else {
 		if time.Now().After(parent.NotAfter) {
-			return nil, fmt.Errorf("the authority's own certificate ended at %s", parent.NotAfter.Format(time.DateTime))
+			return nil, fmt.Errorf("the CA's own certificate expired at %s", parent.NotAfter.Format(time.DateTime))
 		}
 		if template.NotAfter.After(parent.NotAfter) {
 			template.NotAfter = parent.NotAfter

@@ -83,7 +83,7 @@ func TestKeep(t *testing.T) {
 	}
 	until := time.Now().Add(day)
 	for name, want := range map[string]string{
-		"joe": "exists already", "ca": "the authority itself", "CA": "the authority itself", "../joe": "cannot be the name of a file", ".joe": "cannot be", "": "0 bytes",
+		"joe": "exists already", "ca": "the CA itself", "CA": "the CA itself", "../joe": "cannot be the name of a file", ".joe": "cannot be", "": "0 bytes",
 		strings.Repeat("x", 65): "65 bytes", "a\nb": "cannot be", "-rf": "cannot be",
 	} {
 		if _, err := d.Issue(false, authority.Request{Name: "ann", Until: until}, authority.Request{Name: name, Until: until}); err == nil || !strings.Contains(err.Error(), want) {

@@ -72,7 +72,7 @@ func Open(path string) (*Dir, error) {
 	var err error
 	d.cert, err = readCertificate(d.file(Name, certSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("no authority: %w", err)
+		return nil, fmt.Errorf("no CA: %w", err)
 	}
 	return d, err
 }
@@ -136,7 +136,7 @@ func (d *Dir) Renew(name string, lifetime time.Duration) (Entry, error) {
 		return Entry{}, err
 	}
 	if err := old.CheckSignatureFrom(d.cert); err != nil {
-		return Entry{}, fmt.Errorf("%s is not of this authority: %w", file, err)
+		return Entry{}, fmt.Errorf("%s was not issued by this CA: %w", file, err)
 	}
 	if lifetime == 0 {
 		lifetime = old.NotAfter.Sub(old.NotBefore) - slack
@@ -191,10 +191,10 @@ func (d *Dir) signer() (*Authority, error) {
 	file := d.file(Name, keySuffix)
 	info, err := os.Stat(file)
 	if err != nil {
-		return nil, fmt.Errorf("key of the authority: %w", err)
+		return nil, fmt.Errorf("key of the CA: %w", err)
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" { // which knows no such modes
-		return nil, fmt.Errorf("%s has mode %04o, so that others may use the authority: chmod 600 it, and think about who may have read it", file, mode)
+		return nil, fmt.Errorf("%s has mode %04o, so that others may use the CA: chmod 600 it, and think about who may have read it", file, mode)
 	}
 	text, err := textfile.ReadPEM(file)
 	if err != nil {
@@ -220,7 +220,7 @@ func (d *Dir) signer() (*Authority, error) {
 func checkName(name string) error {
 	switch {
 	case strings.EqualFold(name, Name): // some file systems are case-insensitive
-		return fmt.Errorf("%q is the authority itself", name)
+		return fmt.Errorf("%q is the CA itself", name)
 	case name == "" || strings.HasPrefix(name, ".") || strings.HasPrefix(name, "-") || strings.TrimSpace(name) != name ||
 		strings.ContainsAny(name, `/\:*?"<>|`) || strings.ContainsFunc(name, unicode.IsControl):
 		return fmt.Errorf("%q cannot be the name of a file", name)

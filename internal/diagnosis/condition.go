@@ -91,17 +91,17 @@ func (v Vitals) Conditions(node string) (all []naming.Condition) {
 	}
 	if v.WritesWait > writesWait {
 		add(WritesStalled, fmt.Sprintf("has committed nothing for %.0f s", v.WritesWait.Seconds()),
-			"Look at the disks of the nodes: each change waits for those of a majority")
+			"Check the disks of the nodes: each write must be synced on a quorum")
 	}
 	if v.LacksEvents {
 		add(EventsLost, "lacks events that no other node has", "Its log names the topic and the events.  If a disk with them still exists, start its node again")
 	}
 	due := v.BackupLatest.Add(time.Duration(backupLate * float64(v.BackupEvery)))
 	if v.BackupEvery > 0 && time.Now().After(due) && time.Since(v.Started) > backupFirst {
-		add(BackupFailing, "saves no backups", "Its log says why.  Mostly its --backup-dir is full or cannot be written")
+		add(BackupFailing, "saves no backups", "Its log says why.  Usually its --backup-dir is full or cannot be written")
 	}
 	for _, flag := range v.Expired {
-		add(CertificateExpired, "has an expired certificate in --"+flag, "Put a new one into the file; it needs no restart")
+		add(CertificateExpired, "has an expired certificate in --"+flag, "Renew it; the node reloads the file without a restart")
 	}
 	return all
 }

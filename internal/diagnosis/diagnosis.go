@@ -91,13 +91,13 @@ func Troubles(rows []Node) []string {
 	for _, r := range rows {
 		switch {
 		case !r.Alive:
-			all = append(all, fmt.Sprintf("%s does not answer: %s", r.ID, r.Reason))
+			all = append(all, fmt.Sprintf("%s is unreachable: %s", r.ID, r.Reason))
 			continue
 		case !r.Ready:
 			all = append(all, fmt.Sprintf("%s is not ready: %s", r.ID, r.Reason))
 		}
 		if len(r.UnreachedBy) > 0 {
-			all = append(all, fmt.Sprintf("%s is not reached by %s", r.ID, strings.Join(r.UnreachedBy, ", ")))
+			all = append(all, fmt.Sprintf("%s is unreachable from %s", r.ID, strings.Join(r.UnreachedBy, ", ")))
 		}
 		leaders[cmp.Or(r.Leader, "none")] = append(leaders[cmp.Or(r.Leader, "none")], r.ID)
 		if known := strings.Join(r.Knows, ", "); known != "" {
@@ -151,7 +151,7 @@ func Judge(rows []Node) *Status {
 	s := &Status{Problems: []Problem{}, Notes: []string{}}
 	s.judgeQuorum(rows)
 	if slices.ContainsFunc(rows, Node.IsDrained) && !slices.ContainsFunc(rows, func(r Node) bool { return r.Ready }) && s.MayFail >= 0 {
-		s.add("No node is ready, so load balancers and broadcast lookups find none", `Put a drained node back with "pyro-cluster cluster undrain NODE"`)
+		s.add("No node is ready, so load balancers and broadcast lookups find none", `Undrain one with "pyro-cluster cluster undrain NODE"`)
 	}
 	versions := map[string]bool{}
 	for _, r := range rows {
@@ -162,7 +162,7 @@ func Judge(rows []Node) *Status {
 	}
 	s.addConditions(rows)
 	if len(versions) > 1 {
-		s.note("The nodes run different versions: what only the new one knows waits until all run it")
+		s.note("The nodes run different versions: new features are disabled until all are upgraded")
 	}
 	return s
 }
@@ -195,18 +195,18 @@ func (s *Status) addNode(r *Node) {
 	switch {
 	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
 	case r.IsDrained():
-		s.note("%s is out of the load: %s.  Its page puts it back", name, r.Reason)
+		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, r.ID)
 	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed
-		s.add(fmt.Sprintf("%s does not answer: %s", name, r.Reason), "Start it with its data directory")
+		s.add(fmt.Sprintf("%s is unreachable: %s", name, r.Reason), "Start it with its data directory")
 	case !r.Alive:
-		s.add(fmt.Sprintf("%s does not answer: %s", name, r.Reason),
-			fmt.Sprintf(`Start it.  If it is gone for good and a majority runs, start a new node with --join, which takes its place, or "pyro-cluster cluster remove %s"`, r.ID))
+		s.add(fmt.Sprintf("%s is unreachable: %s", name, r.Reason),
+			fmt.Sprintf(`Start it.  If it is permanently lost, start a replacement with --join, or run "pyro-cluster cluster remove %s"`, r.ID))
 	case !r.Ready:
 		s.add(fmt.Sprintf("%s is not ready: %s", name, r.Reason), "Wait a little if it was just started, else read its log")
 	case len(r.UnreachedBy) > 0:
-		s.add(fmt.Sprintf("%s is not reached by %s", name, strings.Join(r.UnreachedBy, ", ")), fmt.Sprintf("Look at the network between them, port %s", r.RaftAddress))
+		s.add(fmt.Sprintf("%s is unreachable from %s", name, strings.Join(r.UnreachedBy, ", ")), fmt.Sprintf("Check the network between them, port %s", r.RaftAddress))
 	case r.Lag > lagTolerated:
-		s.add(fmt.Sprintf("%s is %d log entries behind", name, r.Lag), "Wait if it was just started, else look at its disk and its processor")
+		s.add(fmt.Sprintf("%s lags by %d log entries", name, r.Lag), "Wait if it was just started, else check its disk and CPU")
 	}
 }
 
@@ -227,19 +227,19 @@ func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 		names += fmt.Sprintf(" and %d more groups", n)
 	}
 	s.Problems = append(s.Problems, Problem{
-		What: "No server answers for " + names, Do: `Start one of them; "pyro-cluster ns members NAME" says where they were`, Condition: GroupDown,
+		What: "No healthy member in " + names, Do: `Start a server; "pyro-cluster ns members NAME" lists the members`, Condition: GroupDown,
 	})
 }
 
 // AddUnchecked records that a check failed, so the status may be incomplete.
 func (s *Status) AddUnchecked(what string, err error) {
-	s.add(fmt.Sprintf("%s could not be checked: %v", what, err), "Ask again.  If that fails too, read the log of the node")
+	s.add(fmt.Sprintf("%s could not be checked: %v", what, err), "Try again.  If that fails too, read the log of the node")
 }
 
 // Conclude writes the summary.
 func (s *Status) Conclude(rows []Node) {
 	if s.OK = len(s.Problems) == 0; !s.OK {
-		s.Summary = count(len(s.Problems), "thing") + " to do"
+		s.Summary = count(len(s.Problems), "problem")
 		return
 	}
 	leader := s.Leader
@@ -248,7 +248,7 @@ func (s *Status) Conclude(rows []Node) {
 			leader = cmp.Or(r.Name, r.ID)
 		}
 	}
-	s.Summary = fmt.Sprintf("All is well: %s leads %s, of which %d may fail.", leader, count(s.Voters, "node"), s.MayFail)
+	s.Summary = fmt.Sprintf("All is well: %s is the leader of %s, of which %d may fail.", leader, count(s.Voters, "node"), s.MayFail)
 }
 
 func count(n int, noun string) string {

@@ -32,18 +32,18 @@ func TestStatus(t *testing.T) {
 		mayFail int
 		want    string // the problems, or the summary if there is none
 	}{
-		"all is well":      {[]Node{well("a"), well("b"), well("c")}, nil, 1, "All is well: a leads 3 nodes, of which 1 may fail."},
-		"one node":         {[]Node{well("a")}, nil, 0, "All is well: a leads 1 node, of which 0 may fail."},
-		"one is dead":      {[]Node{well("a"), well("b"), dead("c")}, nil, 0, "c does not answer: connection refused"},
-		"no majority":      {[]Node{dead("a"), well("b"), dead("c")}, nil, -1, "No majority: 1 of 3 nodes answer, and 2 are needed|a does not|c does not"},
-		"one is late":      {[]Node{well("a"), change(well("b"), func(r *Node) { r.Lag = 5000 }), well("c")}, nil, 1, "b is 5000 log entries behind"},
+		"all is well":      {[]Node{well("a"), well("b"), well("c")}, nil, 1, "All is well: a is the leader of 3 nodes, of which 1 may fail."},
+		"one node":         {[]Node{well("a")}, nil, 0, "All is well: a is the leader of 1 node, of which 0 may fail."},
+		"one is dead":      {[]Node{well("a"), well("b"), dead("c")}, nil, 0, "c is unreachable: connection refused"},
+		"no majority":      {[]Node{dead("a"), well("b"), dead("c")}, nil, -1, "No quorum: 1 of 3 nodes are reachable, and 2 are needed|a is unreachable|c is unreachable"},
+		"one is late":      {[]Node{well("a"), change(well("b"), func(r *Node) { r.Lag = 5000 }), well("c")}, nil, 1, "b lags by 5000 log entries"},
 		"one is not ready": {[]Node{well("a"), change(well("b"), func(r *Node) { r.Ready, r.Reason = false, "disk" }), well("c")}, nil, 1, "b is not ready: disk"},
-		"one is drained":   {[]Node{well("a"), drained("b"), well("c")}, nil, 1, "All is well: a leads 3 nodes, of which 1 may fail."},
+		"one is drained":   {[]Node{well("a"), drained("b"), well("c")}, nil, 1, "All is well: a is the leader of 3 nodes, of which 1 may fail."},
 		"all are drained":  {[]Node{drained("a"), drained("b"), drained("c")}, nil, 1, "No node is ready"},
-		"the rest is dead": {[]Node{drained("a"), drained("b"), dead("c")}, nil, 0, "No node is ready|c does not answer"},
-		"a broken network": {[]Node{well("a"), change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }), well("c")}, nil, 1, "b is not reached by c"},
+		"the rest is dead": {[]Node{drained("a"), drained("b"), dead("c")}, nil, 0, "No node is ready|c is unreachable"},
+		"a broken network": {[]Node{well("a"), change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }), well("c")}, nil, 1, "b is unreachable from c"},
 		"a dead group": {[]Node{well("a"), well("b"), well("c")},
-			map[string]naming.GroupHealth{"bank": {Members: 2}, "shop": {Members: 2, Alive: 1}}, 1, "No server answers for bank"},
+			map[string]naming.GroupHealth{"bank": {Members: 2}, "shop": {Members: 2, Alive: 1}}, 1, "No healthy member in bank"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -93,7 +93,7 @@ func TestViewsDiffer(t *testing.T) {
 		t.Errorf("rows: got %q, want %q", got, want)
 	}
 	want = []string{
-		"1 is not reached by 2", "2 is not reached by 1",
+		"1 is unreachable from 2", "2 is unreachable from 1",
 		"views differ: the leader according to 2, 3, 4: 2", "views differ: the leader according to 1: 3",
 		"views differ: the nodes according to 1: 1, 2, 3", "views differ: the nodes according to 2, 3: 1, 2, 3, 4",
 	}

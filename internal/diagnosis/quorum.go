@@ -61,14 +61,14 @@ func (s *Status) judgeQuorum(rows []Node) {
 	case q.voters == 0:
 		s.addForming(rows)
 	case q.alive < q.needed():
-		s.add(fmt.Sprintf("No majority: %d of %d nodes answer, and %d are needed", q.alive, q.voters, q.needed()),
-			`Start the nodes that do not answer with their data directories, or repair the network to them: they may have changes that the others lack.  `+
-				`Empty no data directory.  Only if theirs are lost for good, see "pyro-cluster recover --help"`)
+		s.add(fmt.Sprintf("No quorum: %d of %d nodes are reachable, and %d are needed", q.alive, q.voters, q.needed()),
+			`Start the unreachable nodes with their data directories, or repair the network to them: they may have changes that the others lack.  `+
+				`Empty no data directory.  Only if theirs are permanently lost, see "pyro-cluster recover --help"`)
 	case q.leader == "":
-		s.add(fmt.Sprintf("No leader, although a majority answers: %d of %d nodes", q.alive, q.voters),
-			"Wait for the election.  If there is none, the logs of the nodes say why: mostly they do not reach each other, or a disk hangs")
+		s.add(fmt.Sprintf("No leader, although a quorum is reachable: %d of %d nodes", q.alive, q.voters),
+			"Wait for the election.  If there is none, the logs of the nodes say why: usually they cannot reach each other, or a disk hangs")
 	case q.voters%2 == 0:
-		s.note("A cluster of %d nodes survives no more losses than one of %d", q.voters, q.voters-1)
+		s.note("A cluster of %d nodes tolerates no more failures than one of %d", q.voters, q.voters-1)
 	}
 }
 

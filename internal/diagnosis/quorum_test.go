@@ -41,9 +41,9 @@ func TestQuorum(t *testing.T) {
 		"forming, old release": {views{view(fresh("a")), view(fresh("b"))}, -1, "The cluster is still forming", 1, false},
 		"forming":              {views{found(view(fresh("a")), naming.Condition{Kind: Forming, Node: "a", What: "2 of 3"})}, -1, "2 of 3", 1, false},
 		"just formed":          {views{found(view(up("a", "a")), naming.Condition{Kind: Forming, Node: "a", What: "2 of 3"})}, 0, "", 0, false},
-		"an election":          {views{view(up("a", ""), up("b", ""), down("c", "refused"))}, -1, "No leader, although a majority answers", 4, false},
+		"an election":          {views{view(up("a", ""), up("b", ""), down("c", "refused"))}, -1, "No leader, although a quorum is reachable", 4, false},
 		"older peers":          {views{view(up("a", ""), down("b", "dial: "+versions.OlderProtocol), down("c", versions.OlderProtocol))}, -1, "b, c: this peer runs an older protocol", 2, false},
-		"the majority is gone": {views{view(up("a", ""), down("b", "refused"), down("c", "refused"))}, -1, "No majority: 1 of 3", 4, true},
+		"the majority is gone": {views{view(up("a", ""), down("b", "refused"), down("c", "refused"))}, -1, "No quorum: 1 of 3", 4, true},
 		"found by the leader":  {views{found(view(up("b", "a"), up("a", "a"), up("c", "a")), naming.Condition{Kind: "of a later version", Node: "a", What: "stuck"})}, 1, "stuck", 1, false},
 		"a warning":            {views{found(view(up("a", "a")), naming.Condition{Kind: WrongClock, Node: "a", Warning: true})}, 0, "", 0, false},
 	} {

@@ -122,7 +122,7 @@ func (m *Monitor) Local() []naming.Condition {
 	if age := time.Since(r.at); age > staleAfter {
 		all = append(all, naming.Condition{
 			Kind: diagnosis.ChecksStalled, What: fmt.Sprintf("%s has not completed its checks for %.0f s", r.name, age.Seconds()),
-			Do: `Look at its disk, which may hang.  Save "pyro-cluster support bundle", then restart the node`,
+			Do: `Check its disk, which may hang.  Save "pyro-cluster support bundle", then restart the node`,
 		})
 	}
 	for i := range all {

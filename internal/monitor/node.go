@@ -43,7 +43,7 @@ func (c *checker) checkNode(s cluster.Stats) {
 	for _, l := range c.node.LostEvents() {
 		c.report(naming.Condition{
 			Kind: diagnosis.EventsLost, Topic: l.Topic, What: fmt.Sprintf("Events %d to %d of topic %s are damaged or missing on all nodes", l.First, l.Last, l.Topic),
-			Do: fmt.Sprintf(`Start a node that still has them, or restore a backup.  "pyro-cluster events purge %s --before %d" gives them up, with all earlier events`, l.Topic, l.Last+1),
+			Do: fmt.Sprintf(`Start a node that still has them, or restore a backup.  "pyro-cluster events purge %s --before %d" drops them, with all earlier events`, l.Topic, l.Last+1),
 		})
 	}
 	if s.SegmentsMissing > 0 {

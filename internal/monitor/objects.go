@@ -38,8 +38,8 @@ func (c *checker) checkGroups(v *fsm.View) {
 		}
 		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive }) {
 			c.report(naming.Condition{
-				Kind: diagnosis.GroupDown, Object: g.Name, What: "No server answers for " + g.Name,
-				Do: `Start one of them; "pyro-cluster ns members NAME" says where they were`,
+				Kind: diagnosis.GroupDown, Object: g.Name, What: "No healthy member in " + g.Name,
+				Do: `Start a server; "pyro-cluster ns members NAME" lists the members`,
 			})
 		}
 	}
@@ -127,7 +127,7 @@ func (c *checker) checkReplicated() {
 				fmt.Sprintf(`"pyro-cluster replicate skip %s" drops that call`, o.Object), "has been blocked by a call of %.100s for over a minute", o.Blocked.Method))
 		} else if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {
 			c.reportAfter(callGrace, o.Answered, condition(diagnosis.ReplicatedStalled,
-				"Look for a method that hangs, or servers that are paused", "has answered none of its waiting calls for over a minute"))
+				"Check for a method that hangs, or servers that are paused", "has answered none of its waiting calls for over a minute"))
 		}
 	}
 }

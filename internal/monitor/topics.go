@@ -26,7 +26,7 @@ func (c *checker) checkTopics(v *fsm.View) {
 		c.report(naming.Condition{
 			Kind: diagnosis.TopicsFull,
 			What: fmt.Sprintf("Durable topics and replicated objects take no events or calls: the disk of %s is full", cmp.Or(node.Name, id)),
-			Do:   `Make room there, or drop events with "pyro-cluster events purge"`,
+			Do:   `Free disk space there, or drop events with "pyro-cluster events purge"`,
 		})
 	}
 }

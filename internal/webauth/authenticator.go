@@ -183,7 +183,7 @@ func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret st
 			return err
 		}
 		if c.Name == "" {
-			return errors.New("this secret has no name in front, so nobody can tell who you are")
+			return errors.New("this secret has no name in front, so it identifies no user")
 		}
 	}
 	a.opts.Logger.Info("signed in", "peer", r.RemoteAddr, "name", c.Name)
@@ -205,7 +205,7 @@ func (a *Authenticator) Ticket(ctx context.Context) (string, error) {
 		return "", errors.New("nobody asks")
 	}
 	if c.Local = c.IsLocal(); c.Name == "" && !c.Local { // a session would grant nothing, and could evict another
-		return "", errors.New("nobody knows who you are: run this on the node's own machine, or show a secret or a certificate")
+		return "", errors.New("not authenticated: run this on the node's own machine, or present a secret or a certificate")
 	}
 	return a.sessions.issue(caller{c, authn.FromContext(ctx)}), nil
 }

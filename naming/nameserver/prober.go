@@ -255,7 +255,7 @@ func (r *proberRun) suspectUnresponsive(ctx context.Context) {
 	}
 	r.mu.Unlock()
 	if begins {
-		r.Logger.LogAttrs(ctx, slog.LevelWarn, "most servers of object groups do not answer: is this node's network in order?",
+		r.Logger.LogAttrs(ctx, slog.LevelWarn, "most group members fail their health checks: check this node's network",
 			slog.Int("silent", silent), slog.Int("servers", living))
 	}
 	r.send(ctx, verdicts)

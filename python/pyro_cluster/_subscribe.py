@@ -133,7 +133,7 @@ class _Subscription(Source[V]):
 
     async def _connect(self, timeout: float) -> None:
         client, deadline = self.client, time.monotonic() + timeout
-        failure: object = "no node leads"
+        failure: object = "no leader"
         redirect: str | None = None
         while (left := deadline - time.monotonic()) > 0:
             others = [node for node in client.config.nodes if node != self._node] or client.config.nodes

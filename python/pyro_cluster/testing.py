@@ -107,7 +107,7 @@ class LocalCluster:
                 if member["role"] == "leader" and member["pyro"] in self._awake():
                     return self.addresses.index(member["pyro"])
             if time.monotonic() > deadline:
-                raise TimeoutError(f"no node leads after {_TIMEOUT:.0f} s")
+                raise TimeoutError(f"no leader after {_TIMEOUT:.0f} s")
             time.sleep(0.05)
 
     def kill_leader(self) -> int:

@@ -48,7 +48,7 @@ func (s *saver) vote(states []stateReply) (best stateReply, others []*member) {
 // repair resyncs members that have diverged.
 func (s *saver) repair(diverged []*member) {
 	for _, m := range diverged {
-		s.logger(m).Error("conductor: the member had another state than the others, and gets theirs")
+		s.logger(m).Error("conductor: member diverged; resyncing it")
 		s.counted.repaired.Add(1)
 		s.conductor.mu.Lock()
 		m.resetLocked("it had another state than the others")

@@ -106,7 +106,7 @@ func (c *conductor) takeRecordLocked(e *fsm.Event) error {
 	case kind == recordReset:
 		for _, m := range c.members {
 			if m.uri.String() == string(rest) {
-				m.resetLocked("it may have got a call from a node that does not lead any more")
+				m.resetLocked("it may have got a call from a former leader")
 			}
 		}
 	case kind.isControl(), kind >= 10 && kind <= 14: // 10 to 14 are reserved for primary mode

@@ -31,7 +31,7 @@ func (c *conductor) dropLocked(to *call, verdict *pipeline.Reply) bool {
 func (c *conductor) refuseLocked(to *call, request *pipeline.Request, why error) bool {
 	verdict, err := request.RaisedReply(why)
 	if err != nil {
-		c.log.Error("conductor: answer a call that is left out", "object", c.object, "error", err)
+		c.log.Error("conductor: cannot answer a skipped call", "object", c.object, "error", err)
 		return false
 	}
 	return c.dropLocked(to, verdict)
@@ -167,7 +167,7 @@ func (c *conductor) takeSkipLocked(record []byte) error {
 		left.err = errPoison // the only reason for which older nodes drop a call
 	}
 	if c.begun > 0 {
-		c.log.Warn("conductor: a call is left out", "object", c.object, "method", left.method)
+		c.log.Warn("conductor: call skipped", "object", c.object, "method", left.method)
 	}
 	left.skipped = true
 	c.settleLocked(left, left.verdict)

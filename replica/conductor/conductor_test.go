@@ -253,7 +253,7 @@ func TestFailedBegin(t *testing.T) {
 		if err := w.tryReplicate("shop", "other"); err != nil {
 			t.Error(err)
 		}
-		if err := <-failed; err == nil || !strings.Contains(err.Error(), "somebody else has changed the members of shop") {
+		if err := <-failed; err == nil || !strings.Contains(err.Error(), "another client has changed the members of shop") {
 			t.Errorf("got %v, want an error about somebody else", err)
 		}
 		if got := objects(); !slices.Equal(got, []string{"bank", "shop"}) {

@@ -172,11 +172,11 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 			return "", false, python.ValueError.New("%s cannot start: %s", name, last.Trouble)
 		case deadline.Sleep(ctx, 4*pollInterval):
 		case !ours:
-			return "", true, python.PyroError.New("somebody else has changed the members of %s meanwhile", name)
+			return "", true, python.PyroError.New("another client has changed the members of %s meanwhile", name)
 		case works:
 			return "", true, python.PyroError.New("%s works, but not all members are in sync: %s", name, strings.Join(problems, "; "))
 		case last.Starting:
-			return "", false, python.PyroError.New("a member of %s has not told its state in time: it is busy, or needs a longer --timeout", name)
+			return "", false, python.PyroError.New("a member of %s has not returned its state in time: it is busy, or needs a longer --timeout", name)
 		default:
 			return "", false, python.PyroError.New("no member of %s takes the state: %s", name, strings.Join(problems, "; "))
 		}

@@ -63,7 +63,7 @@ func (f *fence) reportLate(ctx context.Context, member python.URI) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaderTimeout)
 	defer cancel()
 	log := f.service.log.With("object", f.object, "member", member.String())
-	log.Warn("conductor: this node stood still while it sent calls: the member's state is set again")
+	log.Warn("conductor: this node stalled while it sent calls; resyncing the member")
 	if _, err := f.service.append(ctx, f.object, append([]byte{byte(recordReset)}, member.String()...)); err != nil {
 		log.Error("conductor: the member may have run a call too late", "error", err)
 	}

@@ -125,7 +125,7 @@ func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, err
 		case !errors.Is(err, errNotLeading):
 			return nil, err
 		case time.Since(contact) > leaderTimeout, s.retryCtx.Err() != nil:
-			return nil, python.ConnectionClosedError.New("no node leads")
+			return nil, python.ConnectionClosedError.New("no leader")
 		default:
 			if !deadline.Sleep(ctx, pollInterval) {
 				return nil, context.Cause(ctx)

@@ -141,7 +141,7 @@ func (m *member) serve(ctx context.Context) error {
 	m.mu.Unlock()
 	s := &memberSession{member: m, session: ctx}
 	if err = s.catchUp(); err == nil {
-		m.logger(m).Info("conductor: member in step")
+		m.logger(m).Info("conductor: member in sync")
 		err = s.follow()
 	}
 	return cmp.Or(context.Cause(ctx), err)

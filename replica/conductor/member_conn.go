@@ -252,7 +252,7 @@ func (l *memberConn) answered() time.Duration {
 	return took
 }
 
-var errUnasked = errors.New("conductor: a member has sent something that nobody asked for")
+var errUnasked = errors.New("conductor: a member has sent an unsolicited message")
 
 // maxErrorBytes bounds the replies that [endsConnection] inspects.
 const maxErrorBytes = 64 << 10

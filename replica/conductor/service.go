@@ -182,7 +182,7 @@ func (s *Service) register(object string, c *supervisor) {
 }
 
 // errNotLeading means that the request must be retried, with another node or after a moment.
-var errNotLeading = errors.New("conductor: this node does not lead")
+var errNotLeading = errors.New("conductor: this node is not the leader")
 
 // drainTime is how long calls keep waiting for a leader during a graceful shutdown.
 const drainTime = time.Second

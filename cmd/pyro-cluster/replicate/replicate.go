@@ -168,11 +168,11 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 		return fmt.Errorf("status: %w", err)
 	}
 	return p.Print(cmd.OutOrStdout(), s, func(w io.Writer) {
-		fmt.Fprint(w, "MEMBER\tSTATE\tSINCE\tBEHIND\tTROUBLE\n")
+		fmt.Fprint(w, "MEMBER\tSTATE\tSINCE\tLAG\tERROR\n")
 		for _, m := range s.Members {
-			state := "away"
+			state := "out of sync"
 			if m.InStep {
-				state = "in step"
+				state = "in sync"
 			}
 			if m.Primary {
 				state += ", primary"

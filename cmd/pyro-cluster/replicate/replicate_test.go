@@ -92,7 +92,7 @@ func TestReplicate(t *testing.T) {
 	if want := `{"members":["PYRO:bank@h1:7000","PYRO:bank@h2:7000"],"get":"get_state","set":"set_state","read":["balance"]}`; asked[0][0] != "bank" || asked[0][1] != want {
 		t.Errorf("asked for %q\nwant %q", asked[0], want)
 	}
-	for _, want := range []string{"PYRO:bank@h1:7000\tin step\t", "PYRO:bank@h2:7000\taway\t", "\t12\trefused\n", "no state\n", "2 times\n", "differently: now\n"} {
+	for _, want := range []string{"PYRO:bank@h1:7000\tin sync\t", "PYRO:bank@h2:7000\tout of sync\t", "\t12\trefused\n", "no state\n", "2 times\n", "differently: now\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("got %q\nwant %q in it", out, want)
 		}

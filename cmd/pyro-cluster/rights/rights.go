@@ -70,7 +70,7 @@ func (p Program) set() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&standard, "default", false, "bring back what holds without any rules")
-	cmd.Flags().Uint64Var(&revision, "revision", 0, "refuse if the rules have changed since this `revision`, which list tells; 0 does not ask")
+	cmd.Flags().Uint64Var(&revision, "revision", 0, "refuse if the rules have changed since this `revision`, which list prints; 0 skips the check")
 	return cmd
 }
 
@@ -132,7 +132,7 @@ func (p Program) list() *cobra.Command {
 				}
 				warn(cmd, now.Text)
 				r := rules{Text: now.Text, Revision: now.Revision, By: now.Actor}
-				what := "nobody has set rules: these are the default"
+				what := "no ACL has been set: these rules are the default"
 				if now.Text == "" {
 					r.Text = acl.Default
 				} else {

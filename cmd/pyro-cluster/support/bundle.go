@@ -51,7 +51,7 @@ type Program struct {
 }
 
 // Long is the help of "support".
-const Long = `support gathers what somebody needs who is to find out what is wrong with a cluster.`
+const Long = `support collects diagnostics for troubleshooting a cluster.`
 
 // Bundle returns the command "support bundle".
 func Bundle(p Program) *cobra.Command {
@@ -67,7 +67,7 @@ If no node answers, the exit code is 3.
 Logs, settings and profiles require the admin permission, which programs on a node's own machine have: see docs/rights.md.
 
 Secrets are left out: passwords, tokens, handshakes and private keys.  --hide-names also replaces the names of objects, groups and topics.  Addresses of
-machines stay.  Look into the file before you give it to others.`,
+machines stay.  Review the file before you share it.`,
 		Example: `  pyro-cluster support bundle
   pyro-cluster support bundle trouble.tar.gz --hide-names --log /var/log/bank.log`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -247,7 +247,7 @@ func (p Program) addNodes(b *bundle, nodes []diagnosis.Node, proxy core.ProxyOpt
 		name := cmp.Or(n.Name, n.ID)
 		if !n.Alive {
 			b.mu.Lock()
-			b.missing = append(b.missing, fmt.Sprintf("nodes/%s: the node does not answer: %s", name, n.Reason))
+			b.missing = append(b.missing, fmt.Sprintf("nodes/%s: the node is unreachable: %s", name, n.Reason))
 			b.mu.Unlock()
 			continue
 		}

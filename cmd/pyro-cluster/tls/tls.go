@@ -44,7 +44,7 @@ func Commands(p Program) []*cobra.Command {
 }
 
 // Long describes the group of commands.
-const Long = `tls makes the certificates of a cluster.  DIR has the authority, which signs them: whoever has its key, ca.key, can make certificates for everybody.
+const Long = `tls makes the certificates of a cluster.  DIR has the CA, which signs them: whoever has its key, ca.key, can make certificates for everybody.
 So keep DIR on a machine that is no server, and copy to the others only what they need: ca.pem, and their own certificate and key.
 
 Programs read files that change again, without a restart.  docs/security.md says which flags and settings take the files.`
@@ -73,7 +73,7 @@ overwrites nothing.`,
 			return p.print(cmd, []authority.Entry{d.Authority()})
 		},
 	}
-	cmd.Flags().StringVar(&name, "name", "pyro-cluster authority", "`name` of the authority, for people")
+	cmd.Flags().StringVar(&name, "name", "pyro-cluster authority", "`name` of the CA")
 	cmd.Flags().IntVar(&days, "days", 3650, "`number` of days for which it is valid")
 	return cmd
 }
@@ -294,7 +294,7 @@ func (p Program) print(cmd *cobra.Command, entries []authority.Entry) error {
 	}
 	return p.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 		if len(rows) == 0 { // of "renew"
-			fmt.Fprintln(w, "no certificate ends soon")
+			fmt.Fprintln(w, "no certificate expires soon")
 			return
 		}
 		p.Row(w, "NAME", "FOR", "UNTIL", "STATE", "FILE", "HOSTS")

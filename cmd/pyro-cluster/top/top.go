@@ -48,12 +48,12 @@ const long = `top asks all nodes for their metrics, each second, and shows what 
 take longest or fail.  Calls of all servers are added up.
 
 Nodes count their own calls and those that they forward.  Calls that go straight to object servers are counted there: name those that have metrics
-with --target.  RUNNING is how many calls are under way on average.
+with --target.  RUNNING is how many calls are in flight on average.
 
 With --clients, or the key u, the rows are those who call the nodes, by the name in their handshakes or certificates, or else by host.  To see them you
 need permission to look up all names.
 
-Keys: c calls, t time, f failures, r running, b bytes sort by that; o shows objects instead of methods, u clients, w also calls that wait for changes; q ends.
+Keys: c calls, t time, f failures, r running, b bytes sort by that; o shows objects instead of methods, u clients, w also calls that wait for changes; q quits.
 Without a terminal, with --once or -o json it prints once and exits.`
 
 // New returns the command.
@@ -82,7 +82,7 @@ func New(p Program) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&t.targets, "target", nil, "more servers with metrics, `host:port,...` or URLs")
-	flags.DurationVar(&t.every, "every", time.Second, "`time` between two looks")
+	flags.DurationVar(&t.every, "every", time.Second, "`time` between two refreshes")
 	flags.BoolVar(&t.once, "once", false, "print one picture and end")
 	flags.BoolVar(&t.show.byObject, "objects", false, "one row for all methods of an object")
 	flags.BoolVar(&t.show.byClient, "clients", false, "rows for those who call the nodes, instead of methods")

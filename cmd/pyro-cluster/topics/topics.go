@@ -50,7 +50,7 @@ func Commands(p Program) []*cobra.Command {
 // Long is the help of "events".
 const Long = `events publishes events to topics and shows those that others publish.  Each node has an event server; what is published at one is heard at all.
 
-An event is delivered at most once, to those who subscribe at that time, unless its topic was created: then a majority of the nodes has it on disk
+An event is delivered at most once, to those who subscribe at that time, unless its topic was created: then a quorum of the nodes has it on disk
 before "pub" returns, and subscriptions with a name get it until they have acknowledged it.  See docs/events.md.`
 
 func seeHelp(cmd *cobra.Command) string { return fmt.Sprintf(`see "%s --help"`, cmd.CommandPath()) }
@@ -184,13 +184,13 @@ func (p Program) problems(ctx context.Context, c *events.Client, topic string, s
 }
 
 func (p Program) printStatus(w io.Writer, s *status) {
-	p.Row(w, "TOPIC", "EVENTS", "FIRST", "LAST", "BYTES", "KEEP", "MAX BYTES", "MAX EVENTS")
+	p.Row(w, "TOPIC", "EVENTS", "FIRST", "LAST", "BYTES", "RETENTION", "MAX BYTES", "MAX EVENTS")
 	p.Row(w, s.Topic, s.Events, s.First, s.Last, s.Bytes, s.Keep, orNone(s.MaxBytes), orNone(s.MaxEvents))
 	if len(s.Subscriptions) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-	p.Row(w, "SUBSCRIPTION", "PENDING", "NEXT", "TRIES", "DEAD", "CALLBACK")
+	p.Row(w, "SUBSCRIPTION", "PENDING", "NEXT", "MAX ATTEMPTS", "DEAD-LETTER", "CALLBACK")
 	for _, x := range s.Subscriptions {
 		if x.Callbacks > 1 {
 			x.Callback += fmt.Sprintf(" and %d more", x.Callbacks-1)
@@ -249,7 +249,7 @@ more.  An offset beyond the end of the topic is refused; --before 0s drops all e
 			})
 		},
 	}
-	cmd.Flags().StringVar(&before, "before", "", "`place`: a number, a time such as 2026-01-31T12:00:00Z, an age such as 30d, or last")
+	cmd.Flags().StringVar(&before, "before", "", "`place`: an offset, a time such as 2026-01-31T12:00:00Z, an age such as 30d, or last")
 	return cmd
 }
 
@@ -314,7 +314,7 @@ func (p Program) place(ctx context.Context, c *events.Client, topic, flag, text 
 	place, err := parsePlace(text)
 	switch {
 	case err != nil:
-		return 0, p.Usage(fmt.Errorf("%s: %w", flag, err), "give first, last, a number, a time such as 2026-01-31T12:00:00Z, or an age such as 2h")
+		return 0, p.Usage(fmt.Errorf("%s: %w", flag, err), "give first, last, an offset, a time such as 2026-01-31T12:00:00Z, or an age such as 2h")
 	case place.last:
 		s, err := c.TopicStatus(ctx, topic)
 		return max(s.Last, 1), err

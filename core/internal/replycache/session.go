@@ -16,7 +16,7 @@ var (
 	// ErrGivenUp says that the client was told that the call never runs, or has made it before.
 	ErrGivenUp = errors.New("the client has given up the call, or has made it before")
 	// ErrFull says that there is no room for the answer.
-	ErrFull = errors.New("the server has no room to keep another answer")
+	ErrFull = errors.New("the server's reply cache is full")
 )
 
 // Session has the calls of one connection. Begin may be called by many goroutines at once, as long

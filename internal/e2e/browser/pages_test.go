@@ -147,7 +147,7 @@ func TestPages(t *testing.T) {
 	for name, l := range map[string]look{"desk": desk, "night": night, "phone": phone} {
 		x := open(t, browser, base, l)
 		for _, p := range []struct{ path, selector, text, shot string }{
-			{"/", "#nodes", "follows", "cluster"},
+			{"/", "#nodes", "follower", "cluster"},
 			{"/names?open=shop.&open=shop.prices.", "#found", "prices.", "names"},
 			{"/names?q=PRI", "#found mark", "pri", "search"},
 			{"/name?name=shop.till", "#about", "total", "name"},
@@ -155,7 +155,7 @@ func TestPages(t *testing.T) {
 			{"/events", "#durable", "orders", "events"},
 			{"/topic?name=orders", "#events", "Two Chairs", "topic"},
 			{"/calls", "#busiest", "entry", "calls"},
-			{"/calls?span=30m", "figure", "Time of calls passed on", ""},
+			{"/calls?span=30m", "figure", "Latency of forwarded calls", ""},
 			{"/nowhere", "main", "There is no page /nowhere", ""},
 			{"/name?name=nobody", "main", "Nothing is registered as nobody", ""},
 		} {
@@ -202,8 +202,8 @@ func TestKill(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		tabs[0].await(patience, "#verdict", "does not answer")
-		tabs[dead].await(patience, "#lost", "Look from another node")
+		tabs[0].await(patience, "#verdict", "is unreachable")
+		tabs[dead].await(patience, "#lost", "Open another node")
 	}
 	tabs[0].shot("trouble")
 	for _, x := range tabs[:3] {
@@ -213,8 +213,8 @@ func TestKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, x := range tabs[:2] {
-		x.await(patience, "#verdict", "No majority: 2 of 5 nodes answer, and 3 are needed")
-		x.await(patience, "#alone", "older than they look")
+		x.await(patience, "#verdict", "No quorum: 2 of 5 nodes are reachable, and 3 are needed")
+		x.await(patience, "#alone", "may be stale")
 	}
 	if err := c.Launch(4); err != nil {
 		t.Fatal(err)
@@ -308,7 +308,7 @@ func TestLive(t *testing.T) {
 	x := open(t, browser, base, desk)
 	for _, topic := range []string{"orders", "chat"} {
 		x.visit("/topic?name=" + topic)
-		x.await(patience, "#live", "As they come")
+		x.await(patience, "#live .state.ok", "Live")
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		for i := 0; !strings.Contains(x.text("#events"), "<b>hello</b>"); i++ { // until the node has subscribed

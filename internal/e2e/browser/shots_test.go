@@ -50,11 +50,11 @@ func TestShots(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.visit("/")
-	x.await(patience, "#verdict", "node3 does not answer")
+	x.await(patience, "#verdict", "node3 is unreachable")
 	save("console-cluster")
 	time.Sleep(20 * time.Second)
 	x = open(t, browser, x.base, look{width: 1100, height: 760, dark: true})
 	x.visit("/calls")
-	x.await(patience, "#marks", "node3 does not answer")
+	x.await(patience, "#marks", "node3 is unreachable")
 	save("console-calls")
 }
