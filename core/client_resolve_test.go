@@ -262,7 +262,7 @@ func TestNoRoomForAnswers(t *testing.T) {
 	for _, opts := range []ProxyOptions{{}, {Plain: true}} {
 		p := proxyFor(t, uri, opts)
 		err := p.Call(t.Context(), "pay", nil)
-		if OutcomeOf(err) != CallNotExecuted || !strings.Contains(err.Error(), "no room") {
+		if OutcomeOf(err) != CallNotExecuted || !strings.Contains(err.Error(), "reply cache is full") {
 			t.Errorf("got %v, want a refusal", err)
 		}
 		if err := p.CallOneway(t.Context(), "pay"); err != nil {
