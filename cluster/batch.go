@@ -34,13 +34,14 @@ const _ = uint(transport.MaxFrameBytes - maxEventsBytes - 4<<10)
 type proposal struct {
 	command *fsm.Command
 	size    int
+	window  window        // holds size bytes until the caller stops waiting
 	state   atomic.Int32  // queued, then taken or given up
 	done    chan outcome  // gets one outcome if the proposal is taken
 	ended   chan struct{} // of the batcher
 }
 
 func (b *batcher) newProposal(c *fsm.Command, size int) *proposal {
-	return &proposal{command: c, size: size, done: make(chan outcome, 1), ended: b.ended}
+	return &proposal{command: c, size: size, window: b.windows[laneOf(c.Kind, size)], done: make(chan outcome, 1), ended: b.ended}
 }
 
 // pooledProposal is the memory that [Node.Apply] needs for a command.  It is larger than all else
@@ -82,6 +83,9 @@ type batcher struct {
 	clock   *termClock
 	observe func(took time.Duration, commands int) // is told of entries that completed; may be nil
 
+	windows [lanes]window         // bound what each lane has in the queue and in flight
+	pace    func(context.Context) // delays a bulk command that has its place in the window; may be nil
+
 	queue   chan *proposal
 	pauses  chan chan struct{}            // run stands still until a channel that it got here is closed
 	ended   chan struct{}                 // closed when run has ended; commands in the queue then never run
@@ -101,7 +105,8 @@ func newBatcher(r *raft.Raft, view func() *fsm.View,
 	prepare func(*fsm.View, fsm.Command) (fsm.Command, error)) *batcher {
 	return &batcher{
 		raft: r, view: view, prepare: prepare, now: time.Now, clock: newTermClock(view().Time()),
-		queue: make(chan *proposal, maxQueued), pauses: make(chan chan struct{}),
+		windows: [lanes]window{eventLane: newWindow(eventWindowBytes), bulkLane: newWindow(bulkWindowBytes)},
+		queue:   make(chan *proposal, maxQueued), pauses: make(chan chan struct{}),
 		enough: make(chan struct{}, 1), ended: make(chan struct{}), room: make(chan struct{}, maxInFlight),
 	}
 }
@@ -112,14 +117,18 @@ func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Resu
 		return fsm.Result{Code: fsm.FormatNeeded}, nil
 	}
 	p := b.newProposal(c, size)
+	if err := p.window.acquire(ctx, size); err != nil {
+		return fsm.Result{}, err
+	}
+	if b.pace != nil && laneOf(c.Kind, size) == bulkLane {
+		b.pace(ctx)
+	}
 	select {
 	case b.queue <- p:
-	case <-b.ended:
-		return fsm.Result{}, errNotRun
+		b.arrived()
+	case <-b.ended: // in these two cases wait finds that p was not taken
 	case <-ctx.Done():
-		return fsm.Result{}, fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))
 	}
-	b.arrived()
 	return p.wait(ctx)
 }
 
@@ -133,24 +142,30 @@ const fastPathTimeout = 50 * time.Millisecond
 // begin enqueues a command and waits for its result for about fastPathTimeout.  It ignores the
 // caller's context: waiting on a context costs timers and locks, and hardly any command needs that.
 //
-// If there is no result yet, or an error, the caller continues with [proposal.wait].  If the queue
-// is full, begin returns no proposal, and has done nothing.
+// If there is no result yet, or an error, the caller must continue with [proposal.wait].  For a bulk
+// command, or if the window or the queue is full, begin returns no proposal, and has done nothing.
 func (b *batcher) begin(d *pooledProposal, size int) (_ fsm.Result, done bool, p *proposal) {
 	if b.isTooNew(d.commands[0].Kind) {
 		return fsm.Result{Code: fsm.FormatNeeded}, true, nil
 	}
+	lane := laneOf(d.commands[0].Kind, size)
+	if lane == bulkLane || !b.windows[lane].tryAcquire(size) {
+		return fsm.Result{}, false, nil
+	}
 	p = &d.proposal
-	p.command, p.size, p.ended = &d.commands[0], size, b.ended
+	p.command, p.size, p.window, p.ended = &d.commands[0], size, b.windows[lane], b.ended
 	p.state.Store(queued)
 	select {
 	case b.queue <- p:
 	default:
+		p.window.release(size)
 		return fsm.Result{}, false, nil
 	}
 	b.arrived()
 	select {
 	case o := <-p.done:
 		if o.err == nil {
+			p.window.release(size)
 			return o.result, true, nil
 		}
 		p.done <- o
@@ -175,8 +190,9 @@ func (b *batcher) late() <-chan struct{} {
 	}
 }
 
-// wait returns the outcome of a command in the queue.
+// wait returns the outcome of a command in the queue, and frees its place in the window.
 func (p *proposal) wait(ctx context.Context) (fsm.Result, error) {
+	defer p.window.release(p.size)
 	select {
 	case o := <-p.done:
 		return o.result, o.err

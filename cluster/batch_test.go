@@ -128,3 +128,31 @@ func TestBeginThenWait(t *testing.T) {
 		}
 	})
 }
+
+// A small command waits for one window of bulk commands, not for their queue.  Callers that give up
+// leave the window as it was.
+func TestSmallCommandPassesBulk(t *testing.T) {
+	t.Parallel()
+	batching(t, func(t *testing.T, b *batcher, log heldLog, call func(n int)) {
+		ctx, cancel := context.WithCancel(t.Context())
+		for range 10 {
+			go b.apply(ctx, &fsm.Command{Kind: fsm.KindNoop}, maxEventsBytes)
+		}
+		first, second := log.next(), log.next()
+		call(3)
+		synctest.Wait()
+		first.landed <- nil
+		third := log.next()
+		if third.commands != 3 {
+			t.Errorf("third entry: got %d commands, want the 3 small ones", third.commands)
+		}
+		cancel()
+		second.landed <- nil
+		for e := third; e != nil; e = log.next() {
+			e.landed <- nil
+		}
+		if !b.windows[bulkLane].tryAcquire(bulkWindowBytes) {
+			t.Error("the window is not empty at the end")
+		}
+	})
+}

@@ -23,6 +23,7 @@ type forwarder struct {
 	members    *members
 	watch      *leaderWatch
 	leadership *leadership
+	uplinks    [lanes]uplink
 }
 
 // bounded returns a context that ends with ctx, with the node, or after the default time.
@@ -37,7 +38,17 @@ func (f *forwarder) bounded(ctx context.Context) (context.Context, context.Cance
 }
 
 // retry calls try until it succeeds, its error is final, or ctx ends.  try must be idempotent.
+// Each attempt gets the timeout of a request.
 func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) error {
+	return f.retryUntimed(ctx, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, f.timing.request)
+		defer cancel()
+		return try(ctx)
+	})
+}
+
+// retryUntimed is retry without a timeout for each attempt.
+func (f *forwarder) retryUntimed(ctx context.Context, try func(context.Context) error) error {
 	var last error
 	unknown := false // some attempt may have had an effect
 	delays := backoff.New(5*time.Millisecond, 100*time.Millisecond)
@@ -46,9 +57,7 @@ func (f *forwarder) retry(ctx context.Context, try func(context.Context) error) 
 			return gaveUp(ctx, unknown, last)
 		}
 		changed := f.watch.changes.Channel()
-		attempt, cancel := context.WithTimeout(ctx, f.timing.request)
-		err := try(attempt)
-		cancel()
+		err := try(ctx)
 		switch {
 		case err == nil:
 			return nil
@@ -88,45 +97,69 @@ func (f *forwarder) onLeader(ctx context.Context, kind transport.RequestKind, bo
 	if t, err := f.leadership.term(); err == nil {
 		return local(ctx, t)
 	}
+	return f.callLeader(ctx, f.members.links, kind, body)
+}
+
+// callLeader sends a request once to the leader, which is another node.
+func (f *forwarder) callLeader(ctx context.Context, links *transport.Pool, kind transport.RequestKind,
+	body []byte) ([]byte, error) {
+	// A leader that hangs is given up as soon as there is another one.
+	changed := f.watch.changes.Channel()
 	leader := f.watch.current()
 	if leader.ID == "" || leader.ID == f.self {
 		return nil, errNotRun
 	}
-	// A leader that hangs is given up as soon as there is another one.
-	changed := f.watch.changes.Channel()
-	if f.watch.current() != leader {
-		return nil, errNotRun
-	}
-	return f.members.call(ctx, leader, kind, body, changed)
+	return links.Call(ctx, f.members.whereIs(leader), leader.ID, kind, body, changed)
 }
 
-// apply runs a command on whichever node leads.  If this one does, p may be the command in the
-// queue of its batcher, or nil.
-func (f *forwarder) apply(ctx context.Context, c *fsm.Command, p *proposal) (result fsm.Result, err error) {
+// apply runs a command of size bytes on whichever node leads.  If this one does, begun may be the
+// command in the queue of its batcher, or nil.
+func (f *forwarder) apply(ctx context.Context, c *fsm.Command, size int, begun *proposal) (result fsm.Result, err error) {
+	ctx, cancel := f.bounded(ctx)
+	defer cancel()
+	try := func(ctx context.Context) (err error) {
+		if begun != nil {
+			result, err = begun.wait(ctx)
+			begun = nil
+		} else {
+			result, err = f.applyOnce(ctx, c, size)
+		}
+		return err
+	}
+	if laneOf(c.Kind, size) == bulkLane {
+		// A second copy would only queue behind the first.  The attempt still ends when the leader
+		// changes, or the connection fails its keepalive.
+		err = f.retryUntimed(ctx, try)
+	} else {
+		err = f.retry(ctx, try)
+	}
+	if begun != nil { // ctx had ended before the first attempt, but the command may be in the log
+		if err = try(ctx); err != nil {
+			err = gaveUp(ctx, errors.Is(err, ErrUnknownOutcome), err)
+		}
+	}
+	return result, err
+}
+
+// applyOnce is one attempt of apply.
+func (f *forwarder) applyOnce(ctx context.Context, c *fsm.Command, size int) (fsm.Result, error) {
+	if t, err := f.leadership.term(); err == nil {
+		return t.submit(ctx, c, size)
+	}
+	up := f.uplinks[laneOf(c.Kind, size)]
+	if err := up.window.acquire(ctx, size); err != nil {
+		return fsm.Result{}, err
+	}
+	defer up.window.release(size)
 	entry, err := fsm.EncodeEntry([]fsm.Command{*c})
 	if err != nil {
 		return fsm.Result{}, err
 	}
-	ctx, cancel := f.bounded(ctx)
-	defer cancel()
-	err = f.retry(ctx, func(ctx context.Context) error {
-		if begun := p; begun != nil {
-			p = nil
-			result, err = begun.wait(ctx)
-			return err
-		}
-		local := func(ctx context.Context, t *term) (_ []byte, err error) {
-			result, err = t.batcher.apply(ctx, c, len(entry))
-			return nil, err
-		}
-		body, err := f.onLeader(ctx, requestApply, entry, local)
-		if err != nil || body == nil {
-			return err
-		}
-		result, err = parseResult(body)
-		return err
-	})
-	return result, err
+	answer, err := f.callLeader(ctx, up.links, requestApply, entry)
+	if err != nil {
+		return fsm.Result{}, err
+	}
+	return parseResult(answer)
 }
 
 // request runs a request without an answer on the leader, until it works or ctx ends.

@@ -151,7 +151,7 @@ func (l *leadership) handleApply(ctx context.Context, entry []byte) ([]byte, err
 	if len(commands) != 1 {
 		return nil, fmt.Errorf("cluster: %d commands in a request, want one", len(commands))
 	}
-	r, err := t.batcher.apply(ctx, &commands[0], len(entry))
+	r, err := t.submit(ctx, &commands[0], len(entry))
 	if err != nil {
 		return nil, err
 	}

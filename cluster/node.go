@@ -38,6 +38,7 @@ type Node struct {
 	links     *transport.Pool // for requests of the cluster itself
 	messages  *transport.Pool // for Send
 	copies    *transport.Pool // for events that this node lacks
+	uplinks   [lanes]uplink   // for commands
 	transport *raftext.Transport
 	raft      *raft.Raft
 	compactor *storage.Compactor
@@ -109,6 +110,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.links.PingAfter = n.opts.timing.election
 	n.messages = transport.NewPool(n.port, n.opts.timing.request, errorOf)
 	n.copies = transport.NewPool(n.port, n.opts.timing.request, errorOf)
+	n.uplinks = newUplinks(n.port, n.links, n.opts.timing)
 	n.members = newMembers(n.port, n.links)
 	n.watch = &leaderWatch{}
 	n.guard = &incarnationGuard{
@@ -219,7 +221,7 @@ func (n *Node) startRaft() (err error) {
 func (n *Node) connect() {
 	n.leadership.config = termConfig{
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
-		view: n.LocalView, writing: &n.disk.Log.Writing, applying: &n.machine.applying,
+		view: n.LocalView, writing: &n.disk.Log.Writing, applying: &n.machine.applying, followers: &n.transport.Followers,
 	}
 	n.successor = &successor{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
@@ -231,7 +233,7 @@ func (n *Node) connect() {
 	}
 	n.forward = &forwarder{
 		ctx: n.ctx, self: n.self.ID, timing: n.opts.timing, members: n.members,
-		watch: n.watch, leadership: n.leadership,
+		watch: n.watch, leadership: n.leadership, uplinks: n.uplinks,
 	}
 	n.reads = newReader(n.ctx, n.forward, n.machine)
 	n.messenger = &messenger{
@@ -418,6 +420,8 @@ func (n *Node) releaseAll() {
 		n.links.Close()
 		n.messages.Close()
 		n.copies.Close()
+		n.uplinks[eventLane].links.Close()
+		n.uplinks[bulkLane].links.Close()
 		n.port.Wait()
 	}
 	if n.raft != nil {
@@ -514,7 +518,8 @@ func (n *Node) Shutdown(ctx context.Context) error {
 // across a change of leader, and returns the result when a quorum has it on disk.  It retries until
 // ctx ends, or for 10 s if ctx has no deadline.  It may check ctx only after 50 ms, so a command
 // whose ctx has ended by then may still run.  A command without a session (its idempotency key)
-// gets one from this node.
+// gets one from this node.  Events and large commands wait while too many of their bytes are in
+// flight, and other commands pass them.
 //
 // The error is [ErrNoLeader] or [ErrStopped] if the command certainly did not run, and
 // [ErrUnknownOutcome] if it may have run, each with ctx's cause.  Any other error comes from
@@ -545,14 +550,14 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	leading, err := n.leadership.term()
 	if err != nil {
 		d.free(&n.proposals)
-		return n.forward.apply(ctx, new(c), nil)
+		return n.forward.apply(ctx, new(c), size, nil)
 	}
 	result, done, p := leading.batcher.begin(d, size)
 	if done {
 		d.free(&n.proposals)
 		return result, nil
 	}
-	return n.forward.apply(ctx, &command[0], p)
+	return n.forward.apply(ctx, &command[0], size, p)
 }
 
 func (n *Node) newSession() string { return n.self.ID + "/" + rand.Text()[:13] }

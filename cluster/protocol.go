@@ -12,7 +12,8 @@ import (
 
 // The kinds of requests between nodes.  The numbers are part of the node protocol, and never
 // change.  Requests share one multiplexed connection for each pair of nodes and direction; only the
-// leader's read-index requests have another one.  DESIGN.md says why core does not carry them.
+// leader's read-index requests, messages, copies of segments and each further [lane] of commands
+// have their own.  DESIGN.md says why core does not carry them.
 const (
 	requestStatus    transport.RequestKind = 1
 	requestPromise   transport.RequestKind = 2

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -21,7 +22,8 @@ type termConfig struct {
 	view    func() *fsm.View   // the state that this node has applied
 	writing *storage.Stopwatch // runs while raft writes to this node's log
 	// applying runs while the state machine applies an entry.
-	applying *storage.Stopwatch
+	applying  *storage.Stopwatch
+	followers *raftext.Followers
 }
 
 // term is the time during which this node leads.  It begins when the node has applied an entry of
@@ -32,6 +34,7 @@ type term struct {
 	number      uint64 // raft's term
 	ctx         context.Context
 	batcher     *batcher
+	pacer       *pacer
 	readIndexer *readIndexer
 	reads       *coalescer // read indices
 	leaseReads  *coalescer // the same, by this leader's lease
@@ -50,6 +53,8 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 	t := &term{termConfig: c, number: number, ctx: ctx}
 	t.batcher = newBatcher(c.raft, c.view, c.opts.Prepare)
 	t.batcher.observe, t.batcher.now = c.opts.Observer.Committed, c.opts.wall
+	t.pacer = &pacer{followers: c.followers, timeout: c.opts.timing.election}
+	t.batcher.pace = t.pacer.wait
 	t.readIndexer = &readIndexer{
 		ctx: ctx, id: c.id, number: number, raft: c.raft, members: c.members,
 		timing: c.opts.timing, leads: t.leads,
@@ -87,6 +92,22 @@ func (t *term) leads() bool {
 // apply runs a command of the leader itself.
 func (t *term) apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	return t.batcher.apply(ctx, &c, 1<<10)
+}
+
+// submit runs a command of a client, whose encoding has size bytes.
+func (t *term) submit(ctx context.Context, c *fsm.Command, size int) (fsm.Result, error) {
+	if laneOf(c.Kind, size) != bulkLane {
+		return t.batcher.apply(ctx, c, size)
+	}
+	// No timeout ends this attempt, and a batcher whose disk hangs outlives its term.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(t.ctx, cancel)()
+	r, err := t.batcher.apply(ctx, c, size)
+	if err == nil {
+		t.pacer.committed(t.raft.CommitIndex(), size)
+	}
+	return r, err
 }
 
 // change makes one membership change.  f must be idempotent, since the caller may retry.

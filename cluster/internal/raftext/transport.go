@@ -65,6 +65,8 @@ type Transport struct {
 	Lease  *LeaderLease // the lease that this node grants its leader
 	End    *LogEnd      // the log store reports new entries to it
 
+	Followers Followers // their progress, while this node leads
+
 	c      Config
 	ctx    context.Context // ends when this node stops
 	wait   func() bool     // pauses between two dials; false when this node stops
@@ -297,6 +299,7 @@ func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesReques
 	if len(req.Entries) == 0 {
 		return nil // raft counts nothing by it
 	}
+	t.Followers.accepted(id, last)
 	return t.c.Writes.Await(last, t.ctx.Done())
 }
 

@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 )
 
 // Requests between nodes and their responses are frames, big endian:
@@ -60,7 +61,7 @@ type frameWriter struct {
 	Conn    net.Conn
 	Timeout time.Duration
 
-	mu  sync.Mutex // guards what follows and the writing
+	mu  chanlock.Mutex // guards what follows and the writing
 	buf []byte
 }
 
