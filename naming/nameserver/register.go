@@ -129,10 +129,14 @@ func registerStep(r fsm.Registration) fsm.Command {
 // the name is a group's, the server joins the group instead of replacing it.
 func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.Registration) (fsm.Result, error) {
 	var refusal *fsm.Result
-	for len(names) > 0 {
+	for conflict := false; len(names) > 0; {
 		v, err := s.view(ctx)
 		if err != nil {
 			return fsm.Result{}, err
+		}
+		// While commits are slow, a caller that keeps registering a name could win every race.
+		if conflict && areRegistered(v, c.Lease.ID, names) {
+			break
 		}
 		planned, joining := joinInsteadOfReplace(v, names)
 		next := withOrigin(c, registerCommand(c.Lease.ID, planned))
@@ -147,6 +151,7 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 		case err != nil:
 			return result, err
 		case result.Code == fsm.ConditionFailed:
+			conflict = true
 			continue
 		case result.Code != fsm.OK && v.Format() > 0: // the transaction did nothing: retry with the names before the refused one
 			refusal, names = &result, names[:result.Count]
@@ -163,6 +168,20 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 		return *refusal, nil
 	}
 	return fsm.Result{}, nil
+}
+
+// areRegistered reports whether registering names would change nothing in v but revisions.
+func areRegistered(v *fsm.View, lease string, names []fsm.Registration) bool {
+	for _, r := range names {
+		if _, isGroup := v.Group(r.Name); isGroup || r.Safe || len(protocol.GroupsOf(r.Tags)) > 0 {
+			return false
+		}
+		tags := slices.Compact(slices.Sorted(slices.Values(r.Tags)))
+		if e, ok := v.Entry(r.Name); !ok || e.URI != r.URI || e.Lease != lease || !slices.Equal(e.Tags, tags) {
+			return false
+		}
+	}
+	return true
 }
 
 // joinInsteadOfReplace adds the group's tag to the registrations that would replace a group, and

@@ -146,6 +146,40 @@ func TestStockCallsRaceWithAJoin(t *testing.T) {
 	}
 }
 
+// contendedStore registers "x" with uriA just before each of the next commits.
+type contendedStore struct {
+	*namingtest.Store
+	races int
+}
+
+func (s *contendedStore) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	if s.races > 0 {
+		s.races--
+		if _, err := s.Store.Apply(ctx, fsm.Command{Kind: fsm.KindRegister, Name: "x", URI: uriA}); err != nil {
+			return fsm.Result{}, err
+		}
+	}
+	return s.Store.Apply(ctx, c)
+}
+
+func TestStockRegisterYieldsToAnEqualOne(t *testing.T) {
+	t.Parallel()
+	for uri, racesLeft := range map[string]int{uriA: 9, uriB: 0} {
+		s := newSubject()
+		s.store.Latest(t)
+		store := &contendedStore{Store: s.store, races: 10}
+		s.Server.store = store
+		s.must(t, "register", "x", uri)
+		v, err := store.View(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e, _ := v.Entry("x"); e.URI != uri || store.races != racesLeft {
+			t.Errorf("register %s: got %s with %d races left, want %d", uri, e.URI, store.races, racesLeft)
+		}
+	}
+}
+
 func TestSingleNameBecomesGroup(t *testing.T) {
 	for name, tt := range map[string]struct {
 		call step
