@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
 )
 
 func (dp *dispatcher) answerPing(m wire.Message) error {
@@ -97,6 +98,9 @@ func replyHeader(m *wire.Message, correlationID [16]byte) wire.Header {
 // then.  (A stock server does not even send a CommunicationError; here the client learns the
 // reason.) A SerializeError concerns only a value, so the connection stays.
 func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Serializer, err error, a Annotations) bool {
+	if refusal, ok := err.(*notrun.Error); ok {
+		err, a = refusal.Err, notExecuted
+	}
 	e := traceback.Exception(err, dp.conn.daemon.sourceOf(call)...)
 	call.observation.ends(CallException)
 	if _, rejected := a[wire.AnnotationNotExecuted]; rejected {

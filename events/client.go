@@ -63,6 +63,7 @@ type Client struct {
 	publisher publisher
 	session   leaderwrite.Client     // gives writes their idempotency keys, and tracks the leader
 	writers   *failover.Proxy        // for writes; prefers the leader, if it is one of the nodes
+	bulk      *failover.Proxy        // the same for large appends, so that acknowledgements do not wait behind them
 	readers   *failover.Proxy        // for calls that any node can answer
 	shared    sharedProxies          // for durable subscriptions
 	cluster   atomic.Pointer[string] // the cluster id that SameCluster expects; nil until it is known
@@ -101,7 +102,11 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 		c.nodes = append(c.nodes, uri)
 	}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	c.writers = c.group(c.session.Pick, min(writeAttemptTimeout, opts.SilenceTimeout), -1)
+	writing := c.groupOptions(c.session.Pick, min(writeAttemptTimeout, opts.SilenceTimeout), -1)
+	c.writers = failover.New(ObjectID, failover.Static(c.nodes...), writing)
+	// A large append may be queued for seconds, and sending it again would add to the overload.
+	writing.AttemptTimeout = publishTimeout
+	c.bulk = failover.New(ObjectID, failover.Static(c.nodes...), writing)
 	from := failover.PickFirst()
 	if opts.FromLeader {
 		from = c.session.Pick
@@ -152,11 +157,15 @@ func (c *Client) Topics(ctx context.Context) (list []TopicInfo, err error) {
 // group returns a failover proxy for the nodes. Attempt is the timeout of one retryable attempt,
 // and limit that of a whole call.
 func (c *Client) group(pick failover.Picker, attempt, limit time.Duration) *failover.Proxy {
-	return failover.New(ObjectID, failover.Static(c.nodes...), failover.Options{
+	return failover.New(ObjectID, failover.Static(c.nodes...), c.groupOptions(pick, attempt, limit))
+}
+
+func (c *Client) groupOptions(pick failover.Picker, attempt, limit time.Duration) failover.Options {
+	return failover.Options{
 		Contracts: map[string]expose.Contract{"topics": expose.ReadOnly},
 		Pick:      pick, AttemptTimeout: attempt, ConnectTimeout: attempt, SilenceTimeout: c.opts.SilenceTimeout, CallTimeout: limit,
 		Proxy: c.opts.Proxy, Logger: c.opts.Logger,
-	})
+	}
 }
 
 // notExecutedIfClosing marks a ConnectionClosedError as not executed, so that the call fails over.
@@ -189,7 +198,7 @@ func (c *Client) Close() error {
 	c.mu.Unlock()
 	c.cancel(core.ErrClosed)
 	c.wg.Wait()
-	return errors.Join(c.writers.Close(), c.readers.Close())
+	return errors.Join(c.writers.Close(), c.bulk.Close(), c.readers.Close())
 }
 
 // TopicInfo describes a pattern that has subscribers, or a topic that is durable or has had events.

@@ -75,7 +75,7 @@ func (b *outgoingBatch) record(results []protocol.AppendResult) {
 	}
 }
 
-var errNoQuorum = errors.New("events: no majority of the nodes answers: the event may have been published")
+var errNoQuorum = errors.New("events: no quorum: the event may have been published")
 
 // batchBuffers pools the buffers of outgoing batches.
 var batchBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -99,7 +99,8 @@ func (p *publisher) init() {
 //
 // For a durable topic, Publish waits until a quorum has the event on disk. If the node does not
 // reply, the client retries at the others for 5 s, and the topic deduplicates. The error wraps
-// [ErrDiskFull] or [ErrUnknownTopic] if the topic rejected the event.
+// [ErrDiskFull] or [ErrUnknownTopic] if the topic rejected the event, and [ErrOverloaded] if the
+// nodes refused it until the client gave up.
 //
 // The error is a [python.PermissionError] if the ACL denies publishing to the topic.
 func (c *Client) Publish(ctx context.Context, topic string, message any) error {
@@ -345,7 +346,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 			return node.Call(ctx, "publish_events", &results, p.id[:], int64(first), events)
 		}))
 		if core.OutcomeOf(err) == core.CallNotExecuted {
-			p.refuse(b, err)
+			p.refuse(b, markOverloaded(err))
 		}
 		return err
 	})
@@ -354,7 +355,7 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 	if unsure || core.OutcomeOf(err) == core.CallUnknown {
 		return c.confirm(nodes, b, first, events, err)
 	}
-	return err
+	return markOverloaded(err)
 }
 
 // confirm resends a batch of unknown outcome, for its durable topics only. That is safe because

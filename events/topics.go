@@ -37,6 +37,11 @@ var ErrUnknownSubscription = errors.New("events: unknown subscription")
 // events are not lost.
 var ErrDiskFull = errors.New("events: disk full")
 
+// ErrOverloaded means that events arrive faster than the cluster commits them, and that the nodes
+// refused a call until its time was over. [core.OutcomeOf] says whether an earlier attempt may have
+// published the events.
+var ErrOverloaded = errors.New("events: the cluster is overloaded")
+
 // ErrOtherCluster means that the cluster id has changed, as after a restore. See
 // [ClientOptions.SameCluster].
 var ErrOtherCluster = errors.New("events: the nodes belong to another cluster than before, as after a restore")
@@ -126,7 +131,8 @@ func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged
 // Append atomically adds up to 1,000 events to a durable topic, and returns the offset of the last
 // one. It retries until they are committed or ctx ends, and never writes them twice.
 //
-// The error wraps [ErrUnknownTopic] or [ErrDiskFull] if the topic rejected the events.
+// The error wraps [ErrUnknownTopic] or [ErrDiskFull] if the topic rejected the events, and
+// [ErrOverloaded] if ctx ended while the nodes refused them.
 func (c *Client) Append(ctx context.Context, topic string, events ...NewEvent) (last uint64, err error) {
 	return c.AppendAt(ctx, topic, 0, events...)
 }
@@ -139,7 +145,13 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 	if err != nil {
 		return 0, &core.LocalError{Err: fmt.Errorf("events: topic %s: %w", quoted(topic), err)}
 	}
-	err = c.write(ctx, topic, "append_events", &last, next, encoded)
+	nodes := c.writers
+	if len(encoded)+len(events)*protocol.EventOverhead > protocol.BulkBytes {
+		nodes = c.bulk
+	}
+	err = c.session.Change(ctx, func(ctx context.Context) error {
+		return c.call(ctx, nodes, topic, "append_events", &last, next, encoded)
+	})
 	return last, err
 }
 
@@ -252,6 +264,15 @@ func clientError(topic string, err error) error {
 	case fsm.ConditionFailed:
 		last, _ := e.Attributes[protocol.NumberAttribute].(int64)
 		return &ConflictError{topic, uint64(last)}
+	}
+	return markOverloaded(err)
+}
+
+// markOverloaded adds [ErrOverloaded] to the error of a call that a node refused for that reason.
+// The outcome stays that of err.
+func markOverloaded(err error) error {
+	if e, ok := errors.AsType[*python.Exception](err); ok && e.Attributes[protocol.CodeAttribute] == int64(protocol.CodeOverloaded) {
+		return fmt.Errorf("%w: %w", ErrOverloaded, err)
 	}
 	return err
 }

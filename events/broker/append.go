@@ -46,8 +46,7 @@ func splitDurable(v *fsm.View, events []protocol.Submission, denied []protocol.A
 			p = place(i)
 		}
 		if p >= 0 {
-			data := append([]byte{e.Serializer}, e.Payload...)
-			commands[p].Events = append(commands[p].Events, fsm.NewEvent{Data: data})
+			commands[p].Events = append(commands[p].Events, fsm.NewEvent{Data: e.Data()})
 			continue
 		}
 		if p == left {
@@ -64,11 +63,33 @@ func splitDurable(v *fsm.View, events []protocol.Submission, denied []protocol.A
 
 func (p *part) end() int { return p.first + len(p.events) }
 
-// appendAll applies append commands concurrently, and returns the outcome of each.
-func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) []protocol.AppendResult {
-	if len(commands) == 0 {
-		return nil
+// appendOne is [durable.apply] for an append, with admission control. The log of a replicated object
+// is exempt, so that publishers cannot stall it: its few members wait for each append.
+func (d *durable) appendOne(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	if !d.isRunning() {
+		return fsm.Result{}, errNotRunning()
 	}
+	if t, _ := d.cluster.LocalView().Topic(c.Name); t.Settings != protocol.ObjectLog {
+		admitted, err := d.admit(ctx, c)
+		if err != nil {
+			return fsm.Result{}, err
+		}
+		defer admitted.release()
+	}
+	return d.apply(ctx, c)
+}
+
+// appendAll applies append commands concurrently, and returns the outcome of each. The error is
+// that of [durable.admit].
+func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) ([]protocol.AppendResult, error) {
+	if len(commands) == 0 {
+		return nil, nil
+	}
+	admitted, err := d.admit(ctx, commands...)
+	if err != nil {
+		return nil, err
+	}
+	defer admitted.release()
 	ctx, cancel := deadline.After(ctx, applyTimeout)
 	defer cancel()
 	results := make([]protocol.AppendResult, len(commands))
@@ -83,7 +104,7 @@ func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) []proto
 	}
 	run(0) // mostly there is no other
 	running.Wait()
-	return results
+	return results, nil
 }
 
 // resultList returns results as the value that a client decodes into a []protocol.AppendResult.

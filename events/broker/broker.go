@@ -47,7 +47,7 @@ func New(opts Options) *Broker {
 	rand.Read(h.id[:])
 	r := newRouter(h)
 	p := newPeers(r)
-	d := &durable{host: h}
+	d := &durable{host: h, small: newGate(smallWindowBytes, smallQueueBytes), bulk: newGate(bulkWindowBytes, bulkQueueBytes)}
 	return &Broker{host: h, router: r, peers: p, streams: newStreams(r, p), callbacks: newCallbacks(r, p, opts.Proxy), changes: newClusterChanges(r), feed: newFeed(r), durable: d, cursors: &cursors{durable: d}}
 }
 
@@ -118,6 +118,7 @@ func (b *Broker) Stats() Stats {
 		s.Callbacks++
 		s.Queued += w.queue.waiting()
 	}
+	s.WaitingBytes = b.durable.small.queuedBytes() + b.durable.bulk.queuedBytes()
 	s.Peers = b.peers.count()
 	return s
 }

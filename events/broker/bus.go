@@ -130,7 +130,7 @@ func (b bus) callSend(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, valueError(err)
 	}
-	_, err = b.apply(ctx, fsm.Command{Kind: fsm.KindAppend, Name: name, Events: []fsm.NewEvent{{Data: data}}})
+	_, err = b.appendOne(ctx, fsm.Command{Kind: fsm.KindAppend, Name: name, Events: []fsm.NewEvent{{Data: data}}})
 	return nil, err
 }
 

@@ -26,8 +26,9 @@ const (
 // them.
 type durable struct {
 	*host
-	arrivals arrivals
-	reads    singleflight.Group // see readShared
+	arrivals    arrivals
+	reads       singleflight.Group // see readShared
+	small, bulk *gate              // see admit
 }
 
 // apply runs a command on behalf of a call. The command carries the call's idempotency key, so a

@@ -136,7 +136,7 @@ func (d *durable) callAppend(ctx context.Context, args *expose.Decoder, result *
 	if err != nil {
 		return valueError(err)
 	}
-	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindAppend, Name: topic, Events: events, Expect: next})
+	r, err := d.appendOne(ctx, fsm.Command{Kind: fsm.KindAppend, Name: topic, Events: events, Expect: next})
 	if err != nil {
 		return err
 	}

@@ -38,3 +38,14 @@ func (b *Broker) HasReader(topic string) bool {
 	defer a.mu.Unlock()
 	return a.topics[topic] != nil
 }
+
+// Overload fills the window and the queue for large events, until relieve is called.
+func (b *Broker) Overload() (relieve func()) {
+	g := b.durable.bulk
+	g.window.TryAcquire(bulkWindowBytes)
+	g.enqueue(bulkQueueBytes, 0)
+	return func() {
+		g.dequeue(bulkQueueBytes)
+		g.leave(bulkWindowBytes)
+	}
+}

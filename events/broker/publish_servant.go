@@ -27,13 +27,14 @@ func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	payload, err := s.AppendValue(nil, args[1])
+	event, err := protocol.NewSubmission(s, args[1])
 	if err != nil {
 		return nil, python.TypeError.New("msg: %v", err)
 	}
 	events := make([]protocol.Submission, len(subjects))
 	for i, topic := range subjects {
-		events[i] = protocol.Submission{Topic: topic, Serializer: s.ID(), Payload: payload}
+		event.Topic = topic
+		events[i] = event
 	}
 	if !b.isRunning() {
 		return nil, errNotRunning()
@@ -46,12 +47,16 @@ func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {
 	if len(others) > 0 {
 		most = protocol.MaxEventBytes
 	}
-	if len(payload) > most {
-		return nil, python.ValueError.New("msg of %d bytes: want at most %d", len(payload), most)
+	if len(event.Payload) > most {
+		return nil, python.ValueError.New("msg of %d bytes: want at most %d", len(event.Payload), most)
 	}
-	for _, k := range b.durable.appendAll(ctx, commands) {
+	results, err := b.durable.appendAll(ctx, commands)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range results {
 		if k.Unsure {
-			return nil, python.TimeoutError.New("topic %s: no majority of the nodes answers: the event may have been published", quoted(k.Topic))
+			return nil, python.TimeoutError.New("topic %s: no quorum: the event may have been published", quoted(k.Topic))
 		}
 		if err := k.Err(); err != nil {
 			return nil, err
@@ -148,7 +153,11 @@ func (b *Broker) callPublishEvents(ctx context.Context, args *expose.Decoder, re
 		return err
 	}
 	commands, others := n.splitDurable(b.cluster.LocalView(), denied)
-	results := append(b.durable.appendAll(ctx, commands), denied...)
+	results, err := b.durable.appendAll(ctx, commands)
+	if err != nil {
+		return err
+	}
+	results = append(results, denied...)
 	if len(others) == 0 {
 		leaderwrite.TellLeader(ctx, b.cluster.LeaderAddress())
 	}
@@ -183,9 +192,13 @@ func (b *Broker) callConfirmEvents(ctx context.Context, args *expose.Decoder, re
 		return err
 	}
 	commands, _ := n.splitDurable(view, denied)
-	results := append(b.durable.appendAll(ctx, commands), denied...)
+	results, err := b.durable.appendAll(ctx, commands)
+	if err != nil {
+		return err
+	}
+	results = append(results, denied...)
 	if slices.ContainsFunc(results, func(k protocol.AppendResult) bool { return k.Unsure }) {
-		return unavailable(errors.New("no majority"))
+		return unavailable(errors.New("no quorum"))
 	}
 	result.Value(resultList(results))
 	return nil

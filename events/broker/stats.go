@@ -33,11 +33,13 @@ type Stats struct {
 	Callbacks          int                 // callbacks that this node owns
 	Queued             int                 // events in the queues of both
 	Peers              int                 // other nodes that are reachable
+	Refused            uint64              // calls of publishers that were refused because of overload
+	WaitingBytes       int                 // size of the durable events that wait for admission
 }
 
 type counters struct {
-	published, forwarded, streams, callbacks, redelivered, dead, lost atomic.Uint64
-	dropped                                                           [dropReasons]atomic.Uint64
+	published, forwarded, streams, callbacks, redelivered, dead, lost, refused atomic.Uint64
+	dropped                                                                    [dropReasons]atomic.Uint64
 }
 
 func (c *counters) drop(reason dropReason, n int) { c.dropped[reason].Add(uint64(n)) }
@@ -46,7 +48,7 @@ func (c *counters) drop(reason dropReason, n int) { c.dropped[reason].Add(uint64
 func (c *counters) stats() Stats {
 	s := Stats{
 		Published: c.published.Load(), Forwarded: c.forwarded.Load(), Redelivered: c.redelivered.Load(), Dead: c.dead.Load(), Lost: c.lost.Load(),
-		DeliveredStreams: c.streams.Load(), DeliveredCallbacks: c.callbacks.Load(),
+		DeliveredStreams: c.streams.Load(), DeliveredCallbacks: c.callbacks.Load(), Refused: c.refused.Load(),
 	}
 	for i := range s.Dropped {
 		s.Dropped[i] = c.dropped[i].Load()

@@ -18,7 +18,7 @@ type Certificate struct {
 const maxCertificates = 50
 
 var expiry = desc("pyro_certificate_expiry_timestamp_seconds",
-	"When a certificate of this node, or an authority that it trusts, expires, in Unix time; flag names its file.", "flag", "subject")
+	"When a certificate of this node, or a CA that it trusts, expires, in Unix time; flag names its file.", "flag", "subject")
 
 // NewCertificates registers the expiry time of each certificate.  list is called at each scrape.
 func NewCertificates(reg prometheus.Registerer, list func() []Certificate) error {

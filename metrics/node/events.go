@@ -23,14 +23,16 @@ var (
 	listening = desc("pyro_events_subscribers", "Subscribers that this node delivers to, by their kind: stream or callback.", "subscriber")
 	queued    = desc("pyro_events_queued", "Events that wait in the queues of this node's subscribers.")
 	again     = desc("pyro_events_redelivered_total", "Events that durable subscriptions handed out again, as nobody acknowledged them in time, counted by the leader.")
-	dead      = desc("pyro_events_dead_total", "Events that nobody could handle, and that went to a topic for dead events, counted by the leader.")
+	dead      = desc("pyro_events_dead_total", "Events that nobody could handle, and that went to a dead-letter topic, counted by the leader.")
 	unhandled = desc("pyro_events_lost_total", "Events that retention or a purge dropped before a durable subscription had handled them, counted by the leader.")
+	refused   = desc("pyro_events_refused_total", "Calls of publishers that this node refused because durable topics were overloaded. Each retry counts.")
+	admitting = desc("pyro_events_waiting_bytes", "Size of the durable events whose publishers wait at this node for admission to the log.")
 	peers     = desc("pyro_events_peers", "Other nodes that this one exchanges events with.")
 )
 
 // Describe implements prometheus.Collector.
 func (e *Events) Describe(c chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{published, forwarded, delivered, dropped, listening, queued, again, dead, unhandled, peers} {
+	for _, d := range []*prometheus.Desc{published, forwarded, delivered, dropped, listening, queued, again, dead, unhandled, refused, admitting, peers} {
 		c <- d
 	}
 }
@@ -51,5 +53,7 @@ func (e *Events) Collect(c chan<- prometheus.Metric) {
 	total(c, again, s.Redelivered)
 	total(c, dead, s.Dead)
 	total(c, unhandled, s.Lost)
+	total(c, refused, s.Refused)
+	gauge(c, admitting, float64(s.WaitingBytes))
 	gauge(c, peers, float64(s.Peers))
 }

@@ -48,7 +48,7 @@ func New(reg prometheus.Registerer, ready func() bool) (*Metrics, error) {
 		}),
 		write: histogram("pyro_raft_log_write_duration_seconds", "Time of one write to the log, fsync included.",
 			prometheus.ExponentialBuckets(.0001, 2, 16)),
-		commit: histogram("pyro_raft_commit_duration_seconds", "On the leader: time from proposing a log entry until it is on a majority's disks and applied.",
+		commit: histogram("pyro_raft_commit_duration_seconds", "On the leader: time from proposing a log entry until it is on a quorum's disks and applied.",
 			prometheus.ExponentialBuckets(.0001, 2, 18)),
 		snapshot: histogram("pyro_raft_snapshot_duration_seconds", "Time to write a snapshot; of one from the leader, to receive it, too.",
 			prometheus.ExponentialBuckets(.001, 2, 18)),

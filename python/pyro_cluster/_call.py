@@ -71,15 +71,16 @@ class Call:
             return self.name in metadata.attributes
         return self.name in metadata.methods or (self.method == DESCRIBE and self.name in metadata.attributes)
 
-    def request(self, connection: Connection, object_id: str, oneway: bool) -> bytes:
-        """Return the message for one attempt."""
+    def request(self, connection: Connection, object_id: str, oneway: bool, limit: float = math.inf) -> bytes:
+        """Return the message for one attempt, which ends at ``limit`` or with the call."""
         payload = self._payloads.get(object_id)
         if payload is None:
             payload = dump_call(connection.serializer, object_id, self.method, self.args, self.kwargs)
             self._payloads[object_id] = payload
         annotations = self.annotations
-        if connection.metadata.max_request and not oneway and self.deadline != math.inf:
-            milliseconds = math.ceil(1000 * (self.deadline - time.monotonic()))
+        limit = min(limit, self.deadline)
+        if connection.metadata.max_request and not oneway and limit != math.inf:
+            milliseconds = math.ceil(1000 * (limit - time.monotonic()))
             annotations = {**annotations, "PCDL": min(max(milliseconds, 1), 0xFFFFFFFF).to_bytes(4, "big")}
         return connection.request(payload, oneway, annotations, self.correlation_id)
 

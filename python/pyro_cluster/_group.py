@@ -165,15 +165,15 @@ class Group:
                 call.annotations["PCSQ"] = call.key.annotation
             if call.name in metadata.time_limits:
                 call.deadline = min(call.deadline, started + metadata.time_limits[call.name])
+            limit = call.deadline
+            if call.attempt_timeout is not None:
+                limit = min(limit, time.monotonic() + call.wait + call.attempt_timeout * patience)
             try:
-                request = call.request(connection, member.object_id, oneway)
+                request = call.request(connection, member.object_id, oneway, limit)
             except errors.ProtocolError as error:
                 raise self._rejection(call, member, error) from None
 
             repeatable = bool(contract) and not (oneway and contract is Contract.NUMBERED)
-            limit = call.deadline
-            if call.attempt_timeout is not None:
-                limit = min(limit, time.monotonic() + call.wait + call.attempt_timeout * patience)
             reusable = False
             try:
                 await connection.stream.send(request, limit)

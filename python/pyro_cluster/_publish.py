@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
+from functools import partial
 
 import Pyro5
 from Pyro5 import serializers
@@ -15,6 +16,7 @@ from ._event_wire import EVENT_SERVICE, SERIALIZER, sized
 from ._runtime import log, reset_after_fork
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
+_BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
 _MAX_IN_FLIGHT = 16
 _ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
 _UNKNOWN_TOPIC = 11
@@ -23,6 +25,10 @@ _UNKNOWN_TOPIC = 11
 def is_unknown_topic(error: ValueError) -> bool:
     """Report whether a node has refused a topic because it is not durable."""
     return getattr(error, "code", None) == _UNKNOWN_TOPIC
+
+
+def _no_slot(topic: str) -> NotExecuted:
+    return NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
 
 
 async def create_on_first_use(client: Client, topic: str) -> None:
@@ -53,6 +59,7 @@ class Publisher:
 
     def after_fork(self) -> None:
         self._slots = self._client.runtime.semaphore(_MAX_IN_FLIGHT)
+        self._bulk_slots = self._client.runtime.semaphore(_MAX_IN_FLIGHT)
         self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
 
     async def publish(self, topic: str, data: object, id: str, key: str) -> None:
@@ -76,7 +83,7 @@ class Publisher:
                 await self._append(topic, event)
             return
         if not await self._slots.acquire(time.monotonic() + self._client.timeout):
-            raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
+            raise _no_slot(topic)
         try:
             publisher, number = self._idle.pop()
         except IndexError:
@@ -89,7 +96,19 @@ class Publisher:
             self._slots.release()
 
     async def _append(self, topic: str, event: bytes) -> None:
-        await self._client.write("append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
+        write = partial(self._client.write, "append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
+        if len(event) <= _BULK_BYTES:
+            await write()
+            return
+        # To send a large event again while it is queued would add to the overload. It also has slots of its own,
+        # so that acknowledgements and small events do not wait for it.
+        deadline = time.monotonic() + self._client.timeout
+        if not await self._bulk_slots.acquire(deadline):
+            raise _no_slot(topic)
+        try:
+            await write(attempt=_ATTEMPT_TIMEOUT, timeout=max(deadline - time.monotonic(), 0))
+        finally:
+            self._bulk_slots.release()
 
     async def _submit(self, *args: object) -> None:
         """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""

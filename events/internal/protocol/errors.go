@@ -16,6 +16,7 @@ const (
 
 	CodeOtherCluster = -1 // the reader expects another cluster id
 	CodeOutOfRange   = -2 // the offset is beyond the end of the topic
+	CodeOverloaded   = -3 // admission control has refused the call
 )
 
 // Refusal returns the exception for a command that the state machine rejected, or nil if it
@@ -42,6 +43,15 @@ func Refusal(name string, r fsm.Result) error {
 	}
 	e := python.ValueError.New("%s", text)
 	e.Attributes = map[string]any{CodeAttribute: int64(r.Code), NumberAttribute: int64(r.Number)}
+	return e
+}
+
+// Overloaded returns the exception with [CodeOverloaded]. It is a DaemonError because all released
+// clients retry one that was not executed, and, unlike a CommunicationError, it leaves the
+// connection open.
+func Overloaded() error {
+	e := python.DaemonError.New("overloaded: events arrive faster than the cluster commits them: nothing was published, try again later")
+	e.Attributes = map[string]any{CodeAttribute: int64(CodeOverloaded)}
 	return e
 }
 

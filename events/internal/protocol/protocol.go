@@ -46,6 +46,10 @@ const (
 	MaxInFlight = 10_000
 )
 
+// BulkBytes is the size above which the durable events of a call, with [EventOverhead] for each,
+// queue apart from smaller ones. Under overload they wait for seconds.
+const BulkBytes = 16 << 10
+
 // Target sizes of messages. A message may exceed its target by one event.
 const (
 	// BatchBytes is the size of a batch while the sender has a backlog. Core receives messages of up

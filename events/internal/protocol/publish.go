@@ -17,6 +17,24 @@ type Submission struct {
 	Topic      string
 	Serializer uint8
 	Payload    []byte
+	data       []byte // Serializer and Payload in one piece, or nil
+}
+
+// NewSubmission encodes a message. Copies of the result, one for each topic, share its memory.
+func NewSubmission(s python.Serializer, message any) (Submission, error) {
+	data, err := s.AppendValue([]byte{s.ID()}, message)
+	if err != nil {
+		return Submission{}, err
+	}
+	return Submission{Serializer: s.ID(), Payload: data[1:], data: data}, nil
+}
+
+// Data returns the message as [AppendData] encodes it. It never aliases the buffer of a request.
+func (e *Submission) Data() []byte {
+	if e.data != nil {
+		return e.data
+	}
+	return append([]byte{e.Serializer}, e.Payload...)
 }
 
 // messageLengthBytes is the space reserved for the length of a message before it is encoded. See
@@ -84,7 +102,7 @@ func ParseSubmissions(encoded []byte) (events []Submission, err error) {
 		if events == nil {
 			events = make([]Submission, 0, min(len(encoded)/(len(encoded)-r.Len())+1, MaxPublishEvents))
 		}
-		events = append(events, Submission{e.Topic, e.Serializer, payload})
+		events = append(events, Submission{Topic: e.Topic, Serializer: e.Serializer, Payload: payload})
 	}
 	return events, nil
 }
