@@ -30,6 +30,9 @@ func (n *Node) catchUp(ctx context.Context) error {
 	if raft == nil {
 		return errors.New("it reads its log")
 	}
+	if n.aclPending.Load() {
+		return errACLPending
+	}
 	_, err := raft.RecentView(ctx, math.MaxInt64)
 	return err
 }

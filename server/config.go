@@ -110,6 +110,9 @@ type Config struct {
 	// Certificates returns the certificates in use, so that metrics and the web UI can warn before
 	// they expire.  Nil reports none.
 	Certificates func() Certificates
+	// ACL is the text of rules, see [acl.Parse], that replace the cluster's each time the node starts,
+	// before it serves clients.  Give all nodes the same.  Empty leaves the cluster's rules alone.
+	ACL string
 	// AuditLog is a file to which the node appends who changed what and who was refused, as
 	// hash-chained JSON lines.  Empty disables it.
 	AuditLog string

@@ -33,25 +33,26 @@ import (
 // use.
 type Node struct {
 	// These are set by New.
-	cfg       Config // with defaults
-	log       *slog.Logger
-	policy    authn.Policy      // credentials that clients must present
-	dial      core.ProxyOptions // for connections to object servers
-	listenTCP func(ctx context.Context, address string) (net.Listener, error)
-	daemon    *core.Daemon
-	uri       python.URI     // advertised URI of the name server
-	udp       net.PacketConn // nil if disabled
-	http      net.Listener   // nil if disabled
-	httpAuth  *webauth.Authenticator
-	ui        *webui.Page
-	metrics   *nodeMetrics
-	monitor   *monitor.Monitor
-	spans     *nodetrace.Node // nil without a TracerProvider
-	events    *broker.Broker
-	conductor *conductor.Service
-	aclKnown  authz.Known
-	guard     *acl.Guard
-	saver     *backups.Saver // nil without scheduled backups
+	cfg        Config // with defaults
+	log        *slog.Logger
+	policy     authn.Policy      // credentials that clients must present
+	dial       core.ProxyOptions // for connections to object servers
+	listenTCP  func(ctx context.Context, address string) (net.Listener, error)
+	daemon     *core.Daemon
+	uri        python.URI     // advertised URI of the name server
+	udp        net.PacketConn // nil if disabled
+	http       net.Listener   // nil if disabled
+	httpAuth   *webauth.Authenticator
+	ui         *webui.Page
+	metrics    *nodeMetrics
+	monitor    *monitor.Monitor
+	spans      *nodetrace.Node // nil without a TracerProvider
+	events     *broker.Broker
+	conductor  *conductor.Service
+	aclKnown   authz.Known
+	aclPending atomic.Bool // Config.ACL is not in force yet
+	guard      *acl.Guard
+	saver      *backups.Saver // nil without scheduled backups
 
 	// These are set by Run, before the goroutines that use them start.
 	audit  *audit.Log // nil without an audit log
@@ -95,6 +96,7 @@ func New(cfg Config) (*Node, error) {
 	if m := host.Of(cfg.DataDir); m != nil {
 		n.listenTCP, n.dial.Dial = m.Listen, m.Dial
 	}
+	n.aclPending.Store(n.cfg.ACL != "")
 	n.aclKnown.CatchUp = n.catchUp
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.auditDecision, Ready: n.aclKnown.Check, Logger: n.log})
 	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})

@@ -72,6 +72,9 @@ func (n *Node) checkReady(ctx context.Context) error {
 	if err := n.raft.Load().Ready(ctx); err != nil {
 		return err
 	}
+	if n.aclPending.Load() {
+		return errACLPending
+	}
 	if !n.events.Running() {
 		return errors.New("the event server is starting")
 	}

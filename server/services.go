@@ -71,6 +71,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 // startBackground starts the loops that run until ctx ends.  An error that is ignored here is ctx's.
 func (n *Node) startBackground(ctx context.Context, group *services) {
 	raft := n.raft.Load()
+	group.Go(func() { n.installACL(ctx) })
 	group.Go(func() { n.pollReady(ctx) })
 	group.Go(func() { n.ui.Run(ctx, admin{raft}) })
 	group.Go(func() { n.events.Run(ctx, raft) })

@@ -39,7 +39,7 @@ const (
 func (c Config) Validate() error {
 	c = c.withDefaults()
 	for _, check := range []func() error{
-		c.checkIdentity, c.checkAddresses, c.checkPeers, c.checkSecurity, c.checkServices, c.checkLimits, c.checkBackup, c.checkGateway, c.checkBootstrap,
+		c.checkIdentity, c.checkAddresses, c.checkPeers, c.checkSecurity, c.checkACL, c.checkServices, c.checkLimits, c.checkBackup, c.checkGateway, c.checkBootstrap,
 	} {
 		if err := check(); err != nil {
 			return err

@@ -32,6 +32,7 @@ const acceptPickleUsage = "accept plain data in pickles from programs with Pyro4
 // serverFlags are the flags of a node.
 type serverFlags struct {
 	node        server.Config // what flags set directly
+	aclFile     string
 	backup      server.BackupConfig
 	httpPort    int // 0 disables the port
 	pprof       bool
@@ -115,6 +116,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` under which clients reach this node, if not --host")
 	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` under which the other nodes reach this one, if not that of --advertise")
 	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "`how long` a group member without an id of its own may be dead before it is removed; 0 keeps it.  The leader's value applies, so give all nodes the same")
+	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules that replace the cluster's each time the node starts; give all nodes the same")
 	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log: who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
 	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; nodes may share one")
 	flags.DurationVar(&f.backup.Interval, "backup-every", server.DefaultBackupInterval, "`interval` between backups")

@@ -8,15 +8,18 @@ import (
 	"log/slog"
 	"math"
 	"net/url"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	supportcmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 
@@ -35,6 +38,9 @@ func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) 
 	cfg.Logger, cfg.Support = nodeLog(cmd, f.logLevel, f.logFormat)
 	if err := f.configSecurity(&cfg); err != nil {
 		return cfg, err
+	}
+	if cfg.ACL, err = readACL(f.aclFile); err != nil {
+		return cfg, usageError(fmt.Errorf("--acl-file: %w", err), "name a file with rules")
 	}
 	if cfg.HTTP, err = f.configHTTP(cfg.Logger); err != nil {
 		return cfg, err
@@ -96,6 +102,23 @@ func (f *serverFlags) configHTTP(log *slog.Logger) (*server.HTTPConfig, error) {
 		cfg.Profiler = profiler()
 	}
 	return cfg, nil
+}
+
+// readACL returns the text of the file at path, or nothing if path is empty.
+func readACL(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	text, err := textfile.Read(f, acl.MaxBytes)
+	if err == nil && len(text) == 0 {
+		err = fmt.Errorf("%s is empty", path)
+	}
+	return string(text), err
 }
 
 // configSecurity reads the files with certificates and secrets.
@@ -162,7 +185,7 @@ var configFlags = map[string]string{
 	"Advertise": "--advertise", "RaftAdvertise": "--raft-advertise",
 	"TLS": "--tls-cert and --tls-key", "TLSOptional": "--tls optional",
 	"NodeTLS": "--node-cert, --node-key and --node-ca", "NodeTLSOptional": "--node-tls optional", "Insecure": "--insecure",
-	"AuditLog": "--audit-log", "Route": "--route", "NoRouter": "--no-router", "Autoclean": "--autoclean",
+	"ACL": "--acl-file", "AuditLog": "--audit-log", "Route": "--route", "NoRouter": "--no-router", "Autoclean": "--autoclean",
 	"Limits.MaxConnectionsPerClient": "--max-connections-per-client", "Limits.MaxRate": "--max-rate",
 }
 

@@ -34,7 +34,7 @@ var flagSections = map[string][]section{
 		{"Backups", []string{"backup-dir", "backup-every", "backup-keep", "backup-no-events"}},
 		{"Client limits", []string{"max-connections", "max-connections-per-client", "max-calls-per-client", "max-memory-per-client", "max-rate"}},
 		{"Security between nodes", []string{"node-cert", "node-key", "node-ca", "node-uri", "node-tls", "insecure"}},
-		{"Security towards clients", []string{"tls-cert", "tls-key", "tls-client-ca", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
+		{"Security towards clients", []string{"tls-cert", "tls-key", "tls-client-ca", "acl-file", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
 		{"Logging and tracing", []string{"log-level", "log-format", "audit-log", "otlp", "pprof"}},
 	},
 }

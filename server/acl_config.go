@@ -1,0 +1,75 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
+)
+
+// aclCommitTimeout bounds one attempt to commit the configured ACL.
+const aclCommitTimeout = 5 * time.Second
+
+var errACLPending = errors.New("the configured ACL is not committed yet")
+
+func (c *Config) checkACL() error {
+	if c.ACL == "" {
+		return nil
+	}
+	rules, err := acl.Parse(c.ACL)
+	if err == nil {
+		err = rules.Check()
+	}
+	if err != nil {
+		const f field = "ACL"
+		return invalid(f, textf("%s: %v", f, err), textf("see docs/rights.md for an example"))
+	}
+	return nil
+}
+
+// installACL retries until the configured ACL is the cluster's.  Until then the node is unready and
+// refuses clients, so a new cluster is never open under the default rules.
+func (n *Node) installACL(ctx context.Context) {
+	retry := backoff.New(startPoll, readyPoll)
+	for n.aclPending.Load() {
+		err := n.commitACL(ctx)
+		if err == nil {
+			n.aclPending.Store(false)
+			return
+		}
+		n.log.Debug("commit the configured ACL", "error", err)
+		if !deadline.Sleep(ctx, retry.Next()) {
+			return
+		}
+	}
+}
+
+// commitACL returns nil once this node has applied the configured ACL.
+func (n *Node) commitACL(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, aclCommitTimeout)
+	defer cancel()
+	raft := n.raft.Load()
+	view, err := raft.View(ctx)
+	if err != nil {
+		return err
+	}
+	if d, ok := view.Document(nameserver.RulesDocument); ok && d.Text == n.cfg.ACL {
+		return nil
+	}
+	r, err := raft.Apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: nameserver.RulesDocument, Settings: n.cfg.ACL, Actor: "node " + n.Addr()})
+	if err != nil {
+		return err
+	}
+	if r.Code != fsm.OK {
+		return fmt.Errorf("refused with code %d", r.Code)
+	}
+	n.log.Info("the configured ACL has replaced the cluster's")
+	_, err = raft.View(ctx) // a follower applies the entry later than the leader
+	return err
+}
