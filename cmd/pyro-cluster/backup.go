@@ -156,7 +156,7 @@ func newBackupInspect(g *globals) *cobra.Command {
 		Use:   "inspect FILE",
 		Short: "Verify a backup and show its contents",
 		Long: `inspect reads all of a backup as "pyro-cluster restore" does, and so tells whether it can be restored.  The exit code is 6 if it is damaged.
-A FILE of - is standard input.
+A FILE of - is standard input, and a directory stands for its newest scheduled backup.
 
 REVISION counts the changes since the cluster began.  The second table has the durable topics, with their first and last offsets.`,
 		Example: "  pyro-cluster backup inspect pyro.backup\n  pyro-cluster backup inspect pyro.backup -o json",
@@ -231,7 +231,7 @@ func newRestore(g *globals) *cobra.Command {
 		Use:   "restore FILE --data-dir DIR",
 		Short: "Start a new cluster from a backup",
 		Long: `restore makes DIR the data directory of the first node of a new cluster, which has all that is in the backup.  DIR must not have the data of a node.
-A FILE of - is standard input.
+A FILE of - is standard input, and a directory stands for its newest scheduled backup.
 
 Start that node with "pyro-cluster server --data-dir DIR", and the others with empty directories and its address in --join.  Do not restore the backup
 for each node: each would begin a cluster of its own.  Nodes of the old cluster cannot join; stop them.`,

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -44,12 +45,21 @@ func streamBackup(stdout io.Writer, write func(io.Writer) error) (backups.Info, 
 }
 
 // withBackupFile calls use with a regular file that has the backup at path.  A backup is verified
-// as a whole before it is read, so standard input ("-") and pipes go to a temporary file first.
+// as a whole before it is read, so standard input ("-") and pipes go to a temporary file first.  A
+// directory stands for its newest scheduled backup.
 func withBackupFile(cmd *cobra.Command, path string, use func(file string) error) error {
 	source, name := cmd.InOrStdin(), "standard input"
 	if path != "-" {
-		if info, err := os.Stat(path); err != nil || info.Mode().IsRegular() || info.IsDir() {
+		switch info, err := os.Stat(path); {
+		case err != nil || info.Mode().IsRegular():
 			return use(path)
+		case info.IsDir():
+			newest, err := backups.Newest(path)
+			if err != nil {
+				return fileError(err)
+			}
+			fmt.Fprintln(cmd.ErrOrStderr(), "the newest backup is", newest)
+			return use(newest)
 		}
 		f, err := os.Open(path)
 		if err != nil {
