@@ -25,6 +25,7 @@ func (g *globals) commands() []commandGroup {
 			newDescribe(g),
 			newContract(g),
 			newReplicate(g),
+			newSidecar(g),
 			newEvents(g),
 			newGateway(g),
 			newAgent(g),

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -109,34 +107,16 @@ func (f *serveFlags) serve(cmd *cobra.Command, nodes []string) error {
 		if err != nil {
 			return bindError(err, "--http-port")
 		}
-		defer serveProbes(ln, func() bool { return joined.Load() && ctx.Err() == nil })()
+		defer serveProbes(ln, func() error {
+			if !joined.Load() || ctx.Err() != nil {
+				return errors.New("not in the group")
+			}
+			return nil
+		})()
 	}
 	err := servant.Serve(ctx, f.opts, func(uri python.URI) {
 		joined.Store(true)
 		fmt.Fprintln(cmd.OutOrStdout(), "serving", uri)
 	})
 	return bindError(namingError(err, nodes), "--port")
-}
-
-// serveProbes answers probes until it is told to stop.
-func serveProbes(ln net.Listener, ready func() bool) (stop func()) {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if !ready() {
-			http.Error(w, "not ready: not in the group", http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
-	})
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
-	served := make(chan struct{})
-	go func() {
-		defer close(served)
-		_ = server.Serve(ln) // ends by Close; and without probes the object is served still
-	}()
-	return func() {
-		server.Close()
-		<-served
-	}
 }

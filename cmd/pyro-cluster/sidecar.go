@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/sidecar"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+type sidecarFlags struct {
+	state    []string
+	ttl      time.Duration
+	httpPort int
+}
+
+func newSidecar(g *globals) *cobra.Command {
+	var f sidecarFlags
+	cmd := &cobra.Command{
+		Use:   "sidecar NAME URI",
+		Short: "Join a group or a replicated object for an unmodified Pyro server",
+		Long: `sidecar runs beside the server at URI.  It waits until the server and the nodes answer, keeps the server in the group NAME with a lease, and
+takes it out when it is stopped.  Stop the sidecar before the server.
+
+With --state, NAME is a replicated object in primary mode, and the group is NAME.members.  The first sidecar creates the object with its server's
+state.  To change the object later, use "pyro-cluster replicate".
+
+/readyz returns 200 while the nodes reach the server and, with --state, it is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
+		Example: `  pyro-cluster sidecar greeter PYRO:greeter@10.0.0.7:7000 --http-port 8080
+  pyro-cluster sidecar bank PYRO:bank@10.0.0.7:7000 --state get_state,set_state`,
+		Args: exactly("NAME", "URI"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			uri, err := parseURI(args[1])
+			if err != nil {
+				return err
+			}
+			if err := f.check(cmd, args[0], uri); err != nil {
+				return err
+			}
+			defer asService(cmd)()
+			g.log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			return g.withClient(cmd, func(_ context.Context, c *naming.Client) error { return f.run(cmd, g, c, args[0], uri) })
+		},
+	}
+	cmd.Flags().StringSliceVar(&f.state, "state", nil, "`GET,SET`: the methods that return the state and set it, for a replicated object")
+	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "`time` after which the server is removed if the sidecar dies")
+	cmd.Flags().IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz, on the host of URI; 0 turns it off")
+	return without(cmd, "output")
+}
+
+func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) error {
+	switch {
+	case name == "" || strings.ContainsAny(name, "@ "):
+		return usageError(fmt.Errorf("NAME is %q", name), "give a name without spaces and @")
+	case uri.Protocol != python.ProtocolObject || uri.Host == "" || net.ParseIP(uri.Host).IsUnspecified():
+		return usageError(fmt.Errorf("URI is %s", uri), "give PYRO:object@host:port, with a host that the nodes can reach")
+	case cmd.Flags().Changed("state") && (len(f.state) != 2 || slices.Contains(f.state, "")):
+		return usageError(fmt.Errorf("--state is %q", strings.Join(f.state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
+	case f.httpPort < 0 || f.httpPort > 65535:
+		return usageError(fmt.Errorf("--http-port is %d", f.httpPort), "give a port from 0 to 65535")
+	}
+	return checkTTL("ttl", f.ttl)
+}
+
+func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, name string, uri python.URI) error {
+	proxy, err := g.secure.client()
+	if err != nil {
+		return err
+	}
+	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: withoutSecret(proxy), Names: c, TTL: f.ttl, Timeout: g.timeout, Logger: g.log}
+	if len(f.state) == 2 {
+		// Under the object's own name, clients would call the server directly until the object exists.
+		s.Group = name + ".members"
+		d := conductor.Definition{Get: f.state[0], Set: f.state[1], Mode: conductor.ModePrimary, Group: s.Group}
+		replicator := replicate.Program{Ask: g.withNodes, Usage: usageError}
+		s.InSync = func() error { return replicator.EnsureMember(cmd, name, d, uri) }
+	}
+	if f.httpPort != 0 {
+		ln, err := net.Listen("tcp", join(uri.Host, f.httpPort))
+		if err != nil {
+			return bindError(err, "--http-port")
+		}
+		defer serveProbes(ln, s.Ready)()
+	}
+	return s.Run(cmd.Context())
+}

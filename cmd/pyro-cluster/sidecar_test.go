@@ -1,0 +1,124 @@
+package main
+
+import (
+	"os/exec"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+)
+
+// sidecarPod is a sidecar for the stock bank of examples/replicated.
+type sidecarPod struct {
+	*command
+	port int // the server's; the next one has the probes
+}
+
+func startSidecar(t *testing.T, ns string, flags ...string) sidecarPod {
+	port := freePorts(t, 0, 1)
+	args := []string{"sidecar", "bank", "PYRO:bank@" + join("localhost", port), "--ns", ns, "--ttl=1h", "--http-port", strconv.Itoa(port + 1)}
+	return sidecarPod{start(t, append(args, flags...)...), port}
+}
+
+func (p sidecarPod) startServer() (kill func()) {
+	server := exec.Command(e2e.Python(p.t), "../../examples/replicated/bank.py", "localhost", strconv.Itoa(p.port))
+	if err := server.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+	kill = func() {
+		server.Process.Kill()
+		server.Wait()
+	}
+	p.t.Cleanup(kill)
+	return kill
+}
+
+// await waits until the answer of /readyz contains want.
+func (p sidecarPod) await(want string) {
+	p.t.Helper()
+	eventually(p.t, "/readyz", want, func() string {
+		if got := probe(p.t, p.port+1, "/readyz"); !strings.Contains(got, want) {
+			return got
+		}
+		return want
+	})
+}
+
+func TestSidecarGroup(t *testing.T) {
+	t.Parallel()
+	tier.Long(t)
+	ns := startAlone(t)
+	wantNoGroup := func(when string) {
+		if names := must(t, "ns", "list", "--ns", ns); strings.Contains(names, "bank") {
+			t.Errorf("%s: got the names\n%s", when, names)
+		}
+	}
+	p := startSidecar(t, ns)
+	p.await("503 not ready: waiting for the server")
+	wantNoGroup("before the server runs")
+	kill := p.startServer()
+	p.await("200 ok")
+	must(t, "call", "PYRONAME:bank", "balances", "--ns", ns)
+	kill()
+	p.await("503 not ready: the nodes cannot reach")
+	p.startServer()
+	p.await("200 ok")
+	if r := p.stop(); r.code != exitOK {
+		t.Errorf("stop: got %+v", r)
+	}
+	wantNoGroup("after the sidecar has stopped")
+}
+
+func TestSidecarReplicated(t *testing.T) {
+	t.Parallel()
+	tier.Long(t)
+	ns := startAlone(t)
+	deposit := func(want string) {
+		t.Helper()
+		if got := must(t, "call", "PYRONAME:bank", "deposit", "joe", "1", "--ns", ns, "--timeout=1m"); got != want {
+			t.Errorf("balance: got %s, want %s", got, want)
+		}
+	}
+	typo := startSidecar(t, ns, "--state=getstate,set_state")
+	typo.startServer()
+	typo.await(`has no method "getstate"`)
+	typo.stop()
+
+	first := startSidecar(t, ns, "--state=get_state,set_state")
+	kill := first.startServer()
+	first.await("200 ok")
+	deposit("1")
+	kill() // a restarted server is empty, and has the same URI
+	first.await("503")
+	first.startServer()
+	first.await("200 ok")
+	deposit("2")
+
+	must(t, "call", "PYRO:Pyro.Replicator@"+ns, "suspend", "bank") // as a restore does
+	first.stop()
+	second := startSidecar(t, ns, "--state=get_state,set_state")
+	second.startServer()
+	second.await("503 not ready: not in sync: suspended")
+	must(t, "replicate", "resume", "bank", "--ns", ns, "--timeout=1m")
+	second.await("200 ok")
+	deposit("3")
+}
+
+func TestSidecarUsage(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"PYRO:bank@localhost:1 PYRO:bank@localhost:2": "NAME is",
+		"bank PYRONAME:bank":                          "give PYRO:object@host:port",
+		"bank PYRO:bank@0.0.0.0:1":                    "a host that the nodes can reach",
+		"bank PYRO:bank@localhost:1 --state=get":      "--state is",
+		"bank PYRO:bank@localhost:1 --state=":         "--state is",
+		"bank PYRO:bank@localhost:1 --ttl=0":          "--ttl is",
+		"bank PYRO:bank@localhost:1 --http-port=-1":   "--http-port is",
+	} {
+		if r := cli(t, strings.Fields("sidecar "+args)...); r.code != exitUsage || !strings.Contains(r.stderr, want) {
+			t.Errorf("%s: got %+v, want a usage error with %q", args, r, want)
+		}
+	}
+}

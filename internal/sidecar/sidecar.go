@@ -1,0 +1,129 @@
+// Package sidecar keeps an unmodified Pyro server in an object group or a replicated object, and
+// tracks whether it can take calls.
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// Delays between checks.  They start short, so that a new server is ready soon.
+const firstPause, longestPause = 20 * time.Millisecond, time.Second
+
+var (
+	errStarting = errors.New("starting")
+	errStopping = errors.New("shutting down")
+)
+
+// Sidecar acts for one server.  All fields but InSync are required.
+type Sidecar struct {
+	Group   string
+	Server  python.URI
+	Proxy   core.ProxyOptions // options for connections to Server
+	Names   *naming.Client
+	TTL     time.Duration // TTL of the member's lease
+	Timeout time.Duration // limit for each check, and for leaving
+	// InSync returns why the server is not in sync with its replicated object, or nil.
+	InSync func() error
+	Logger *slog.Logger
+
+	problem atomic.Pointer[error]
+	leave   func(context.Context) error // nil until the server has joined; only Run uses it
+}
+
+// Ready returns why the server cannot take calls, or nil.  It is safe for concurrent use.
+func (s *Sidecar) Ready() error {
+	if problem := s.problem.Load(); problem != nil {
+		return *problem
+	}
+	return errStarting
+}
+
+// Run joins the group as soon as the server and the nodes answer, and leaves it when ctx ends.
+// Failures are logged, reported by [Sidecar.Ready] and retried.  The error is that of leaving.
+func (s *Sidecar) Run(ctx context.Context) error {
+	pause := backoff.New(firstPause, longestPause)
+	for ok := true; ok; ok = deadline.Sleep(ctx, pause.Next()) {
+		if err := s.check(ctx); ctx.Err() == nil {
+			s.report(err)
+		}
+	}
+	s.problem.Store(&errStopping)
+	if s.leave == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
+	defer cancel()
+	return s.leave(ctx)
+}
+
+// check joins if necessary, and returns why the server cannot take calls.
+func (s *Sidecar) check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	if s.leave == nil {
+		if err := s.join(ctx); err != nil {
+			return err
+		}
+	}
+	if s.InSync != nil {
+		if err := s.InSync(); err != nil {
+			return err
+		}
+	}
+	members, err := s.Names.Members(ctx, s.Group)
+	if err != nil {
+		return err
+	}
+	for _, m := range members {
+		switch {
+		case m.URI != s.Server.String():
+		case m.Alive:
+			return nil
+		default:
+			return fmt.Errorf("the nodes cannot reach %s: %s", m.URI, m.Reason)
+		}
+	}
+	return fmt.Errorf("%s is not a member of %s", s.Server, s.Group)
+}
+
+// join connects to the server first, because a new member counts as alive and gets calls at once.
+func (s *Sidecar) join(ctx context.Context) error {
+	server := core.NewProxy(s.Server, s.Proxy)
+	defer server.Close()
+	meta, err := server.Metadata(ctx)
+	if err != nil {
+		return fmt.Errorf("waiting for the server: %w", err)
+	}
+	s.leave, err = s.Names.Keep(ctx, s.TTL, func(ctx context.Context, lease *naming.Lease) error {
+		_, err := s.Names.Join(ctx, s.Group, s.Server, naming.JoinOptions{Lease: lease, Contract: naming.ContractOf(meta)})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("join %s: %w", s.Group, err)
+	}
+	return nil
+}
+
+// report stores the result of a check, and logs it if it has changed.
+func (s *Sidecar) report(problem error) {
+	before := s.Ready()
+	s.problem.Store(&problem)
+	switch {
+	case fmt.Sprint(before) == fmt.Sprint(problem):
+	case problem == nil:
+		s.Logger.Info("ready", "server", s.Server.String())
+	default:
+		s.Logger.Warn("not ready", "reason", problem)
+	}
+}
