@@ -24,8 +24,8 @@ const (
 // Difference is one figure of two runs.
 type Difference struct {
 	Phase   string  `json:"phase"`    // empty for what is counted over the whole run
-	Figure  string  `json:"figure"`   // "rate", "p50", "p99", "errors", "gap", "twice", "lost", "phantom"
-	A       float64 `json:"a"`        // calls a second; microseconds; a share of calls; milliseconds (gap); calls
+	Figure  string  `json:"figure"`   // "rate", "p50", "p99", "errors", "gap", "twice", "lost", "phantom", "recovery", "delivery-p50", "delivery-p99"
+	A       float64 `json:"a"`        // calls a second; microseconds; a share of calls; milliseconds (gap, recovery); calls
 	B       float64 `json:"b"`        // likewise
 	SpreadA float64 `json:"spread_a"` // of A, in the same unit; 0 where there is none
 	SpreadB float64 `json:"spread_b"`
@@ -71,7 +71,7 @@ const (
 //
 // A phase in which no call ended on one side is worse there.
 func Compare(a, b *Report) ([]Difference, error) {
-	if err := sameKind(a, b); err != nil {
+	if err := sameKind(a, b, "A", "B"); err != nil {
 		return nil, fmt.Errorf("report: compare: %w", err)
 	}
 	var found []Difference
@@ -100,7 +100,7 @@ func Compare(a, b *Report) ([]Difference, error) {
 }
 
 // sameKind reports what two runs were asked differently.
-func sameKind(a, b *Report) error {
+func sameKind(a, b *Report, nameA, nameB string) error {
 	for _, r := range []*Report{a, b} {
 		if r.Schema != Schema {
 			return fmt.Errorf("schema is %q, want %q", r.Schema, Schema)
@@ -116,8 +116,8 @@ func sameKind(a, b *Report) error {
 		{"faults", faultSpecs(a), faultSpecs(b)},
 	} {
 		if c.a != c.b {
-			return fmt.Errorf("the runs are not of the same kind: %s is %q in A, %q in B: compare runs of the same command",
-				c.what, fmt.Sprint(c.a), fmt.Sprint(c.b))
+			return fmt.Errorf("the runs are not of the same kind: %s is %q in %s, %q in %s: compare runs of the same command",
+				c.what, fmt.Sprint(c.a), nameA, fmt.Sprint(c.b), nameB)
 		}
 	}
 	return nil
@@ -307,17 +307,21 @@ func WriteComparison(w io.Writer, a, b *Report, d []Difference) error {
 	if a == nil || b == nil {
 		return errors.New("report: write a comparison: a report is missing")
 	}
+	return WriteRunsComparison(w, []*Report{a}, []*Report{b}, d)
+}
+
+// WriteRunsComparison is [WriteComparison] for the result of [CompareRuns].
+func WriteRunsComparison(w io.Writer, a, b []*Report, d []Difference) error {
 	var text strings.Builder
-	for _, side := range []struct {
-		name string
-		r    *Report
-	}{{"A  ", a}, {"B  ", b}} {
-		writeWrapped(&text, side.name, plain(fmt.Sprintf("%s, started %s, pyro-cluster %s, %s",
-			side.r.title(), side.r.Started.Format("2006-01-02 15:04:05 MST"), side.r.Environment.Version, side.r.Environment.CPU)))
+	for side, runs := range [][]*Report{a, b} {
+		for _, r := range runs {
+			writeWrapped(&text, fmt.Sprintf("%c  ", 'A'+side), plain(fmt.Sprintf("%s, started %s, pyro-cluster %s, %s",
+				r.title(), r.Started.Format("2006-01-02 15:04:05 MST"), r.Environment.Version, r.Environment.CPU)))
+		}
 	}
 	text.WriteByte('\n')
 	t := table{left: 2}
-	t.add("phase", "figure", "A", "± spread", "B", "± spread", "change", "verdict")
+	t.add("phase", "figure", "A", "spread", "B", "spread", "change", "verdict")
 	numbers := make(map[Verdict]int)
 	var reasons []string
 	notJudged := make(map[string][]string) // figures by reason
@@ -359,9 +363,9 @@ func (d Difference) format(v float64) string {
 		return formatRate(v) + "/s"
 	case "errors":
 		return formatShare(v)
-	case "gap":
+	case "gap", figureRecovery:
 		return formatMillis(v)
-	case "p50", "p99":
+	case "p50", "p99", "delivery-p50", "delivery-p99":
 		return formatMicros(v)
 	}
 	return formatNumber(v)

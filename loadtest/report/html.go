@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-//go:embed assets/page.html.tmpl assets/page.css assets/page.js assets/uPlot.iife.min.js assets/uPlot.min.css assets/LICENSE.uPlot
+//go:embed assets/*.html.tmpl assets/page.css assets/page.js assets/uPlot.iife.min.js assets/uPlot.min.css assets/LICENSE.uPlot
 var assets embed.FS
 
 // pageParts are what all pages have in common.
@@ -30,7 +30,7 @@ var loadParts = sync.OnceValue(func() pageParts {
 	script := "/*\n" + asset("LICENSE.uPlot") + "*/\n" + asset("uPlot.iife.min.js") + "\n" + asset("page.js")
 	sum := sha256.Sum256([]byte(script))
 	return pageParts{
-		template: template.Must(template.New("page").Funcs(pageFuncs).Parse(asset("page.html.tmpl"))),
+		template: template.Must(template.New("page").Funcs(pageFuncs).ParseFS(assets, "assets/*.html.tmpl")),
 		style:    template.CSS(asset("uPlot.min.css") + "\n" + asset("page.css")), //nolint:gosec // ours
 		script:   template.JS(script),                                             //nolint:gosec // ours
 		policy: "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-" +
@@ -57,25 +57,47 @@ var pageFuncs = template.FuncMap{
 	"cells":     Latency.cells,
 	"gap":       Counts.gapCell,
 	"firstGood": Phase.firstGoodCell,
+	"recovery":  Fault.recoveryCell,
+	"byRate":    Search.byRate,
+	"share":     formatShare,
 	"number":    func(n int) int { return n + 1 },
 	"join":      func(s []string) string { return strings.Join(s, ", ") },
 	"date":      func(t time.Time) string { return t.Format("2006-01-02 15:04:05 MST") },
 }
 
-// page is what the template gets.
-type page struct {
-	*Report
+// frame is the data of the top and bottom of every page.
+type frame struct {
 	Style    template.CSS
 	Script   template.JS
 	Policy   string
 	Title    string
 	Headline string
 	Verdict  string // ok, missed or plain: the class of the headline
-	Tiles    []tile
 	Facts    []fact
-	Kinds    []string // of errors, the most frequent first
-	Plots    plots
-	Sum      Phase // Total under a name
+	Plots    any // data for page.js
+}
+
+func (p pageParts) frame(title, headline, verdict string) frame {
+	return frame{Style: p.style, Script: p.script, Policy: p.policy, Title: title, Headline: headline, Verdict: verdict}
+}
+
+// write executes a template, and writes nothing if that fails.
+func (p pageParts) write(w io.Writer, name string, data any) error {
+	var b strings.Builder
+	if err := p.template.ExecuteTemplate(&b, name, data); err != nil {
+		return fmt.Errorf("report: write HTML: %w", err)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// page is the data of a run's page.
+type page struct {
+	*Report
+	frame
+	Tiles []tile
+	Kinds []string // kinds of errors, the most frequent first
+	Sum   Phase    // Total under a name
 }
 
 // tile is a key figure.
@@ -99,17 +121,9 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		return fmt.Errorf("report: write HTML: %w", err)
 	}
 	parts := loadParts()
-	p := page{
-		Report: r, Style: parts.style, Script: parts.script, Policy: parts.policy,
-		Title: r.title(), Headline: r.headline(), Verdict: r.verdict(),
-		Tiles: r.tiles(), Facts: r.facts(), Kinds: errorKinds(r.Total.Counts), Plots: plots, Sum: r.sum(),
-	}
-	var b strings.Builder
-	if err := parts.template.Execute(&b, p); err != nil {
-		return fmt.Errorf("report: write HTML: %w", err)
-	}
-	_, err = io.WriteString(w, b.String())
-	return err
+	p := page{Report: r, frame: parts.frame(r.title(), r.headline(), r.verdict()), Tiles: r.tiles(), Kinds: errorKinds(r.Total.Counts), Sum: r.sum()}
+	p.Facts, p.Plots = r.facts(), plots
+	return parts.write(w, "page.html.tmpl", p)
 }
 
 func (r *Report) title() string {
@@ -142,11 +156,11 @@ func (r *Report) tiles() []tile {
 		failed.Bad, failed.Note = true, formatShare(float64(t.Failed())/float64(t.ended()))+" of all"
 	}
 	tiles := []tile{
-		{Label: "good calls per second", Value: formatRate(t.Rate)},
-		{Label: "p50", Value: latency(t.Latency.P50)},
-		{Label: "p99", Value: latency(t.Latency.P99)},
-		{Label: "slowest", Value: latency(t.Latency.Max)},
-		{Label: "longest gap of a caller", Value: latency(t.GapMS * 1e3)},
+		{Label: "throughput", Value: formatRate(t.Rate) + "/s"},
+		{Label: "p50 latency", Value: latency(t.Latency.P50)},
+		{Label: "p99 latency", Value: latency(t.Latency.P99)},
+		{Label: "max latency", Value: latency(t.Latency.Max)},
+		{Label: "longest gap", Value: latency(t.GapMS * 1e3)},
 		failed,
 	}
 	if l := r.Ledger; l != nil {

@@ -143,6 +143,9 @@ func checkSchema(b []byte) error {
 	if err != nil || head.Schema == "" {
 		return fmt.Errorf("report: there is no schema: want %q: give a file that --json of a load test wrote", Schema)
 	}
+	if head.Schema == CapacitySchema {
+		return errors.New("report: this is the report of a capacity search, not of a run")
+	}
 	if head.Schema != Schema {
 		return fmt.Errorf("report: schema is %q, want %q: it is of another version of pyro-cluster", head.Schema, Schema)
 	}
@@ -243,7 +246,7 @@ func checkFields(v reflect.Value, path string) error {
 }
 
 func checkNumber(f float64, path string) error {
-	never := f == -1 && (strings.HasSuffix(path, ".healed_s") || strings.HasSuffix(path, ".first_good_ms"))
+	never := f == -1 && (strings.HasSuffix(path, ".healed_s") || strings.HasSuffix(path, ".first_good_ms") || strings.HasSuffix(path, ".recovery_ms"))
 	if math.IsNaN(f) || f < 0 && !never || f > maxNumber {
 		return fmt.Errorf("%s is %v, want a number from 0 to %v", path, f, maxNumber)
 	}

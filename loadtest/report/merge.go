@@ -43,9 +43,10 @@ func Merge(reports ...*Report) (*Report, error) {
 	m.ledgers()
 	m.faults()
 	m.problems()
-	if err := m.counts(); err != nil {
+	if err := errors.Join(m.counts(), m.deliveries()); err != nil {
 		return nil, fmt.Errorf("report: merge: %w", err)
 	}
+	m.sum.MeasureRecovery()
 	if err := m.judge(); err != nil {
 		return nil, fmt.Errorf("report: merge: %w", err)
 	}
@@ -154,6 +155,22 @@ func (m *merger) ledgers() {
 		return
 	}
 	m.sum.Ledger = &all
+}
+
+func (m *merger) deliveries() (err error) {
+	var sum Delivery
+	var latencies []Latency
+	for _, r := range m.reports {
+		if d := r.Delivery; d != nil {
+			latencies = append(latencies, d.Latency)
+			sum.Redelivered += d.Redelivered
+			m.sum.Delivery = &sum
+		}
+	}
+	if sum.Latency, err = sumLatencies(latencies); err != nil {
+		return fmt.Errorf("delivery: %w", err)
+	}
+	return nil
 }
 
 func (m *merger) faults() {

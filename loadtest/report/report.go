@@ -30,7 +30,8 @@ type Report struct {
 	Phases      []Phase     `json:"phases"`
 	Works       []Work      `json:"works"`
 	Faults      []Fault     `json:"faults"`
-	Ledger      *Ledger     `json:"ledger,omitempty"` // nil: the target has none
+	Ledger      *Ledger     `json:"ledger,omitempty"`   // nil: the target has none
+	Delivery    *Delivery   `json:"delivery,omitempty"` // nil unless the workload is publish
 	Baselines   []Baseline  `json:"baselines"`
 	SLO         []Check     `json:"slo"`
 	// Problems are reasons to distrust all or part of the run: the generator missed its rate, a
@@ -90,7 +91,7 @@ type Generator struct {
 	Unsent int64   `json:"unsent"`
 	Kept   bool    `json:"kept"` // the asked rate
 	Lag    Latency `json:"lag"`  // how late calls began although a caller was free
-	// CPUS is the CPU time that the generator's process used in the recorded time, and CPUFrac what
+	// CPUS is the CPU time that the generator's process used, warm-up included, and CPUFrac what
 	// part that is of all CPUs, 0 to 1.
 	CPUS    float64 `json:"cpu_s"`
 	CPUFrac float64 `json:"cpu_share"`
@@ -153,6 +154,15 @@ type Fault struct {
 	Healed   float64  `json:"healed_s"`     // when it was undone; -1: never
 	TookMS   float64  `json:"took_ms"`      // applying it
 	HealedMS float64  `json:"heal_took_ms"` // undoing it
+	// RecoveryMS is the recovery time, see [Report.MeasureRecovery].  It is 0 if the fault had no
+	// visible effect, -1 if the run ended first, and nil if it was not measured.
+	RecoveryMS *float64 `json:"recovery_ms,omitempty"`
+}
+
+// Delivery describes the events that the subscriber of a durable topic received.
+type Delivery struct {
+	Latency     Latency `json:"latency"`     // time from when a publish was due to the event's first delivery
+	Redelivered int64   `json:"redelivered"` // number of repeated deliveries, which at-least-once permits
 }
 
 // Ledger is the verdict of [ledger.Journal.Judge].

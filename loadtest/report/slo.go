@@ -35,11 +35,16 @@ type Condition struct {
 // String returns the text that the condition was parsed from.
 func (c Condition) String() string { return c.text }
 
+// Figure returns the name of what the condition limits, such as "p99".
+func (c Condition) Figure() string { return c.figure.name }
+
 // figure is something that a condition can be on.
 type figure struct {
 	name   string
 	unit   unit
-	ledger func(*Ledger) int64 // of figures that a ledger tells; the others have phase
+	ledger func(*Ledger) int64 // exactly one of ledger, run and phase is set
+	// run returns a value of the whole run in microseconds, or why it is unknown.
+	run func(*Report) (v float64, unknown string)
 	// phase returns the value for a phase, in microseconds, calls or calls a second; without ok it
 	// is not known.
 	phase func(Phase) (v float64, ok bool)
@@ -66,6 +71,21 @@ var figures = []figure{
 	{name: "twice", unit: unitCalls, ledger: func(l *Ledger) int64 { return l.Twice }},
 	{name: "lost", unit: unitCalls, ledger: func(l *Ledger) int64 { return l.Lost }},
 	{name: "phantom", unit: unitCalls, ledger: func(l *Ledger) int64 { return l.Phantom }},
+	{name: figureRecovery, unit: unitTime, run: (*Report).slowestRecovery},
+	deliveryFigure("p50", func(l Latency) float64 { return l.P50 }),
+	deliveryFigure("p99", func(l Latency) float64 { return l.P99 }),
+	deliveryFigure("max", func(l Latency) float64 { return l.Max }),
+}
+
+const figureRecovery = "recovery"
+
+func deliveryFigure(name string, quantile func(Latency) float64) figure {
+	return figure{name: "delivery-" + name, unit: unitTime, run: func(r *Report) (float64, string) {
+		if r.Delivery == nil || r.Delivery.Latency.Count == 0 {
+			return 0, "no event was delivered"
+		}
+		return quantile(r.Delivery.Latency), ""
+	}}
 }
 
 // gapMicros is exact to the nanosecond, as limits are: 1.005 ms times 1,000 would be a little less
@@ -94,7 +114,8 @@ func findFigure(name string) (*figure, error) {
 // rate (good calls a second), twice, lost, phantom (numbers of calls), each with <, <=, =, >= or >.
 // A name can be limited to the phases whose name begins with a text: "p99[before]<1ms",
 // "gap[during]<1s"; the condition then has to hold in each of these phases.  Without that it is on
-// the whole run.
+// the whole run, as the times recovery (the slowest), delivery-p50, delivery-p99 and delivery-max
+// always are.
 //
 // The error is one line that says what can be written instead.
 func ParseSLO(s string) (SLO, error) {
@@ -145,7 +166,7 @@ func parseCondition(text string) (Condition, error) {
 		if c.phase, rest, closed = strings.Cut(phase, "]"); !closed || c.phase == "" {
 			return c, errors.New("write the beginning of a phase's name in brackets, such as p99[before]<1ms")
 		}
-		if c.figure.ledger != nil {
+		if c.figure.phase == nil {
 			return c, fmt.Errorf("%s is counted over the whole run: leave out %q", name, "["+c.phase+"]")
 		}
 	}
@@ -228,6 +249,12 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 	switch {
 	case c.figure.ledger != nil:
 		return c.judgeLedger(r.Ledger)
+	case c.figure.run != nil:
+		v, unknown := c.figure.run(r)
+		if unknown != "" {
+			return unknown, false
+		}
+		return c.format(v), c.holds(v)
 	case c.all:
 		got, _, ok := c.judgePhase(r.Total)
 		return got, ok

@@ -20,6 +20,7 @@ func (r *Report) WriteText(w io.Writer) error {
 	r.textWorks(&b)
 	r.textFaults(&b)
 	r.textErrors(&b)
+	r.textDelivery(&b)
 	r.textLedger(&b)
 	r.textBaselines(&b)
 	r.textSLO(&b)
@@ -205,7 +206,7 @@ func (r *Report) textFaults(b *strings.Builder) {
 		return
 	}
 	t := table{left: 2}
-	t.add("fault", "on", "at", "took", "undone at", "took")
+	t.add("fault", "target", "at", "took", "healed at", "took", "recovery")
 	for _, f := range r.Faults {
 		row := []string{plain(f.label()), shorten(plain(strings.Join(f.Targets, ", ")), 40), formatSeconds(f.At), formatMillis(f.TookMS)}
 		if f.Healed >= 0 {
@@ -213,7 +214,7 @@ func (r *Report) textFaults(b *strings.Builder) {
 		} else {
 			row = append(row, "-", "-")
 		}
-		t.add(row...)
+		t.add(append(row, f.recoveryCell())...)
 	}
 	t.write(b, "")
 	b.WriteByte('\n')
@@ -246,6 +247,13 @@ func (r *Report) textErrors(b *strings.Builder) {
 			text += " (" + strings.Join(where, ", ") + ")"
 		}
 		writeWrapped(b, "failed     ", plain(text))
+	}
+}
+
+func (r *Report) textDelivery(b *strings.Builder) {
+	if d := r.Delivery; d != nil {
+		writeWrapped(b, "delivery   ", fmt.Sprintf("%s events; end-to-end latency p50 %s, p99 %s, max %s; %s redelivered",
+			formatInt(d.Latency.Count), formatMicros(d.Latency.P50), formatMicros(d.Latency.P99), formatMicros(d.Latency.Max), formatInt(d.Redelivered)))
 	}
 }
 
@@ -289,12 +297,15 @@ func (r *Report) textBaselines(b *strings.Builder) {
 	b.WriteString("(×: how many times that of the baseline the run's first phase had)\n\n")
 }
 
+func okOrMissed(ok bool) string {
+	if ok {
+		return "ok"
+	}
+	return "MISSED"
+}
+
 func (r *Report) textSLO(b *strings.Builder) {
 	for _, c := range r.SLO {
-		verdict := "ok"
-		if !c.OK {
-			verdict = "MISSED"
-		}
-		writeWrapped(b, fmt.Sprintf("SLO        %-6s ", verdict), plain(c.Want+": "+c.Got))
+		writeWrapped(b, fmt.Sprintf("SLO        %-6s ", okOrMissed(c.OK)), plain(c.Want+": "+c.Got))
 	}
 }

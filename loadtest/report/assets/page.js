@@ -24,7 +24,7 @@
   const clock = (v) => (v == null ? "–" : v.toFixed(2) + " s");
   // percent writes the percentile at which there are so many nines.
   function percent(nines) {
-    return +(100 * (1 - Math.pow(10, -nines))).toFixed(Math.max(0, Math.ceil(nines) - 1)) + " %";
+    return "p" + +(100 * (1 - Math.pow(10, -nines))).toFixed(Math.max(0, Math.ceil(nines) - 1));
   }
 
   function axis(more) {
@@ -91,7 +91,7 @@
     if (columns[0].length < 2) {
       const p = document.createElement("p");
       p.className = "empty";
-      p.textContent = columns[0].length ? "There is one interval only: see the table." : "Nothing was measured.";
+      p.textContent = columns[0].length ? "There is only one data point: see the table." : "Nothing was measured.";
       place.append(p);
       return;
     }
@@ -125,9 +125,9 @@
     const s = data.series, columns = [s.at], series = [];
     const add = (values, l) => { columns.push(values); series.push(l); };
     if (s.asked.some((v) => v != null)) {
-      add(s.asked, line("asked", color("c7"), rate, { dash: [6, 4], width: 1.25 }));
+      add(s.asked, line("offered", color("c7"), rate, { dash: [6, 4], width: 1.25 }));
     }
-    add(s.rate, line("good", color("c1"), rate, { fill: color("c1") + "22" }));
+    add(s.rate, line("successful", color("c1"), rate, { fill: color("c1") + "22" }));
     add(s.failed, line("failed", color("c2"), rate, { fill: color("c2") + "44" }));
     // Longer numbers than 99,999 have no room.
     const unit = (top) => (top >= 1e6 ? [1e6, "M"] : top >= 1e5 ? [1e3, "k"] : [1, ""]);
@@ -226,9 +226,44 @@
     }, columns);
   }
 
+  // capacity plots p99 and p50 against the offered rate, in one colour for each search.
+  function capacity() {
+    const rates = [...new Set(data.searches.flatMap((s) => s.trials.map((t) => t.rate)))].sort((a, b) => a - b);
+    const columns = [rates], series = [], hue = (i) => color("c" + (i + 1));
+    const median = (vs) => (vs.length ? (vs[(vs.length - 1) >> 1] + vs[vs.length >> 1]) / 2 : null);
+    data.searches.forEach((s, i) => {
+      for (const [name, dash] of [["p99", []], ["p50", [5, 4]]]) {
+        const at = (r) => s.trials.filter((t) => t.rate === r && t.latency.count).map((t) => t.latency[name + "_us"]);
+        columns.push(rates.map((r) => median(at(r).sort((a, b) => a - b))));
+        series.push(line(name + (s.faults.length ? " with faults" : " without faults"), hue(i), time, {
+          dash, spanGaps: true, points: { show: true, size: 6, fill: hue(i) },
+        }));
+      }
+    });
+    const marks = (u) => data.searches.forEach((s, i) => {
+      if (!s.rate || s.limit === "unfinished") return;
+      const ctx = u.ctx, dpr = devicePixelRatio || 1, x = u.valToPos(s.rate, "x", true), above = (i + 1) * labelRow * dpr;
+      ctx.save();
+      Object.assign(ctx, { fillStyle: hue(i), font: 12 * dpr + "px system-ui, sans-serif", textAlign: "right", textBaseline: "top" });
+      ctx.fillRect(x, u.bbox.top - above, dpr, u.bbox.height + above);
+      ctx.fillText(rate(s.rate), x - 4 * dpr, u.bbox.top - above);
+      ctx.restore();
+    });
+    draw("capacity", 400, {
+      scales: { x: { time: false, range: (u, min, max) => [0, max * 1.03] }, y: logarithmic },
+      cursor: { drag: { x: false, y: false } },
+      legend: { markers: { dash: (u, i) => (u.series[i].dash.length ? "dashed" : "solid") } },
+      padding: [labelRows * labelRow + 6, 22, 0, 0],
+      axes: [axis({ size: xHeight, space: 80, values: (u, vs) => vs.map(rate) }), axis(timeAxis())],
+      hooks: { draw: [marks] },
+      series: [{ label: "offered rate", value: (u, v) => rate(v) }, ...series],
+    }, columns);
+  }
+
   function drawAll() {
     for (const c of charts) c.chart.destroy();
     charts = [];
+    if (data.searches) return capacity();
     throughput();
     failures();
     latency();

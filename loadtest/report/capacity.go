@@ -1,0 +1,204 @@
+package report
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+)
+
+// CapacitySchema is the version of the JSON of a [Capacity].
+const CapacitySchema = "pyro-cluster/loadtest-capacity/1"
+
+// Capacity is the result of a search for the highest rate at which an SLO holds.
+type Capacity struct {
+	Schema      string      `json:"schema"`
+	Name        string      `json:"name,omitempty"`
+	Started     time.Time   `json:"started"`
+	Command     []string    `json:"command"`
+	Environment Environment `json:"environment"`
+	Target      Target      `json:"target"`
+	Load        Load        `json:"load"`     // load of the first trial; the others differ in their rate
+	Searches    []Search    `json:"searches"` // the search without faults, then the one with them
+	Problems    []string    `json:"problems"`
+	OK          bool        `json:"ok"` // every search finished, and found a rate
+}
+
+// Search is a series of trials under the same faults.
+type Search struct {
+	Faults []string `json:"faults"`
+	SLO    string   `json:"slo"`
+	Rate   float64  `json:"rate"` // highest rate at which the SLO held; 0 if there is none
+	Limit  Limit    `json:"limit"`
+	Detail string   `json:"detail"` // evidence for Limit, as a sentence
+	Trials []Trial  `json:"trials"`
+}
+
+// Limit is what kept a search from finding a higher rate.
+type Limit string
+
+// The limits of a search.
+const (
+	LimitSLO        Limit = "slo"        // the target missed the SLO at the next higher rate
+	LimitGenerator  Limit = "generator"  // the generator lacked CPU time or callers
+	LimitMaxRate    Limit = "max-rate"   // the SLO held at the highest rate allowed
+	LimitUnfinished Limit = "unfinished" // the search was aborted
+)
+
+// Trial is the summary of one run at a constant rate.
+type Trial struct {
+	Rate       float64   `json:"rate"`       // offered calls per second
+	Throughput float64   `json:"throughput"` // successful calls per second
+	Failed     int64     `json:"failed"`
+	Latency    Latency   `json:"latency"`
+	Generator  Generator `json:"generator"`
+	Missed     []string  `json:"missed"` // reasons why it is not OK
+	OK         bool      `json:"ok"`
+}
+
+// Trial summarizes a run at the given rate.
+func (r *Report) Trial(rate float64) Trial {
+	t := Trial{
+		Rate: rate, Throughput: r.Total.Rate, Failed: r.Total.Failed(), Latency: r.Total.Latency, Generator: r.Generator, Missed: []string{}, OK: r.OK,
+	}
+	t.Latency.Histogram = ""
+	for _, c := range r.SLO {
+		if !c.OK {
+			t.Missed = append(t.Missed, c.Want+": "+c.Got)
+		}
+	}
+	if !r.Generator.Kept {
+		t.Missed = append(t.Missed, "rate not sustained")
+	}
+	if !r.OK && len(t.Missed) == 0 {
+		t.Missed = append(t.Missed, r.Problems...)
+	}
+	return t
+}
+
+// String returns the result of the trial in one line.
+func (t Trial) String() string {
+	return fmt.Sprintf("p50 %s, p99 %s, %s failed: %s", formatMicros(t.Latency.P50), formatMicros(t.Latency.P99), formatInt(t.Failed), t.outcome())
+}
+
+func (t Trial) outcome() string {
+	if t.OK {
+		return "ok"
+	}
+	return "MISSED " + strings.Join(t.Missed, ", ")
+}
+
+// Title names the faults of the search: "without faults", or "with" and their list.
+func (s Search) Title() string {
+	if len(s.Faults) == 0 {
+		return "without faults"
+	}
+	return "with " + strings.Join(s.Faults, " and ")
+}
+
+func (s Search) headline() string {
+	rate := formatNumber(s.Rate) + " calls/s " + s.Title()
+	switch {
+	case s.Limit == LimitUnfinished:
+		return "search " + s.Title() + " not finished"
+	case s.Rate == 0:
+		return "no rate meets the SLO " + s.Title()
+	case s.Limit == LimitGenerator:
+		return "at least " + rate + " (limited by the generator)"
+	case s.Limit == LimitMaxRate:
+		return "at least " + rate
+	}
+	return rate
+}
+
+// byRate returns the trials in ascending order of their rates.
+func (s Search) byRate() []Trial {
+	return slices.SortedStableFunc(slices.Values(s.Trials), func(a, b Trial) int { return cmp.Compare(a.Rate, b.Rate) })
+}
+
+func (c *Capacity) headline() string {
+	var parts []string
+	for _, s := range c.Searches {
+		parts = append(parts, s.headline())
+	}
+	return strings.Join(parts, "; ")
+}
+
+// caveats name limits of the generator that a search cannot detect.
+func (c *Capacity) caveats() []string {
+	var caveats []string
+	if c.Target.Kind == "spawned" {
+		caveats = append(caveats, "The generator and the spawned target shared "+count(c.Environment.CPUs, "CPU")+".")
+	}
+	if len(c.Load.Clients) > 0 {
+		caveats = append(caveats, "Each Python client is one process, which may saturate before the target does.")
+	}
+	return caveats
+}
+
+// Write writes the JSON.
+func (c *Capacity) Write(w io.Writer) error {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	e.SetIndent("", "  ")
+	return e.Encode(c)
+}
+
+// WriteText writes a table of the trials of each search, and the result.
+func (c *Capacity) WriteText(w io.Writer) error {
+	var b strings.Builder
+	if c.Name != "" {
+		writeWrapped(&b, "name       ", plain(c.Name))
+	}
+	writeWrapped(&b, "target     ", plain(c.Target.describe()))
+	writeWrapped(&b, "trial 1    ", plain(c.Load.describe()))
+	writeWrapped(&b, "started    ", fmt.Sprintf("%s, seed %d", c.Started.Format(time.RFC3339), c.Load.Seed))
+	for _, s := range c.Searches {
+		b.WriteByte('\n')
+		writeWrapped(&b, "", plain(s.Title()+", SLO "+s.SLO))
+		t := table{}
+		t.add("SLO", "offered/s", "ok/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "failed", "generator CPU")
+		for _, v := range s.byRate() {
+			row := append([]string{okOrMissed(v.OK), formatNumber(v.Rate), formatRate(v.Throughput)}, v.Latency.cells()...)
+			t.add(append(row, formatInt(v.Failed), formatShare(v.Generator.CPUFrac))...)
+		}
+		t.write(&b, "")
+		writeWrapped(&b, "limit      ", plain(s.Detail))
+	}
+	b.WriteByte('\n')
+	for _, text := range c.caveats() {
+		writeWrapped(&b, "note       ", text)
+	}
+	for _, text := range c.Problems {
+		writeWrapped(&b, "problem    ", plain(text))
+	}
+	writeWrapped(&b, "capacity   ", plain(c.headline()))
+	_, err := io.WriteString(w, b.String())
+	return err
+}
+
+// WriteHTML writes a self-contained page that plots latency against rate.
+func (c *Capacity) WriteHTML(w io.Writer) error {
+	parts := loadParts()
+	p := struct {
+		*Capacity
+		frame
+		Caveats []string
+	}{c, parts.frame(cmp.Or(c.Name, c.Target.Kind+" "+c.Target.Name), c.headline(), "missed"), c.caveats()}
+	if c.OK {
+		p.Verdict = "ok"
+	}
+	p.Plots = map[string]any{"searches": c.Searches}
+	p.Facts = []fact{
+		{"command", shellCommand(c.Command)},
+		{"seed", fmt.Sprint(c.Load.Seed)},
+		{"target", c.Target.describe()},
+		{"first trial", c.Load.describe()},
+		{"machine", machine(c.Environment)},
+		{"versions", versions(c.Environment)},
+	}
+	return parts.write(w, "capacity", p)
+}

@@ -1,0 +1,36 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+)
+
+func TestSLOForCapacity(t *testing.T) {
+	t.Parallel()
+	slo, _ := ParseSLO("p99[before]<1ms,errors[before]=0,gap[during]<1s,recovery<2s")
+	for faults, want := range map[bool]string{
+		false: "[p99<1ms errors=0]",
+		true:  "[p99[before]<1ms errors[before]=0 gap[during]<1s recovery<2s errors<1%]",
+	} {
+		if got, err := slo.ForCapacity(faults); err != nil || fmt.Sprint(got) != want {
+			t.Errorf("faults %v: got %v, %v; want %s", faults, got, err, want)
+		}
+	}
+}
+
+func TestCapacityHeadline(t *testing.T) {
+	t.Parallel()
+	c := &Capacity{Searches: []Search{
+		{Rate: 48000, Limit: LimitGenerator, Trials: []Trial{{Rate: 48000, OK: true}}},
+		{Rate: 31000, Limit: LimitSLO, Faults: []string{"kill:node1@5s"}},
+	}}
+	const want = "at least 48,000 calls/s without faults (limited by the generator); 31,000 calls/s with kill:node1@5s"
+	for _, write := range []func(io.Writer) error{c.WriteText, c.WriteHTML} {
+		var b strings.Builder
+		if err := write(&b); err != nil || !strings.Contains(b.String(), want) {
+			t.Errorf("got %.1000s, %v; want %q in it", b.String(), err, want)
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package report
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+)
+
+// CompareRuns compares two sets of runs of the same load.  With one run on each side it is [Compare].
+//
+// Otherwise each run contributes one value for each figure of each phase, and for the slowest
+// recovery and the delivery latency.  A [Difference] has each side's median, and as its spread the
+// range.  B differs if Student's t-test says so at the 1 % level, and the medians are over 2 % apart.
+// The test uses logarithms, because the noise of a latency grows with its size.  For twice, lost and
+// phantom the worst run of each side counts, without tolerance.
+func CompareRuns(a, b []*Report) ([]Difference, error) {
+	switch {
+	case len(a) == 0 || len(b) == 0:
+		return nil, errors.New("report: compare: each side needs a run")
+	case len(a) == 1 && len(b) == 1:
+		return Compare(a[0], b[0])
+	}
+	var order []metric
+	values := map[metric]*[2][]float64{} // by side
+	for side, runs := range [][]*Report{a, b} {
+		for i, r := range runs {
+			name := fmt.Sprintf("run %d of %c", i+1, 'A'+side)
+			if err := sameKind(a[0], r, "run 1 of A", name); err != nil {
+				return nil, fmt.Errorf("report: compare: %w", err)
+			}
+			if slices.ContainsFunc(runs[:i], func(o *Report) bool { return r.Run != "" && o.Run == r.Run }) {
+				return nil, fmt.Errorf("report: compare: %s is given twice, which would hide the spread", name)
+			}
+			r.eachMetric(func(m metric, v float64) {
+				if values[m] == nil {
+					order, values[m] = append(order, m), new([2][]float64)
+				}
+				values[m][side] = append(values[m][side], v)
+			})
+		}
+	}
+	var found []Difference
+	for _, m := range order {
+		found = append(found, m.compare(values[m][0], values[m][1]))
+	}
+	return append(found, compareLedgers(worstLedger(a), worstLedger(b))...), nil
+}
+
+// metric identifies a value across runs.
+type metric struct {
+	phase      string
+	occurrence int // distinguishes phases with the same name
+	figure     string
+	resolution float64 // largest difference that never counts, in the figure's unit
+}
+
+func (r *Report) eachMetric(visit func(metric, float64)) {
+	seen := map[string]int{}
+	for _, p := range r.Phases {
+		seen[p.Name]++
+		of := func(figure string, resolution float64) metric {
+			return metric{p.Name, seen[p.Name], figure, resolution}
+		}
+		visit(of("rate", 0.1), p.Rate)
+		if p.Good > 0 {
+			visit(of("p50", 1), p.Latency.P50)
+			visit(of("p99", 1), p.Latency.P99)
+		}
+		if p.ended() > 0 {
+			visit(of("errors", 1e-5), float64(p.Failed())/float64(p.ended()))
+			visit(of("gap", gapMillis), p.GapMS)
+		}
+	}
+	if len(r.Faults) > 0 && r.Faults[0].RecoveryMS != nil {
+		us, unknown := r.slowestRecovery()
+		if unknown != "" {
+			us = r.Total.To * 1e6 // longer than any recovery within the run
+		}
+		visit(metric{figure: figureRecovery, resolution: gapMillis}, us/1e3)
+	}
+	if d := r.Delivery; d != nil && d.Latency.Count > 0 {
+		visit(metric{figure: "delivery-p50", resolution: 1}, d.Latency.P50)
+		visit(metric{figure: "delivery-p99", resolution: 1}, d.Latency.P99)
+	}
+}
+
+func (m metric) compare(a, b []float64) Difference {
+	slices.Sort(a)
+	slices.Sort(b)
+	d := Difference{
+		Phase: m.phase, Figure: m.figure, Verdict: Same,
+		A: quantile(a, 0.5), SpreadA: quantile(a, 1) - quantile(a, 0),
+		B: quantile(b, 0.5), SpreadB: quantile(b, 1) - quantile(b, 0),
+	}
+	switch {
+	case len(a) == 0 || len(b) == 0:
+		d.Verdict = OnlyOne
+	case len(a)+len(b) == 2:
+		d.Verdict, d.Reason = NotKnown, "only one run of each side has a value"
+	case math.Abs(d.A-d.B) > max(minChange*d.A, m.resolution) && m.significant(a, b):
+		d.Verdict = verdict(d.A, d.B, m.figure == "rate")
+	}
+	return d
+}
+
+// criticalT has the two-sided 1 % critical values of Student's t for 1, 2, … degrees of freedom.
+// The last one is conservative for more.
+var criticalT = []float64{63.66, 9.925, 5.841, 4.604, 4.032, 3.707, 3.499, 3.355, 3.250, 3.169, 3.106, 3.055, 3.012, 2.977, 2.947}
+
+// significant is a two-sample t-test.  It pools the variances, so one side may have a single run.
+func (m metric) significant(a, b []float64) bool {
+	meanA, squaresA := m.logMoments(a)
+	meanB, squaresB := m.logMoments(b)
+	freedom := len(a) + len(b) - 2
+	standardError := math.Sqrt((squaresA + squaresB) / float64(freedom) * (1/float64(len(a)) + 1/float64(len(b))))
+	return math.Abs(meanA-meanB) > criticalT[min(freedom, len(criticalT))-1]*standardError
+}
+
+// logMoments returns the mean of the logarithms, and the sum of their squared deviations.  Adding
+// the resolution keeps the logarithm of zero finite.
+func (m metric) logMoments(values []float64) (mean, squares float64) {
+	for _, v := range values {
+		mean += math.Log(v+m.resolution) / float64(len(values))
+	}
+	for _, v := range values {
+		deviation := math.Log(v+m.resolution) - mean
+		squares += deviation * deviation
+	}
+	return mean, squares
+}
+
+// worstLedger has the highest counts of any run.  It is nil if a run has no ledger.
+func worstLedger(runs []*Report) *Ledger {
+	worst := &Ledger{Complete: true}
+	for _, r := range runs {
+		l := r.Ledger
+		if l == nil {
+			return nil
+		}
+		worst.Twice, worst.Lost, worst.Phantom = max(worst.Twice, l.Twice), max(worst.Lost, l.Lost), max(worst.Phantom, l.Phantom)
+		worst.Complete = worst.Complete && l.Complete
+	}
+	return worst
+}

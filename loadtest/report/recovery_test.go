@@ -1,0 +1,44 @@
+package report
+
+import "testing"
+
+func TestRecovery(t *testing.T) {
+	t.Parallel()
+	// One character for each 250 ms: normal (.), slow (s), errors (e), no reply (0), or a reply that
+	// took 2 s (L).  The faults are injected at 1 s and 4 s.
+	for timeline, want := range map[string][2]float64{
+		"....................": {0, 0},
+		"....00ss............": {1000, 0},
+		"....e...........ee..": {250, 500},
+		"....s..s............": {1000, 0}, // a relapse
+		"....s......s........": {250, 0},  // unrelated noise
+		"...........L........": {2000, 0},
+		"....ssssssssss..s...": {2500, 250},
+		"....sssssssssssss...": {3250, 250},
+		"................0000": {0, -1},
+		"eeeeeeeeeeeeeeeeeeee": {0, 0},
+	} {
+		r := &Report{Schema: Schema, Load: Load{DurationS: 5}, Total: Phase{To: 5}, Phases: []Phase{{To: 5}}, Faults: []Fault{{At: 1}, {At: 4}}}
+		for i, c := range timeline {
+			r.Intervals = append(r.Intervals, Interval{From: float64(i) / 4, To: float64(i+1) / 4, Counts: map[rune]Counts{
+				'.': {Good: 100},
+				's': {Good: 100, Latency: Latency{P99: 50e3}},
+				'e': {Good: 99, Errors: map[string]int64{"failed": 1}},
+				'L': {Good: 100, GapMS: 2000},
+			}[c]})
+		}
+		r.MeasureRecovery()
+		if got := [2]float64{*r.Faults[0].RecoveryMS, *r.Faults[1].RecoveryMS}; got != want {
+			t.Errorf("%s: got %v ms, want %v", timeline, got, want)
+		}
+		written(t, r) // accepts -1
+		slo, _ := ParseSLO("recovery<=1s")
+		if got := slo.Judge(r)[0]; got.OK != (want[0] <= 1000 && want[1] >= 0) {
+			t.Errorf("%s: got %+v", timeline, got)
+		}
+		r.Faults[0].At = 0
+		if r.MeasureRecovery(); r.Faults[0].RecoveryMS != nil || slo.Judge(r)[0].OK {
+			t.Errorf("%s: recovery is measured without a call before the fault", timeline)
+		}
+	}
+}
