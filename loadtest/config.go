@@ -8,6 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/arguments"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
@@ -24,12 +25,14 @@ type Config struct {
 	spawn  *Spawn // nil: the target is ref
 	ref    python.Reference
 	method string // of --call
-	args   []any
+	args   *arguments.List
 	works  []Work
 	steps  []traffic.Step
 	faults []fault.Spec
 	exec   commands // that break what runs elsewhere
 	slo    report.SLO
+
+	proxied bool // use the fault-injecting proxy even without network faults
 }
 
 // object returns options for the connections to objects.
@@ -68,7 +71,7 @@ func (c *Config) linkFaults() bool {
 			return true
 		}
 	}
-	return false
+	return c.proxied
 }
 
 // The words for targets of faults, and the beginnings of names.

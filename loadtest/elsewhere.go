@@ -94,13 +94,18 @@ func one(target string) bool {
 func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, error) {
 	var found []process
 	if !slices.Contains([]string{targetLeader, targetFollower, targetNodes}, s.Target) {
-		members, err := e.members(ctx)
+		list := e.servers
+		if s.Kind.OnLink() {
+			list = e.members // the generator connects only to these
+		}
+		members, err := list(ctx)
 		if err != nil {
 			return nil, err
 		}
+		primary, hasPrimary := primaryOf(members)
 		anyone := s.Target == targetReplica || s.Target == targetReplicas || s.Target == targetAll
 		for _, m := range members {
-			if anyone && m.Alive || s.Target == m.ID {
+			if anyone && m.Alive || s.Target == m.ID || s.Target == targetPrimary && hasPrimary && m.ID == primary {
 				found = append(found, process{m.ID, processServer, m.URI.Host, m.URI.Port})
 			}
 		}
@@ -114,7 +119,7 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 	}
 	names := e.intact(found)
 	switch {
-	case len(found) == 0 && fault.IsWord(s.Target):
+	case len(found) == 0 && (fault.IsWord(s.Target) || s.Target == targetPrimary):
 		return nil, fmt.Errorf("there is no %s", s.Target)
 	case len(found) == 0 && s.Kind.OnLink():
 		return nil, fmt.Errorf(`there is no object server %s: "pyro-cluster ns members" has the names`, s.Target)

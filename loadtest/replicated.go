@@ -43,16 +43,25 @@ func ServeCounter(ctx context.Context, opts CounterOptions, ready func(python.UR
 	}})
 }
 
+// ServeCounterAs is [ServeCounter] for an external deployment: it serves a replica under any name
+// and with any options, for a run with [Settings].Replicated.
+func ServeCounterAs(ctx context.Context, name string, opts replica.Options) error {
+	return new(counter.Counter).Serve(ctx, name, opts)
+}
+
 // checkReplicated refuses what the counter cannot do, and works that only the counter can do.
 func (c *Config) checkReplicated() error {
 	if c.Spawn != "" && c.spawn == nil {
 		return nil // an error of its own
 	}
 	var errs []error
+	if c.Replicated && (c.Spawn != "" || c.Call != "") {
+		errs = append(errs, errors.New("--replicated describes TARGET, so it excludes --call and --spawn: to start a counter, give --spawn replicated=3"))
+	}
 	for _, w := range c.works {
 		switch {
 		case !c.replicated() && w.Kind == workRead:
-			errs = append(errs, errors.New("--work read needs a replicated counter: give --spawn replicated=3 or replicated-python=3"))
+			errs = append(errs, errors.New("--work read needs a replicated counter: give --spawn replicated=3 or replicated-python=3, or a TARGET with --replicated"))
 		case c.replicated() && (w.Kind == workEcho || w.Kind == workOneway):
 			errs = append(errs, fmt.Errorf("--work %s: a replicated counter has add and read", w))
 		}
@@ -101,12 +110,17 @@ func (w *world) replicate(ctx context.Context) error {
 
 // askReplicator calls a method of any node that returns the status of an object.
 func (w *world) askReplicator(ctx context.Context, method string, args ...any) (*conductor.Status, error) {
-	nodes, err := onNodes(conductor.ObjectID, w.nodes.Addresses())
+	return callReplicator(ctx, w.nodes.Addresses(), core.ProxyOptions{}, method, args...)
+}
+
+func callReplicator(ctx context.Context, addresses []string, proxy core.ProxyOptions, method string, args ...any) (*conductor.Status, error) {
+	nodes, err := onNodes(conductor.ObjectID, addresses)
 	if err != nil {
 		return nil, err
 	}
 	replicator := failover.New(conductor.ObjectID, nodes, failover.Options{
 		Contracts: map[string]expose.Contract{"replicate": expose.Idempotent, "status": expose.ReadOnly}, CallTimeout: startTimeout, AttemptTimeout: startTimeout,
+		Proxy: proxy,
 	})
 	defer replicator.Close()
 	var text string
@@ -115,6 +129,47 @@ func (w *world) askReplicator(ctx context.Context, method string, args ...any) (
 	}
 	status := new(conductor.Status)
 	return status, json.Unmarshal([]byte(text), status)
+}
+
+// servers returns the processes that serve an external target.  They are the members of its group,
+// except for an object that the nodes replicate: its name resolves to the nodes themselves.
+func (t *target) servers(ctx context.Context) ([]failover.Member, error) {
+	members, err := t.members(ctx)
+	c := t.cfg
+	if err != nil || c.ref.Protocol != "PYRONAME" || !c.Replicated && c.Call == "" {
+		return members, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	status, err := callReplicator(ctx, c.NS, c.Nodes, "status", c.ref.Object)
+	switch {
+	case errors.Is(err, python.NamingError), err != nil && !c.Replicated: // --call also works with a name server that has no replicator
+		return members, nil
+	case err != nil:
+		return nil, fmt.Errorf("get the replicas of %s: %w", c.ref.Object, err)
+	}
+	members = nil
+	for _, m := range status.Members {
+		uri, err := python.ParseURI(m.URI)
+		if err != nil {
+			return nil, err
+		}
+		_, address := uri.Address()
+		members = append(members, failover.Member{ID: address, URI: uri, Alive: m.InStep, Standby: status.Mode == conductor.ModePrimary && !m.Primary})
+	}
+	return members, nil
+}
+
+// primaryOf returns the only member that is not a standby.
+func primaryOf(members []failover.Member) (id string, ok bool) {
+	active := 0
+	for _, m := range members {
+		if m.Alive && !m.Standby {
+			id = m.ID
+			active++
+		}
+	}
+	return id, active == 1
 }
 
 // poll calls try until it succeeds, for up to startTimeout.  It returns the last error that is not

@@ -25,7 +25,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		Environment: environment(ctx, c),
 		Target:      report.Target{Kind: r.target.kind, Name: r.target.name, Proxied: c.linkFaults()},
 		Load:        r.load(),
-		Generator:   generator(m),
+		Generator:   generator(m, c.Warmup),
 		Total:       phase(m.record.Total),
 		Faults:      r.faults,
 		Problems:    []string{},
@@ -44,6 +44,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		counts := m.record.Works[w.String()]
 		rep.Works = append(rep.Works, report.Work{Name: w.String(), Rate: rate(counts.Good, length), Counts: countsOf(counts)})
 	}
+	rep.MeasureRecovery()
 	r.doubts(m)
 	return rep
 }
@@ -67,14 +68,14 @@ func (r *run) doubts(m *measurement) {
 		r.problem(true, "%d answers of the counter lacked a call that had been answered before they were asked for", n)
 	}
 	if last := m.record.Phases[len(m.record.Phases)-1]; last.Good == 0 {
-		r.problem(true, "no call was good in the last %v", (last.To - last.From).Round(10*time.Millisecond))
+		r.overload("no call was good in the last %v", (last.To - last.From).Round(10*time.Millisecond))
 	}
 	if s := m.summary; !s.Kept() {
 		why := "ask for less, or give more --callers"
 		if len(total.Errors) > 0 {
 			why = "calls failed, and callers waited for them"
 		}
-		r.problem(true, "the asked rate was not kept: %d of %d calls had begun when the load ended, and %d never did: %s", s.Begun, s.Due, s.Unsent, why)
+		r.overload("the asked rate was not kept: %d of %d calls had begun when the load ended, and %d never did: %s", s.Begun, s.Due, s.Unsent, why)
 	}
 }
 
@@ -104,11 +105,11 @@ func (r *run) load() report.Load {
 	return l
 }
 
-func generator(m *measurement) report.Generator {
+func generator(m *measurement, warmup time.Duration) report.Generator {
 	s := m.summary
 	g := report.Generator{Due: s.Due, Begun: s.Begun, Unsent: s.Unsent, Kept: s.Kept(), Lag: report.LatencyOf(s.Lag, false), CPUS: m.cpu.Seconds()}
 	if length := m.record.Total.To - m.record.Total.From; length > 0 {
-		g.CPUFrac = m.cpu.Seconds() / length.Seconds() / float64(runtime.GOMAXPROCS(0))
+		g.CPUFrac = m.cpu.Seconds() / (warmup + length).Seconds() / float64(runtime.GOMAXPROCS(0))
 	}
 	return g
 }

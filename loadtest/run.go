@@ -8,10 +8,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/topic"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
@@ -40,26 +43,37 @@ type run struct {
 	started time.Time
 	journal *ledger.Journal // nil: the servers keep no ledger files
 	counter *counter.Client // nil unless the target is a replicated counter, which has its own journal
+	events  *events.Client  // nil unless the workload is publish
+	topic   *topic.Topic
 	phases  *phases
 	control *control // nil: nobody steers the run
 
-	mu       sync.Mutex // protects what follows, and orders calls of progress
-	faults   []report.Fault
-	failures map[string]bool // the kinds of errors so far
-	problems []string
-	fatal    bool // a problem that fails the run whatever its SLO
+	mu         sync.Mutex // protects what follows, and orders calls of progress
+	faults     []report.Fault
+	failures   map[string]bool // the kinds of errors so far
+	problems   []string
+	fatal      bool // a problem that fails the run whatever its SLO
+	overloaded bool // like fatal, but a lower rate may pass
 }
 
 // Run executes a load test.  The report is nil if the run could not start.  If ctx ends early, or a
 // fault cannot be injected or undone, the report says why the run was cut short: such a run proves
 // nothing.
-func Run(ctx context.Context, cfg *Config, progress Progress) (_ *report.Report, err error) {
-	r := &run{cfg: cfg, progress: progress, started: time.Now(), id: rand.Uint64(), failures: map[string]bool{}}
+func Run(ctx context.Context, cfg *Config, progress Progress) (*report.Report, error) {
+	return newRun(cfg, progress).execute(ctx)
+}
+
+func newRun(cfg *Config, progress Progress) *run {
+	return &run{cfg: cfg, progress: progress, started: time.Now(), id: rand.Uint64(), failures: map[string]bool{}}
+}
+
+func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
+	cfg := r.cfg
 	defer func() {
 		if err != nil && ctx.Err() != nil { // what was cut off has nothing more to say
 			err = fmt.Errorf("stopped before calls could be recorded: %w", context.Cause(ctx))
 		}
-		err = errors.Join(err, r.close())
+		err = errors.Join(err, r.removeTopic(ctx), r.close())
 	}()
 	if err := cfg.checkPython(ctx); err != nil {
 		return nil, err
@@ -119,6 +133,13 @@ func (r *run) problem(fatal bool, format string, args ...any) {
 	r.fatal = r.fatal || fatal
 }
 
+// overload notes a problem that fails the run, and that too high a rate can cause.
+func (r *run) overload(format string, args ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.problems, r.overloaded = append(r.problems, fmt.Sprintf(format, args...)), true
+}
+
 // start starts the target, or connects to it.
 func (r *run) start(ctx context.Context) error {
 	c := r.cfg
@@ -137,8 +158,11 @@ func (r *run) start(ctx context.Context) error {
 	if c.spawn != nil {
 		r.target.kind, r.target.name = kindSpawned, c.Spawn
 	}
+	if c.publishes() {
+		return r.createTopic(ctx, nodes)
+	}
 	if r.client, err = r.startClients(ctx, nodes); err == nil && c.replicated() {
-		r.counter = counter.NewClient(r.client, c.Callers)
+		r.counter = counter.NewClient(r.client, r.id, c.Callers)
 	}
 	return err
 }
@@ -148,6 +172,7 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 	t := r.target
 	on := endpoints{
 		object: r.client, counter: r.counter, python: len(r.pythons) > 0, failed: r.onFailure, names: t.names, run: r.id, method: r.cfg.method, args: r.cfg.args,
+		topic: r.topic,
 	}
 	members, err := t.members(ctx)
 	if err != nil {
@@ -164,6 +189,9 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 	on.uri = members[0].URI
 	for _, w := range r.cfg.works {
 		if err := w.kind().make(w, on)(ctx, ledger.ID{}); err != nil {
+			if e, ok := errors.AsType[*python.Exception](err); ok && e.Is(python.AttributeError) && w.Kind != workCall {
+				err = fmt.Errorf("%w: use --replicated if and only if the target is the replicated counter, and --call for your own object", err)
+			}
 			return on, nil, fmt.Errorf("a first %s: %w", w, err)
 		}
 	}
@@ -176,7 +204,7 @@ func (r *run) checkLedger(ctx context.Context, members []failover.Member) error 
 		return nil
 	}
 	why := r.cfg.unledgered()
-	if why == "" && r.world == nil {
+	if why == "" && r.world == nil && r.topic == nil {
 		if err := r.target.hasLedger(ctx, members); err != nil {
 			why = err.Error()
 		}
@@ -341,7 +369,10 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 	r.removeNames(ctx)
 	if r.journal != nil || r.counter != nil {
 		r.stage("reading the ledgers")
-		rep.Ledger = r.judgeLedger(ctx)
+		rep.Ledger = r.judgeLedger(ctx, rep)
+	}
+	if err := r.removeTopic(ctx); err != nil {
+		r.problem(false, "%v", err)
 	}
 	if r.world != nil {
 		if err := r.world.stopNodes(); err != nil {
@@ -350,17 +381,26 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 	}
 	rep.SLO = r.cfg.slo.Judge(rep)
 	rep.Problems = append(rep.Problems, r.problems...)
-	rep.OK = !r.fatal
+	rep.OK = !r.fatal && !r.overloaded
 	for _, c := range rep.SLO {
 		rep.OK = rep.OK && c.OK
 	}
 }
 
-func (r *run) judgeLedger(ctx context.Context) *report.Ledger {
+// judgeLedger returns the ledger's verdict.  For a topic it also sets rep.Delivery.
+func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledger {
 	ledgers := r.target.ledgers
+	if r.topic != nil {
+		received, delivery := r.topic.Drain(context.WithoutCancel(ctx))
+		rep.Delivery = delivery
+		verdict, err := r.journal.Judge(received)
+		if err != nil { // whatever the SLO, since the delivery latency omits the missing events
+			r.problem(true, "delivery is incomplete: %v", err)
+		}
+		return &report.Ledger{Verdict: verdict, Complete: err == nil}
+	}
 	if r.counter != nil {
-		defer r.stopServers()
-		return r.ledger(r.counter.Judge(context.WithoutCancel(ctx)))
+		return r.judgeCounter(context.WithoutCancel(ctx))
 	}
 	if r.world != nil {
 		// What the servers still run, oneway calls for instance, is in the ledgers when they have
@@ -372,6 +412,16 @@ func (r *run) judgeLedger(ctx context.Context) *report.Ledger {
 	_, _ = r.target.members(ctx) // those that joined meanwhile have a ledger, too; without an answer those that are known have to do
 	verdict, err := r.journal.Judge(ledgers(context.WithoutCancel(ctx))...)
 	return r.ledger(verdict, err)
+}
+
+func (r *run) judgeCounter(ctx context.Context) *report.Ledger {
+	verdict := r.ledger(r.counter.Judge(ctx))
+	if r.world != nil {
+		r.stopServers()
+	} else if err := r.counter.Forget(ctx); err != nil {
+		r.problem(false, "this run's ledger could not be removed from the counter's state: %v", err)
+	}
+	return verdict
 }
 
 func (r *run) stopServers() {
@@ -408,6 +458,9 @@ func (r *run) close() error {
 	}
 	for _, p := range r.pythons {
 		p.Close()
+	}
+	if r.events != nil {
+		r.events.Close()
 	}
 	if r.target != nil {
 		r.target.close()

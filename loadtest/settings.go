@@ -1,6 +1,7 @@
 package loadtest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -15,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/arguments"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
@@ -26,6 +28,7 @@ type Settings struct {
 	Target       string        `yaml:"target"`
 	Call         string        `yaml:"call"`
 	Spawn        string        `yaml:"spawn"`
+	Replicated   bool          `yaml:"replicated"`
 	NS           []string      `yaml:"ns"`
 	Work         string        `yaml:"work"`
 	Client       []string      `yaml:"client"`
@@ -128,8 +131,8 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 // Call into the value that is sent.  The error joins ([errors.Join]) all problems, one line each.
 func (s Settings) Config(value func(string) any) (*Config, error) {
 	c := &Config{Settings: s}
-	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSecurity(), c.parseLoad(), c.parseFaults(), c.parseJudgement(),
-		c.checkReplicated(), c.checkClients())
+	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSecurity(), c.parseLoad(), c.parseFaults(), c.parseChecks(),
+		c.checkReplicated(), c.checkClients(), c.checkPublish())
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +189,7 @@ func (c *Config) parseTarget(value func(string) any) error {
 		}
 	}
 	switch {
-	case given == 0:
+	case given == 0 && !strings.Contains(c.Work, workPublish): // even if its size is invalid
 		return errors.New("there is no target: name an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3")
 	case given > 1:
 		return errors.New("TARGET, --call and --spawn exclude each other: give one of them")
@@ -198,18 +201,18 @@ func (c *Config) parseTarget(value func(string) any) error {
 		}
 		return err
 	}
-	address := c.Target
+	var err error
+	address := cmp.Or(c.Target, eventService)
 	if c.Call != "" {
-		words := strings.Fields(c.Call)
+		words := arguments.Split(c.Call)
 		if len(words) < 2 {
 			return fmt.Errorf("--call %q: write OBJECT METHOD [ARG...], such as 'PYRONAME:bank deposit 1 2'", c.Call)
 		}
 		address, c.method = words[0], words[1]
-		for _, w := range words[2:] {
-			c.args = append(c.args, value(w))
+		if c.args, err = arguments.Parse(words[2:], c.Seed, value); err != nil {
+			return fmt.Errorf("--call has %w", err)
 		}
 	}
-	var err error
 	if c.ref, err = python.ParseReference(address); err != nil {
 		return fmt.Errorf("target %q is no URI: give one such as PYRONAME:bank or PYRO:bank@host:port", address)
 	}
@@ -300,7 +303,7 @@ func (c *Config) canApplySpawned() error {
 	return errors.Join(errs...)
 }
 
-func (c *Config) parseJudgement() error {
+func (c *Config) parseChecks() error {
 	var errs []error
 	if c.SLO != "" {
 		var err error
@@ -312,13 +315,21 @@ func (c *Config) parseJudgement() error {
 			}
 		}
 	}
+	for _, condition := range c.slo {
+		switch name := condition.Figure(); {
+		case name == "recovery" && len(c.Fault) == 0:
+			errs = append(errs, fmt.Errorf("--slo has %s, which needs a --fault", condition))
+		case strings.HasPrefix(name, "delivery-") && !c.publishes():
+			errs = append(errs, fmt.Errorf("--slo has %s, which needs --work publish", condition))
+		}
+	}
 	for i, b := range c.Baseline {
 		if !slices.Contains(baselineNames, b) || slices.Contains(c.Baseline[:i], b) {
 			errs = append(errs, fmt.Errorf("--baseline has %q: give %s, each once", b, strings.Join(baselineNames, ", ")))
 			continue
 		}
 		for _, w := range c.works {
-			if w.Kind == workRead || b == baselinePyro5 && !w.kind().ledger || w.kind().names {
+			if w.Kind == workRead || w.Kind == workPublish || b == baselinePyro5 && !w.kind().ledger || w.kind().names {
 				errs = append(errs, fmt.Errorf("--baseline %s cannot do the work %s: leave one of them out", b, w.Kind))
 			}
 		}
@@ -329,7 +340,7 @@ func (c *Config) parseJudgement() error {
 // unledgered tells why there is no ledger for the works, if that is known before anything starts.
 func (c *Config) unledgered() string {
 	for _, w := range c.works {
-		if !w.kind().ledger && w.Kind != workRead {
+		if !w.kind().ledger && w.Kind != workRead && w.Kind != workPublish {
 			return fmt.Sprintf("%s leaves no trace in a ledger; the works of the servants do (%s)", w.Kind, strings.Join(ledgerWorks(), ", "))
 		}
 	}

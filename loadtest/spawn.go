@@ -122,5 +122,5 @@ func (k *spawnKeys) spawn() (Spawn, error) {
 	return s, nil
 }
 
-// replicated reports whether the target is a counter that the run starts.
-func (c *Config) replicated() bool { return c.spawn != nil && c.spawn.Mode != "" }
+// replicated reports whether the target is a replicated counter.
+func (c *Config) replicated() bool { return c.Replicated || c.spawn != nil && c.spawn.Mode != "" }

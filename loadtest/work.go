@@ -19,8 +19,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/arguments"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/topic"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
@@ -29,14 +31,14 @@ import (
 
 // Work is one workload in a mix: a kind of call.
 type Work struct {
-	Kind   string // add, read, echo, oneway, lookup, register, call
-	Size   int    // payload size for echo, in bytes
+	Kind   string // add, read, echo, oneway, publish, lookup, register, call
+	Size   int    // payload size for echo and publish, in bytes
 	Weight int
 }
 
 // String returns the text that ParseWorks reads, without a weight.
 func (w Work) String() string {
-	if w.Kind != workEcho {
+	if w.Kind != workEcho && w.Kind != workPublish {
 		return w.Kind
 	}
 	for unit, suffix := range sizeUnits() {
@@ -59,6 +61,7 @@ const (
 	workRead     = "read"
 	workEcho     = "echo"
 	workOneway   = "oneway"
+	workPublish  = "publish"
 	workLookup   = "lookup"
 	workRegister = "register"
 	workCall     = "call"
@@ -78,6 +81,7 @@ var workKinds = []workKind{
 	{name: workRead, make: makeRead},
 	{name: workEcho, ledger: true, make: makeEcho},
 	{name: workOneway, ledger: true, oneway: true, make: makeOneway},
+	{name: workPublish, make: makePublish},
 	{name: workLookup, names: true, make: makeLookup},
 	{name: workRegister, names: true, make: makeRegister},
 	{name: workCall, make: makeCall},
@@ -130,13 +134,23 @@ func parseWork(text string) (Work, error) {
 		return w, errors.New(why)
 	}
 	if kind == workCall || !slices.ContainsFunc(workKinds, func(k workKind) bool { return k.name == kind }) {
-		return w, errors.New("works are add, echo:SIZE, oneway, read, lookup, register; --call calls a method of any object")
+		return w, errors.New("works are add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register; --call calls a method of any object")
 	}
 	var err error
 	if hasWeight {
 		if w.Weight, err = strconv.Atoi(weight); err != nil || w.Weight < 1 || w.Weight > 1_000_000 {
 			return w, errors.New("a weight is a number from 1 to 1000000")
 		}
+	}
+	if kind == workPublish {
+		w.Size = defaultEventBytes
+		if hasSize {
+			w.Size, err = parseSize(size)
+		}
+		if err != nil || w.Size < topic.MinBytes || w.Size > topic.MaxBytes {
+			return w, fmt.Errorf("the size of an event is %dB to %dKiB", topic.MinBytes, topic.MaxBytes>>10)
+		}
+		return w, nil
 	}
 	if hasSize != (kind == workEcho) {
 		return w, errors.New("echo has a size, and only echo: echo:1KiB")
@@ -156,7 +170,7 @@ func parseSize(text string) (int, error) {
 }
 
 func (c *Config) parseWorks() ([]Work, error) {
-	if c.method != "" {
+	if c.Call != "" {
 		if c.Work != Defaults().Work {
 			return nil, errors.New("--work and --call exclude each other: give one of them")
 		}
@@ -175,7 +189,8 @@ type endpoints struct {
 	uri     python.URI                   // of an object, to register
 	run     uint64
 	method  string // of --call
-	args    []any
+	args    *arguments.List
+	topic   *topic.Topic // nil unless the workload is publish
 }
 
 // errWrongAnswer is the answer of a servant that does not do what it should.
@@ -235,7 +250,9 @@ func makeRegister(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 func namePrefix(run uint64) string { return fmt.Sprintf("loadtest.%016x.", run) }
 
 func makeCall(_ Work, on endpoints) func(context.Context, ledger.ID) error {
-	return func(ctx context.Context, _ ledger.ID) error { return on.object.Call(ctx, on.method, nil, on.args...) }
+	return func(ctx context.Context, _ ledger.ID) error {
+		return on.object.Call(ctx, on.method, nil, on.args.Next()...)
+	}
 }
 
 // traffic makes the work for the generator: every call carries its id, and ends as one of a few
@@ -243,7 +260,7 @@ func makeCall(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 func (w Work) traffic(on endpoints) traffic.Work {
 	kind := w.kind()
 	call := kind.make(w, on)
-	return traffic.Work{Name: w.String(), Weight: w.Weight, Call: func(ctx context.Context, id ledger.ID) traffic.Result {
+	return traffic.Work{Name: w.String(), Weight: w.Weight, NeedsDue: w.Kind == workPublish, Call: func(ctx context.Context, id ledger.ID) traffic.Result {
 		if kind.ledger && on.counter == nil {
 			if ctx = core.WithCorrelationID(ctx, id); on.python {
 				ctx = pyclient.WithCorrelationID(ctx, id)
@@ -253,6 +270,9 @@ func (w Work) traffic(on endpoints) traffic.Work {
 		r := traffic.Result{Fate: fate(err), Error: errorKind(err)}
 		if err == nil && kind.oneway {
 			r.Fate = ledger.Sent
+		}
+		if err != nil && r.Fate == ledger.Acked && w.Kind == workPublish {
+			r.Fate = ledger.Unknown // an exception from a node does not acknowledge the event
 		}
 		if err != nil && on.failed != nil && ctx.Err() == nil {
 			on.failed(r.Error, err)

@@ -45,6 +45,8 @@ type Work struct {
 	// enforce its own timeout: a call that never ends blocks its caller, and Run, for as long as
 	// ctx lasts.
 	Call func(ctx context.Context, id ledger.ID) Result
+	// NeedsDue makes [Due] available to Call, at the cost of two allocations for each call.
+	NeedsDue bool
 }
 
 const maxWeight = 1_000_000

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -26,6 +27,7 @@ type Caller interface {
 // callers may use it at the same time.
 type Client struct {
 	object  Caller
+	prefix  string // start of this run's caller names, so that runs can share a counter
 	journal *ledger.Journal
 	next    []uint32 // by caller: the number of its next increment
 
@@ -33,16 +35,16 @@ type Client struct {
 	seen int64      // the highest total of any answer
 }
 
-// NewClient returns a client for the callers 0 to callers-1.
-func NewClient(object Caller, callers int) *Client {
-	return &Client{object: object, journal: ledger.NewJournal(0, callers), next: make([]uint32, callers)}
+// NewClient returns a client for the callers 0 to callers-1 of a run.
+func NewClient(object Caller, run uint64, callers int) *Client {
+	return &Client{object: object, prefix: fmt.Sprintf("%x/", run), journal: ledger.NewJournal(0, callers), next: make([]uint32, callers)}
 }
 
 // Increment adds one.
 func (c *Client) Increment(ctx context.Context, caller uint32) error {
 	call := c.next[caller]
 	c.next[caller]++
-	err := c.total(ctx, 1, "increment", strconv.FormatUint(uint64(caller), 10), int64(call))
+	err := c.total(ctx, 1, "increment", c.prefix+strconv.FormatUint(uint64(caller), 10), int64(call))
 	// The method never raises.  So an exception comes from the nodes, and acknowledges nothing.
 	fate := ledger.Unknown
 	switch {
@@ -84,6 +86,11 @@ func (c *Client) Judge(ctx context.Context) (ledger.Verdict, error) {
 	return c.journal.Judge(c.ledger(ctx))
 }
 
+// Forget removes this run's calls from the ledger, so that the state does not grow with each run.
+func (c *Client) Forget(ctx context.Context) error {
+	return c.object.Call(ctx, "forget", nil, c.prefix)
+}
+
 // ledger yields each call as often as the state has it.
 func (c *Client) ledger(ctx context.Context) iter.Seq2[ledger.ID, error] {
 	return func(yield func(ledger.ID, error) bool) {
@@ -93,7 +100,11 @@ func (c *Client) ledger(ctx context.Context) iter.Seq2[ledger.ID, error] {
 			return
 		}
 		for name, r := range ranges {
-			caller, err := strconv.ParseUint(name, 10, 32)
+			number, ours := strings.CutPrefix(name, c.prefix)
+			if !ours {
+				continue
+			}
+			caller, err := strconv.ParseUint(number, 10, 32)
 			if err != nil || len(r)%2 != 0 {
 				yield(ledger.ID{}, fmt.Errorf("counter: caller %q has %d bounds: want a number, and pairs", name, len(r)))
 				return

@@ -11,6 +11,7 @@
 //	increment(caller, call)  adds one, and returns the total
 //	read()                   the total; read-only
 //	ledger()                 for each caller a list: start, end, start, end, …; read-only
+//	forget(prefix)           removes the callers with that prefix from the ledger
 package counter
 
 import (
@@ -18,6 +19,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/replica"
@@ -57,6 +59,11 @@ func (c *Counter) Ledger() map[string][]uint32 {
 		ranges[caller] = slices.Clone(r)
 	}
 	return ranges
+}
+
+// Forget removes the ranges of the callers whose names begin with prefix.
+func (c *Counter) Forget(prefix string) {
+	maps.DeleteFunc(c.Ranges, func(caller string, _ []uint32) bool { return strings.HasPrefix(caller, prefix) })
 }
 
 // Snapshot implements [replica.Object].

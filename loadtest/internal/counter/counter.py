@@ -33,6 +33,9 @@ class Counter:
     def ledger(self) -> dict[str, list[int]]:
         return {caller: list(ranges) for caller, ranges in self.ranges.items()}
 
+    def forget(self, prefix: str) -> None:
+        self.ranges = {caller: ranges for caller, ranges in self.ranges.items() if not caller.startswith(prefix)}
+
 
 @Pyro5.api.expose
 class StockCounter(Counter):

@@ -35,6 +35,9 @@ func inGo(*testing.T) Caller {
 			result = c.Read()
 		case "ledger":
 			result = c.Ledger()
+		case "forget":
+			c.Forget(args[0].(string))
+			return nil
 		case GetState:
 			result, err = c.Snapshot()
 		case SetState:
@@ -117,7 +120,7 @@ func TestVerdict(t *testing.T) {
 					}
 				}
 				return object.Call(ctx, method, out, args...)
-			}), 2)
+			}), 1, 2)
 			stale := 0
 			for i := range uint32(10) {
 				for _, err := range []error{c.Increment(t.Context(), i%2), c.Read(t.Context())} {
@@ -131,6 +134,28 @@ func TestVerdict(t *testing.T) {
 				t.Errorf("%s, %s: got %+v, %v, %d stale answers; want %+v, %d", language, test.name, got, err, stale, test.want, test.stale)
 			}
 		}
+	}
+}
+
+func TestRunsShareACounter(t *testing.T) {
+	t.Parallel()
+	for _, object := range []Caller{inGo(t), inPython(t)} {
+		ctx, a, b := t.Context(), NewClient(object, 0x1, 1), NewClient(object, 0x11, 1)
+		check := func(c *Client, ran int64) {
+			t.Helper()
+			if v, err := c.Judge(ctx); err != nil || v.Ran != ran || v.Twice+v.Strangers != 0 {
+				t.Errorf("got %+v, %v; want %d calls that ran once", v, err, ran)
+			}
+		}
+		if err := errors.Join(a.Increment(ctx, 0), b.Increment(ctx, 0), b.Increment(ctx, 0)); err != nil {
+			t.Fatal(err)
+		}
+		check(a, 1)
+		if err := a.Forget(ctx); err != nil {
+			t.Fatal(err)
+		}
+		check(a, 0)
+		check(b, 2)
 	}
 }
 

@@ -1,0 +1,116 @@
+// Package arguments expands the placeholders in the arguments of "loadtest run --call":
+//
+//	{{counter}}    0, 1, 2, …: the number of the call
+//	{{random:N}}   a uniformly distributed integer from 0 to N-1
+//	{{line:FILE}}  the next line of FILE that is not blank; after the last one, the first
+package arguments
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+)
+
+const maxFileBytes = 256 << 20
+
+var (
+	placeholderPattern = regexp.MustCompile(`\{\{[^{}]*\}\}`)
+	wordPattern        = regexp.MustCompile(`(?:` + placeholderPattern.String() + `|[^\s\pZ])+`)
+)
+
+// Split splits text at white space outside of placeholders.
+func Split(text string) []string { return wordPattern.FindAllString(text, -1) }
+
+// List generates the arguments of successive calls.  It is safe for concurrent use.
+type List struct {
+	constants []any // nil in the place of each template
+	templates []template
+	value     func(string) any
+	seed      uint64
+	calls     atomic.Uint64
+}
+
+// template is an argument with placeholders.
+type template struct {
+	index        int
+	literals     []string // text around the placeholders: one element more
+	placeholders []placeholder
+}
+
+type placeholder func(call uint64, rng *rand.Rand) string
+
+// Parse parses arguments, and reads the files that they name.  value converts an expanded argument
+// into the value that is sent.  The same seed gives the same sequence.
+func Parse(words []string, seed uint64, value func(string) any) (*List, error) {
+	l := &List{constants: make([]any, len(words)), value: value, seed: seed}
+	for i, word := range words {
+		t := template{index: i, literals: placeholderPattern.Split(word, -1)}
+		for _, text := range placeholderPattern.FindAllString(word, -1) {
+			p, err := parsePlaceholder(strings.Trim(text, "{} "))
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", text, err)
+			}
+			t.placeholders = append(t.placeholders, p)
+		}
+		switch {
+		case slices.ContainsFunc(t.literals, func(s string) bool { return strings.Contains(s, "{{") }):
+			return nil, fmt.Errorf("%s: the placeholder is not closed: add }}", word)
+		case len(t.placeholders) == 0:
+			l.constants[i] = value(word)
+		default:
+			l.templates = append(l.templates, t)
+		}
+	}
+	return l, nil
+}
+
+func parsePlaceholder(text string) (placeholder, error) {
+	name, option, _ := strings.Cut(text, ":")
+	switch option = strings.TrimSpace(option); {
+	case text == "counter":
+		return func(call uint64, _ *rand.Rand) string { return strconv.FormatUint(call, 10) }, nil
+	case name == "random":
+		n, err := parse.Uint(option)
+		if err != nil || n == 0 {
+			return nil, errors.New("give the number of distinct values, such as {{random:1000}}")
+		}
+		return func(_ uint64, rng *rand.Rand) string { return strconv.FormatUint(rng.Uint64N(n), 10) }, nil
+	case name == "line" && option != "":
+		b, err := textfile.ReadFile(option, maxFileBytes)
+		if err != nil {
+			return nil, err
+		}
+		lines := slices.DeleteFunc(strings.Split(string(b), "\n"), func(line string) bool { return textfile.Trim(line) == "" })
+		if len(lines) == 0 {
+			return nil, errors.New("the file is empty")
+		}
+		return func(call uint64, _ *rand.Rand) string { return lines[call%uint64(len(lines))] }, nil
+	}
+	return nil, errors.New("unknown placeholder: use {{counter}}, {{random:N}} or {{line:FILE}}")
+}
+
+// Next returns the arguments of the next call.  The caller must not modify them.
+func (l *List) Next() []any {
+	if len(l.templates) == 0 {
+		return l.constants
+	}
+	call := l.calls.Add(1) - 1
+	rng := rand.New(rand.NewPCG(l.seed, call)) // one for each call, so that callers share no lock
+	args := slices.Clone(l.constants)
+	for _, t := range l.templates {
+		text := t.literals[0]
+		for i, p := range t.placeholders {
+			text += p(call, rng) + t.literals[i+1]
+		}
+		args[t.index] = l.value(text)
+	}
+	return args
+}

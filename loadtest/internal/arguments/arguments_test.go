@@ -1,0 +1,74 @@
+package arguments
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func parseText(text string, seed uint64) (*List, error) {
+	return Parse(Split(text), seed, func(s string) any { return s })
+}
+
+func calls(t *testing.T, text string, seed uint64, n int) (all string) {
+	t.Helper()
+	l, err := parseText(text, seed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range n {
+		all += fmt.Sprint(l.Next())
+	}
+	return all
+}
+
+func TestExpansion(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "my keys.txt")
+	if err := os.WriteFile(file, []byte("\ufeffa b\r\n\r\n#c\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		`{"a":{}}`:                   `[{"a":{}}][{"a":{}}][{"a":{}}]`,
+		`{"a":{{counter}}} x`:        `[{"a":0} x][{"a":1} x][{"a":2} x]`,
+		"k{{ counter }}{{random:1}}": "[k00][k10][k20]",
+		"{{line:" + file + "}}":      "[a b][#c][a b]",
+	} {
+		if got := calls(t, text, 1, 3); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestRandom(t *testing.T) {
+	t.Parallel()
+	const text = "{{random:2}} {{random:2}}"
+	got := calls(t, text, 1, 1000)
+	if got != calls(t, text, 1, 1000) || got == calls(t, text, 2, 1000) {
+		t.Error("the seed does not determine the sequence")
+	}
+	for _, pair := range []string{"0 0", "0 1", "1 0", "1 1"} {
+		if n := strings.Count(got, pair); n < 200 || n > 300 {
+			t.Errorf("got %s %d times, want about 250", pair, n)
+		}
+	}
+}
+
+// A placeholder is expanded or refused, and never sent as it is.
+func TestNoPlaceholderRemains(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(1, 1))
+	pieces := []string{"{{", "}}", "{", "}", " ", "counter", "random:", "0", "7", "{{counter}}"}
+	for range 2000 {
+		text := ""
+		for range rng.IntN(7) {
+			text += pieces[rng.IntN(len(pieces))]
+		}
+		if l, err := parseText(text, 1); err == nil && strings.Contains(fmt.Sprint(l.Next()), "{{") {
+			t.Errorf("%q: got %q", text, l.Next())
+		}
+	}
+}
