@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"syscall"
@@ -25,12 +23,12 @@ import (
 
 func newLoadtest(g *globals) *cobra.Command {
 	return newGroup("loadtest", "Run load tests with fault injection",
-		`loadtest makes calls of an object or a group at a given load, injects faults on a schedule, and reports what callers saw: throughput, latency, the
-longest gap, failed calls, and whether any call ran twice or was lost.
+		`loadtest generates load on an object, a group or a durable topic, and injects faults on a schedule. It reports throughput, latency, errors,
+recovery time, and whether any call ran twice or was lost. "loadtest capacity" finds the highest rate that meets an SLO.
 
-"loadtest run" with --spawn starts a cluster and object servers of its own, so that one command gives a result on a bare machine.
+With --spawn it starts its own cluster and object servers, so it needs no deployment.
 See docs/loadtest.md.`,
-		newLoadtestRun(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestCounter(g), newLoadtestPeer())
+		newLoadtestRun(g), newLoadtestCapacity(g), newLoadtestServe(g), newLoadtestCompare(g), newLoadtestMerge(), newLoadtestRawTCP(), newLoadtestCounter(g), newLoadtestPeer())
 }
 
 // runFlags are the flags of a run.
@@ -47,98 +45,105 @@ func newLoadtestRun(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run [TARGET]",
 		Short: "Generate load and report the results",
-		Long: `run calls TARGET, a servant of "loadtest serve" (PYRONAME:loadtest, PYRO:loadtest@host:port), or with --call any method of any object, or with
---spawn servers that it starts itself. First it checks that a call works; then it makes the load, and at last it prints a report.
+		Long: `run generates load and prints a report. It calls TARGET, a test server of "loadtest serve" (PYRONAME:loadtest, PYRO:loadtest@host:port);
+or any method of any object with --call; or servers that it starts with --spawn. --timeout applies to each call, retries included.
 
---timeout applies to each call, retries included.
+Load: without --rate it is a closed loop, in which each of --callers makes one call after another. With --rate it is an open loop: latency
+counts from when a call was due, which avoids coordinated omission.
 
-Load: without --rate a closed loop, in which each of --callers makes its next call when the last one has ended. With --rate an open loop: calls are
-due at fixed times, and their latency counts from then, so that a stall is seen by every call that was due in it.
+Workloads: add, echo:SIZE, oneway, and the name server's lookup and register; or a weighted mix: add=3,echo:1KiB=1.
+publish[:SIZE] needs no TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
 
-Workloads: add (two numbers), echo:SIZE (a text), oneway, lookup and register (of the name server); a mix with weights: add=3,echo:1KiB=1.
+Arguments of --call may contain {{counter}} (0, 1, 2, ...), {{random:N}} (0 to N-1) and {{line:FILE}} (the file's lines in turn).
 
-Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers under "replicate", and replicated=3 one in Go.  Further keys:
-mode=primary or active, state=SIZE, and library=pyro_cluster for servers with pc.serve.  The counter's workloads are add and read.
-
-Clients: the calls are made in Go, or with --client python-threads,python-asyncio through the Python package.
+Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers, and replicated=3 one in Go. Further keys are
+mode=primary or active, state=SIZE, and library=pyro_cluster for pc.serve. In your own deployment, start "loadtest serve --replicated MODE"
+and give --replicated here. The counter's workloads are add and read.
 
 Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
-  kill, stop       a process, with SIGKILL or SIGTERM; with +DURATION it is started again
-  restart          SIGTERM, and started again at once
+  kill, stop       SIGKILL or SIGTERM; with +DURATION the process is restarted
+  restart          SIGTERM, and an immediate restart
   pause            SIGSTOP for DURATION
-  slow             each message waits for delay
-  half-open        what is sent on the open connections vanishes for DURATION
-  partition        nothing comes through for DURATION
-  reset, cut       connections are reset; a message is cut off in its midst
-  random           kill or pause, for up to DURATION, one at a time; its target may be "any".  Only with --spawn
-Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, or one by name: replica2, python1, node3; of a target that runs elsewhere
-the id of a member or node.
+  slow             delays each message by delay
+  half-open        drops data on existing connections for DURATION
+  partition        drops all traffic for DURATION
+  reset, cut       resets connections; cut does so in mid-message
+  random           kill or pause for up to DURATION, one at a time; its target may be "any". Needs --spawn
+Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, a spawned process (replica2, python1, node3), or the id
+of your member or node.
 
-Of a target that runs elsewhere the connections to this generator can be broken as they are, TLS or not.  Its processes are broken by your commands:
---fault-exec 'ssh {host} systemctl kill -s {signal} pyro' is run by the shell, with {host}, {port}, {name} and {kind} (node or server) of the target,
-{signal} (KILL, TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume).  An action can have a command of its own, and those without
-a signal need one: 'start=ssh {host} systemctl start pyro'.
-What a fault stopped or paused is started or resumed when it is over, and when the run ends early.  --dry-run shows the commands.
+In your own deployment, network faults affect only the generator's connections, and process faults run your shell commands:
+--fault-exec 'ssh {host} systemctl kill -s {signal} pyro'. Placeholders are {host}, {port}, {name}, {kind} (node or server), {signal} (KILL,
+TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume). Actions without a signal need their own command:
+'start=ssh {host} systemctl start pyro'. A fault with a duration is healed even if the run ends early. --dry-run prints the commands.
 
-SLO: p50 p90 p99 p99.9 p99.99 max gap errors rate twice lost phantom, each with < <= = >= >, of the whole run or of phases: p99[before]<1ms.
-The exit code is 1 if one does not hold.
+SLO: p50 p90 p99 p99.9 p99.99 max gap errors rate, for the whole run or for phases (p99[before]<1ms); and twice lost phantom recovery
+delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails.
 
-With --control localhost:9094 the run can be steered by calls of PYRO:loadtest.control@localhost:9094: phase NAME begins a phase and answers with what came
-of the one before, stop ends the load.  Whoever reaches the address may do that.
+--control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
+the results of the previous one, and stop() ends the load.
 
-A scenario file has the names of the flags as keys (fault and baseline are lists); flags that are given count more.`,
+A scenario file has the flags' names as keys; fault and baseline are lists. Flags override it.`,
 		Example: `  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
   pyro-cluster loadtest run PYRONAME:loadtest --rate 1000:10s,5000:10s --work add=3,echo:1KiB --html report.html
   pyro-cluster loadtest run --call 'PYRONAME:bank balance irmen' --callers 16 --contract read-only --slo 'p99<5ms,errors<0.01%'
   pyro-cluster loadtest run --scenario loadtest/scenarios/failover.yaml --json after.json
   pyro-cluster loadtest run PYRONAME:loadtest --fault kill:leader@3s+2s --dry-run \
       --fault-exec 'ssh {host} systemctl kill -s {signal} pyro-{kind}' --fault-exec 'start=ssh {host} systemctl start pyro-{kind}'`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 1 {
-				return usageError(fmt.Errorf("got %s, want at most TARGET", count(len(args), "argument")), seeHelp(cmd))
-			}
-			return nil
-		},
+		Args: optionalTarget,
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(g, cmd, args) },
 	}
 	f.add(cmd.Flags())
 	return cmd
 }
 
+func optionalTarget(cmd *cobra.Command, args []string) error {
+	if len(args) > 1 {
+		return usageError(fmt.Errorf("got %s, want at most TARGET", count(len(args), "argument")), seeHelp(cmd))
+	}
+	return nil
+}
+
 func (f *runFlags) add(flags *pflag.FlagSet) {
+	f.addShared(flags)
+	flags.StringVar(&f.Rate, "rate", "", "open loop: `calls per second`, or steps such as 1000:10s,5000:10s")
+	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of the measurement, unless --rate has steps")
+	flags.StringSliceVar(&f.Baseline, "baseline", nil, "first measure these baselines under the same load: `rawtcp,pyro5`")
+	flags.StringVar(&f.Control, "control", "", "serve the control object, which starts phases and stops the run, on `host:port`")
+	flags.StringVar(&f.csv, "csv", "", "write the intervals to this `file`")
+}
+
+// addShared adds the flags that run and capacity have in common.
+func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.scenario, "scenario", "", "YAML `file` with settings")
-	flags.StringVar(&f.Name, "name", "", "of the run, for the report")
-	flags.StringVar(&f.Call, "call", "", "call this, `'OBJECT METHOD [ARG...]'`, instead of a servant's works")
+	flags.StringVar(&f.Name, "name", "", "name of the run in the report")
+	flags.StringVar(&f.Call, "call", "", "call `'OBJECT METHOD [ARG...]'` instead of a test server; ARG may contain {{counter}}, {{random:N}}, {{line:FILE}}")
 	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as text")
 	flags.StringVar(&f.Spawn, "spawn", "", "start the target: `nodes=3,replicas=3,python=1` (object servers in Go, and stock Pyro5 ones), or a counter: replicated=3, replicated-python=3")
-	flags.StringVar(&f.Work, "work", f.Work, "`what` is called: add, echo:SIZE, oneway, read, lookup, register, or a mix")
+	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")
+	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "`libraries` that make the calls, in turn: go, python-threads, python-asyncio (default: go)")
-	flags.IntVar(&f.Callers, "callers", f.Callers, "how many calls can be under way at once")
-	flags.IntVar(&f.Connections, "connections", 0, "how many connections to each server at most; 0: as many as are needed")
-	flags.StringVar(&f.Rate, "rate", "", "open loop: `calls per second`, or steps such as 1000:10s,5000:10s")
-	flags.DurationVar(&f.Duration, "duration", f.Duration, "how long calls are recorded, unless --rate has steps")
-	flags.DurationVar(&f.Warmup, "warmup", f.Warmup, "how long the load lasts before that")
-	flags.DurationVar(&f.Silence, "silence-timeout", 0, "how long a server of a group may answer nothing until calls leave it (default 1s)")
-	flags.DurationVar(&f.Drain, "drain", f.Drain, "how long an open loop goes on at its end with calls that had to wait")
+	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum calls in flight")
+	flags.IntVar(&f.Connections, "connections", 0, "maximum connections to each server; 0: no limit")
+	flags.DurationVar(&f.Warmup, "warmup", f.Warmup, "length of the warm-up, which is not measured")
+	flags.DurationVar(&f.Silence, "silence-timeout", 0, "keepalive timeout, after which calls fail over (default 1s; 2s for publish)")
+	flags.DurationVar(&f.Drain, "drain", f.Drain, "time limit for sending the backlog at the end of an open loop")
 	flags.DurationVar(&f.Interval, "interval", 0, "length of the intervals in the report (default: about 240 in all)")
-	flags.Uint64Var(&f.Seed, "seed", 0, "chooses which of several targets is broken, and which work comes when (default: by chance)")
-	flags.BoolVar(&f.ViaRouter, "via-router", false, "call the nodes, which pass the calls on, as they do for stock clients")
-	flags.Var(&enum{&f.Pick, failover.PickerNames()}, "pick", "which member of a group gets a call")
-	flags.BoolVar(&f.NoHedging, "no-hedging", false, "send slow calls of read-only methods to one member only")
-	flags.Var(&enum{&f.Contract, loadtest.Contracts()}, "contract", "of the called methods: what may be sent again when its outcome is unknown")
-	flags.Var(&enum{&f.Serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "how arguments travel (default: msgpack, or serpent with servers that lack it)")
-	flags.StringArrayVar(&f.Fault, "fault", nil, "`fault` to apply, such as kill:replica@10s; may be repeated")
+	flags.Uint64Var(&f.Seed, "seed", 0, "random seed for fault targets, the workload mix and {{random:N}} (default: random)")
+	flags.BoolVar(&f.ViaRouter, "via-router", false, "call through the nodes' router, as stock clients do")
+	flags.Var(&enum{&f.Pick, failover.PickerNames()}, "pick", "load-balancing policy")
+	flags.BoolVar(&f.NoHedging, "no-hedging", false, "do not hedge slow calls of read-only methods")
+	flags.Var(&enum{&f.Contract, loadtest.Contracts()}, "contract", "contract of the methods, which decides whether a call with an unknown outcome is retried")
+	flags.Var(&enum{&f.Serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "wire format (default: msgpack, or serpent with servers that lack it)")
+	flags.StringArrayVar(&f.Fault, "fault", nil, "`fault` to inject, such as kill:replica@5s+2s; may be repeated")
 	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that breaks processes elsewhere, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
-	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "how long a command of --fault-exec may take")
-	flags.BoolVar(&f.dryRun, "dry-run", false, "show what the faults would do to a target that runs elsewhere, and end")
-	flags.DurationVar(&f.Settle, "settle", f.Settle, "how long a fault that is over still counts as under way in the report")
-	flags.StringVar(&f.SLO, "slo", "", "`conditions` that decide the exit code: p99<5ms,errors<0.01%,twice=0,lost=0")
-	flags.StringSliceVar(&f.Baseline, "baseline", nil, "measure these under the same load before: `rawtcp,pyro5`")
+	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout of each --fault-exec command")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
+	flags.DurationVar(&f.Settle, "settle", f.Settle, "time after a fault's end that still belongs to its phase")
+	flags.StringVar(&f.SLO, "slo", "", "`conditions` that must hold: p99<5ms,errors<0.01%,twice=0,lost=0")
 	flags.StringVar(&f.Python, "python", f.Python, "`program` for Python servers and clients; it needs Pyro5, and for some pyro_cluster")
 	flags.StringVar(&f.Logs, "logs", "", "keep the output of the processes that --spawn starts in this `directory`")
-	flags.StringVar(&f.Control, "control", "", "let phases be begun and the run be ended from outside, by calls to `host:port`")
 	flags.StringVar(&f.json, "json", "", "write the report to this `file`")
-	flags.StringVar(&f.csv, "csv", "", "write the intervals to this `file`")
 	flags.StringVar(&f.html, "html", "", "write a page with plots to this `file`")
 }
 
@@ -297,8 +302,14 @@ func override(s, from *loadtest.Settings, name string) {
 	}
 }
 
+// loadtestResult is the report of a run or of a capacity search.
+type loadtestResult interface {
+	Write(io.Writer) error
+	WriteText(io.Writer) error
+}
+
 // printReport writes the report for people, or as JSON.
-func (g *globals) printReport(w io.Writer, rep *report.Report) error {
+func (g *globals) printReport(w io.Writer, rep loadtestResult) error {
 	if g.output == "json" {
 		return rep.Write(w)
 	}
@@ -339,104 +350,6 @@ func loadtestError(err error, cfg *loadtest.Config) error {
 	return err
 }
 
-// outputs are the report files.  They are checked before the run, and written atomically.
-type outputs []output
-
-type output struct {
-	flag  string
-	path  string // with symbolic links followed
-	mode  fs.FileMode
-	write func(*report.Report, io.Writer) error
-}
-
-// newFileMode is the mode of a newly created file.
-const newFileMode = 0o644
-
-func (f *runFlags) outputs() (outputs, error) {
-	var out outputs
-	var errs []error
-	for _, o := range []output{
-		{flag: "--json", path: f.json, write: (*report.Report).Write},
-		{flag: "--csv", path: f.csv, write: (*report.Report).WriteCSV},
-		{flag: "--html", path: f.html, write: (*report.Report).WriteHTML},
-	} {
-		if o.path == "" {
-			continue
-		}
-		if err := o.check(); err != nil {
-			errs = append(errs, &failure{exitFailed, fmt.Errorf("%s: %w", o.flag, err), "name a file that can be written"})
-			continue
-		}
-		for _, other := range out {
-			if other.path == o.path {
-				errs = append(errs, usageError(fmt.Errorf("%s and %s name the same file", other.flag, o.flag), "give each a file of its own"))
-			}
-		}
-		out = append(out, o)
-	}
-	return out, errors.Join(errs...)
-}
-
-// check finds out whether the file can be written, and leaves nothing behind.
-func (o *output) check() error {
-	path, err := filepath.Abs(o.path)
-	if err != nil {
-		return err
-	}
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real
-	}
-	o.path, o.mode = path, newFileMode
-	info, err := os.Stat(path)
-	switch {
-	case err == nil && !info.Mode().IsRegular():
-		return fmt.Errorf("%s is no regular file", path)
-	case err == nil:
-		o.mode = info.Mode().Perm()
-		f, err := os.OpenFile(path, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		f.Close()
-	}
-	f, err := o.temporary()
-	if err != nil {
-		return err
-	}
-	f.Close()
-	return os.Remove(f.Name())
-}
-
-// temporary makes a file that can become the output by renaming.
-func (o *output) temporary() (*os.File, error) {
-	f, err := os.CreateTemp(filepath.Dir(o.path), "."+filepath.Base(o.path)+".*")
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, &fs.PathError{Op: "create", Path: o.path, Err: e.Err} // the temporary name says nothing
-	}
-	return f, err
-}
-
-func (out outputs) save(rep *report.Report) error {
-	for _, o := range out {
-		if err := o.save(rep); err != nil {
-			return fmt.Errorf("write %s: %w", o.path, err)
-		}
-	}
-	return nil
-}
-
-func (o *output) save(rep *report.Report) error {
-	f, err := o.temporary()
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // gone already if all went well
-	if err := errors.Join(o.write(rep, f), f.Chmod(o.mode), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), o.path)
-}
-
 func newLoadtestRawTCP() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rawtcp", Short: "Serve the raw TCP baseline; loadtest run starts it", Hidden: true, Args: exactly(),
@@ -451,50 +364,6 @@ func newLoadtestRawTCP() *cobra.Command {
 		},
 	}
 	return cmd
-}
-
-func newLoadtestCompare(g *globals) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "compare A.json B.json",
-		Short: "Show the significant differences between two runs",
-		Long: `compare sets run B against run A, phase by phase, and exits with 1 if B is worse in anything. The spread of a figure is that of its intervals within the
-phase; figures that differ by less are the same.`,
-		Example: `  pyro-cluster loadtest run --scenario nightly.yaml --json today.json && pyro-cluster loadtest compare yesterday.json today.json`,
-		Args:    exactly("A.json", "B.json"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			reports, err := readReports(args)
-			if err := refusal(err); err != nil {
-				return err
-			}
-			return g.compare(cmd.OutOrStdout(), reports[0], reports[1])
-		},
-	}
-	return without(cmd, append(securityFlags, "ns", "timeout")...)
-}
-
-func (g *globals) compare(w io.Writer, a, b *report.Report) error {
-	differences, err := report.Compare(a, b)
-	if err != nil {
-		return usageError(err, "compare runs of the same load")
-	}
-	if g.output == "json" {
-		err = printJSON(w, differences)
-	} else {
-		err = report.WriteComparison(w, a, b, differences)
-	}
-	if err != nil {
-		return err
-	}
-	var worse []string
-	for _, d := range differences {
-		if d.Verdict == report.Worse {
-			worse = append(worse, fmt.Sprintf("%s of %q", d.Figure, d.Phase))
-		}
-	}
-	if len(worse) > 0 {
-		return &failure{exitFailed, fmt.Errorf("worse in B: %s", strings.Join(worse, ", ")), ""}
-	}
-	return nil
 }
 
 func readReports(paths []string) ([]*report.Report, error) {

@@ -30,6 +30,9 @@ type live struct {
 	terminal *os.File // behind out, which then escapes nothing; nil if there is none
 	flush    func()
 	length   time.Duration
+	// transient is for a series of runs: a stage erases the block, and without a terminal only stages
+	// are printed.
+	transient bool
 
 	mu     sync.Mutex // protects what follows
 	drawn  int        // lines of the block in the terminal
@@ -85,6 +88,10 @@ func newLive(stderr io.Writer, cfg *loadtest.Config) *live {
 func (l *live) Stage(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.transient && l.drawn > 0 {
+		fmt.Fprintf(l.out, "\x1b[%dA\x1b[J", l.drawn) // up, and erase from there
+		l.failed, l.rates, l.faults = 0, nil, nil
+	}
 	l.say("%s", text)
 }
 
@@ -101,7 +108,9 @@ func (l *live) Fault(e fault.Event) {
 	defer l.mu.Unlock()
 	text := faultText(e)
 	if l.terminal == nil {
-		l.say("%s", text)
+		if !l.transient {
+			l.say("%s", text)
+		}
 		return
 	}
 	l.faults = append(l.faults, strings.ReplaceAll(text, "\n", "; "))
@@ -132,7 +141,7 @@ func (l *live) Interval(i report.Interval, phase string) {
 	if l.terminal != nil {
 		l.last, l.sum = l.line(), figures{}
 		l.draw()
-	} else if l.at-l.shown >= liveEvery {
+	} else if !l.transient && l.at-l.shown >= liveEvery {
 		l.say("%s", l.line())
 		l.shown, l.sum = l.at, figures{}
 	}

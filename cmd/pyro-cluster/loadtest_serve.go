@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -8,9 +9,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
 // serveFlags are the flags of an object server.
@@ -18,6 +24,7 @@ type serveFlags struct {
 	opts     servant.Options
 	alone    bool
 	httpPort int
+	mode     string // replication mode of the counter; empty for the stateless server
 }
 
 func newLoadtestServe(g *globals) *cobra.Command {
@@ -26,15 +33,17 @@ func newLoadtestServe(g *globals) *cobra.Command {
 		Use:     "serve",
 		Aliases: []string{"targets"},
 		Short:   "Serve the object that load test workloads call",
-		Long: `serve is an object server for load tests: it joins the object group, so that "loadtest run PYRONAME:GROUP" calls it, and on SIGTERM leaves it and
-finishes the calls under way. Start as many as there are to be replicas, on as many machines.
+		Long: `serve runs a test server. It joins an object group, so that "loadtest run PYRONAME:GROUP" calls it, and shuts down gracefully on SIGTERM.
+Start one for each replica.
 
-With --ledger it writes the id of every call to a file before it runs the call. Then a run can tell how many calls ran twice or were lost, also when
-servers were killed; a server that is started again has to be given the same file.
+With --ledger it appends the id of every call to a file before it runs the call. A run can then count duplicated and lost calls, even if
+servers are killed. Restart a server with the same file.
 
-With --tls-ca it connects to the nodes by TLS; with --tls-cert and --tls-key, too, it serves by TLS.
+With --replicated it serves a replica of a counter whose state holds the ledger, for "loadtest run PYRONAME:GROUP --replicated".
 
-With --http-port it answers /livez, and /readyz, which is well while the server is in the group.`,
+--tls-ca enables TLS to the nodes. With --tls-cert and --tls-key it also serves TLS.
+
+With --http-port it serves the health checks /livez and /readyz. It is ready once it has joined the group.`,
 		Example: `  pyro-cluster loadtest serve --group loadtest --ns n1:9090,n2:9090,n3:9090 --host 10.0.0.5 --ledger /var/tmp/ledger
   pyro-cluster loadtest serve --alone --port 7000`,
 		Args: exactly(),
@@ -49,6 +58,7 @@ With --http-port it answers /livez, and /readyz, which is well while the server 
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.opts.Group, "group", "", "object `group` to join")
+	flags.Var(&enum{&f.mode, []string{"active", "primary"}}, "replicated", "serve a replicated counter in this mode")
 	flags.BoolVar(&f.alone, "alone", false, "serve without a name server")
 	flags.StringVar(&f.opts.Member, "member", "", "`id` in the group; the same after a restart takes the old one's place (default: a new one)")
 	flags.StringVar(&f.opts.Host, "host", "localhost", "`host` to bind and to advertise")
@@ -71,6 +81,9 @@ func (f *serveFlags) check(nodes []string) error {
 		errs = append(errs, usageError(errors.New("--alone excludes --group and --member"), "leave it out to join a group"))
 	case !f.alone && f.opts.Group == "":
 		errs = append(errs, usageError(errors.New("no --group"), "name the object group to join, or serve without a name server with --alone"))
+	}
+	if f.mode != "" && (f.alone || f.opts.Ledger != "" || len(f.opts.Ledgers) > 0 || f.opts.Answers != "") {
+		errs = append(errs, usageError(errors.New("--replicated excludes --alone, --ledger, --ledgers and --answers"), "the cluster stores the counter and its ledger"))
 	}
 	if f.opts.Port < 0 || f.opts.Port > 65535 {
 		errs = append(errs, usageError(fmt.Errorf("--port is %d", f.opts.Port), "give a port from 0 to 65535"))
@@ -114,9 +127,26 @@ func (f *serveFlags) serve(cmd *cobra.Command, nodes []string) error {
 			return nil
 		})()
 	}
-	err := servant.Serve(ctx, f.opts, func(uri python.URI) {
+	serve := servant.Serve
+	if f.mode != "" {
+		serve = f.serveCounter
+	}
+	err := serve(ctx, f.opts, func(uri python.URI) {
 		joined.Store(true)
 		fmt.Fprintln(cmd.OutOrStdout(), "serving", uri)
 	})
 	return bindError(namingError(err, nodes), "--port")
+}
+
+// serveCounter is [servant.Serve] for the replicated counter.
+func (f *serveFlags) serveCounter(ctx context.Context, o servant.Options, ready func(python.URI)) error {
+	return loadtest.ServeCounterAs(ctx, o.Group, replica.Options{Primary: f.mode == "primary", ServeOptions: naming.ServeOptions{
+		Address: join(o.Host, o.Port),
+		Daemon:  core.DaemonOptions{Advertise: o.Advertise, TLS: o.TLS},
+		Object:  expose.Options{Intercept: o.Intercept},
+		Group:   &naming.JoinOptions{Member: o.Member},
+		Nodes:   o.Nodes,
+		Client:  naming.ClientOptions{Proxy: o.Names},
+		Ready:   func(uris map[string]python.URI) { ready(uris[o.Group]) },
+	}})
 }

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/loadtest"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+)
+
+// capacityFlags are the flags of a capacity search.
+type capacityFlags struct {
+	runFlags
+	maxRate   int
+	precision string
+}
+
+func newLoadtestCapacity(g *globals) *cobra.Command {
+	f := &capacityFlags{runFlags: runFlags{Settings: loadtest.Defaults()}}
+	cmd := &cobra.Command{
+		Use:   "capacity [TARGET]",
+		Short: "Find the highest rate that meets an SLO, with and without faults",
+		Long: `capacity searches for the highest rate at which --slo holds: first without faults, then with those of --fault. Targets, workloads, faults and
+scenario files are those of "loadtest run".
+
+Each trial is an open-loop run of --duration. The search doubles the rate until the SLO is missed, bisects, and repeats the two final rates to
+rule out noise. Expect 10 to 20 trials for each search. It overloads the target on purpose: protect a shared deployment with --max-rate.
+
+Unless the SLO limits errors, errors<1% is added. The report says if the generator, not the target, was the bottleneck.
+
+The exit code is 1 if no rate meets the SLO, or if any trial violates a condition on twice, lost or phantom.`,
+		Example: `  pyro-cluster loadtest capacity --spawn nodes=3,replicas=3 --slo 'p99<50ms,lost=0' --fault kill:replica@2s+2s,every=5s --html capacity.html
+  pyro-cluster loadtest capacity --call 'PYRONAME:bank balance user{{random:1000}}' --slo 'p99<20ms' --max-rate 5000`,
+		Args: optionalTarget,
+		RunE: func(cmd *cobra.Command, args []string) error { return f.search(g, cmd, args) },
+	}
+	flags := cmd.Flags()
+	f.addShared(flags)
+	flags.StringVar(&f.Rate, "rate", "", fmt.Sprintf("`calls per second` of the first trial (default %d)", loadtest.DefaultStartRate))
+	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of each trial, without the warm-up")
+	flags.IntVar(&f.maxRate, "max-rate", 0, "highest rate to try, in `calls per second` (default: no limit)")
+	flags.StringVar(&f.precision, "precision", fmt.Sprintf("%g%%", 100*loadtest.DefaultPrecision), "stop when a failing rate is within this `percentage` of a passing one")
+	return cmd
+}
+
+func (f *capacityFlags) options(cfg *loadtest.Config) (loadtest.CapacityOptions, error) {
+	percent, err := strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(f.precision, "%")), 64)
+	opts := loadtest.CapacityOptions{MaxRate: float64(f.maxRate), Precision: percent / 100}
+	switch {
+	case err != nil || percent == 0:
+		return opts, fmt.Errorf("--precision is %q: give 1%% to 100%%", f.precision)
+	case cfg == nil: // the settings have an error of their own
+		return opts, nil
+	}
+	return opts, opts.Check(cfg)
+}
+
+func (f *capacityFlags) search(g *globals, cmd *cobra.Command, args []string) error {
+	cfg, err := f.config(g, cmd, args)
+	opts, optionErr := f.options(cfg)
+	outputs, outputErr := checkOutputs([]output[*report.Capacity]{
+		{flag: "--json", path: f.json, write: (*report.Capacity).Write},
+		{flag: "--html", path: f.html, write: (*report.Capacity).WriteHTML},
+	})
+	if err := refusal(err, optionErr, outputErr); err != nil {
+		return err
+	}
+	if f.dryRun {
+		return g.dryRun(cmd, cfg)
+	}
+	ctx, stop := untilHangup(cmd.Context())
+	defer stop()
+	live := newLive(cmd.ErrOrStderr(), cfg)
+	live.transient = true
+	result, err := loadtest.FindCapacity(ctx, cfg, opts, live)
+	live.end()
+	if err != nil {
+		return loadtestError(err, cfg)
+	}
+	if err := errors.Join(outputs.save(result), g.printReport(cmd.OutOrStdout(), result)); err != nil || result.OK {
+		return err
+	}
+	return &failure{exitFailed, errors.New(strings.Join(result.Problems, "; ")), ""}
+}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+)
+
+func newLoadtestCompare(g *globals) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "compare A.json... [vs] B.json...",
+		Short: "Show the significant differences between runs",
+		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression.
+
+Give three or more runs for each side, separated by "vs". A difference then counts only if it exceeds the variation between runs (a t-test at
+the 1% level). With one run for each side, only the variation within the runs is known, which is usually smaller.`,
+		Example: `  pyro-cluster loadtest compare old-*.json vs new-*.json
+  pyro-cluster loadtest compare yesterday.json today.json`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if a, b := comparedSides(args); len(a) == 0 || len(b) == 0 {
+				return usageError(fmt.Errorf("got %s, want two reports, or two lists of reports with vs between them", count(len(args), "argument")), seeHelp(cmd))
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			a, b := comparedSides(args)
+			reports, err := readReports(slices.Concat(a, b))
+			if err := refusal(err); err != nil {
+				return err
+			}
+			return g.compare(cmd.OutOrStdout(), reports[:len(a)], reports[len(a):])
+		},
+	}
+	return without(cmd, append(securityFlags, "ns", "timeout")...)
+}
+
+// comparedSides splits the arguments of compare.  A side is empty if they are malformed.
+func comparedSides(args []string) (a, b []string) {
+	if i := slices.Index(args, "vs"); i >= 0 {
+		return args[:i], args[i+1:]
+	}
+	if len(args) == 2 {
+		return args[:1], args[1:]
+	}
+	return nil, nil
+}
+
+func (g *globals) compare(w io.Writer, a, b []*report.Report) error {
+	differences, err := report.CompareRuns(a, b)
+	if err != nil {
+		return usageError(err, "")
+	}
+	if g.output == "json" {
+		err = printJSON(w, differences)
+	} else {
+		err = report.WriteRunsComparison(w, a, b, differences)
+	}
+	if err != nil {
+		return err
+	}
+	var worse []string
+	for _, d := range differences {
+		if d.Verdict == report.Worse {
+			worse = append(worse, fmt.Sprintf("%s of %q", d.Figure, cmp.Or(d.Phase, "whole run")))
+		}
+	}
+	if len(worse) > 0 {
+		return &failure{exitFailed, fmt.Errorf("worse in B: %s", strings.Join(worse, ", ")), ""}
+	}
+	return nil
+}
