@@ -47,7 +47,7 @@ func (c *Config) checkClients() error {
 	}{
 		{"a target that is not PYRONAME:NAME", c.ref.Protocol != "" && c.ref.Protocol != "PYRONAME"},
 		{"--work lookup or register", slices.ContainsFunc(c.works, func(w Work) bool { return w.kind().names })},
-		{"a fault of connections without --spawn", c.Spawn == "" && c.linkFaults()},
+		{"a network fault without --spawn", c.Spawn == "" && c.linkFaults()},
 		{"TLS or a secret", c.Nodes.TLSSource != nil || c.Nodes.Handshake != nil},
 		{"--via-router", c.ViaRouter},
 		{"--pick", c.Pick != ""},

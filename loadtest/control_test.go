@@ -24,7 +24,7 @@ type steered struct {
 	notes
 	at    chan python.URI // of size 1: there is one
 	once  sync.Once
-	later chan struct{} // closed when there was an interval with good calls in the last phase
+	later chan struct{} // closed when there was an interval with successful calls in the last phase
 }
 
 func (s *steered) Interval(i report.Interval, phase string) {
@@ -36,7 +36,7 @@ func (s *steered) Interval(i report.Interval, phase string) {
 
 func (s *steered) Stage(text string) {
 	s.notes.Stage(text)
-	if address, ok := strings.CutPrefix(text, "steered by "); ok {
+	if address, ok := strings.CutPrefix(text, "control object: "); ok {
 		uri, err := python.ParseURI(address)
 		if err != nil {
 			s.t.Error(err)
@@ -96,7 +96,7 @@ func TestControl(t *testing.T) {
 	checkReport(t, rep)
 	checkPhases(t, rep, told)
 	for _, problem := range rep.Problems {
-		if !strings.HasPrefix(problem, "the asked rate was not kept") { // a machine that is busy says that rightly
+		if !strings.HasPrefix(problem, "the offered rate was not sustained") { // a machine that is busy says that rightly
 			t.Errorf("problem %q, want none", problem)
 		}
 	}

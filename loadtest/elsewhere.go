@@ -33,7 +33,7 @@ func (c *Config) canApplyElsewhere() error {
 		case f.Kind == fault.Random:
 			errs = append(errs, fmt.Errorf("--fault %s: random faults need --spawn: give kill and pause with every=INTERVAL", f))
 		case f.Kind.OnLink() && ofNodes:
-			errs = append(errs, fmt.Errorf("--fault %s: of a target that runs elsewhere only the connections between this generator and object servers can be broken: aim at replica, replicas, or one by its name", f))
+			errs = append(errs, fmt.Errorf("--fault %s: without --spawn, network faults affect only this generator's connections to object servers: target replica, replicas, or one by its name", f))
 		case f.Kind.OnLink():
 			continue
 		case ofNodes && c.ref.Protocol == "PYRO":
@@ -46,7 +46,7 @@ func (c *Config) canApplyElsewhere() error {
 	switch {
 	case err != nil || len(ofProcesses) == 0:
 	case len(c.FaultExec) == 0:
-		errs = append(errs, fmt.Errorf("--fault %s: processes that run elsewhere are broken by commands of yours: give %s",
+		errs = append(errs, fmt.Errorf("--fault %s: faults of external processes need your commands: give %s",
 			strings.Join(ofProcesses, ", "), exampleCommands(needed)))
 	default:
 		errs = append(errs, c.exec.check(needed))
@@ -138,7 +138,7 @@ func (e *elsewhere) nodes(ctx context.Context, target string) ([]process, error)
 	}
 	nodes, err := e.names.Nodes(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask for the nodes: %w", err)
+		return nil, fmt.Errorf("list the nodes: %w", err)
 	}
 	var found []process
 	for _, n := range nodes {

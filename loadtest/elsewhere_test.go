@@ -46,7 +46,7 @@ func TestElsewhereTLS(t *testing.T) {
 		s.SLO = "twice=0,lost=0,phantom=0"
 	}))
 	if !held(rep) || len(rep.Faults) != 5 || rep.Total.Failed() == 0 || rep.Phases[len(rep.Phases)-1].Good == 0 {
-		t.Errorf("SLO %+v, problems %q, %d faults, %d failed calls; want five that were felt, and good calls after them", rep.SLO, rep.Problems, len(rep.Faults), rep.Total.Failed())
+		t.Errorf("SLO %+v, problems %q, %d faults, %d failed calls; want five that were felt, and successful calls after them", rep.SLO, rep.Problems, len(rep.Faults), rep.Total.Failed())
 	}
 }
 
@@ -95,7 +95,7 @@ func TestFaultExec(t *testing.T) {
 		s.FaultExec = []string{steer + " {signal} {port}", "start=" + steer + " start {port}"}
 	}))
 	if !held(rep) || len(rep.Faults) != 2 || rep.Phases[len(rep.Phases)-1].Good == 0 {
-		t.Errorf("SLO %+v, problems %q, faults %+v; want good calls after both", rep.SLO, rep.Problems, rep.Faults)
+		t.Errorf("SLO %+v, problems %q, faults %+v; want successful calls after both", rep.SLO, rep.Problems, rep.Faults)
 	}
 	for _, p := range rep.Phases {
 		if p.Name == "during pause:replica" && p.GapMS < 200 {
@@ -152,7 +152,7 @@ func TestExecuteTimeout(t *testing.T) {
 	t.Parallel()
 	for timeout := 300 * time.Millisecond; ; timeout *= 3 { // a busy machine may not have started the shell yet
 		err := execute(t.Context(), "echo begun; sleep 1000 | cat", timeout)
-		want := fmt.Sprintf("not done after %v (--fault-timeout): begun", timeout)
+		want := fmt.Sprintf("timed out after %v (--fault-timeout): begun", timeout)
 		if err != nil && strings.Contains(err.Error(), want) {
 			return
 		}

@@ -171,7 +171,7 @@ func (c commands) fill(a action, p process) (string, error) {
 			}
 			value := h.value(p, a)
 			if !safe.MatchString(value) {
-				err = fmt.Errorf("%s of %s is %q, which a shell could misunderstand: leave %s out of --fault-exec", h.name, p.name, value, word)
+				err = fmt.Errorf("%s of %s is %q, which has shell metacharacters: leave %s out of --fault-exec", h.name, p.name, value, word)
 			}
 			return value
 		}
@@ -189,7 +189,7 @@ const outputWait = time.Second
 // execute runs a shell command in a process group of its own, all of which ends when the time is
 // over.
 func execute(ctx context.Context, command string, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("not done after %v (--fault-timeout)", timeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v (--fault-timeout)", timeout))
 	defer cancel()
 	var out tail
 	cmd := exec.CommandContext(ctx, "sh", "-c", command)

@@ -74,7 +74,7 @@ func (w worldInjector) running(names []string) []string {
 func (w worldInjector) byRole(ctx context.Context, role string, rng *rand.Rand) ([]string, error) {
 	nodes, err := w.names.Nodes(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask for the leader: %w", err)
+		return nil, fmt.Errorf("find the leader: %w", err)
 	}
 	var names []string
 	for _, n := range nodes {
@@ -214,7 +214,7 @@ func breakLinks(ctx context.Context, s fault.Spec, links []*link.Proxy, outgoing
 			return nil, err
 		}
 	default:
-		return nil, fmt.Errorf("%s is no fault of connections", s.Kind)
+		return nil, fmt.Errorf("%s is not a network fault", s.Kind)
 	}
 	return func(context.Context) error {
 		for _, heal := range heals {

@@ -18,7 +18,7 @@ import (
 // and before, during or after which fault.
 type phases struct {
 	begin  func(name string) (traffic.Phase, error)
-	settle time.Duration // how long a fault that is over still counts as under way
+	settle time.Duration // how long a fault that is over still counts as active
 	faulty bool          // there will be faults
 	marked bool          // phases may be begun from outside
 

@@ -194,7 +194,7 @@ func (w worldInjector) primary(ctx context.Context) (names []string, err error) 
 	err = poll(ctx, func(ctx context.Context) error {
 		uris, err := w.primaryURIs(ctx)
 		if err != nil {
-			return fmt.Errorf("ask for the primary: %w", err)
+			return fmt.Errorf("find the primary: %w", err)
 		}
 		names = nil
 		for _, s := range w.servers {

@@ -62,20 +62,20 @@ func (r *run) doubts(m *measurement) {
 	}
 	total := m.record.Total
 	if n := total.Errors[errorNoLedger]; n > 0 {
-		r.problem(true, "the servants did not run %d calls because they could not write their ledgers: make room on their disks", n)
+		r.problem(true, "the test servers did not run %d calls because they could not write their ledgers: free disk space", n)
 	}
 	if n := total.Errors[counter.ErrStale.Error()]; n > 0 {
-		r.problem(true, "%d answers of the counter lacked a call that had been answered before they were asked for", n)
+		r.problem(true, "the counter is not linearizable: %d replies missed an acknowledged call", n)
 	}
 	if last := m.record.Phases[len(m.record.Phases)-1]; last.Good == 0 {
-		r.overload("no call was good in the last %v", (last.To - last.From).Round(10*time.Millisecond))
+		r.overload("no call succeeded in the last %v", (last.To - last.From).Round(10*time.Millisecond))
 	}
 	if s := m.summary; !s.Kept() {
-		why := "ask for less, or give more --callers"
+		why := "lower --rate, or raise --callers"
 		if len(total.Errors) > 0 {
 			why = "calls failed, and callers waited for them"
 		}
-		r.overload("the asked rate was not kept: %d of %d calls had begun when the load ended, and %d never did: %s", s.Begun, s.Due, s.Unsent, why)
+		r.overload("the offered rate was not sustained: %d of %d calls had begun when the load ended, and %d never did: %s", s.Begun, s.Due, s.Unsent, why)
 	}
 }
 

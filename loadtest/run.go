@@ -30,7 +30,7 @@ type Progress interface {
 	Baseline(b report.Baseline)               // a baseline was measured
 }
 
-// run is one run under way.
+// run is the state of one run.
 type run struct {
 	cfg      *Config
 	progress Progress
@@ -82,7 +82,7 @@ func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 		if r.control, err = listenControl(cfg.Control); err != nil {
 			return nil, err
 		}
-		r.stage("steered by %s", r.control.daemon.URI(ControlObject))
+		r.stage("control object: %s", r.control.daemon.URI(ControlObject))
 	}
 	if err := r.start(ctx); err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.stage("calling")
+	r.stage("generating load")
 	m, err := r.measure(ctx, on)
 	if err != nil {
 		return nil, err
@@ -192,7 +192,7 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 			if e, ok := errors.AsType[*python.Exception](err); ok && e.Is(python.AttributeError) && w.Kind != workCall {
 				err = fmt.Errorf("%w: use --replicated if and only if the target is the replicated counter, and --call for your own object", err)
 			}
-			return on, nil, fmt.Errorf("a first %s: %w", w, err)
+			return on, nil, fmt.Errorf("preflight %s: %w", w, err)
 		}
 	}
 	return on, members, r.checkLedger(ctx, members)
@@ -214,7 +214,7 @@ func (r *run) checkLedger(ctx context.Context, members []failover.Member) error 
 		return nil
 	}
 	if name, needs := r.cfg.slo.NeedsLedger(); needs {
-		return fmt.Errorf("--slo has %s, which nobody can count: %s", name, why)
+		return fmt.Errorf("--slo has %s, which needs a ledger: %s", name, why)
 	}
 	return nil
 }
@@ -376,7 +376,7 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 	}
 	if r.world != nil {
 		if err := r.world.stopNodes(); err != nil {
-			r.problem(true, "a node did not end well: %v", err)
+			r.problem(true, "a node did not shut down gracefully: %v", err)
 		}
 	}
 	rep.SLO = r.cfg.slo.Judge(rep)
@@ -426,14 +426,14 @@ func (r *run) judgeCounter(ctx context.Context) *report.Ledger {
 
 func (r *run) stopServers() {
 	if err := r.world.stopServers(); err != nil {
-		r.problem(true, "an object server did not end well: %v", err)
+		r.problem(true, "an object server did not shut down gracefully: %v", err)
 	}
 }
 
 func (r *run) ledger(v ledger.Verdict, err error) *report.Ledger {
 	if err != nil {
 		_, needed := r.cfg.slo.NeedsLedger()
-		r.problem(needed, "a ledger could not be read, so lost says too much and twice too little: %v", err)
+		r.problem(needed, "a ledger could not be read, so lost may be too high and twice too low: %v", err)
 	}
 	return &report.Ledger{Verdict: v, Complete: err == nil}
 }

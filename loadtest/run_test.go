@@ -89,7 +89,7 @@ func TestScenario(t *testing.T) {
 		t.Errorf("SLO %+v, problems %q", rep.SLO, rep.Problems)
 	}
 	if l := rep.Ledger; l == nil || !l.Complete || l.Ran < rep.Total.Good || l.Calls < l.Ran {
-		t.Errorf("ledger: %+v of %d good calls", l, rep.Total.Good)
+		t.Errorf("ledger: %+v of %d successful calls", l, rep.Total.Good)
 	}
 	if len(n.faults) != 4 || len(rep.Faults) != 2 || rep.Faults[0].Healed < 3 || !strings.HasPrefix(rep.Faults[1].Targets[0], prefixNode) {
 		t.Errorf("faults: %+v, want that a replica and a node were killed and started again", rep.Faults)
@@ -97,7 +97,7 @@ func TestScenario(t *testing.T) {
 	want := []string{"before", "during kill:replica", "after kill:replica", "during kill:leader", "after kill:leader"}
 	for i, p := range rep.Phases {
 		if i >= len(want) || p.Name != want[i] || p.Good == 0 {
-			t.Errorf("phase %d: %q with %d good calls, want %q", i, p.Name, p.Good, want[min(i, len(want)-1)])
+			t.Errorf("phase %d: %q with %d successful calls, want %q", i, p.Name, p.Good, want[min(i, len(want)-1)])
 		}
 	}
 }
@@ -393,7 +393,7 @@ func TestRateNotKept(t *testing.T) {
 		s.Target, s.Callers, s.Rate, s.Duration, s.Drain, s.SLO = uri.String(), 1, "1000000", 500*time.Millisecond, 0, "errors=0"
 		s.Warmup = 0
 	}))
-	if rep.OK || rep.Generator.Kept || rep.Generator.Unsent == 0 || !strings.Contains(strings.Join(rep.Problems, ";"), "the asked rate was not kept") {
+	if rep.OK || rep.Generator.Kept || rep.Generator.Unsent == 0 || !strings.Contains(strings.Join(rep.Problems, ";"), "the offered rate was not sustained") {
 		t.Errorf("ok %v, generator %+v, problems %q; want that the rate was not kept, and so a failure", rep.OK, rep.Generator, rep.Problems)
 	}
 }
@@ -421,7 +421,7 @@ func TestTargetThatIsGone(t *testing.T) {
 		s.Fault = []string{"kill:replica@500ms"}
 	}))
 	last := rep.Phases[len(rep.Phases)-1]
-	if rep.OK || last.Good != 0 || last.GapMS < 1000 || !strings.Contains(strings.Join(rep.Problems, ";"), "no call was good") {
+	if rep.OK || last.Good != 0 || last.GapMS < 1000 || !strings.Contains(strings.Join(rep.Problems, ";"), "no call succeeded") {
 		t.Errorf("ok %v, problems %q, last phase %+v; want a failure, and a gap as long as the phase at least", rep.OK, rep.Problems, last)
 	}
 }

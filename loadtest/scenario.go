@@ -50,7 +50,7 @@ func (s *Settings) field(key string) any {
 func (s *Settings) set(e yamlfile.Entry) error {
 	field := s.field(e.Name())
 	if field == nil {
-		return fmt.Errorf("field %s is no setting", e.Key)
+		return fmt.Errorf("field %s is not a setting", e.Key)
 	}
 	if list, isList := field.(*[]string); isList {
 		items, ok := e.List()

@@ -116,12 +116,12 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 		d := duration
 		if hasLength {
 			if d, err = parse.Duration(length); err != nil || d <= 0 {
-				return nil, fmt.Errorf("--rate has %q: give a time above 0 behind the colon, such as 1000:10s", part)
+				return nil, fmt.Errorf("--rate has %q: give a time above 0 after the colon, such as 1000:10s", part)
 			}
 		}
 		steps = append(steps, traffic.Step{Rate: r, For: d})
 		if !hasLength && strings.Contains(text, ",") {
-			return nil, fmt.Errorf("--rate has %q: say of each step how long it lasts, such as 1000:10s,5000:10s", part)
+			return nil, fmt.Errorf("--rate has %q: give each step a duration, such as 1000:10s,5000:10s", part)
 		}
 	}
 	return steps, nil
@@ -162,7 +162,7 @@ func (s Settings) checkNumbers() error {
 		errs = append(errs, fmt.Errorf("--interval is %v: give %v or more", s.Interval, shortestInterval))
 	}
 	if s.Connections < 0 {
-		errs = append(errs, fmt.Errorf("--connections is %d: give how many at most to each server, or 0 for as many as are needed", s.Connections))
+		errs = append(errs, fmt.Errorf("--connections is %d: give the maximum for each server, or 0 for no limit", s.Connections))
 	}
 	if s.Logs != "" && s.Spawn == "" {
 		errs = append(errs, errors.New("--logs keeps the output of the processes that --spawn starts: give both, or neither"))
@@ -214,7 +214,7 @@ func (c *Config) parseTarget(value func(string) any) error {
 		}
 	}
 	if c.ref, err = python.ParseReference(address); err != nil {
-		return fmt.Errorf("target %q is no URI: give one such as PYRONAME:bank or PYRO:bank@host:port", address)
+		return fmt.Errorf("target %q is not a URI: give one such as PYRONAME:bank or PYRO:bank@host:port", address)
 	}
 	if len(c.ref.Locations) > 0 && c.ref.Protocol != "PYRO" {
 		c.NS = c.ref.Locations
@@ -257,7 +257,7 @@ func (c *Config) parseFaults() error {
 			errs = append(errs, err)
 			continue
 		case slices.Contains(c.faults, f):
-			err = fmt.Errorf("--fault %s is given twice: aim at several targets (replicas, nodes), at one by its name, or at another time", f)
+			err = fmt.Errorf("--fault %s is given twice: target a set (replicas, nodes) or a named process, or change the time", f)
 		case hasLength:
 			_, err = fault.Plan([]fault.Spec{f}, c.Length())
 		}
@@ -280,7 +280,7 @@ func (c *Config) parseFaults() error {
 func (c *Config) canApplySpawned() error {
 	var errs []error
 	if len(c.FaultExec) > 0 {
-		errs = append(errs, errors.New("--fault-exec is for processes that run elsewhere, and --spawn starts its own: leave out one of them"))
+		errs = append(errs, errors.New("--fault-exec is for external processes, and --spawn starts its own: leave out one of them"))
 	}
 	for _, f := range c.faults {
 		isAny := f.Kind == fault.Random && f.Target == fault.Any
@@ -297,7 +297,7 @@ func (c *Config) canApplySpawned() error {
 			f.Target == targetFollower && c.spawn.Nodes == 1, f.Target == targetPrimary && c.spawn.Mode != modePrimary:
 			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no %s", f, c.Spawn, f.Target))
 		case isAny && c.spawn.Nodes == 1:
-			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no follower: aim at replica or leader", f, c.Spawn))
+			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no follower: target replica or leader", f, c.Spawn))
 		}
 	}
 	return errors.Join(errs...)
@@ -311,7 +311,7 @@ func (c *Config) parseChecks() error {
 			errs = append(errs, err)
 		} else if name, needs := c.slo.NeedsLedger(); needs {
 			if why := c.unledgered(); why != "" {
-				errs = append(errs, fmt.Errorf("--slo has %s, which nobody can count: %s", name, why))
+				errs = append(errs, fmt.Errorf("--slo has %s, which needs a ledger: %s", name, why))
 			}
 		}
 	}
@@ -330,7 +330,7 @@ func (c *Config) parseChecks() error {
 		}
 		for _, w := range c.works {
 			if w.Kind == workRead || w.Kind == workPublish || b == baselinePyro5 && !w.kind().ledger || w.kind().names {
-				errs = append(errs, fmt.Errorf("--baseline %s cannot do the work %s: leave one of them out", b, w.Kind))
+				errs = append(errs, fmt.Errorf("--baseline %s does not support the workload %s: leave one of them out", b, w.Kind))
 			}
 		}
 	}
@@ -341,7 +341,7 @@ func (c *Config) parseChecks() error {
 func (c *Config) unledgered() string {
 	for _, w := range c.works {
 		if !w.kind().ledger && w.Kind != workRead && w.Kind != workPublish {
-			return fmt.Sprintf("%s leaves no trace in a ledger; the works of the servants do (%s)", w.Kind, strings.Join(ledgerWorks(), ", "))
+			return fmt.Sprintf("the workload %s has none; these do: %s, publish", w.Kind, strings.Join(ledgerWorks(), ", "))
 		}
 	}
 	return ""

@@ -24,7 +24,7 @@ func TestBadSettings(t *testing.T) {
 	}{
 		{"no target", func(s *Settings) { s.Target = "" }, "there is no target"},
 		{"two targets", func(s *Settings) { s.Spawn = "nodes=1" }, "exclude each other"},
-		{"target that is no URI", func(s *Settings) { s.Target = "bank" }, `target "bank"`},
+		{"target that is not a URI", func(s *Settings) { s.Target = "bank" }, `target "bank"`},
 		{"call without a method", func(s *Settings) { s.Target, s.Call = "", "PYRONAME:bank" }, "write OBJECT METHOD"},
 		{"call and work", func(s *Settings) { s.Target, s.Call, s.Work = "", "PYRONAME:bank balance", "echo:1B" }, "--work and --call exclude each other"},
 		{"unknown placeholder", func(s *Settings) { s.Target, s.Call = "", "PYRONAME:bank open {{count}}" }, "{{count}}: unknown placeholder"},
@@ -37,18 +37,18 @@ func TestBadSettings(t *testing.T) {
 		{"spawn unknown", func(s *Settings) { s.Target, s.Spawn = "", "leaders=1" }, `--spawn has "leaders=1"`},
 		{"spawn too many nodes", func(s *Settings) { s.Target, s.Spawn = "", "nodes=10" }, "nodes=10: give 1 to 9"},
 		{"spawn nobody", func(s *Settings) { s.Target, s.Spawn = "", "replicas=0" }, "0 object servers"},
-		{"unknown work", func(s *Settings) { s.Work = "juggle" }, "works are add, echo:SIZE"},
-		{"batch", func(s *Settings) { s.Work = "batch:100" }, "calls in batches are not among the works"},
-		{"stream", func(s *Settings) { s.Work = "stream" }, "item streams are not among the works"},
-		{"echo without a size", func(s *Settings) { s.Work = "echo" }, "echo has a size"},
-		{"add with a size", func(s *Settings) { s.Work = "add:1KiB" }, "echo has a size, and only echo"},
+		{"unknown work", func(s *Settings) { s.Work = "juggle" }, "workloads are add, echo:SIZE"},
+		{"batch", func(s *Settings) { s.Work = "batch:100" }, "there is no workload for batches"},
+		{"stream", func(s *Settings) { s.Work = "stream" }, "there is no workload for streams"},
+		{"echo without a size", func(s *Settings) { s.Work = "echo" }, "echo needs a size"},
+		{"add with a size", func(s *Settings) { s.Work = "add:1KiB" }, "echo needs a size, and only echo and publish take one"},
 		{"echo of nothing", func(s *Settings) { s.Work = "echo:0B" }, "a size is 1B to 60MiB"},
 		{"echo of too much", func(s *Settings) { s.Work = "echo:61MiB" }, "a size is 1B to 60MiB"},
 		{"weight zero", func(s *Settings) { s.Work = "add=0" }, "a weight is a number from 1"},
 		{"work twice", func(s *Settings) { s.Work = "echo:1KiB,echo:1024B=2" }, "echo:1KiB twice"},
 		{"rate zero", func(s *Settings) { s.Rate = "0" }, `--rate has "0"`},
 		{"rate NaN", func(s *Settings) { s.Rate = "NaN" }, `--rate has "NaN"`},
-		{"rate step without a time", func(s *Settings) { s.Rate = "5:1s,6" }, "how long it lasts"},
+		{"rate step without a time", func(s *Settings) { s.Rate = "5:1s,6" }, "give each step a duration"},
 		{"rate step of no time", func(s *Settings) { s.Rate = "5:0s" }, "a time above 0"},
 		{"no callers", func(s *Settings) { s.Callers = 0 }, "--callers is 0"},
 		{"negative connections", func(s *Settings) { s.Connections = -1 }, "--connections is -1"},
@@ -64,10 +64,10 @@ func TestBadSettings(t *testing.T) {
 		{"kill elsewhere", func(s *Settings) { s.Fault = []string{"kill:replica@1s"} }, "give --fault-exec 'ssh {host} systemctl kill -s {signal} pyro'"},
 		{
 			"kill and start elsewhere", func(s *Settings) { s.Fault = []string{"kill:replica@1s+1s", "pause:leader@3s+1s"} },
-			"--fault kill:replica@1s+1s, pause:leader@3s+1s: processes that run elsewhere are broken by commands of yours: " +
+			"--fault kill:replica@1s+1s, pause:leader@3s+1s: faults of external processes need your commands: " +
 				"give --fault-exec 'ssh {host} systemctl kill -s {signal} pyro' --fault-exec 'start=ssh {host} systemctl start pyro'",
 		},
-		{"connections of nodes elsewhere", func(s *Settings) { s.Fault = []string{"reset:leader@1s"} }, "only the connections between this generator and object servers"},
+		{"connections of nodes elsewhere", func(s *Settings) { s.Fault = []string{"reset:leader@1s"} }, "only this generator's connections"},
 		{"nodes without a name server", func(s *Settings) {
 			s.Target, s.Fault, s.FaultExec = "PYRO:x@h:1", []string{"kill:leader@1s"}, []string{"x"}
 		}, "PYRO:x@h:1 has no name server that knows the nodes"},
@@ -96,8 +96,8 @@ func TestBadSettings(t *testing.T) {
 		{"control anywhere", func(s *Settings) { s.Control = "0.0.0.0:9094" }, `--control is "0.0.0.0:9094"`},
 		{"control, no port number", func(s *Settings) { s.Control = "localhost:66000" }, `--control is "localhost:66000"`},
 		{"SLO nonsense", func(s *Settings) { s.SLO = "speed>9000" }, "speed"},
-		{"SLO nobody can count", func(s *Settings) { s.Target, s.Call, s.SLO = "", "PYRONAME:bank balance", "twice=0" }, "--slo has twice, which nobody can count"},
-		{"SLO of lookups", func(s *Settings) { s.Work, s.SLO = "lookup,add", "lost=0" }, "lookup leaves no trace"},
+		{"SLO nobody can count", func(s *Settings) { s.Target, s.Call, s.SLO = "", "PYRONAME:bank balance", "twice=0" }, "--slo has twice, which needs a ledger"},
+		{"SLO of lookups", func(s *Settings) { s.Work, s.SLO = "lookup,add", "lost=0" }, "the workload lookup has none"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
@@ -126,7 +126,7 @@ func TestAllRefusals(t *testing.T) {
 	lines := strings.Split(err.Error(), "\n")
 	want := []string{
 		"--callers is 0", "--connections is -1", `target "bank"`, `--work has "juggle"`, `--contract is "verbal"`, `--serializer is "pickle"`,
-		`no kind "explode"`, "fault reset:replica@1h0m0s: it would come after the end", "--fault kill:replica@1s, stop:replica@2s: processes that run elsewhere",
+		`no kind "explode"`, "fault reset:replica@1h0m0s: it would come after the end", "--fault kill:replica@1s, stop:replica@2s: faults of external processes",
 		"speed", `--baseline has "corba"`,
 	}
 	for i, line := range lines {
@@ -193,7 +193,7 @@ func TestBadScenario(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ name, text, want string }{
 		{"empty", "", "empty"},
-		{"unknown key", "callers: 3\nspede: 9", "line 2: field spede is no setting"},
+		{"unknown key", "callers: 3\nspede: 9", "line 2: field spede is not a setting"},
 		{"wrong type", "callers: many", `line 1: callers is "many": want a whole number`},
 		{"a list", "- callers: 3", "line 1: want lines of KEY: VALUE"},
 		{"two documents", "callers: 3\n---\ncallers: 4", "more than one document"},

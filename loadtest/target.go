@@ -200,11 +200,11 @@ func (t *target) hasLedger(ctx context.Context, members []failover.Member) error
 			continue // a member that is down now has to be there when its ledger is read
 		}
 		if asked++; !slices.Contains(meta.Methods, "ledger") {
-			return fmt.Errorf("%s keeps no ledger; the servants of \"pyro-cluster loadtest serve --ledger FILE\" do", m.URI)
+			return fmt.Errorf("%s keeps no ledger; the servers of \"pyro-cluster loadtest serve --ledger FILE\" do", m.URI)
 		}
 	}
 	if asked == 0 {
-		return errors.New("no member answers")
+		return errors.New("no member is reachable")
 	}
 	return nil
 }

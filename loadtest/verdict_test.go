@@ -9,7 +9,7 @@ import (
 // okAtAnyRate is [report.Report].OK, apart from whether the machine was fast enough for the asked rate.
 func okAtAnyRate(rep *report.Report) bool {
 	for _, problem := range rep.Problems {
-		if !strings.HasPrefix(problem, "the asked rate was not kept") {
+		if !strings.HasPrefix(problem, "the offered rate was not sustained") {
 			return false
 		}
 	}

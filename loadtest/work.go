@@ -89,8 +89,8 @@ var workKinds = []workKind{
 
 // futureWorks need what the object layer does not have, or not yet.
 var futureWorks = map[string]string{
-	"batch":  "calls in batches are not among the works",
-	"stream": "item streams are not among the works",
+	"batch":  "there is no workload for batches",
+	"stream": "there is no workload for streams",
 }
 
 func (w Work) kind() workKind {
@@ -134,7 +134,7 @@ func parseWork(text string) (Work, error) {
 		return w, errors.New(why)
 	}
 	if kind == workCall || !slices.ContainsFunc(workKinds, func(k workKind) bool { return k.name == kind }) {
-		return w, errors.New("works are add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register; --call calls a method of any object")
+		return w, errors.New("workloads are add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register; --call calls a method of any object")
 	}
 	var err error
 	if hasWeight {
@@ -153,7 +153,7 @@ func parseWork(text string) (Work, error) {
 		return w, nil
 	}
 	if hasSize != (kind == workEcho) {
-		return w, errors.New("echo has a size, and only echo: echo:1KiB")
+		return w, errors.New("echo needs a size, and only echo and publish take one: echo:1KiB")
 	}
 	if hasSize {
 		w.Size, err = parseSize(size)

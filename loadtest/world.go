@@ -200,7 +200,7 @@ func (w *world) ledgers() []iter.Seq2[ledger.ID, error] {
 	return all
 }
 
-// stopServers ends the object servers in order, so that they finish what they run.
+// stopServers shuts the object servers down gracefully, so that they finish what they run.
 func (w *world) stopServers() error {
 	var ps []*spawn.Process
 	for _, s := range w.servers {
@@ -212,7 +212,7 @@ func (w *world) stopServers() error {
 	return spawn.EndAll(syscall.SIGTERM, ps...)
 }
 
-// stopNodes ends the nodes in order.
+// stopNodes shuts the nodes down gracefully.
 func (w *world) stopNodes() error { return w.nodes.Stop(syscall.SIGTERM) }
 
 // close ends what still runs, at once, and removes what was written.

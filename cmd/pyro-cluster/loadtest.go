@@ -136,7 +136,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.Var(&enum{&f.Contract, loadtest.Contracts()}, "contract", "contract of the methods, which decides whether a call with an unknown outcome is retried")
 	flags.Var(&enum{&f.Serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "wire format (default: msgpack, or serpent with servers that lack it)")
 	flags.StringArrayVar(&f.Fault, "fault", nil, "`fault` to inject, such as kill:replica@5s+2s; may be repeated")
-	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that breaks processes elsewhere, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
+	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that injects faults into external processes, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
 	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout of each --fault-exec command")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
 	flags.DurationVar(&f.Settle, "settle", f.Settle, "time after a fault's end that still belongs to its phase")
@@ -144,7 +144,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.Python, "python", f.Python, "`program` for Python servers and clients; it needs Pyro5, and for some pyro_cluster")
 	flags.StringVar(&f.Logs, "logs", "", "keep the output of the processes that --spawn starts in this `directory`")
 	flags.StringVar(&f.json, "json", "", "write the report to this `file`")
-	flags.StringVar(&f.html, "html", "", "write a page with plots to this `file`")
+	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
 }
 
 func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
@@ -275,7 +275,7 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 func (f *runFlags) checkDryRun(s loadtest.Settings) error {
 	switch {
 	case f.dryRun && s.Spawn != "":
-		return errors.New("--dry-run shows what is done to a target that runs elsewhere: leave out --spawn")
+		return errors.New("--dry-run is for external targets: leave out --spawn")
 	case f.dryRun && len(s.Fault) == 0:
 		return errors.New("--dry-run without --fault: there is nothing to show")
 	}
@@ -421,8 +421,8 @@ latencies merged exactly.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.json, "json", "", "write the sum to this `file`")
+	flags.StringVar(&f.json, "json", "", "write the merged report to this `file`")
 	flags.StringVar(&f.csv, "csv", "", "write its intervals to this `file`")
-	flags.StringVar(&f.html, "html", "", "write a page with plots to this `file`")
+	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
 	return without(cmd, append(securityFlags, "ns", "output", "timeout")...)
 }

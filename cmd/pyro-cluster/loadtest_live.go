@@ -50,7 +50,7 @@ type live struct {
 type figures struct {
 	length  float64 // seconds
 	good    int64
-	latency *hdrhistogram.PackedHistogram // nil: no good call
+	latency *hdrhistogram.PackedHistogram // nil: no successful call
 }
 
 func (f *figures) add(i report.Interval) {
@@ -122,9 +122,9 @@ func faultText(e fault.Event) string {
 	if e.Err != nil {
 		return e.Err.Error()
 	}
-	done := "applied to"
+	done := "injected into"
 	if e.Healed {
-		done = "undone for"
+		done = "healed on"
 	}
 	return fmt.Sprintf("fault %s %s %s", e.Spec, done, strings.Join(e.Targets, ", "))
 }
@@ -168,7 +168,7 @@ func (l *live) line() string {
 	}
 	phase := l.phase
 	if l.at > l.length+liveEvery {
-		phase = "waiting for late calls"
+		phase = "draining the backlog"
 	}
 	lat := report.LatencyOf(l.sum.latency, false)
 	per := 1 / max(l.sum.length, 1e-9)

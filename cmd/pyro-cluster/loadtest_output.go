@@ -67,7 +67,7 @@ func (o *output[R]) check() error {
 	info, err := os.Stat(path)
 	switch {
 	case err == nil && !info.Mode().IsRegular():
-		return fmt.Errorf("%s is no regular file", path)
+		return fmt.Errorf("%s is not a regular file", path)
 	case err == nil:
 		o.mode = info.Mode().Perm()
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)

@@ -122,13 +122,13 @@ func TestErrors(t *testing.T) {
 		{"bad node", []string{"ns", "list", "--ns", "h:port"}, 2, `ns list: node "h:port": PyroError: invalid port in uri, port=port: name the nodes as host:port,host:port`},
 
 		{"load test of nothing", []string{"loadtest", "run"}, 2, `loadtest run: there is no target: name an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3`},
-		{"load test, bad target", []string{"loadtest", "run", "garbage"}, 2, `loadtest run: target "garbage" is no URI: give one such as PYRONAME:bank or PYRO:bank@host:port`},
+		{"load test, bad target", []string{"loadtest", "run", "garbage"}, 2, `loadtest run: target "garbage" is not a URI: give one such as PYRONAME:bank or PYRO:bank@host:port`},
 		{"load test, bad rate", []string{"loadtest", "run", "PYRONAME:x", "--rate", "0"}, 2, `loadtest run: --rate has "0": give calls per second above 0, such as 5000 or 1000:10s,5000:10s`},
 		{"load test, no file", []string{"loadtest", "run", "PYRONAME:x", "--json", filepath.Join(file, "x")}, 1, `loadtest run: --json: create ` + filepath.Join(file, "x") + `: not a directory: name a file that can be written`},
-		{"load test, a directory", []string{"loadtest", "run", "PYRONAME:x", "--html", dir}, 1, `loadtest run: --html: ` + dir + ` is no regular file: name a file that can be written`},
+		{"load test, a directory", []string{"loadtest", "run", "PYRONAME:x", "--html", dir}, 1, `loadtest run: --html: ` + dir + ` is not a regular file: name a file that can be written`},
 		{"load test, one file twice", []string{"loadtest", "run", "PYRONAME:x", "--json", file, "--csv", dir + "/./file"}, 2, `loadtest run: --json and --csv name the same file: give each a file of its own`},
 		{"load test, no scenario", []string{"loadtest", "run", "--scenario", filepath.Join(dir, "none")}, 2, `loadtest run: open ` + filepath.Join(dir, "none") + `: no such file or directory`},
-		{"load test, target that is not there", []string{"loadtest", "run", "PYRO:x@" + nobody, "--timeout", "300ms"}, 3, `loadtest run: a first add: connect ` + nobody + `: dial tcp 127.0.0.1:` + fmt.Sprint(free) + `: connect: connection refused: check that its servers run`},
+		{"load test, target that is not there", []string{"loadtest", "run", "PYRO:x@" + nobody, "--timeout", "300ms"}, 3, `loadtest run: preflight add: connect ` + nobody + `: dial tcp 127.0.0.1:` + fmt.Sprint(free) + `: connect: connection refused: check that its servers run`},
 		{"serve http port", []string{"loadtest", "serve", "--group", "g", "--http-port", "70000"}, 2, `loadtest serve: --http-port is 70000: give a port from 0 to 65535`},
 		{"serve no group", []string{"loadtest", "serve"}, 2, `loadtest serve: no --group: name the object group to join, or serve without a name server with --alone`},
 		{"serve, all that is wrong", []string{"loadtest", "serve", "--port", "-1", "--http-port", "70000", "--tls-cert", file}, 2,
@@ -137,8 +137,10 @@ func TestErrors(t *testing.T) {
 		{"compare with what is no report", []string{"loadtest", "compare", file, file}, 6, ``},
 		{"merge, all that is wrong", []string{"loadtest", "merge", filepath.Join(dir, "none"), file, "--csv", dir}, 6,
 			`loadtest merge: 3 things are wrong: (1) open ` + filepath.Join(dir, "none") + `: no such file or directory: name a file that "loadtest run --json" wrote; ` +
-				`(2) ` + file + `: this is no JSON of a load test: invalid character 'x' looking for beginning of value: name a file that "loadtest run --json" wrote; ` +
-				`(3) --csv: ` + dir + ` is no regular file: name a file that can be written`},
+				`(2) ` + file + `: this is not a JSON report of a load test: invalid character 'x' looking for beginning of value: name a file that "loadtest run --json" wrote; ` +
+				`(3) --csv: ` + dir + ` is not a regular file: name a file that can be written`},
+		{"compare three", []string{"loadtest", "compare", file, file, file}, 2, `loadtest compare: got 3 arguments, want two reports, or two lists of reports with vs between them: see "pyro-cluster loadtest compare --help"`},
+		{"capacity, bad precision", []string{"loadtest", "capacity", "PYRO:x@" + nobody, "--slo", "p99<1s", "--precision", "0.05"}, 2, `loadtest capacity: --precision is 0.05%: give 1% to 100%`},
 		{"merge one", []string{"loadtest", "merge", file}, 2, `loadtest merge: got 1 argument, want two reports or more: see "pyro-cluster loadtest merge --help"`},
 		{"gen of nothing", []string{"gen"}, 2, `gen: no --type: name an interface of the package`},
 		{"gen of two packages", []string{"gen", "--type", "Bank", "a", "b"}, 2, `gen: got 2 arguments, want DIRECTORY: see "pyro-cluster gen --help"`},
@@ -196,9 +198,9 @@ func TestErrors(t *testing.T) {
 		{"TLS of what is started", []string{"loadtest", "run", "--spawn", "nodes=1", "--tls-ca", "system"}, 2, `loadtest run: --spawn starts servers without TLS and secret: leave out --tls-ca and --secret-file`},
 		{"load test, all that is wrong", []string{"loadtest", "run", "garbage", "--callers", "0", "--tls-cert", file, "--dry-run", "--html", dir}, 2,
 			`loadtest run: 5 things are wrong: (1) --dry-run without --fault: there is nothing to show; (2) --tls-cert and --tls-key belong together: give both or none; ` +
-				`(3) --callers is 0: give 1 to 65536; (4) target "garbage" is no URI: give one such as PYRONAME:bank or PYRO:bank@host:port; ` +
-				`(5) --html: ` + dir + ` is no regular file: name a file that can be written`},
-		{"load test, dry run of what is started", []string{"loadtest", "run", "--spawn", "nodes=1", "--dry-run"}, 2, `loadtest run: --dry-run shows what is done to a target that runs elsewhere: leave out --spawn`},
+				`(3) --callers is 0: give 1 to 65536; (4) target "garbage" is not a URI: give one such as PYRONAME:bank or PYRO:bank@host:port; ` +
+				`(5) --html: ` + dir + ` is not a regular file: name a file that can be written`},
+		{"load test, dry run of what is started", []string{"loadtest", "run", "--spawn", "nodes=1", "--dry-run"}, 2, `loadtest run: --dry-run is for external targets: leave out --spawn`},
 		{"profiles without HTTP", node("--pprof"), 2, `server: --pprof with --http-port 0: give a --http-port, which serves the profiles`},
 		{"bad format of the log", []string{"dev", "--log-format", "xml"}, 2, `dev: invalid argument "xml" for "--log-format" flag: want text, json: see "pyro-cluster dev --help"`},
 		{"names cleaned too often", node("--autoclean", "1s"), 2, `server: --autoclean is 1s: give a time of at least 3s, or 0 to keep all names`},

@@ -40,7 +40,7 @@ type traits struct {
 type need int
 
 const (
-	never  need = iota // it happens in a moment
+	never  need = iota // it is instantaneous
 	maybe              // without one it lasts for ever
 	always             // without one nothing would be left to measure
 )

@@ -58,10 +58,10 @@ func (s Spec) fits(length time.Duration) error {
 		return err
 	}
 	if s.At >= length {
-		return fmt.Errorf("it would come after the end of the run, which takes %v: let it come earlier, or run for longer", length)
+		return fmt.Errorf("it would come after the end of the run, which takes %v: inject it earlier, or run for longer", length)
 	}
 	if s.Duration > length-s.At {
-		return fmt.Errorf("it would not be over before the end of the run, which takes %v: let it come earlier, or run for longer", length)
+		return fmt.Errorf("it would not be over before the end of the run, which takes %v: inject it earlier, or run for longer", length)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ var (
 	anyTargets  = []string{"replica", "replica", "leader", "follower"}
 )
 
-// applyRandom applies a round of a Random fault, unless an earlier one is still under way: a
+// applyRandom applies a round of a Random fault, unless an earlier one is still in flight: a
 // process may take longer to start than the schedule allows for.
 func (r *runner) applyRandom(running, undoing context.Context, f round) {
 	busy := &r.busy[f.index]

@@ -60,13 +60,13 @@ func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, i
 	return r.err
 }
 
-// runner is a schedule under way.
+// runner is a schedule in flight.
 type runner struct {
 	in     Injector
 	seed   uint64
 	end    context.CancelCauseFunc // of the run
 	active sync.WaitGroup          // faults, and what begins them
-	busy   []atomic.Bool           // by the index of a Random spec: one of its rounds is under way
+	busy   []atomic.Bool           // by the index of a Random spec: one of its rounds is in flight
 
 	mu  sync.Mutex // held while on is called, so that it gets one event at a time
 	on  func(Event)
@@ -126,7 +126,7 @@ func (r *runner) inject(ctx context.Context, f round, rng *rand.Rand) life {
 	undos := make([]func(context.Context) error, len(targets))
 	err = each(targets, func(i int, target string) (err error) {
 		if undos[i], err = r.in.Inject(ctx, f.spec, target); err != nil {
-			return fmt.Errorf("fault %s: apply to %s: %w", f.spec, target, err)
+			return fmt.Errorf("fault %s: inject into %s: %w", f.spec, target, err)
 		}
 		return nil
 	})
@@ -158,7 +158,7 @@ func (r *runner) outlast(running, undoing context.Context, l life) {
 			err = fmt.Errorf("%w: %w", cause, err)
 		}
 		if err != nil {
-			return fmt.Errorf("fault %s: undo for %s: %w", l.spec, target, err)
+			return fmt.Errorf("fault %s: heal %s: %w", l.spec, target, err)
 		}
 		return nil
 	})

@@ -253,7 +253,7 @@ func TestRunUndoHangs(t *testing.T) {
 		if took := time.Since(w.start); took != 40*time.Second+undoTimeout {
 			t.Errorf("Run took %v, want %v after the end", took, undoTimeout)
 		}
-		want := "fault pause:node1@1s+1s: undo for node1: not done 15s after the end of the run"
+		want := "fault pause:node1@1s+1s: heal node1: not done 15s after the end of the run"
 		if !errors.Is(err, errUndoTimeout) || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("Run = %v, want %q", err, want)
 		}
@@ -289,20 +289,20 @@ func TestRunFails(t *testing.T) {
 			[]string{"1 pause node1", "2 undo pause node1"},
 		},
 		{
-			"not applied", []string{"kill:node2@2s"}, func(w *fakeWorld) { w.inject = failFor("node2") }, "fault kill:node2@2s: apply to node2: broken",
+			"not applied", []string{"kill:node2@2s"}, func(w *fakeWorld) { w.inject = failFor("node2") }, "fault kill:node2@2s: inject into node2: broken",
 			[]string{"1 pause node1", "2 kill node2", "2 undo pause node1"},
 		},
 		{
 			"not applied to one of two", []string{"kill:replicas@2s+3s"}, func(w *fakeWorld) { w.inject = failFor("b") },
-			"fault kill:replicas@2s+3s: apply to b: broken",
+			"fault kill:replicas@2s+3s: inject into b: broken",
 			[]string{"1 pause node1", "2 kill a", "2 kill b", "2 undo kill a", "2 undo pause node1"},
 		},
 		{
 			"not applied, and another of the same instant", []string{"kill:node2@2s", "reset:node3@2s"}, func(w *fakeWorld) { w.inject = failFor("node2") },
-			"fault kill:node2@2s: apply to node2: broken", []string{"1 pause node1", "2 kill node2", "2 undo pause node1"},
+			"fault kill:node2@2s: inject into node2: broken", []string{"1 pause node1", "2 kill node2", "2 undo pause node1"},
 		},
 		{
-			"not undone", []string{"kill:node2@2s+3s"}, func(w *fakeWorld) { w.undo = failFor("node2") }, "fault kill:node2@2s+3s: undo for node2: broken",
+			"not undone", []string{"kill:node2@2s+3s"}, func(w *fakeWorld) { w.undo = failFor("node2") }, "fault kill:node2@2s+3s: heal node2: broken",
 			[]string{"1 pause node1", "2 kill node2", "5 undo kill node2", "5 undo pause node1"},
 		},
 	} {
@@ -334,7 +334,7 @@ func TestRunEndsBeforeEffect(t *testing.T) {
 		w := newWorld()
 		w.inject = lasts(time.Hour)
 		events, err := w.run(t, 20*time.Second, "cut:node1@1s")
-		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "fault cut:node1@1s: apply to node1: ") {
+		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "fault cut:node1@1s: inject into node1: ") {
 			t.Errorf("Run = %v, want that the cut could not be applied", err)
 		}
 		expectEvents(t, events, "cut #1 applied node1 in 19s: "+err.Error())

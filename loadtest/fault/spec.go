@@ -87,7 +87,7 @@ func (s *Spec) parseOptions(options []string) error {
 func parseTime(d *time.Duration, what, s string, least time.Duration) error {
 	t, err := parse.Duration(s)
 	if err != nil || strings.HasPrefix(s, "+") || t < 0 {
-		return fmt.Errorf("%s %q is no time: write it as 10s, 1m30s or 50ms", what, s)
+		return fmt.Errorf("%s %q is not a duration: write it as 10s, 1m30s or 50ms", what, s)
 	}
 	if t < least {
 		return fmt.Errorf("%s %q: has to be longer", what, s)
@@ -109,11 +109,11 @@ func (s Spec) check() error {
 	case s.At < 0 || s.Duration < 0 || s.Every < 0 || s.Delay < 0:
 		return errors.New("a time is negative")
 	case t.length == never && s.Duration > 0:
-		return fmt.Errorf("%s happens in a moment: leave out +%v", s.Kind, s.Duration)
+		return fmt.Errorf("%s is instantaneous: leave out +%v", s.Kind, s.Duration)
 	case t.length == always && s.Duration == 0:
 		return fmt.Errorf("%s needs a duration: write %s:%s@%v+3s", s.Kind, s.Kind, s.Target, s.At)
 	case t.length == maybe && s.Duration == 0 && s.Every > 0:
-		return fmt.Errorf("%s again and again needs a duration, after which the target is started again, or soon nothing would be left", s.Kind)
+		return fmt.Errorf("%s with every= needs a duration, after which the target is restarted", s.Kind)
 	case s.Every > 0 && s.Every <= s.Duration:
 		return fmt.Errorf("every=%v has to be longer than the duration, %v, so that the fault is over before it comes again", s.Every, s.Duration)
 	case (s.Delay > 0) != (s.Kind == Slow):

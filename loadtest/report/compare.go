@@ -54,7 +54,7 @@ const (
 // each run does on its own:
 //
 //   - rate, p50 and p99 are medians of the intervals in a phase, without those that a phase cut to
-//     less than half, and for quantiles without those in which no call was good.  The spread of a
+//     less than half, and for quantiles without those in which no call succeeded.  The spread of a
 //     run is the distance between the quartiles of these values.  B differs if the medians are
 //     further apart than the larger spread and than 2 % of A's.  It is deaf to small shifts in
 //     noisy runs, and in return two runs of the same thing are told apart hardly ever.  With fewer
@@ -250,7 +250,7 @@ func compareErrors(a, b Counts) Difference {
 func compareGaps(a, b Counts) Difference {
 	d := Difference{Figure: "gap", A: a.GapMS, B: b.GapMS, Verdict: Same}
 	if (a.Good == 0) != (b.Good == 0) {
-		d.Verdict, d.Reason = NotKnown, "there is no good call in "+sideWithout(a.Good > 0, b.Good > 0)
+		d.Verdict, d.Reason = NotKnown, "there is no successful call in "+sideWithout(a.Good > 0, b.Good > 0)
 	} else if max(d.A, d.B) > gapFactor*min(d.A, d.B) && math.Abs(d.A-d.B) > gapMillis {
 		d.Verdict = verdict(d.A, d.B, false)
 	}
@@ -384,7 +384,7 @@ func summary(numbers map[Verdict]int) string {
 	case numbers[Worse] > 0:
 		text = fmt.Sprintf("B is WORSE than A in %d of %d figures", numbers[Worse], total(numbers))
 	case numbers[Same]+numbers[Better] == 0:
-		text = "nothing could be judged"
+		text = "nothing could be compared"
 	}
 	var parts []string
 	for _, v := range []Verdict{Better, Same, NotKnown, OnlyOne} {

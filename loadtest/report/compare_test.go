@@ -73,9 +73,9 @@ func TestCompareRules(t *testing.T) {
 		{"a gap ten times as long", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 50, 500 }, Worse, ""},
 		{"a gap a little longer", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 10, 90 }, Same, ""},
 		{"too few intervals", "rate", func(a, b *Report) { b.Intervals = b.Intervals[:4] }, NotKnown, "B has 4 of at least 5 intervals"},
-		{"no good call", "gap", func(a, b *Report) {
+		{"no successful call", "gap", func(a, b *Report) {
 			a.Phases[0].Counts = Counts{Errors: map[string]int64{"x": 3}}
-		}, NotKnown, "there is no good call in A"},
+		}, NotKnown, "there is no successful call in A"},
 		{"no call ended any more", "rate", func(a, b *Report) {
 			b.Phases[0].Counts, b.Phases[0].Rate = Counts{}, 0
 		}, Worse, ""},

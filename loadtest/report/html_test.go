@@ -253,19 +253,19 @@ func TestOneFailure(t *testing.T) {
 func TestWriteHTMLSaysWhatThereIsNot(t *testing.T) {
 	t.Parallel()
 	page := html(t, samples(t)["nothing"])
-	for _, want := range []string{"<p class=\"note\">None.</p>", "The target has none, so nobody knows", "<td>never</td>"} {
+	for _, want := range []string{"<p class=\"note\">None.</p>", "The target has no ledger", "<td>never</td>"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("nothing ran, and the page has no %q", want)
 		}
 	}
-	for _, not := range []string{"<h2>Faults</h2>", "<h2>SLO</h2>", "<h2>Baselines</h2>", "<h2>Works</h2>"} {
+	for _, not := range []string{"<h2>Faults</h2>", "<h2>SLO</h2>", "<h2>Baselines</h2>", "<h2>Workloads</h2>"} {
 		if strings.Contains(page, not) {
 			t.Errorf("nothing ran, and the page has %q", not)
 		}
 	}
 	page = html(t, fullSample(t))
 	for _, want := range []string{
-		"<h2>Faults</h2>", "<h2>SLO</h2>", "<h2>Baselines</h2>", "<h2>Works</h2>", "✗ missed", "✓ holds", "a node did not end well: exit status 2",
+		"<h2>Faults</h2>", "<h2>SLO</h2>", "<h2>Baselines</h2>", "<h2>Workloads</h2>", "✗ missed", "✓ holds", "a node did not shut down gracefully: exit status 2",
 		"--slo &#39;p99&lt;5ms,lost=0&#39;", "Permission is hereby granted", // the license of what draws
 	} {
 		if !strings.Contains(page, want) {

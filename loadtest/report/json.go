@@ -138,7 +138,7 @@ func checkSchema(b []byte) error {
 	}
 	err := json.Unmarshal(b, &head)
 	if _, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return fmt.Errorf("report: this is no JSON of a load test: %w", err)
+		return fmt.Errorf("report: this is not a JSON report of a load test: %w", err)
 	}
 	if err != nil || head.Schema == "" {
 		return fmt.Errorf("report: there is no schema: want %q: give a file that --json of a load test wrote", Schema)

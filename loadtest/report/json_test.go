@@ -83,10 +83,10 @@ func TestReadRefuses(t *testing.T) {
 	t.Parallel()
 	const head = `{"schema":"` + Schema + `",`
 	for name, c := range map[string]struct{ in, want string }{
-		"nothing":             {"", "report: this is no JSON of a load test: unexpected end of JSON input"},
-		"no JSON":             {"p99 5ms", "report: this is no JSON of a load test: "},
-		"cut":                 {head + `"ok":true`, "report: this is no JSON of a load test: unexpected end of JSON input"},
-		"more behind it":      {head + `"ok":true}{}`, "report: this is no JSON of a load test: invalid character"},
+		"nothing":             {"", "report: this is not a JSON report of a load test: unexpected end of JSON input"},
+		"no JSON":             {"p99 5ms", "report: this is not a JSON report of a load test: "},
+		"cut":                 {head + `"ok":true`, "report: this is not a JSON report of a load test: unexpected end of JSON input"},
+		"more behind it":      {head + `"ok":true}{}`, "report: this is not a JSON report of a load test: invalid character"},
 		"an array":            {"[]", "report: there is no schema: "},
 		"no schema":           {"{}", "report: there is no schema: "},
 		"a number":            {`{"schema":1}`, "report: there is no schema: "},

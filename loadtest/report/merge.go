@@ -15,7 +15,7 @@ import (
 // not go together is an error that says why.  The reports are not changed.
 //
 // Calls, errors and ledgers are added, rates, callers, steps and CPU time too; histograms are
-// merged, so that quantiles are those of all calls; the longest gap and the soonest first good call
+// merged, so that quantiles are those of all calls; the longest gap and the soonest first successful call
 // are those of any generator.  An interval is added to the one of the first report that has its
 // middle, by the time since recording began; if the generators started further apart than an
 // interval, that is noted as a problem.  Faults that several generators report are kept once.
@@ -66,14 +66,14 @@ func mergeable(a, b *Report) error {
 	for _, c := range []struct{ what, a, b string }{
 		{"target", a.Target.Kind + " " + a.Target.Name, b.Target.Kind + " " + b.Target.Name},
 		{"mode", a.Load.Mode, b.Load.Mode},
-		{"works", strings.Join(a.Load.Works, ","), strings.Join(b.Load.Works, ",")},
+		{"workload", strings.Join(a.Load.Works, ","), strings.Join(b.Load.Works, ",")},
 		{"clients", strings.Join(a.Load.Clients, ","), strings.Join(b.Load.Clients, ",")},
 		{"contract", a.Load.Contract, b.Load.Contract},
 		{"serializer", a.Load.Serializer, b.Load.Serializer},
 		{"duration", seconds(a.Load.DurationS), seconds(b.Load.DurationS)},
 		{"steps", stepLengths(a.Load.Steps), stepLengths(b.Load.Steps)},
 		{"phases", names(a.Phases, func(p Phase) string { return p.Name }), names(b.Phases, func(p Phase) string { return p.Name })},
-		{"works that ran", names(a.Works, func(w Work) string { return w.Name }), names(b.Works, func(w Work) string { return w.Name })},
+		{"workloads that ran", names(a.Works, func(w Work) string { return w.Name }), names(b.Works, func(w Work) string { return w.Name })},
 		{"SLO", names(a.SLO, func(c Check) string { return c.Want }), names(b.SLO, func(c Check) string { return c.Want })},
 	} {
 		if c.a != c.b {

@@ -47,7 +47,7 @@ func TestMerge(t *testing.T) {
 		t.Errorf("latency: got p50 %v p99 %v of %d, want p50 %v p99 %v of %d", got.P50, got.P99, got.Count, want.P50, want.P99, want.Count)
 	}
 	if got, want := sum.Total.Good, a.Total.Good+b.Total.Good; got != want {
-		t.Errorf("good calls: got %d, want %d", got, want)
+		t.Errorf("successful calls: got %d, want %d", got, want)
 	}
 	if got, want := sum.Total.Failed(), a.Total.Failed()+b.Total.Failed(); got != want || want == 0 {
 		t.Errorf("failed calls: got %d, want %d and some", got, want)
@@ -63,7 +63,7 @@ func TestMerge(t *testing.T) {
 		intervals += i.Good
 	}
 	if intervals != sum.Total.Good {
-		t.Errorf("intervals have %d good calls, the sum %d", intervals, sum.Total.Good)
+		t.Errorf("intervals have %d successful calls, the sum %d", intervals, sum.Total.Good)
 	}
 	if l := sum.Ledger; l == nil || l.Calls != 150 || l.Twice != 2 || !l.Complete {
 		t.Errorf("ledger: got %+v", l)
@@ -122,7 +122,7 @@ func TestMergeRefuses(t *testing.T) {
 	}{
 		{"the same run", func(r *Report) { r.Run = "000000000000000a" }, "given twice"},
 		{"another target", func(r *Report) { r.Target.Name = "other" }, "target is"},
-		{"other works", func(r *Report) { r.Load.Works = []string{"other"} }, "works is"},
+		{"other works", func(r *Report) { r.Load.Works = []string{"other"} }, "workload is"},
 		{"other clients", func(r *Report) { r.Load.Clients = []string{"python-asyncio"} }, "clients is"},
 		{"another contract", func(r *Report) { r.Load.Contract = "read-only" }, "contract is"},
 		{"other phases", func(r *Report) { r.Phases[1].Name = "during something else" }, "phases is"},

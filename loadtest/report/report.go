@@ -102,7 +102,7 @@ type Counts struct {
 	Good    int64            `json:"good"`
 	Errors  map[string]int64 `json:"errors"` // failed calls by kind
 	Latency Latency          `json:"latency"`
-	GapMS   float64          `json:"longest_gap_ms"` // longest wait of a caller for a good reply
+	GapMS   float64          `json:"longest_gap_ms"` // longest wait of a caller for a successful reply
 }
 
 // Failed is the number of failed calls.
@@ -122,9 +122,9 @@ type Phase struct {
 	Name string  `json:"name"`
 	From float64 `json:"from_s"`
 	To   float64 `json:"to_s"`
-	Rate float64 `json:"rate"` // good calls a second
+	Rate float64 `json:"rate"` // successful calls a second
 	Counts
-	// FirstGoodMS is the time from the start of the phase to the end of the first good call begun
+	// FirstGoodMS is the time from the start of the phase to the end of the first successful call begun
 	// in it; -1 if there was none.
 	FirstGoodMS float64 `json:"first_good_ms"`
 }

@@ -201,7 +201,7 @@ func makeFullSample() *Report {
 	}
 	r.SLO = slo.Judge(r)
 	r.OK = false
-	r.Problems = []string{"a node did not end well: exit status 2"}
+	r.Problems = []string{"a node did not shut down gracefully: exit status 2"}
 	return r
 }
 

@@ -111,7 +111,7 @@ func findFigure(name string) (*figure, error) {
 
 // ParseSLO parses "p99<5ms,errors<0.01%,twice=0,lost=0": conditions on p50, p90, p99, p99.9,
 // p99.99, max, gap (times), errors (a number of calls, or with % a share of all calls that ended),
-// rate (good calls a second), twice, lost, phantom (numbers of calls), each with <, <=, =, >= or >.
+// rate (successful calls a second), twice, lost, phantom (numbers of calls), each with <, <=, =, >= or >.
 // A name can be limited to the phases whose name begins with a text: "p99[before]<1ms",
 // "gap[during]<1s"; the condition then has to hold in each of these phases.  Without that it is on
 // the whole run, as the times recovery (the slowest), delivery-p50, delivery-p99 and delivery-max
@@ -164,7 +164,7 @@ func parseCondition(text string) (Condition, error) {
 		c.all = false
 		var closed bool
 		if c.phase, rest, closed = strings.Cut(phase, "]"); !closed || c.phase == "" {
-			return c, errors.New("write the beginning of a phase's name in brackets, such as p99[before]<1ms")
+			return c, errors.New("write a prefix of the phase's name in brackets, such as p99[before]<1ms")
 		}
 		if c.figure.phase == nil {
 			return c, fmt.Errorf("%s is counted over the whole run: leave out %q", name, "["+c.phase+"]")
@@ -270,7 +270,7 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 		}
 	}
 	if got == "" {
-		return "no phase has a name that begins so: there are " + phaseNames(r), false
+		return "no phase name has this prefix: there are " + phaseNames(r), false
 	}
 	return got, ok
 }
@@ -294,7 +294,7 @@ func (c Condition) judgePhase(p Phase) (got string, excess float64, ok bool) {
 	case !known && p.ended() == 0:
 		return "no call ended", math.Inf(1), false
 	case !known:
-		return "no good call", math.Inf(1), false
+		return "no successful call", math.Inf(1), false
 	}
 	if c.share {
 		v /= float64(p.ended())

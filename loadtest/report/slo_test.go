@@ -88,8 +88,8 @@ func TestJudge(t *testing.T) {
 		{"errors[b]=0", "0 in before", true},
 		{"p50[during]=200us", "400 µs in during kill:leader", false},
 		{"p50[during]=700us", "200 µs in during pause:a,b", false},
-		{"p50[after]<1s", `no phase has a name that begins so: there are "before", "during kill:leader", "during pause:a,b"`, false},
-		{"p50[Before]<1s", `no phase has a name that begins so: there are "before", "during kill:leader", "during pause:a,b"`, false},
+		{"p50[after]<1s", `no phase name has this prefix: there are "before", "during kill:leader", "during pause:a,b"`, false},
+		{"p50[Before]<1s", `no phase name has this prefix: there are "before", "during kill:leader", "during pause:a,b"`, false},
 	} {
 		slo, err := ParseSLO(c.slo)
 		if err != nil {
@@ -130,11 +130,11 @@ func TestJudgeWhatIsNotKnown(t *testing.T) {
 		{"gap without calls", "gap<1h", "no call ended", Report{}},
 		{"no errors as there are no calls", "errors=0", "no call ended", Report{}},
 		{"a share of nothing", "errors<=100%", "no call ended", Report{}},
-		{"a time of failed calls", "p50<1h", "no good call", Report{Total: failing}},
-		{"gap of failed calls", "gap<1h", "no good call", Report{Total: failing}},
-		{"one phase of two, the last", "p99[run]<1h", "no good call in run 2", Report{Phases: []Phase{good, failing}}},
-		{"one phase of two, the first", "p99[run]<1h", "no good call in run 2", Report{Phases: []Phase{failing, good}}},
-		{"no phase", "p99[before]<1h", "no phase has a name that begins so: there are none", Report{}},
+		{"a time of failed calls", "p50<1h", "no successful call", Report{Total: failing}},
+		{"gap of failed calls", "gap<1h", "no successful call", Report{Total: failing}},
+		{"one phase of two, the last", "p99[run]<1h", "no successful call in run 2", Report{Phases: []Phase{good, failing}}},
+		{"one phase of two, the first", "p99[run]<1h", "no successful call in run 2", Report{Phases: []Phase{failing, good}}},
+		{"no phase", "p99[before]<1h", "no phase name has this prefix: there are none", Report{}},
 		{"no ledger", "lost=0", "no ledger", Report{}},
 		{"a ledger that is not complete", "lost=0", "0, but not every ledger could be read to its end", Report{Ledger: &Ledger{}}},
 	} {
@@ -177,7 +177,7 @@ func TestParseSLORefuses(t *testing.T) {
 		names      = "there are p50, p90, p99, p99.9, p99.99, max, gap, errors, rate, twice, lost, phantom, recovery, delivery-p50, delivery-p99, delivery-max"
 		aTime      = " is a time: write it like 5ms or 1.5s"
 		comparison = "there is no comparison: write <, <=, =, >= or > and a value, such as p99<5ms"
-		brackets   = "write the beginning of a phase's name in brackets, such as p99[before]<1ms"
+		brackets   = "write a prefix of the phase's name in brackets, such as p99[before]<1ms"
 		calls      = "errors is a number of calls or a share of them: write it like 10 or 0.01%"
 		perSecond  = "rate is in calls per second: write it like 5000"
 		number     = "lost is a number of calls: write it like 0"

@@ -44,7 +44,7 @@ func (r *Report) headline() string {
 	case missed > 0:
 		return fmt.Sprintf("MISSED: %d of %d conditions of the SLO do not hold", missed, len(r.SLO))
 	case !r.OK:
-		return "FAILED: the run has a problem that spoils it"
+		return "FAILED: a problem invalidates the run"
 	case len(r.SLO) == 1:
 		return "ok: the condition of the SLO holds"
 	case len(r.SLO) > 0:
@@ -72,7 +72,7 @@ func (t Target) describe() string {
 		text += fmt.Sprintf(": %d members", n)
 	}
 	if t.Proxied {
-		text += ", behind a proxy that can break links and costs time"
+		text += ", behind a fault-injecting proxy, which adds latency"
 	}
 	return text
 }
@@ -99,7 +99,7 @@ func (l Load) describe() string {
 		parts = append(parts, count(l.Connections, "connection")+" to each member")
 	}
 	if len(l.Works) > 0 {
-		parts = append(parts, "works "+strings.Join(l.Works, ","))
+		parts = append(parts, "workload "+strings.Join(l.Works, ","))
 	}
 	if l.Contract != "" {
 		parts = append(parts, "contract "+l.Contract)
@@ -116,11 +116,11 @@ func (l Load) describe() string {
 func (g Generator) describe(mode string) string {
 	var text string
 	if mode == "open" {
-		kept := "rate kept"
+		kept := "rate sustained"
 		if !g.Kept {
-			kept = "RATE NOT KEPT"
+			kept = "RATE NOT SUSTAINED"
 		}
-		text = fmt.Sprintf("%s: %s of %s calls begun in time, %s never; calls began late by p99 %s, max %s; ", kept,
+		text = fmt.Sprintf("%s: %s of %s calls sent in time, %s unsent; scheduling lag p99 %s, max %s; ", kept,
 			formatInt(g.Begun), formatInt(g.Due), formatInt(g.Unsent), formatMicros(g.Lag.P99), formatMicros(g.Lag.Max))
 	} else {
 		text = fmt.Sprintf("%s calls; ", formatInt(g.Begun))
@@ -142,7 +142,7 @@ func count(n int, noun string) string {
 
 func (r *Report) textPhases(b *strings.Builder) {
 	t := table{}
-	t.add("phase", "length", "good/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "gap", "first good", "failed")
+	t.add("phase", "length", "ok/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "gap", "first ok", "failed")
 	phases := r.Phases
 	if len(phases) != 1 {
 		phases = append(slices.Clip(phases), r.sum())
@@ -192,7 +192,7 @@ func (r *Report) textWorks(b *strings.Builder) {
 		return
 	}
 	t := table{}
-	t.add("work", "good/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "gap", "failed")
+	t.add("workload", "ok/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "gap", "failed")
 	for _, w := range r.Works {
 		row := append([]string{plain(w.Name), formatRate(w.Rate)}, w.Latency.cells()...)
 		t.add(append(row, w.gapCell(), formatInt(w.Failed()))...)
@@ -277,7 +277,7 @@ func (l *Ledger) describe() string {
 		text += fmt.Sprintf("; %s ids that no caller used", formatInt(l.Strangers))
 	}
 	if !l.Complete {
-		text += "; NOT COMPLETE: a ledger could not be read to its end, so lost says too much and twice too little"
+		text += "; NOT COMPLETE: a ledger could not be read to its end, so lost may be too high and twice too low"
 	}
 	return text
 }
@@ -288,13 +288,13 @@ func (r *Report) textBaselines(b *strings.Builder) {
 	}
 	b.WriteByte('\n')
 	t := table{}
-	t.add("baseline", "good/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "failed", "× rate", "× p50", "× p99")
+	t.add("baseline", "ok/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "failed", "× rate", "× p50", "× p99")
 	for _, v := range r.Baselines {
 		row := append([]string{plain(v.Name), formatRate(v.Rate)}, v.Latency.cells()...)
 		t.add(append(row, formatInt(v.Failed()), formatRatio(v.RateRatio), formatRatio(v.P50Ratio), formatRatio(v.P99Ratio))...)
 	}
 	t.write(b, "")
-	b.WriteString("(×: how many times that of the baseline the run's first phase had)\n\n")
+	b.WriteString("(×: ratio of the run's first phase to the baseline)\n\n")
 }
 
 func okOrMissed(ok bool) string {

@@ -95,7 +95,7 @@ func TestWriteTextWarns(t *testing.T) {
 	r.Ledger.Examples = []string{"call 17 ran twice"}
 	got := strings.Join(strings.Fields(text(t, r)), " ")
 	for _, want := range []string{
-		"RATE NOT KEPT: ", "1,234 never", "behind a proxy that can break links and costs time", "; 2 generators", "pause:leader@35s+3s (round 3)",
+		"RATE NOT SUSTAINED: ", "1,234 unsent", "behind a fault-injecting proxy, which adds latency", "; 2 generators", "pause:leader@35s+3s (round 3)",
 		"5 oneway calls never ran", "6 ids that no caller used", "NOT COMPLETE: a ledger could not be read to its end", " call 17 ran twice ",
 	} {
 		if !strings.Contains(got, want) {
@@ -133,8 +133,8 @@ func TestHeadline(t *testing.T) {
 		{Report{OK: true, SLO: []Check{good}}, "ok: the condition of the SLO holds"},
 		{Report{OK: true, SLO: []Check{good, good}}, "ok: all 2 conditions of the SLO hold"},
 		{Report{SLO: []Check{good, missed}}, "MISSED: 1 of 2 conditions of the SLO do not hold"},
-		{Report{SLO: []Check{good}}, "FAILED: the run has a problem that spoils it"},
-		{Report{}, "FAILED: the run has a problem that spoils it"},
+		{Report{SLO: []Check{good}}, "FAILED: a problem invalidates the run"},
+		{Report{}, "FAILED: a problem invalidates the run"},
 	} {
 		if got := c.report.headline(); got != c.want {
 			t.Errorf("OK %v, SLO %v: got %q, want %q", c.report.OK, c.report.SLO, got, c.want)

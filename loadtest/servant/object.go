@@ -77,7 +77,7 @@ func lockedLedger(path string) (*os.File, error) {
 	}
 	if err := flock.Lock(f); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("servant: ledger %s is that of another servant (%w): give each one of its own", path, err)
+		return nil, fmt.Errorf("servant: ledger %s is in use by another server (%w): give each one of its own", path, err)
 	}
 	return f, nil
 }

@@ -9,7 +9,7 @@ import _ "embed"
 //
 // --ns-host and --ns-port can be repeated, in pairs, for several nodes; without --group it is not
 // registered.  --threads bounds the connections at a time (512).  It prints "serving URI" when it
-// serves, and on SIGTERM removes its name, finishes the calls under way and exits with 0.  Bad
+// serves, and on SIGTERM removes its name, finishes the calls in flight and exits with 0.  Bad
 // options are exit code 2 with one line on standard error, everything else that keeps it from
 // serving 1.
 //

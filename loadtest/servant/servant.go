@@ -51,7 +51,7 @@ type Options struct {
 	Intercept func(ctx context.Context, member string, run func(ctx context.Context) error) error // see [expose.Options]
 }
 
-// goodbyeTimeout bounds leaving the group and finishing the calls under way.
+// goodbyeTimeout bounds leaving the group and finishing the calls in flight.
 const goodbyeTimeout = 5 * time.Second
 
 // Serve serves until ctx ends, then leaves the group and drains, which takes at most 5 s.  ready,
@@ -101,7 +101,7 @@ func serve(ctx context.Context, d *core.Daemon, m *membership, uri python.URI, r
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		serveErr = d.Serve(context.WithoutCancel(ctx)) // calls under way are finished after ctx's end
+		serveErr = d.Serve(context.WithoutCancel(ctx)) // calls in flight are finished after ctx's end
 	}()
 	err := m.join(ctx, uri)
 	if err == nil {

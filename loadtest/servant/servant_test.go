@@ -654,7 +654,7 @@ func (g gate) Read(p []byte) (int, error) {
 	return g.Conn.Read(p)
 }
 
-// A call under way when Python is told to stop gets its answer.
+// A call in flight when Python is told to stop gets its answer.
 func TestPythonDrains(t *testing.T) {
 	t.Parallel()
 	node, ns := nameServer(t)
@@ -669,7 +669,7 @@ func TestPythonDrains(t *testing.T) {
 	if err := p.Ping(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	// The answer is far larger than the buffers of a connection, so the call is under way until it
+	// The answer is far larger than the buffers of a connection, so the call is in flight until it
 	// is read.
 	shut.Store(true)
 	large := strings.Repeat("x", 32<<20)
@@ -687,7 +687,7 @@ func TestPythonDrains(t *testing.T) {
 	awaitRefusal(t, uri)
 	close(opened)
 	if err := <-answered; err != nil {
-		t.Errorf("call under way: %v", err)
+		t.Errorf("call in flight: %v", err)
 	}
 	if err := child.End(syscall.SIGTERM); err != nil {
 		t.Error(err)
@@ -802,7 +802,7 @@ func TestLedgerOfAnother(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := newObject("b", path); err == nil || !strings.Contains(err.Error(), "that of another servant") {
+	if _, err := newObject("b", path); err == nil || !strings.Contains(err.Error(), "in use by another server") {
 		t.Errorf("a second servant with the same ledger: got %v, want that it is refused", err)
 	}
 	if err := first.close(); err != nil {

@@ -58,7 +58,7 @@ type Phase struct {
 	Name     string
 	From, To time.Duration // since the start of recording; the same if two phases began at once
 	Counts
-	// FirstGood is the time from the start of the phase to the end of the first good call that was
+	// FirstGood is the time from the start of the phase to the end of the first successful call that was
 	// begun in it; negative if there was none.
 	FirstGood time.Duration
 }

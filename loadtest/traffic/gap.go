@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// gap measures how long good replies stay away.  In a closed loop each caller has one: it waits,
-// and calls again, until a good reply comes.  In an open loop all callers share one.  There a
+// gap measures how long successful replies stay away.  In a closed loop each caller has one: it waits,
+// and calls again, until a successful reply comes.  In an open loop all callers share one.  There a
 // caller is just a hand that is free for whatever call is due next: if one whose call failed waited
-// for its own next good reply, that would mostly be time in which nothing was due for it.
+// for its own next successful reply, that would mostly be time in which nothing was due for it.
 type gap struct {
-	since atomic.Int64 // 1 + when the first of the calls was due that failed since the last good reply; 0 if none did
+	since atomic.Int64 // 1 + when the first of the calls was due that failed since the last successful reply; 0 if none did
 }
 
-// failed notes a call that was due at due, at least 0, and got no good reply.
+// failed notes a call that was due at due, at least 0, and got no successful reply.
 func (g *gap) failed(due time.Duration) {
 	for since := int64(due) + 1; ; {
 		old := g.since.Load()
@@ -23,7 +23,7 @@ func (g *gap) failed(due time.Duration) {
 	}
 }
 
-// good returns how long it was until a good reply at end to a call that was due at due.
+// good returns how long it was until a successful reply at end to a call that was due at due.
 func (g *gap) good(due, end time.Duration) time.Duration {
 	if g.since.Load() == 0 { // the usual case writes nothing that callers share
 		return end - due
@@ -34,7 +34,7 @@ func (g *gap) good(due, end time.Duration) time.Duration {
 	return end - due
 }
 
-// open returns how long at end it has been without a good reply; 0 if no call failed since the last
+// open returns how long at end it has been without a successful reply; 0 if no call failed since the last
 // one.
 func (g *gap) open(end time.Duration) time.Duration {
 	since := g.since.Load()

@@ -14,7 +14,7 @@ type Step struct {
 
 // Load describes how many calls are made, and when.
 type Load struct {
-	Callers int // how many calls can be under way at once; 1 to 100,000
+	Callers int // how many calls can be in flight at once; 1 to 100,000
 	// Steps make an open loop; none mean a closed one that lasts For.
 	Steps []Step
 	For   time.Duration // not looked at if there are Steps

@@ -28,7 +28,7 @@ const (
 	maxShards   = 16 // each has half a megabyte for each work
 )
 
-// Recorder records calls: by interval, by phase, by work and in total.  Recording a good call
+// Recorder records calls: by interval, by phase, by work and in total.  Recording a successful call
 // allocates nothing.  A call belongs to the interval and the phase in which it ended.  Its methods
 // may be called at any time by anyone.
 //
@@ -261,7 +261,7 @@ func (r *Recorder) cutLocked(what cut) time.Duration {
 }
 
 // emptyShardsLocked moves what is in the shards to their spares, at one moment, which it returns,
-// and also, if the phase ends, when the first good call ended that began in it.  An interval of no
+// and also, if the phase ends, when the first successful call ended that began in it.  An interval of no
 // length is none, and nothing is moved: a call that ended in the very moment at which one phase
 // ends and another begins may belong to either.  What is left at the end of recording has no other
 // place, though.
@@ -318,7 +318,7 @@ func (r *Recorder) addUpLocked(now time.Duration) Interval {
 	return in
 }
 
-// endPhaseLocked ends the phase at now; first is when its first good call ended.
+// endPhaseLocked ends the phase at now; first is when its first successful call ended.
 func (r *Recorder) endPhaseLocked(now, first time.Duration) {
 	p := Phase{Name: r.phaseName, From: r.phaseFrom, To: now, Counts: r.phase.counts(), FirstGood: never}
 	if first != never {

@@ -50,7 +50,7 @@ func (o outage) works(start time.Time) []Work {
 }
 
 // An outage shows as a gap of its length, and the phase that begins with it tells when the first
-// good call ended.
+// successful call ended.
 func TestOutage(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
@@ -63,7 +63,7 @@ func TestOutage(t *testing.T) {
 		outage outage
 		gap    time.Duration // of the run, and of the phase that begins with the outage
 		before time.Duration // gap before it
-		first  time.Duration // good call of the phase
+		first  time.Duration // successful call of the phase
 		errors int64
 	}{
 		{"closed, one caller", Load{Callers: 1, For: 10 * time.Second}, outage{5000 * ms, 6500 * ms, 10 * ms}, 1510 * ms, 10 * ms, 1510 * ms, 150},
@@ -265,7 +265,7 @@ func runSums(t *testing.T, load Load, interval time.Duration, phases []time.Dura
 		}
 		return r
 	}
-	works := []Work{{"a", 1, call}, {"b", 2, call}}
+	works := []Work{{Name: "a", Weight: 1, Call: call}, {Name: "b", Weight: 2, Call: call}}
 	var seen []Interval
 	rec := NewRecorder(RecorderOptions{Interval: interval, Works: []string{"b", "unused", "a"}, OnInterval: func(i Interval) { seen = append(seen, i) }})
 	begin(t, rec, phases...)
@@ -392,7 +392,7 @@ func TestRecorderOutsideOfRun(t *testing.T) {
 			t.Error("Run with the recorder of another run succeeded")
 		}
 		if got := rec.Record().Total; got.Good != 3 || got.FirstGood != time.Second {
-			t.Errorf("%d good calls, the first after %v; want 3, 1s", got.Good, got.FirstGood)
+			t.Errorf("%d successful calls, the first after %v; want 3, 1s", got.Good, got.FirstGood)
 		}
 	})
 }

@@ -241,7 +241,7 @@ func (c *caller) record(ctx context.Context, work int, failure string, due, begi
 	}
 }
 
-// finish is called when the caller makes no more calls.  In an open loop a good reply to another
+// finish is called when the caller makes no more calls.  In an open loop a successful reply to another
 // one may still come; then the time until that is longer than what is recorded here.
 func (c *caller) finish() {
 	if c.shard == nil {

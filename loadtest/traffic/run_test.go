@@ -272,7 +272,7 @@ func TestRunRefuses(t *testing.T) {
 	call := takes(0)[0].Call
 	ok := Load{Callers: 1, For: time.Second}
 	open := func(steps ...Step) Load { return Load{Callers: 1, Steps: steps} }
-	w := func(name string, weight int) Work { return Work{name, weight, call} }
+	w := func(name string, weight int) Work { return Work{Name: name, Weight: weight, Call: call} }
 	tests := []struct {
 		name  string
 		load  Load

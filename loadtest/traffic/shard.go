@@ -14,8 +14,8 @@ type shard struct {
 	tallies []tally       // by work
 	spare   []tally       // empty; changes places with tallies
 	from    time.Duration // start of the phase
-	inPhase time.Duration // end of the first good call that began in the phase, or never
-	first   time.Duration // end of the first good call, or never
+	inPhase time.Duration // end of the first successful call that began in the phase, or never
+	first   time.Duration // end of the first successful call, or never
 
 	_ [64]byte // shards stand in a slice: keeps the next one off the cache line
 }
@@ -28,7 +28,7 @@ func (s *shard) init(works int) {
 	}
 }
 
-// good records a good call; gap is the time without a good reply that it ended.
+// good records a successful call; gap is the time without a successful reply that it ended.
 func (s *shard) good(work int, begin, end, latency, gap time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +49,7 @@ func (s *shard) failed(work int, kind string) {
 	s.tallies[work].errors[kind]++
 }
 
-// unanswered records a time without a good reply that no good reply has ended.
+// unanswered records a time without a successful reply that no successful reply has ended.
 func (s *shard) unanswered(work int, gap time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
