@@ -139,3 +139,18 @@ func TestCapacityRefusals(t *testing.T) {
 		}
 	}
 }
+
+// A fault may settle so shortly before the end that no call falls into the last phase.
+func TestEmptyLastPhase(t *testing.T) {
+	t.Parallel()
+	for good, want := range map[int64]bool{100: false, 0: true} {
+		r := new(run)
+		r.doubts(&measurement{record: traffic.Record{Phases: []traffic.Phase{
+			{To: 5 * time.Second, Counts: traffic.Counts{Good: good}},
+			{From: 5 * time.Second, To: 5001 * time.Millisecond},
+		}}})
+		if r.overloaded != want {
+			t.Errorf("%d successful calls before it: got problems %q", good, r.problems)
+		}
+	}
+}

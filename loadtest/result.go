@@ -67,7 +67,7 @@ func (r *run) doubts(m *measurement) {
 	if n := total.Errors[counter.ErrStale.Error()]; n > 0 {
 		r.problem(true, "the counter is not linearizable: %d replies missed an acknowledged call", n)
 	}
-	if last := m.record.Phases[len(m.record.Phases)-1]; last.Good == 0 {
+	if last := finalPhase(m.record.Phases); last.Good == 0 {
 		r.overload("no call succeeded in the last %v", (last.To - last.From).Round(10*time.Millisecond))
 	}
 	if s := m.summary; !s.Kept() {
@@ -77,6 +77,16 @@ func (r *run) doubts(m *measurement) {
 		}
 		r.overload("the offered rate was not sustained: %d of %d calls had begun when the load ended, and %d never did: %s", s.Begun, s.Due, s.Unsent, why)
 	}
+}
+
+// finalPhase returns the last phase, ignoring those that were too short for any call to end.
+func finalPhase(phases []traffic.Phase) traffic.Phase {
+	for _, p := range slices.Backward(phases) {
+		if p.Good > 0 || len(p.Errors) > 0 || p.To-p.From >= time.Second {
+			return p
+		}
+	}
+	return phases[0]
 }
 
 func (r *run) load() report.Load {
