@@ -76,6 +76,9 @@ func (r *Report) Trial(rate float64) Trial {
 	if !r.OK && len(t.Missed) == 0 {
 		t.Missed = append(t.Missed, r.Problems...)
 	}
+	if kinds := errorKinds(r.Total.Counts); !r.OK && len(kinds) > 0 {
+		t.Missed = append(t.Missed, "most frequent error: "+kinds[0])
+	}
 	return t
 }
 

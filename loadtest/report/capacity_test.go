@@ -20,6 +20,14 @@ func TestSLOForCapacity(t *testing.T) {
 	}
 }
 
+func TestTrialSaysWhyItFailed(t *testing.T) {
+	t.Parallel()
+	const want = "MISSED gap[during]<1s: 1.40 s in during pause:leader, most frequent error: connection lost"
+	if got := fullSample(t).Trial(2000).String(); !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want %q at its end", got, want)
+	}
+}
+
 func TestCapacityHeadline(t *testing.T) {
 	t.Parallel()
 	c := &Capacity{Searches: []Search{
