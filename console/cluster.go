@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -92,7 +93,7 @@ func rowOf(r *http.Request, n *member, self string) nodeRow {
 	case n.Facts != nil && n.Out != "":
 		row.State, row.Level = "drained", "warn"
 	case !n.Ready:
-		row.State, row.Level = "not ready: "+n.Reason, "warn"
+		row.State, row.Level = "not ready: "+errtext.Plain(n.Reason), "warn"
 	case n.Role == naming.RoleLeader:
 		row.State = "leader"
 	case n.Role == "nonvoter":

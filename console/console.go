@@ -17,6 +17,9 @@ func New(opts Options) *Page {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
 	}
+	if opts.Replicated == nil {
+		opts.Replicated = func() map[string]ReplicatedStatus { return nil }
+	}
 	p := &Page{opts: opts, started: time.Now(), streams: make(chan struct{}, maxStreams)}
 	p.watch.sooner = make(chan struct{}, 1)
 	rand.Read(p.tokens.key[:])
@@ -32,6 +35,8 @@ func New(opts Options) *Page {
 func (p *Page) routes() map[string]http.HandlerFunc {
 	return map[string]http.HandlerFunc{
 		"GET /{$}":        p.showCluster,
+		"GET /services":   p.showServices,
+		"GET /locks":      p.showLocks,
 		"GET /names":      p.showNames,
 		"GET /name":       p.showName,
 		"GET /events":     p.showTopics,

@@ -1,5 +1,5 @@
 // Package console is the web UI that a node serves at / on its HTTP port.  It shows the cluster,
-// the names, the events and the calls, and lets signed-in users manage them.
+// services, names, locks, events and calls, and lets signed-in users manage them.
 //
 // [New] returns a [Page], which is an http.Handler.  It serves from the start, and reports that the
 // node is starting until [Page.Run] has given it the [Node].

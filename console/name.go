@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -31,6 +32,7 @@ type namePage struct {
 	Contract []contractRow // the methods that have a contract
 	Log      *logState     // nil unless the object is replicated
 	Replicas []Replica
+	Unserved bool // it is a replicated Go object without replicas
 	Offers   *offer
 	History  []naming.Change
 	// Forgot reports that the name is older than the registry's history.
@@ -85,6 +87,8 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 			x.Offers = p.objects.offer(p.opts.Describe, x.Members[i].URI)
 		}
 	case isReplicated:
+	case isGoObject(v, name):
+		x.Unserved = true
 	case len(x.History) == 0:
 		p.refuse(w, r, http.StatusNotFound, "Nothing is registered as %s.", name)
 		return
@@ -106,6 +110,15 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	x.MayLeave = f.Who != "" && isGroup && p.allows(r.Context(), "register", name)
 	f.Page = x
 	p.show(w, http.StatusOK, "name.html", f)
+}
+
+func isGoObject(v *fsm.View, name string) bool {
+	for object := range diagnosis.ReplicatedGoObjects(v) {
+		if object == name {
+			return true
+		}
+	}
+	return false
 }
 
 func (x *namePage) addMembers(g *fsm.Group) {

@@ -52,8 +52,7 @@ func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {
 	}
 	v, query := n.LocalView(), r.URL.Query()
 	t := &tree{page: p, allowed: allowed, request: r, view: v, query: query, open: query["open"][:min(len(query["open"]), maxOpen)]}
-	names := &namesPage{Query: strings.TrimSpace(query.Get("q")), Under: query.Get("under")}
-	names.Query = names.Query[:min(len(names.Query), maxSearch)]
+	names := &namesPage{Query: searchText(query), Under: query.Get("under")}
 	after := query.Get("after")
 	var f found
 	switch {

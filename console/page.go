@@ -96,8 +96,11 @@ type Options struct {
 	Describe func(ctx context.Context, uri string) (*Object, error)
 	// Replicas returns the members of a replicated object; nil omits them.
 	Replicas func(ctx context.Context, name string) ([]Replica, error)
-	Events   Events // nil omits subscribers and live events
-	Load     Load   // nil disables draining
+	// Replicated returns the replicated Python objects by name, if this node is the leader.  With
+	// nil their health is shown as unknown.
+	Replicated func() map[string]ReplicatedStatus
+	Events     Events // nil omits subscribers and live events
+	Load       Load   // nil disables draining
 
 	// Who returns the name of the signed-in user of a request, or "".  Nil disables signing in,
 	// which makes the UI read-only.
@@ -106,8 +109,9 @@ type Options struct {
 	SignIn  func(w http.ResponseWriter, r *http.Request, secret string) error
 	SignOut func(w http.ResponseWriter, r *http.Request)
 	// Authorize returns an error, which may be shown, if the user of ctx may not perform an action:
-	// "lookup", "register" or "remove" a name, "subscribe" to a topic, or "admin".  It is called
-	// when the user attempts the action.  Nil lets everybody read, and signed-in users do the rest.
+	// "lookup", "register" or "remove" a name, "subscribe" to a topic, "lock", or "admin".  It is
+	// called when the user attempts the action.  Nil lets everybody read, and signed-in users do
+	// the rest.
 	Authorize func(ctx context.Context, action, name string) error
 	// Allowed returns a filter for the names on which the user may perform an action.  It decides
 	// what a page shows, before the user has attempted anything.  An error means that the ACL is

@@ -137,7 +137,7 @@ func TestRulesUnknown(t *testing.T) {
 		p := n.Serve(console.Options{Allowed: func(context.Context, string) (func(string) bool, error) {
 			return nil, errors.New("no rules yet")
 		}})
-		for _, path := range []string{"/names", "/events"} {
+		for _, path := range []string{"/names", "/services", "/locks", "/events"} {
 			if got := get(p, path); got.Code != http.StatusServiceUnavailable || !strings.Contains(got.Body.String(), "This node is starting.") {
 				t.Errorf("%s: got status %d\n%s", path, got.Code, textOf(got.Body.String()))
 			}
@@ -656,7 +656,7 @@ func TestSignIn(t *testing.T) {
 func TestStarting(t *testing.T) {
 	t.Parallel()
 	p := console.New(console.Options{Facts: func() console.Facts { return console.Facts{} }})
-	for _, path := range []string{"/", "/names", "/name?name=a", "/events", "/topic?name=a", "/calls", "/change?do=drain"} {
+	for _, path := range []string{"/", "/services", "/locks", "/names", "/name?name=a", "/events", "/topic?name=a", "/calls", "/change?do=drain"} {
 		w := get(p, path)
 		if got := textOf(w.Body.String()); !strings.Contains(got, "starting") && path != "/calls" && w.Code != http.StatusSeeOther {
 			t.Errorf("%s: got %d %s", path, w.Code, got)

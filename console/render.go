@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 )
 
 //go:embed assets
@@ -25,7 +26,7 @@ var pages embed.FS
 var functions = template.FuncMap{
 	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": plural, "rate": rate,
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
-	"shell": shellCommand,
+	"shell": shellCommand, "plain": errtext.Plain,
 }
 
 // templates are the pages by the names of their files, each in the common frame.  They are

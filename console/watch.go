@@ -233,6 +233,8 @@ func (p *Page) Message(others messageFunc) messageFunc {
 		case reportRequest:
 		case urgentReportRequest:
 			p.watch.markActive(&p.watch.asked)
+		case replicatedRequest:
+			return json.Marshal(p.opts.Replicated())
 		default:
 			return others(ctx, from, body)
 		}
@@ -260,6 +262,15 @@ func ask(ctx context.Context, n Node, id, reportRequest string) (*report, error)
 	}
 	r := new(report)
 	return r, json.Unmarshal(body, r)
+}
+
+// leader returns the leader, or nil if there is none.
+func (p *clusterState) leader() *member {
+	i := slices.IndexFunc(p.nodes, func(m member) bool { return m.Role == naming.RoleLeader })
+	if i < 0 {
+		return nil
+	}
+	return &p.nodes[i]
 }
 
 // nodeCalled returns the node with an id.

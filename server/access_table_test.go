@@ -25,6 +25,8 @@ var routeAccess = map[string]string{
 	"GET /names?under=http.":      authenticated,
 	"GET /names?open=http.":       authenticated,
 	"GET /names?q=plan":           authenticated,
+	"GET /services":               authenticated,
+	"GET /locks":                  authenticated,
 	"GET /events":                 authenticated,
 	"GET /calls":                  authenticated,
 	"GET /unknown":                authenticated,

@@ -133,7 +133,7 @@ func (n *Node) initWebUI() (err error) {
 		Ask: func(ctx context.Context, uri python.URI) (core.Metadata, *expose.Details, error) {
 			return introspect.Object(ctx, uri, n.dial)
 		},
-		Value: introspect.JSON, Stage: &n.stage, Logger: n.log,
+		Replicated: n.conductor.Stats, Value: introspect.JSON, Stage: &n.stage, Logger: n.log,
 		Console: console.Options{Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients, Conditions: n.monitor.Local},
 	}
 	if a := n.httpAuth; a != nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"regexp"
 	"strings"
 	"time"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -74,9 +74,6 @@ func printError(stderr io.Writer, err error) int {
 	return code
 }
 
-// packagePrefix matches the name with which a Go package begins its errors, at the start of a clause.
-var packagePrefix = regexp.MustCompile(`(^|: |\n|\) )(?:(?:agents|auth|cluster|conductor|core|events|failover|fsm|naming|replica|report|segments): )+`)
-
 // reworded is an error with another text.
 type reworded struct {
 	text string
@@ -91,7 +88,7 @@ func (r reworded) Unwrap() error { return r.err }
 // error if one of the command's arguments could be mistaken for such a name.
 func withoutPackageNames(err error, args ...string) error {
 	for _, arg := range args {
-		if packagePrefix.MatchString(arg+": ") && (strings.Contains(arg, ": ") || strings.Contains(err.Error(), arg+": ")) {
+		if clause := arg + ": "; errtext.Plain(clause) != clause && (strings.Contains(arg, ": ") || strings.Contains(err.Error(), clause)) {
 			return err
 		}
 	}
@@ -101,7 +98,7 @@ func withoutPackageNames(err error, args ...string) error {
 			text, remote = text[:i], text[i:]
 		}
 	}
-	return reworded{packagePrefix.ReplaceAllString(text, "$1") + remote, err}
+	return reworded{errtext.Plain(text) + remote, err}
 }
 
 // oneLine keeps untrusted text in an error, such as a remote message or a path, from adding lines or

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -87,7 +88,7 @@ func newNSMembers(g *globals) *cobra.Command {
 				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 					row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "ACTIVE", "REASON")
 					for _, r := range rows {
-						row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), r.Reason)
+						row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), errtext.Plain(r.Reason))
 					}
 				})
 			})

@@ -42,7 +42,7 @@ func TestWhoIsWell(t *testing.T) {
 		{-1, exitOK, fmt.Sprintf(row+row+row, p, p+1, p+2), ``},
 		{2, exitOK, fmt.Sprintf(row+row, p, p+1) + fmt.Sprintf(`\S+ +- +voter +false +false +- +- +localhost:%d .*\n`, p+2), `n-\w+ is unreachable: nobody listens there\n`},
 		{1, exitUnreachable, fmt.Sprintf(`\S+ +- +voter +true +false +0 +- +localhost:%d .*\n(\S+ +- +voter +false +false +- +- +.*\n){2}`, p),
-			`n-\w+ is not ready: cluster: no leader is known.*\n(n-\w+ is unreachable: nobody listens there\n){2}pyro-cluster: cluster members: no node is ready: start nodes until a quorum runs\n`},
+			`n-\w+ is not ready: no leader is known.*\n(n-\w+ is unreachable: nobody listens there\n){2}pyro-cluster: cluster members: no node is ready: start nodes until a quorum runs\n`},
 	}
 	for _, step := range steps {
 		if step.stop >= 0 {

@@ -99,8 +99,9 @@ document.addEventListener("submit", (event) => {
   search(event.target);
 });
 function search(form) {
-  const text = form.elements.q.value.trim();
-  go(text ? "/names?" + new URLSearchParams({ q: text }) : "/names", true);
+  const address = new URL(form.action);
+  for (const [key, value] of new FormData(form)) if (value.trim()) address.searchParams.set(key, value.trim());
+  go(address, true);
 }
 
 // Keys: / searches; arrows walk through the tree, and open and close its branches.

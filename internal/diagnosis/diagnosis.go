@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -91,10 +92,10 @@ func Troubles(rows []Node) []string {
 	for _, r := range rows {
 		switch {
 		case !r.Alive:
-			all = append(all, fmt.Sprintf("%s is unreachable: %s", r.ID, r.Reason))
+			all = append(all, fmt.Sprintf("%s is unreachable: %s", r.ID, errtext.Plain(r.Reason)))
 			continue
 		case !r.Ready:
-			all = append(all, fmt.Sprintf("%s is not ready: %s", r.ID, r.Reason))
+			all = append(all, fmt.Sprintf("%s is not ready: %s", r.ID, errtext.Plain(r.Reason)))
 		}
 		if len(r.UnreachedBy) > 0 {
 			all = append(all, fmt.Sprintf("%s is unreachable from %s", r.ID, strings.Join(r.UnreachedBy, ", ")))
@@ -191,18 +192,18 @@ func (r Node) IsDrained() bool { return r.Alive && !r.Ready && strings.HasPrefix
 
 // addNode adds the problems of one node.
 func (s *Status) addNode(r *Node) {
-	name := r.title()
+	name, reason := r.title(), errtext.Plain(r.Reason)
 	switch {
 	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
 	case r.IsDrained():
 		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, r.ID)
 	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed
-		s.add(fmt.Sprintf("%s is unreachable: %s", name, r.Reason), "Start it with its data directory")
+		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason), "Start it with its data directory")
 	case !r.Alive:
-		s.add(fmt.Sprintf("%s is unreachable: %s", name, r.Reason),
+		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason),
 			fmt.Sprintf(`Start it.  If it is permanently lost, start a replacement with --join, or run "pyro-cluster cluster remove %s"`, r.ID))
 	case !r.Ready:
-		s.add(fmt.Sprintf("%s is not ready: %s", name, r.Reason), "Wait a little if it was just started, else read its log")
+		s.add(fmt.Sprintf("%s is not ready: %s", name, reason), "Wait a little if it was just started, else read its log")
 	case len(r.UnreachedBy) > 0:
 		s.add(fmt.Sprintf("%s is unreachable from %s", name, strings.Join(r.UnreachedBy, ", ")), fmt.Sprintf("Check the network between them, port %s", r.RaftAddress))
 	case r.Lag > lagTolerated:

@@ -7,11 +7,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
@@ -59,38 +58,14 @@ func isLocal(address string) bool {
 // checkReplicas finds replicated Go objects that have a log and no replica.  Their group ends with
 // its last member, so checkGroups does not see them.
 func (c *checker) checkReplicas(v *fsm.View) {
-	const prefix, snapshots = "replica.", ".snapshots" // as in package replica
-	for t := range v.Topics(prefix) {
-		if _, isLog := v.Topic(t.Name + snapshots); !isLog || t.Settings != events.ObjectLog {
-			continue
-		}
-		object := unescapeCase(strings.TrimPrefix(t.Name, prefix))
+	for object, topics := range diagnosis.ReplicatedGoObjects(v) {
 		if _, served := v.Group(object); !served {
 			c.reportAfter(restartGrace, 0, naming.Condition{
 				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica serves %s, whose state the cluster keeps", object),
-				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, t.Name, t.Name+snapshots),
+				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, topics.Log, topics.Snapshots),
 			})
 		}
 	}
-}
-
-// unescapeCase undoes how package replica spells a name in a topic, which has no upper case: "^b"
-// is "B", and "^^" is "^".
-func unescapeCase(topic string) string {
-	var name strings.Builder
-	escaped := false
-	for _, r := range topic {
-		switch {
-		case escaped:
-			name.WriteRune(unicode.ToUpper(r))
-			escaped = false
-		case r == '^':
-			escaped = true
-		default:
-			name.WriteRune(r)
-		}
-	}
-	return name.String()
 }
 
 // checkReplicated checks the replicated Python objects.
@@ -112,7 +87,7 @@ func (c *checker) checkReplicated() {
 			if o.Suspended {
 				do = "Resume it when no other cluster uses its members"
 			}
-			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", why))
+			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", errtext.Plain(why)))
 			continue
 		}
 		if o.Trouble != "" {

@@ -19,12 +19,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 // Options configure a [Page].
 type Options struct {
 	// Events is the node's event broker, and Objects its service for replicated objects.
 	Events, Objects *expose.Servant
+	// Replicated returns the statistics of that service; it may be nil.
+	Replicated func() conductor.Stats
 	// Traffic counts the node's calls.
 	Traffic *Traffic
 	// Certificates lists the node's certificates; nil means none.
@@ -74,6 +77,9 @@ func New(opts Options) (*Page, error) {
 	c := opts.Console
 	c.Facts, c.Traffic, c.Events, c.Replicas, c.Logger = p.tell, opts.Traffic.total, p.events, p.events.replicas, opts.Logger
 	c.Load = p.load
+	if opts.Replicated != nil {
+		c.Replicated = func() map[string]console.ReplicatedStatus { return summarize(opts.Replicated().Objects) }
+	}
 	if opts.Ask != nil {
 		c.Describe = p.describe
 	}

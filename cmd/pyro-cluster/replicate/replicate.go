@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -177,7 +178,7 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			if m.Primary {
 				state += ", primary"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, m.Trouble)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, errtext.Plain(m.Trouble))
 		}
 		if b := s.Blocked; b != nil {
 			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), s.Object)

@@ -38,7 +38,7 @@ type Till struct{}
 // Total returns what is in the till.
 func (Till) Total(currency string) float64 { return 17.5 }
 
-// furnish gives a cluster names, a group with members of which one is dead, and a topic.
+// furnish gives a cluster names, a group with members of which one is dead, a lock and a topic.
 func furnish(t *testing.T, c *spawn.Cluster) (*naming.Client, *events.Client) {
 	t.Helper()
 	names, err := naming.NewClient(c.Addresses(), naming.ClientOptions{})
@@ -65,6 +65,15 @@ func furnish(t *testing.T, c *spawn.Cluster) (*naming.Client, *events.Client) {
 	if _, err := names.Join(naming.WithReason(ctx, "the third one"), "shop.till", uri("till", 1), naming.JoinOptions{Member: "till-3", Zone: "south"}); err != nil {
 		t.Fatal(err)
 	}
+	lock, err := names.Lock(ctx, "nightly-report", naming.LockOptions{Value: "worker-2", TTL: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = lock.Unlock(ctx) // the nodes may be gone
+	})
 	if err := topics.CreateTopic(ctx, "orders", events.TopicOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -152,6 +161,8 @@ func TestPages(t *testing.T) {
 			{"/names?q=PRI", "#found mark", "pri", "search"},
 			{"/name?name=shop.till", "#about", "total", "name"},
 			{"/name?name=clock", "#history", "registered", ""},
+			{"/services", "#services", "degraded", "services"},
+			{"/locks", "#locks", "worker-2", "locks"},
 			{"/events", "#durable", "orders", "events"},
 			{"/topic?name=orders", "#events", "Two Chairs", "topic"},
 			{"/calls", "#busiest", "entry", "calls"},

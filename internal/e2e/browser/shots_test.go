@@ -45,6 +45,15 @@ func TestShots(t *testing.T) {
 	x.visit("/name?name=shop.till")
 	x.await(patience, "#about", "total")
 	save("console-name")
+	serve(t, c, "shop.kiosk")
+	for range 3 {
+		startBank(t, c)
+	}
+	x = open(t, browser, x.base, look{width: 1100, height: 440})
+	x.visit("/services")
+	x.await(patience, "#service-bank", "3 of 3")
+	save("console-services")
+	x = open(t, browser, x.base, look{width: 1100, height: 760})
 	time.Sleep(time.Minute) // the charts need something to show
 	if err := c.Kill(2); err != nil {
 		t.Fatal(err)

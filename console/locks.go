@@ -1,0 +1,46 @@
+package console
+
+import (
+	"net/http"
+	"time"
+)
+
+// locksPage lists the held locks and elections.
+type locksPage struct {
+	list[lockRow]
+	Count int
+}
+
+// lockRow omits the id of the lease, with which a reader could revoke it.
+type lockRow struct {
+	Name, Holder, Client string
+	Since                time.Time
+	Token                uint64 // fencing token
+	TTL                  time.Duration
+	Waiting              int
+}
+
+func (p *Page) showLocks(w http.ResponseWriter, r *http.Request) {
+	n := p.current()
+	allowed, err := p.allowed(r.Context(), "lock")
+	if n == nil || err != nil {
+		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		return
+	}
+	v, x := n.LocalView(), &locksPage{list: newList[lockRow](r)}
+	for l := range v.Locks("") {
+		if !x.matches(l.Name) || !allowed(l.Name) {
+			continue
+		}
+		holder := l.Holder()
+		lease, _ := v.Lease(holder.Lease) // a claim ends with its lease
+		x.Count++
+		x.add(l.Name, lockRow{
+			Name: l.Name, Holder: holder.Value, Client: holder.Actor, Since: time.Unix(0, holder.Since),
+			Token: holder.Fence, TTL: lease.TTL, Waiting: len(l.Claims) - 1,
+		})
+	}
+	f := p.frame(r, "Locks", "locks")
+	f.Page, f.Refresh = x, namesRefresh
+	p.show(w, http.StatusOK, "locks.html", f)
+}

@@ -1,0 +1,163 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// ReplicatedStatus is the leader's summary of a replicated Python object.  It is sent to other
+// nodes as JSON, so fields may be added but must keep their meaning.
+type ReplicatedStatus struct {
+	Members     int    `json:"members"`
+	InSync      int    `json:"in_sync"`
+	Error       string `json:"error,omitempty"`        // why the object as a whole does not work properly
+	MemberError string `json:"member_error,omitempty"` // why one of the members is out of sync
+}
+
+// replicatedRequest is the message that requests the result of [Options].Replicated.  A node passes
+// a message to the web UI only if it has this prefix.
+const replicatedRequest = reportRequest + " replicated"
+
+// servicesPage lists what has health checks: object groups and replicated objects.
+type servicesPage struct {
+	list[service]
+	OnlyFailing    bool
+	Count, Failing int
+}
+
+type service struct {
+	Name, Kind       string
+	Members, Healthy int
+	Unknown          bool // the leader has not reported on it
+	Impaired         bool // it has a problem beyond the health of its members
+	Reason           string
+}
+
+// health is the word and the CSS class for the state of a service.
+type health struct{ Text, Level string }
+
+var healthy = health{"healthy", "ok"}
+
+func (s service) Health() health {
+	switch {
+	case s.Unknown:
+		return health{"unknown", "warn"}
+	case s.Healthy == 0:
+		return health{"down", "bad"}
+	case s.Healthy < s.Members || s.Impaired:
+		return health{"degraded", "warn"}
+	}
+	return healthy
+}
+
+func (p *Page) showServices(w http.ResponseWriter, r *http.Request) {
+	n, now := p.current(), p.watch.clusterState.Load()
+	allowed, err := p.allowed(r.Context(), "lookup")
+	if n == nil || now == nil || err != nil {
+		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		return
+	}
+	filter := r.URL.Query().Get("health")
+	if filter != "" && filter != "failing" {
+		p.refuse(w, r, http.StatusBadRequest, "There is no filter health=%s, only health=failing.", filter)
+		return
+	}
+	x := &servicesPage{list: newList[service](r), OnlyFailing: filter != ""}
+	all := p.services(r.Context(), n, now)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if !x.matches(name) || !allowed(name) {
+			continue
+		}
+		x.Count++
+		failing := all[name].Health() != healthy
+		if failing {
+			x.Failing++
+		}
+		if failing || !x.OnlyFailing {
+			x.add(name, all[name])
+		}
+	}
+	f := p.frame(r, "Services", "services")
+	f.Page, f.Refresh = x, namesRefresh
+	p.show(w, http.StatusOK, "services.html", f)
+}
+
+// services returns all services by name.  A replicated object replaces the group of its name.
+func (p *Page) services(ctx context.Context, n Node, now *clusterState) map[string]service {
+	v, leader := n.LocalView(), now.leader()
+	all := map[string]service{}
+	for g := range v.Groups("") {
+		all[g.Name] = groupService(&g)
+	}
+	for name := range diagnosis.ReplicatedGoObjects(v) {
+		s := cmp.Or(all[name], service{Name: name, Reason: "no replica is running"})
+		s.Kind = "replicated (Go)"
+		all[name] = s
+	}
+	reported := p.replicated(ctx, n, leader)
+	for t := range v.Topics(naming.ReplicatedPrefix) {
+		name := strings.TrimPrefix(t.Name, naming.ReplicatedPrefix)
+		s := service{Name: name, Kind: "replicated (Python)"}
+		if o, ok := reported[name]; ok {
+			s.Members, s.Healthy, s.Impaired, s.Reason = o.Members, o.InSync, o.Error != "", cmp.Or(o.Error, o.MemberError)
+		} else {
+			s.Unknown, s.Reason = true, "no report from the leader"
+		}
+		all[name] = s
+	}
+	if leader == nil { // only a leader runs health checks, so the stored results prove nothing
+		for name, s := range all {
+			all[name] = service{Name: name, Kind: s.Kind, Unknown: true, Reason: "the cluster has no leader"}
+		}
+	} else if leader.Facts != nil {
+		for _, c := range leader.Facts.Conditions {
+			if s, ok := all[c.Object]; ok && c.Kind == diagnosis.ReplicatedStalled {
+				s.Impaired, s.Reason = true, c.What
+				all[c.Object] = s
+			}
+		}
+	}
+	return all
+}
+
+func groupService(g *fsm.Group) service {
+	s := service{Name: g.Name, Kind: "group", Members: len(g.Members)}
+	if _, standby := g.Primary(); standby {
+		s.Kind = "active/standby"
+	}
+	for _, m := range g.Members {
+		if m.Health == fsm.Alive {
+			s.Healthy++
+		} else if s.Reason == "" {
+			s.Reason = cmp.Or(where(m.URI), m.ID) + " is unreachable"
+		}
+	}
+	return s
+}
+
+// replicated fetches the leader's report on replicated Python objects.  It returns nil if there is
+// no leader, or the leader is slow or runs a release without that report.
+func (p *Page) replicated(ctx context.Context, n Node, leader *member) (all map[string]ReplicatedStatus) {
+	if leader == nil {
+		return nil
+	}
+	if leader.ID == n.ID() {
+		return p.opts.Replicated()
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicasWait)
+	defer cancel()
+	body, err := n.Send(ctx, leader.ID, []byte(replicatedRequest))
+	if err != nil || json.Unmarshal(body, &all) != nil {
+		return nil
+	}
+	return all
+}
