@@ -45,7 +45,9 @@ func TestGreeter(t *testing.T) {
 		{pythonSide("server.py"), "Hello, Irmen, says Python.", false},
 	} {
 		p := beside(t, "server", "serving", server.cmd)
-		for _, client := range []*exec.Cmd{golang("client"), pythonSide("client.py")} {
+		shell := exec.Command(e2e.Program(t), "call", "PYRONAME:greeter", "say_hello", "Irmen")
+		shell.Env = append(os.Environ(), env...)
+		for _, client := range []*exec.Cmd{golang("client"), pythonSide("client.py"), shell} {
 			out, err := client.CombinedOutput()
 			if got := strings.TrimSpace(string(out)); err != nil || got != server.says {
 				t.Errorf("%q: got %q, %v, want %q", client.Args, got, err, server.says)
