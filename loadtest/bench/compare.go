@@ -89,7 +89,7 @@ func progress(c cell, rounds int) string {
 
 func runCell(ctx context.Context, s settings, sys system, work string, round int) cell {
 	c := cell{Peer: sys.name, Work: work, Round: round}
-	r, err := measure(ctx, s, sys.name, work)
+	r, err := measureOnce(ctx, s, sys.name, work)
 	if err != nil {
 		c.Error = strings.Join(strings.Fields(err.Error()), " ") // the children's words may have several lines
 		return c
@@ -103,8 +103,8 @@ const (
 	cellTimeout  = time.Minute // beyond the time for calls
 )
 
-// measure starts a server and a client, and ends both.
-func measure(ctx context.Context, s settings, name, work string) (r *peer.Result, err error) {
+// measureOnce starts a server and a client, and ends both.
+func measureOnce(ctx context.Context, s settings, name, work string) (r *peer.Result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.warmup+s.duration+cellTimeout)
 	defer cancel()
 	server, err := s.start(name, "server", "-work", work)

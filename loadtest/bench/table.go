@@ -8,6 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
 )
 
@@ -91,7 +92,7 @@ func printTable(w io.Writer, s settings, work string, cells []cell) {
 		fmt.Fprint(t, f.head+"\t")
 	}
 	fmt.Fprintln(t)
-	our := median(valuesOf(cells, work, s.reference(), rate))
+	our := measure.Median(valuesOf(cells, work, s.reference(), rate))
 	for _, sys := range s.systems {
 		fmt.Fprintf(t, "%s\t", sys.name)
 		rates := valuesOf(cells, work, sys.name, rate)
@@ -99,9 +100,9 @@ func printTable(w io.Writer, s settings, work string, cells []cell) {
 			fmt.Fprintln(t, "failed\t")
 			continue
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t", number(median(rates)), number(slices.Min(rates)), number(slices.Max(rates)), ratio(our/median(rates)))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t", measure.Number(measure.Median(rates)), measure.Number(slices.Min(rates)), measure.Number(slices.Max(rates)), ratio(our/measure.Median(rates)))
 		for _, f := range columns {
-			fmt.Fprintf(t, "%s\t", number(median(valuesOf(cells, work, sys.name, f.of))))
+			fmt.Fprintf(t, "%s\t", measure.Number(measure.Median(valuesOf(cells, work, sys.name, f.of))))
 		}
 		fmt.Fprintln(t)
 	}
@@ -118,43 +119,10 @@ func valuesOf(cells []cell, work, name string, of func(*peer.Result) float64) (v
 	return values
 }
 
-// median is NaN of nothing.
-func median(values []float64) float64 {
-	if len(values) == 0 {
-		return math.NaN()
-	}
-	sorted := slices.Sorted(slices.Values(values))
-	middle := len(sorted) / 2
-	if len(sorted)%2 == 0 {
-		return (sorted[middle-1] + sorted[middle]) / 2
-	}
-	return sorted[middle]
-}
-
 // ratio is how many times as fast we are.
 func ratio(x float64) string {
 	if math.IsNaN(x) {
 		return "-" // we were not measured
 	}
 	return fmt.Sprintf("%.2fx", x)
-}
-
-// number has three digits at least.
-func number(x float64) string {
-	switch {
-	case x == math.Trunc(x) || x >= 100:
-		return thousands(int64(math.Round(x)))
-	case x >= 10:
-		return fmt.Sprintf("%.1f", x)
-	default:
-		return fmt.Sprintf("%.2f", x)
-	}
-}
-
-func thousands(n int64) string {
-	text := fmt.Sprint(n)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
 }

@@ -3,9 +3,9 @@
 // it.
 //
 //	go build -o bin/pyro-cluster ./cmd/pyro-cluster
-//	go run ./loadtest/bench/topics [-rounds 3] [-duration 3s] [-work P1,P64] [-systems jetstream]
+//	go run ./loadtest/bench/topics [-rounds 3] [-duration 1s] [-work P1,P64] [-systems jetstream]
 //
-// The works:
+// The workloads:
 //
 //	P1, P64, P256  1, 64 or 256 publishers with a connection each publish 128 bytes and wait for the
 //	               acknowledgement: events per second
@@ -23,16 +23,16 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"text/tabwriter"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 )
 
 // system is one of those compared.
@@ -52,20 +52,15 @@ const (
 	large = 1 << 20
 )
 
-type settings struct {
-	rounds   int
-	duration time.Duration
-	program  string
+type settings struct{ measure.Settings }
+
+// result is one figure of a workload.
+type result struct {
+	row   string
+	value float64
 }
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := run(ctx, os.Args[1:]); err != nil && !errors.Is(err, flag.ErrHelp) {
-		fmt.Fprintln(os.Stderr, "topics:", err)
-		os.Exit(1)
-	}
-}
+func main() { measure.Main(run) }
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 2 && args[0] == natsArgument {
@@ -73,40 +68,27 @@ func run(ctx context.Context, args []string) error {
 	}
 	var s settings
 	fs := flag.NewFlagSet("topics", flag.ContinueOnError)
-	fs.IntVar(&s.rounds, "rounds", 3, "how often each system does each work, in turn with the others")
-	fs.DurationVar(&s.duration, "duration", 3*time.Second, "time measured")
-	fs.StringVar(&s.program, "program", filepath.Join("bin", "pyro-cluster"), "the program pyro-cluster")
-	works := fs.String("work", "P1,P64,P256,L,F", "`works` to do")
+	works := fs.String("work", "P1,P64,P256,L,F", "`workloads` to run")
 	names := fs.String("systems", "pyro-cluster,pyro-cluster-wal,jetstream,rawtcp,rawtcp+disks", "`systems` to compare")
-	if err := fs.Parse(args); err != nil {
+	if err := s.Parse(fs, args); err != nil {
 		return err
 	}
-	results := map[string][]string{}
-	for range s.rounds {
+	results := &measure.Table{Title: "Durable topics (NATS " + server.VERSION + ")", Peer: "jetstream", Progress: os.Stderr}
+	for range s.Rounds {
 		for name := range strings.SplitSeq(*names, ",") {
-			if err := s.measure(ctx, name, strings.Split(*works, ","), results); err != nil {
+			if err := s.round(ctx, name, strings.Split(*works, ","), results); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
 	}
-	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	for _, key := range slices.Sorted(func(yield func(string) bool) {
-		for key := range results {
-			if !yield(key) {
-				return
-			}
-		}
-	}) {
-		fmt.Fprintf(w, "%s\t%s\n", key, strings.Join(results[key], "\t"))
-	}
-	return w.Flush()
+	return results.Print(os.Stdout)
 }
 
-// measure starts a system, lets it do all works, and adds a column of results.
-func (s *settings) measure(ctx context.Context, name string, works []string, results map[string][]string) error {
+// round starts a system, runs all workloads, and adds their results.
+func (s *settings) round(ctx context.Context, name string, works []string, results *measure.Table) error {
 	systems := map[string]system{
-		"pyro-cluster": &pyroCluster{program: s.program}, "jetstream": &jetStream{},
-		"pyro-cluster-wal": &pyroCluster{program: s.program, flags: []string{"--log-store", "wal"}},
+		"pyro-cluster": &pyroCluster{program: s.Program}, "jetstream": &jetStream{},
+		"pyro-cluster-wal": &pyroCluster{program: s.Program, flags: []string{"--log-store", "wal"}},
 		"rawtcp":           &rawTCP{}, "rawtcp+disks": &rawTCP{disks: 3},
 	}
 	sys, ok := systems[name]
@@ -124,7 +106,7 @@ func (s *settings) measure(ctx context.Context, name string, works []string, res
 	}
 	defer stop()
 	for _, work := range works {
-		f, ok := map[string]func(context.Context, system) (string, error){
+		f, ok := map[string]func(context.Context, system) ([]result, error){
 			"P1": s.publish(1), "P64": s.publish(64), "P256": s.publish(256), "L": s.latency, "F": s.fanOut,
 		}[work]
 		if !ok {
@@ -133,60 +115,40 @@ func (s *settings) measure(ctx context.Context, name string, works []string, res
 		if _, isRaw := sys.(*rawTCP); isRaw && work != "F" {
 			continue
 		}
-		result, err := f(ctx, sys)
+		figures, err := f(ctx, sys)
 		if err != nil {
 			return fmt.Errorf("%s: %w", work, err)
 		}
-		fmt.Fprintln(os.Stderr, name, work, result)
-		results[work+" "+name] = append(results[work+" "+name], result)
+		for _, r := range figures {
+			results.Add(r.row, name, r.value)
+		}
 	}
 	return nil
 }
 
 // publish returns the work of n publishers.
-func (s *settings) publish(n int) func(context.Context, system) (string, error) {
-	return func(ctx context.Context, sys system) (string, error) {
-		var published atomic.Int64
-		var failure atomic.Pointer[error]
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		var wg sync.WaitGroup
-		for range n {
+func (s *settings) publish(n int) func(context.Context, system) ([]result, error) {
+	return func(ctx context.Context, sys system) ([]result, error) {
+		ops := make([]measure.Op, n)
+		for i := range ops {
 			publish, stop, err := sys.publisher(ctx)
 			if err != nil {
-				return "", err
+				return nil, err
 			}
 			defer stop()
-			wg.Go(func() {
-				for ctx.Err() == nil {
-					if err := publish(ctx, make([]byte, small)); err == nil {
-						published.Add(1)
-					} else if ctx.Err() == nil {
-						failure.Store(&err)
-						return
-					}
-				}
-			})
+			ops[i] = func(ctx context.Context) error { return publish(ctx, make([]byte, small)) }
 		}
-		time.Sleep(s.duration / 3) // to warm up
-		before, began := published.Load(), time.Now()
-		time.Sleep(s.duration)
-		rate := float64(published.Load()-before) / time.Since(began).Seconds()
-		cancel()
-		wg.Wait()
-		if err := failure.Load(); err != nil {
-			return "", *err
-		}
-		return fmt.Sprintf("%.0f/s", rate), nil
+		rate, err := measure.Rate(ctx, s.Duration, ops)
+		return []result{{fmt.Sprint("publishes/s, publishers=", n), rate}}, err
 	}
 }
 
-func (s *settings) latency(ctx context.Context, sys system) (string, error) {
+func (s *settings) latency(ctx context.Context, sys system) ([]result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	publish, stop, err := sys.publisher(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer stop()
 	var mu sync.Mutex
@@ -198,12 +160,13 @@ func (s *settings) latency(ctx context.Context, sys system) (string, error) {
 		took = append(took, time.Since(epoch)-time.Duration(binary.BigEndian.Uint64(b)))
 	})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	var wg sync.WaitGroup
-	n := int(s.duration / time.Millisecond)
+	n := int(s.Duration / time.Millisecond)
+	subscribed := time.Since(epoch) // subscribing is not part of any event's latency
 	for i := range n {
-		due := time.Duration(i) * time.Millisecond
+		due := subscribed + time.Duration(i)*time.Millisecond
 		time.Sleep(due - time.Since(epoch))
 		wg.Go(func() {
 			b := make([]byte, small)
@@ -228,36 +191,36 @@ func (s *settings) latency(ctx context.Context, sys system) (string, error) {
 	mu.Lock()
 	defer mu.Unlock()
 	if len(took) < n || err != nil {
-		return "", errors.Join(fmt.Errorf("%d of %d events came", len(took), n), err)
+		return nil, errors.Join(fmt.Errorf("%d of %d events came", len(took), n), err)
 	}
 	slices.Sort(took)
-	return fmt.Sprintf("%.2f/%.2fms", ms(took[n/2]), ms(took[n*99/100])), nil
+	return []result{{"latency p50, ms (lower is better)", ms(took[n/2])}, {"latency p99, ms (lower is better)", ms(took[n*99/100])}}, nil
 }
 
 func ms(d time.Duration) float64 { return float64(d) / 1e6 }
 
-func (s *settings) fanOut(ctx context.Context, sys system) (string, error) {
+func (s *settings) fanOut(ctx context.Context, sys system) ([]result, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var arrived atomic.Int64
 	for range 10 {
 		if err := sys.subscriber(ctx, false, func(b []byte) { arrived.Add(int64(len(b))) }); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 	publish, stop, err := sys.publisher(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer stop()
 	began, published := time.Now(), int64(0)
-	for payload := make([]byte, large); time.Since(began) < s.duration; published += large {
+	for payload := make([]byte, large); time.Since(began) < s.Duration; published += large {
 		if err := publish(ctx, payload); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
-	for arrived.Load() < 10*published && time.Since(began) < 10*s.duration {
+	for arrived.Load() < 10*published && time.Since(began) < 10*s.Duration {
 		time.Sleep(time.Millisecond)
 	}
-	return fmt.Sprintf("%.0fMB/s", float64(arrived.Load())/time.Since(began).Seconds()/1e6), nil
+	return []result{{"fan-out, MB/s", float64(arrived.Load()) / time.Since(began).Seconds() / 1e6}}, nil
 }

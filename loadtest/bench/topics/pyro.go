@@ -16,7 +16,7 @@ type pyroCluster struct {
 }
 
 func (p *pyroCluster) start(ctx context.Context, dir string) (func(), error) {
-	p.nodes = &spawn.Cluster{Program: p.program, Dir: dir, NodeFlags: func(int) []string { return p.flags }}
+	p.nodes = &spawn.Cluster{Program: p.program, Dir: dir, Profile: "default", NodeFlags: func(int) []string { return p.flags }}
 	stop := func() { p.nodes.Stop(syscall.SIGKILL) }
 	err := p.nodes.Start(ctx, 3)
 	if err == nil {

@@ -1,0 +1,77 @@
+#!/bin/sh
+# Prints the comparisons of docs/performance.md: tables to standard output, progress to standard error.
+# Peers that are not on the PATH are installed into .cache/peers.  "make bench-peers" runs it.
+set -eu
+cd "$(dirname "$0")/.."
+usage='usage: bench-peers.sh [grpc] [etcd] [nats] [restate] [-rounds 3] [-duration 1s]'
+cache=$PWD/.cache/peers
+python=${PCLUSTER_PYTHON:-$PWD/.venv/bin/python}
+restate_version=1.7.12
+restate_sdk_version=1.2.0
+restate=$cache/restate-$restate_version-$restate_sdk_version
+
+fail() { echo "bench-peers.sh: $*" >&2; exit 1; }
+have() { command -v "$1" >/dev/null 2>&1; }
+# isolated runs a command in a network namespace with loopback alone.
+isolated() { unshare --map-root-user --net sh -ec 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up; exec "$@"' sh "$@"; }
+
+prepare_grpc() { go build -o bin/bench ./loadtest/bench; }
+run_grpc() { bin/bench "$@"; }
+
+prepare_etcd() {
+    PATH=$PATH:$cache/etcd/bin
+    if ! have etcd; then
+        have micromamba || fail "put etcd on the PATH (Debian: etcd-server), or micromamba, with which this script installs it"
+        micromamba create -y -q -p "$cache/etcd" -c conda-forge etcd
+    fi
+    go build -o bin/bench-registry ./loadtest/bench/registry
+}
+run_etcd() { bin/bench-registry "$@"; }
+
+prepare_nats() { go build -o bin/bench-topics ./loadtest/bench/topics; }
+run_nats() { bin/bench-topics -systems jetstream,pyro-cluster,pyro-cluster-wal "$@"; }
+
+prepare_restate() {
+    isolated true || fail "Restate runs only in a network namespace, which needs Linux with unshare, ip and user namespaces"
+    have "$python" || fail "no $python: run make venv"
+    platform=linux-$(go env GOHOSTARCH | sed s/amd64/x64/)
+    packages=$restate/node_modules/@restatedev
+    PATH=$PATH:$packages/restate-server-$platform/bin:$packages/restatectl-$platform/bin
+    if ! have restate-server || ! have restatectl; then
+        have npm || fail "put restate-server and restatectl on the PATH, or npm, with which this script installs them"
+        # No install script may run, since this is outside the namespace.
+        npm install --prefix "$restate" --ignore-scripts --no-audit --no-fund \
+            "@restatedev/restate-server-$platform@$restate_version" "@restatedev/restatectl-$platform@$restate_version"
+    fi
+    [ -d "$restate/python" ] ||
+        "$python" -m pip install -q --disable-pip-version-check --target "$restate/python" "restate-sdk==$restate_sdk_version" hypercorn
+    go build -o bin/bench-objects ./loadtest/bench/objects
+}
+run_restate() { isolated env PYTHONPATH="$PWD/python:$restate/python" bin/bench-objects -python "$python" "$@"; }
+
+peers='' rounds=3 duration=1s
+while [ $# -gt 0 ]; do
+    case $1 in
+    grpc | etcd | nats | restate) peers="$peers $1" ;;
+    -rounds | --rounds) rounds=${2:?$usage}; shift ;;
+    -duration | --duration) duration=${2:?$usage}; shift ;;
+    -h | --help) echo "$usage"; exit ;;
+    *) fail "unknown argument $1; $usage" ;;
+    esac
+    shift
+done
+: "${peers:=grpc etcd nats restate}"
+[ -x bin/pyro-cluster ] || fail "no bin/pyro-cluster: run make build"
+
+# Install and compile first, so that nothing else runs during a measurement.
+mkdir -p "$cache/data"
+for peer in $peers; do
+    "prepare_$peer" >&2
+done
+# /tmp may be in memory, where a sync costs nothing.
+export TMPDIR="${TMPDIR:-$cache/data}"
+failed=
+for peer in $peers; do
+    "run_$peer" -rounds "$rounds" -duration "$duration" || failed="$failed $peer"
+done
+[ -z "$failed" ] || fail "failed:$failed"
