@@ -62,7 +62,7 @@ func TestShots(t *testing.T) {
 	x.await(patience, "#verdict", "node3 is unreachable")
 	save("console-cluster")
 	time.Sleep(20 * time.Second)
-	x = open(t, browser, x.base, look{width: 1100, height: 760, dark: true})
+	x = open(t, browser, x.base, look{width: 1100, height: 585, dark: true})
 	x.visit("/calls")
 	x.await(patience, "#marks", "node3 is unreachable")
 	save("console-calls")
