@@ -11,10 +11,11 @@ import time
 from collections.abc import Coroutine
 from typing import Any
 
+from ._dns import HostResolver
 from ._errors import Closed
 from ._runtime import Address, poller, report, reset_after_fork, run, time_left
 
-_JOIN_TIMEOUT = 1.0  # a thread that is resolving a host name or connecting cannot be woken
+_JOIN_TIMEOUT = 1.0  # a thread that is connecting cannot be woken
 _MAX_POLL = 86400.0  # poll() takes its milliseconds as a C int
 
 
@@ -23,6 +24,7 @@ class BlockingRuntime:
 
     def __init__(self) -> None:
         self.closed = False
+        self._resolver = HostResolver()
         self._streams: set[_Stream] = set()
         self._threads: set[threading.Thread] = set()
         self._waiters: set[threading.Event] = set()
@@ -38,7 +40,7 @@ class BlockingRuntime:
     async def open(self, address: Address, tls: ssl.SSLContext | None, deadline: float) -> _Stream:
         if self.closed:
             raise Closed
-        stream = _Stream(_connect(address, tls, deadline), self._streams)
+        stream = _Stream(_connect(self._resolver, address, tls, deadline), self._streams)
         if self.closed:
             stream.close()
             raise Closed
@@ -81,14 +83,23 @@ class BlockingRuntime:
             thread.join(time_left(deadline))
 
 
-def _connect(address: Address, tls: ssl.SSLContext | None, deadline: float) -> socket.socket:
+def _connect_any(hosts: list[str], port: int, deadline: float) -> socket.socket:
+    """Try the hosts in order. Each gets an equal share of the remaining time."""
+    for i, host in enumerate(hosts[:-1]):
+        now = time.monotonic()
+        with contextlib.suppress(OSError):
+            return socket.create_connection((host, port), time_left(now + (deadline - now) / (len(hosts) - i)))
+    return socket.create_connection((hosts[-1], port), time_left(deadline))
+
+
+def _connect(resolver: HostResolver, address: Address, tls: ssl.SSLContext | None, deadline: float) -> socket.socket:
     with contextlib.ExitStack() as on_error:
         if isinstance(address, str):
             sock = on_error.enter_context(socket.socket(socket.AF_UNIX))
             sock.settimeout(time_left(deadline))
             sock.connect(address)
         else:
-            sock = on_error.enter_context(socket.create_connection(address, time_left(deadline)))
+            sock = on_error.enter_context(_connect_any(resolver.resolve(address[0], deadline), address[1], deadline))
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
             if tls is not None:

@@ -1,0 +1,61 @@
+"""Resolves host names within a deadline, which getaddrinfo() lacks: one lost datagram blocks it for 5 s."""
+
+from __future__ import annotations
+
+import contextlib
+import ipaddress
+import math
+import socket
+import threading
+import time
+
+from ._runtime import reset_after_fork, time_left
+
+_KEEP_LATE_ANSWER = 5.0  # seconds
+
+
+class _Lookup(threading.Thread):
+    def __init__(self, host: str) -> None:
+        super().__init__(name=f"pyro_cluster: lookup of {host}", daemon=True)
+        self._host = host
+        self.answer: list[str] | Exception | None = None
+        self.expires = math.inf
+
+    def run(self) -> None:
+        try:
+            found = socket.getaddrinfo(self._host, None, type=socket.SOCK_STREAM)
+            self.answer = [socket.getnameinfo(entry[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0] for entry in found]
+        except Exception as error:  # noqa: BLE001 (resolve raises it)
+            self.answer = error
+        self.expires = time.monotonic() + _KEEP_LATE_ANSWER
+
+
+class HostResolver:
+    """A lookup that outlasts its caller serves the next one, so retries succeed even if DNS is always slow."""
+
+    def __init__(self) -> None:
+        self._late: dict[str, _Lookup] = {}
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self._late.clear()
+
+    def resolve(self, host: str, deadline: float) -> list[str]:
+        """Return the IP addresses of a host, or raise OSError."""
+        with contextlib.suppress(ValueError):
+            return [str(ipaddress.ip_address(host))]
+        lookup = self._late.get(host)
+        if lookup is None or lookup.expires < time.monotonic():
+            lookup = _Lookup(host)
+            try:
+                lookup.start()
+            except RuntimeError:  # no thread can start, as in an atexit handler; connect() resolves the name
+                return [host]
+        lookup.join(time_left(deadline))
+        if lookup.answer is None:
+            self._late[host] = lookup
+            raise TimeoutError(f"the DNS lookup of {host} timed out")
+        self._late.pop(host, None)
+        if isinstance(lookup.answer, Exception):
+            raise lookup.answer
+        return lookup.answer
