@@ -2,6 +2,7 @@ package main
 
 import (
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -22,8 +23,9 @@ func startSidecar(t *testing.T, ns string, flags ...string) sidecarPod {
 	return sidecarPod{start(t, append(args, flags...)...), port}
 }
 
-func (p sidecarPod) startServer() (kill func()) {
+func (p sidecarPod) startServer(env ...string) (kill func()) {
 	server := exec.Command(e2e.Python(p.t), "../../examples/replicated/bank.py", "localhost", strconv.Itoa(p.port))
+	server.Env = append(server.Environ(), env...)
 	if err := server.Start(); err != nil {
 		p.t.Fatal(err)
 	}
@@ -104,6 +106,24 @@ func TestSidecarReplicated(t *testing.T) {
 	must(t, "replicate", "resume", "bank", "--ns", ns, "--timeout=1m")
 	second.await("200 ok")
 	deposit("3")
+}
+
+// "pip install Pyro5" does not install msgpack, which the command line uses.
+func TestSidecarServerWithoutMsgpack(t *testing.T) {
+	t.Parallel()
+	tier.Long(t)
+	ns, dir := startAlone(t), t.TempDir()
+	writeFile(t, filepath.Join(dir, "msgpack.py"), "raise ImportError")
+	p := startSidecar(t, ns, "--state=get_state,set_state")
+	p.startServer("PYTHONPATH=" + dir)
+	p.await("200 ok")
+	call := []string{"call", "PYRONAME:bank", "deposit", "joe", "1", "--ns", ns, "--timeout=1m"}
+	if r := cli(t, call...); !strings.Contains(r.stderr, "the package msgpack") {
+		t.Errorf("got %+v, want an error that names msgpack", r)
+	}
+	if got := must(t, append(call, "--serializer=serpent")...); got != "1" {
+		t.Errorf("with serpent: got the balance %s, want 1", got)
+	}
 }
 
 func TestSidecarUsage(t *testing.T) {

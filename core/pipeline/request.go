@@ -159,6 +159,9 @@ func ParseReply(message []byte) (*Reply, error) {
 	return &Reply{message, m.Flags, m.Serializer, m.Payload}, nil
 }
 
+// Serializer returns the serializer in which the client has encoded the request.
+func (r *Request) Serializer() python.Serializer { return r.relay.Format }
+
 // RaisedReply returns the answer of a server whose method raises err, for the client who made the
 // request.
 func (r *Request) RaisedReply(err error) (*Reply, error) {

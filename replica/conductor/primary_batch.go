@@ -346,7 +346,11 @@ func (p *primary) verdict(m *standby, b *batch, o *outcome, i int) *pipeline.Rep
 		return o.replies[0]
 	default:
 		p.log.Warn("conductor: a call has failed on two members, and is dropped", "object", p.object, "method", c.request.Method(), "error", o.err)
-		failure = python.PyroError.New("the server failed in both attempts to run %s; %s is unchanged", c.request.Method(), p.object)
+		hint := ""
+		if m.token == "" && c.request.Serializer().ID() == (python.Msgpack{}).ID() { // a stock server without it hangs up
+			hint = ". Check that the servers have the package msgpack, which this call uses"
+		}
+		failure = python.PyroError.New("the server failed in both attempts to run %s; %s is unchanged%s", c.request.Method(), p.object, hint)
 	}
 	if failure == nil {
 		return nil
