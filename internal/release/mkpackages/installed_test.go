@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -303,6 +304,39 @@ node-ca: /etc/pyro-cluster/ca.pem
 	first.do("systemctl", "stop", "pyro-cluster")
 	if got := machines[1].do("pyro-cluster", "ns", "lookup", "thing", "--ns", nodes, "--timeout", "1m"); !strings.Contains(got, lookup) {
 		t.Errorf("lookup without the first machine: got %q, want %s", got, lookup)
+	}
+	testRestore(t, machines, nodes)
+}
+
+// testRestore runs the commands of docs/backup.md: it schedules backups, loses the data of all
+// nodes, and restores it.
+func testRestore(t *testing.T, machines []*machine, nodes string) {
+	doc, err := os.ReadFile("docs/backup.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(doc), "\n## With the packages\n")
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1)
+	if len(blocks) != 4 {
+		t.Fatalf("docs/backup.md has %d blocks of commands for the packages, want 4", len(blocks))
+	}
+	schedule, stop, restore, start := blocks[0][1], blocks[1][1], blocks[2][1], blocks[3][1]
+	on := func(machines []*machine, script string) {
+		for _, m := range machines {
+			m.do("timeout", "180", "sh", "-ec", script)
+		}
+	}
+	on(machines, "mount --mkdir -t tmpfs backups /var/backups/pyro-cluster\n"+schedule+
+		"until ls /var/backups/pyro-cluster/*.backup; do sleep 0.2; done")
+	first := machines[0]
+	first.do("pyro-cluster", "ns", "remove", "thing", "--ns", nodes, "--timeout", "1m") // now only backups have it
+	on(machines, stop)
+	on(machines[:1], restore)
+	on(machines, start)
+	on(machines[:1], "until [ $(pyro-cluster cluster members --ns "+nodes+" | grep -cw -e voter -e leader -e follower) = 3 ]; do sleep 0.2; done")
+	first.do("systemctl", "stop", "pyro-cluster")
+	if got := first.do("pyro-cluster", "ns", "lookup", "thing", "--ns", nodes, "--timeout", "1m"); !strings.Contains(got, lookup) {
+		t.Errorf("lookup at the machines that joined the restored node: got %q, want %s", got, lookup)
 	}
 }
 
