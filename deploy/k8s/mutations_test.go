@@ -47,6 +47,7 @@ func TestRulesCanFail(t *testing.T) {
 		{"service links", "StatefulSet broker: enableServiceLinks", func(m *manifests) { m.pod().EnableServiceLinks = nil }},
 		{"service links of servers", "Deployment objects: enableServiceLinks", func(m *manifests) { m.deployments[0].Spec.Template.Spec.EnableServiceLinks = &yes }},
 		{"service links of the load", "Job load: enableServiceLinks", func(m *manifests) { m.jobs[0].Spec.Template.Spec.EnableServiceLinks = nil }},
+		{"tainted control plane", "counts tainted machines", func(m *manifests) { m.pod().TopologySpreadConstraints[0].NodeTaintsPolicy = nil }},
 		{"token", "automountServiceAccountToken", func(m *manifests) { m.pod().AutomountServiceAccountToken = nil }},
 		{"host network", "shares namespaces", func(m *manifests) { m.pod().HostNetwork = true }},
 		{"host path", "was not thought of", func(m *manifests) {

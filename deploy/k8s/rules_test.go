@@ -165,6 +165,8 @@ func checkPods(p *problems, w workload) {
 	}
 	for _, c := range spec.TopologySpreadConstraints {
 		p.require(selects(c.LabelSelector, w.template.Labels), "%s: the spread over %s does not select its own pods", w, c.TopologyKey)
+		p.require(c.WhenUnsatisfiable != corev1.DoNotSchedule || is(c.NodeTaintsPolicy, corev1.NodeInclusionPolicyHonor),
+			"%s: the spread over %s counts tainted machines", w, c.TopologyKey)
 	}
 	s := spec.SecurityContext
 	if p.require(s != nil, "%s: no securityContext of the pod", w); s == nil {

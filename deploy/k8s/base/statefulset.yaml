@@ -32,6 +32,7 @@ spec:
       - topologyKey: kubernetes.io/hostname
         maxSkew: 1
         whenUnsatisfiable: DoNotSchedule
+        nodeTaintsPolicy: Honor # or a tainted control plane counts as an empty machine, and pods stay Pending
         labelSelector:
           matchLabels: {app.kubernetes.io/name: broker}
       - topologyKey: topology.kubernetes.io/zone
