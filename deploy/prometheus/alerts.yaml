@@ -3,6 +3,14 @@
 groups:
   - name: pyro-cluster-nodes
     rules:
+      - alert: PyroTargetsAbsent
+        expr: absent(up{job="pyro-cluster"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus scrapes no node, so the other alerts cannot fire"
+          description: All nodes are gone from service discovery, or their job label is not pyro-cluster. On Kubernetes, use the PodMonitor of docs/kubernetes.md.
+
       - alert: PyroNodeDown
         expr: up{job="pyro-cluster"} == 0
         for: 1m

@@ -1,0 +1,13 @@
+# For the Prometheus operator.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: broker
+  labels: {app.kubernetes.io/name: broker}
+spec:
+  # The alerts select job="pyro-cluster", the value of this pod label. The default job is NAMESPACE/NAME.
+  jobLabel: app.kubernetes.io/part-of
+  selector:
+    matchLabels: {app.kubernetes.io/name: broker}
+  podMetricsEndpoints:
+  - {port: http, path: /metrics, interval: 15s}
