@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/acl"
 )
 
 // chartOf makes the chart from the manifests as they are now.
@@ -75,6 +77,7 @@ func TestChart(t *testing.T) {
 	}
 	for path, values := range map[string]string{
 		"base":                  "replicas=3",
+		"overlays/backups":      "backups.enabled=true",
 		"overlays/single":       "replicas=1",
 		"overlays/tls-optional": "tls.mode=optional",
 		"overlays/tls":          "tls.mode=required",
@@ -116,15 +119,85 @@ func TestChartValues(t *testing.T) {
 		t.Errorf("image: got %s", got)
 	}
 	for values, want := range map[string]string{
-		"replica=3":       "additional properties 'replica' not allowed",
-		"replicas=0":      "minimum",
-		"tls.mode=always": "value must be one of 'off', 'optional', 'required'",
+		"replica=3":                    "additional properties 'replica' not allowed",
+		"clientTLS.verifyClients=true": "clientTLS.mode is off",
+		"backups.every=1d":             "does not match pattern",
+		"restore.claim=old":            "needs restore.from",
+		"replicas=0":                   "minimum",
+		"tls.mode=always":              "value must be one of 'off', 'optional', 'required'",
 	} {
 		if out, err := helm(t, "template", "names", chart, "--set", values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: got %v and %q, want an error with %q", values, err, out, want)
 		}
 	}
-	if out, err := helm(t, "template", "pyro-cluster", chart); err == nil || !strings.Contains(out, "Give it another name") {
-		t.Errorf("a release that breaks Python programs: got %v and %q, want an error", err, out)
+	for _, name := range []string{"pyro-cluster", "pcluster", "pcluster-http", "1st", "my.names", "no", "null", strings.Repeat("n", 53)} {
+		if out, err := helm(t, "template", name, chart); err == nil || !strings.Contains(out, "Give it another name") {
+			t.Errorf("release %s: got %v and %q, want an error", name, err, out)
+		}
+	}
+	install(t, chart, strings.Repeat("n", 52))
+	monitor, err := helm(t, "template", "names", chart, "--set", "podMonitor.enabled=true,podMonitor.labels.release=prom", "--show-only", "templates/podmonitor.yaml")
+	if err != nil || !strings.Contains(monitor, `"release":"prom"`) {
+		t.Fatalf("PodMonitor: got %v and %q, want one with the label", err, monitor)
+	}
+	checkPodMonitor(t, []byte(monitor), m)
+}
+
+func TestChartSecurityAndExtras(t *testing.T) {
+	t.Parallel()
+	chart := chartOf(t)
+	m := install(t, chart, "names", "--values", "testdata/values.yaml")
+	for _, problem := range check(m) {
+		t.Error(problem)
+	}
+	given := flags(m.node())
+	for _, v := range m.node().Env {
+		given[v.Name] = v.Value
+	}
+	sources := map[string]string{} // by mount path
+	for _, mount := range m.node().VolumeMounts {
+		for _, v := range m.pod().Volumes {
+			switch {
+			case v.Name != mount.Name:
+			case v.Secret != nil:
+				sources[mount.MountPath] = v.Secret.SecretName
+			case v.ConfigMap != nil:
+				sources[mount.MountPath] = v.ConfigMap.Name
+			default:
+				sources[mount.MountPath] = v.Name
+			}
+		}
+	}
+	for setting, want := range map[string]string{
+		"PCLUSTER_TLS_CERT": "names-client-tls", "tls-client-ca": "names-client-tls", "PCLUSTER_SECRET_FILE": "clients",
+		"acl-file": m.configMaps[0].Name, "PCLUSTER_AUDIT_LOG": "audit",
+	} {
+		if got := sources[filepath.Dir(given[setting])]; got != want {
+			t.Errorf("%s=%s is in the volume %q, want %s", setting, given[setting], got, want)
+		}
+	}
+	if _, err := acl.Parse(m.configMaps[0].Data[filepath.Base(given["acl-file"])]); err != nil {
+		t.Errorf("the rules: %v", err)
+	}
+	annotations := m.statefulSets[0].Spec.Template.Annotations
+	if annotations["example.org/team"] != "payments" || m.pod().Affinity == nil {
+		t.Errorf("got the annotations %v and the affinity %v, want those of the values", annotations, m.pod().Affinity)
+	}
+	changed := install(t, chart, "names", "--values", "testdata/values.yaml", "--set", "acl.rules[1].who=ann")
+	if reflect.DeepEqual(changed.statefulSets, m.statefulSets) {
+		t.Error("other rules do not restart the nodes")
+	}
+}
+
+func TestChartRestore(t *testing.T) {
+	t.Parallel()
+	chart := chartOf(t)
+	m := install(t, chart, "names", "--set", "restore.from=/backups,backups.enabled=true,storage.size=20Gi,storage.class=fast,image=example.org/node:2")
+	checkRestore(t, m)
+	if got := m.claims[0].Annotations["helm.sh/hook-delete-policy"]; got != "hook-failed" {
+		t.Errorf("the claim's hook-delete-policy is %q, with which Helm deletes data", got)
+	}
+	if out, err := helm(t, "template", "names", chart, "--is-upgrade", "--set", "restore.from=/backups"); err == nil || !strings.Contains(out, "only with helm install") {
+		t.Errorf("a restore in an upgrade: got %v and %q, want an error", err, out)
 	}
 }

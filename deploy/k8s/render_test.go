@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -27,6 +29,7 @@ import (
 // that users apply.
 var installs = map[string][]string{
 	"three nodes and the example": {"base", "example", "example/load"},
+	"three nodes with backups":    {"overlays/backups"},
 	"one node":                    {"overlays/single"},
 	"three nodes with TLS":        {"overlays/tls"},
 	"three nodes that get TLS":    {"overlays/tls-optional"},
@@ -40,6 +43,8 @@ type manifests struct {
 	jobs         []*batchv1.Job
 	budgets      []*policyv1.PodDisruptionBudget
 	policies     []*networkingv1.NetworkPolicy
+	claims       []*corev1.PersistentVolumeClaim
+	configMaps   []*corev1.ConfigMap
 	namespaces   []*corev1.Namespace
 }
 
@@ -47,7 +52,7 @@ type manifests struct {
 // a time.
 var rendered = sync.OnceValues(func() (map[string][]byte, error) {
 	all := map[string][]byte{}
-	for _, paths := range installs {
+	for _, paths := range append(slices.Collect(maps.Values(installs)), examples, []string{"restore"}) {
 		for _, path := range paths {
 			resources, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), path)
 			if err != nil {
@@ -64,12 +69,17 @@ var rendered = sync.OnceValues(func() (map[string][]byte, error) {
 // load returns the objects of an install, a copy of the caller's own.
 func load(t *testing.T, install string) *manifests {
 	t.Helper()
+	return loadPaths(t, installs[install]...)
+}
+
+func loadPaths(t *testing.T, paths ...string) *manifests {
+	t.Helper()
 	files, err := rendered()
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := &manifests{}
-	for _, path := range installs[install] {
+	for _, path := range paths {
 		if err := m.decode(files[path]); err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
@@ -116,6 +126,10 @@ func (m *manifests) add(kind string) any {
 	switch kind {
 	case "v1 Service":
 		return appended(&m.services)
+	case "v1 PersistentVolumeClaim":
+		return appended(&m.claims)
+	case "v1 ConfigMap":
+		return appended(&m.configMaps)
 	case "v1 Namespace":
 		return appended(&m.namespaces)
 	case "apps/v1 StatefulSet":

@@ -22,8 +22,49 @@ tls:
   mode: "off" # or optional, required
   secret: "" # with tls.crt, tls.key and ca.crt; RELEASE-node-tls if it is empty
 
+# TLS for clients. In a running cluster, upgrade to "optional" first, and switch the clients.
+clientTLS:
+  mode: "off" # or optional, required
+  secret: "" # with tls.crt, tls.key and ca.crt; RELEASE-client-tls if it is empty
+  verifyClients: false # mTLS: clients need a certificate that ca.crt has signed
+  toServers: false # the nodes also connect to object servers by TLS; Python servers need this
+
+# An existing Secret whose key has the clients' secrets, one NAME:SECRET per line.
+auth:
+  secret: ""
+  key: secrets
+
+# Rules as in docs/rights.md, such as [{who: local, may: all}, {who: anyone, may: lookup}]. They replace
+# the cluster's whenever a node starts. An empty list leaves the cluster's rules as they are.
+acl:
+  rules: []
+
+# Each node saves backups to a second volume. docs/kubernetes.md says how to enable them in a running cluster.
+backups:
+  enabled: false
+  every: 1h
+  keep: 24
+  size: 5Gi
+  class: ""
+
+# For "helm install" only: start from a backup.
+restore:
+  from: "" # /backups for the newest, or /backups/FILE
+  claim: "" # the volume to mount at /backups; backups-RELEASE-0 if it is empty
+
+# For the Prometheus operator.
+podMonitor:
+  enabled: false
+  labels: {} # what your Prometheus selects, such as {release: prometheus}
+
 # More flags of "pyro-cluster server", such as [--profile=lan].
 args: []
 
+# As in a pod or its container.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+podAnnotations: {}
+affinity: {}
 nodeSelector: {}
 tolerations: []

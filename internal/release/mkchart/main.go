@@ -1,4 +1,4 @@
-// Mkchart makes a Helm chart from the manifests in deploy/k8s/base, so that both install the same.
+// Mkchart makes a Helm chart from the manifests in deploy/k8s, so that both install the same.
 // "make chart" runs it.
 package main
 
@@ -71,13 +71,18 @@ func chart(k8s fs.FS, appVersion string, v version.Version) (map[string]string, 
 	}
 	files["Chart.yaml"] = described
 	for name, edits := range manifests {
-		text, err := fs.ReadFile(k8s, "base/"+name)
+		text, err := fs.ReadFile(k8s, name)
 		if err != nil {
 			return nil, err
 		}
-		if files["templates/"+name], err = template(string(text), edits); err != nil {
-			return nil, fmt.Errorf("base/%s: %w", name, err)
+		made, err := template(string(text), edits)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
+		if condition, ok := conditions[name]; ok {
+			made = "{{- if " + condition + " }}\n" + made + "{{- end }}\n"
+		}
+		files["templates/"+strings.TrimPrefix(name, "base/")] = made
 	}
 	return files, nil
 }
@@ -104,71 +109,6 @@ func replace(text string, edits map[string]string) (string, error) {
 		text = strings.Replace(text, old, edits[old], 1)
 	}
 	return text, nil
-}
-
-// manifests are the files of deploy/k8s/base, with what the values of the chart change in them.
-var manifests = map[string]map[string]string{
-	"disruption.yaml": nil,
-	"network.yaml":    nil,
-	"services.yaml":   nil,
-	"statefulset.yaml": {
-		"apiVersion: apps/v1\n": `{{- if hasPrefix "pyro" .Release.Name }}
-{{- fail "a release whose name begins with pyro breaks Python programs in its namespace: docs/kubernetes.md says why.  Give it another name" }}
-{{- end }}
-apiVersion: apps/v1
-`,
-		"  replicas: 3 # as many as --expect and the names in --join\n": "  replicas: {{ .Values.replicas }}\n",
-		"        - --expect=3\n": "        - --expect={{ .Values.replicas }}\n",
-		"        - --join=broker-0.broker-nodes.$(POD_NAMESPACE).svc:9092,broker-1.broker-nodes.$(POD_NAMESPACE).svc:9092,broker-2.broker-nodes.$(POD_NAMESPACE).svc:9092\n": `        {{- if gt (int .Values.replicas) 1 }}
-        - --join={{ range $i := until (int .Values.replicas) }}{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}.{{ $.Release.Name }}-nodes.$(POD_NAMESPACE).svc:9092{{ end }}
-        {{- end }}
-`,
-		"        - --insecure\n": `        {{- if ne .Values.tls.mode "required" }}
-        - --insecure
-        {{- end }}
-        {{- if ne .Values.tls.mode "off" }}
-        - --node-cert=/tls/tls.crt
-        - --node-key=/tls/tls.key
-        - --node-ca=/tls/ca.crt
-        {{- end }}
-        {{- if eq .Values.tls.mode "optional" }}
-        - --node-tls=optional
-        {{- end }}
-        {{- with .Values.args }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-`,
-		"        image: localhost/pyro-cluster:devel # \"make image\" writes it; an overlay's \"images:\" puts another in its place\n": "        image: {{ .Values.image | quote }}\n",
-		`          requests: {cpu: 100m, memory: 128Mi}
-          limits: {memory: 512Mi} # none for CPU: a node that is throttled misses heartbeats and loses its leadership
-`: "          {{- toYaml .Values.resources | nindent 10 }}\n",
-		"        - {name: data, mountPath: /data}\n": `        - {name: data, mountPath: /data}
-        {{- if ne .Values.tls.mode "off" }}
-        - {name: tls, mountPath: /tls, readOnly: true}
-        {{- end }}
-`,
-		"      containers:\n": `      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 6 }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 6 }}
-      {{- end }}
-      {{- if ne .Values.tls.mode "off" }}
-      volumes:
-      - name: tls
-        secret: {secretName: {{ .Values.tls.secret | default (printf "%s-node-tls" .Release.Name) }}, defaultMode: 0440} # readable by the group of the pod alone
-      {{- end }}
-      containers:
-`,
-		"        requests: {storage: 1Gi}\n": `        requests: {storage: {{ .Values.storage.size }}}
-      {{- with .Values.storage.class }}
-      storageClassName: {{ . }}
-      {{- end }}
-`,
-	},
 }
 
 // archive packs the files as Helm does, without times: the same source makes the same bytes.

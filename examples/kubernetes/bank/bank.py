@@ -1,0 +1,25 @@
+"""A bank whose accounts survive its pods."""
+
+import logging
+
+import pyro_cluster as pc
+
+
+class Bank:
+    def __init__(self) -> None:
+        self.accounts: dict[str, int] = {}
+
+    def deposit(self, name: str, amount: int) -> int:
+        if amount <= 0:
+            raise ValueError(f"the amount must be positive, got {amount}")
+        self.accounts[name] = self.balance(name) + amount
+        return self.accounts[name]
+
+    @pc.read_only
+    def balance(self, name: str) -> int:
+        return self.accounts.get(name, 0)
+
+
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO)
+    pc.serve("bank", Bank(), replicated=True, http_port=8080)
