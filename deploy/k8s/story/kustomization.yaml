@@ -7,3 +7,9 @@ labels:
 resources:
 - ../base
 - ../example
+components:
+- ../components/backups
+patches:
+- target: {kind: StatefulSet, name: broker}
+  patch: |-
+    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --backup-every=1m}

@@ -1,7 +1,8 @@
 // Story installs pyro-cluster on the Kubernetes of KUBECONFIG and does to it what happens to
 // programs there: updates, kills, a node that crashes, drains, scaling, while a load test calls and
-// names are registered.  It prints a table of what callers noticed, and exits with 1 if a call
-// failed in a step that was planned or a registration got lost in any.  "make test-kube" runs it;
+// names are registered.  Then it does the like to the Python banks of examples/kubernetes, and
+// restores a backup.  It prints what callers noticed, and exits with 1 if a call failed in a planned
+// step, or if a registration or a deposit was lost or doubled in any.  "make test-kube" runs it;
 // CONTRIBUTING.md tells how to give it what it needs.
 package main
 
@@ -15,6 +16,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -37,6 +39,9 @@ type options struct {
 	names     float64       // registrations a second, at most
 	limit     time.Duration // for anything that is waited for
 	keep      bool
+
+	bankArchives []string
+	bankRegistry string
 
 	imageLoad, nodeCrash, nodeStart, podKill command
 }
@@ -66,6 +71,11 @@ func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (
 	f.StringVar(&o.manifests, "manifests", "deploy/k8s/story", "folder of the kustomization to install")
 	f.StringVar(&o.image, "image", "", "image of all containers, if not that of the manifests")
 	f.StringVar(&o.archive, "archive", "", "archive of the image, for IMAGE_LOAD")
+	f.Func("bank-archive", "`archive` of a Python example's image, for IMAGE_LOAD; repeat it for both", func(path string) error {
+		o.bankArchives = append(o.bankArchives, path)
+		return checkFile("-bank-archive", path)
+	})
+	f.StringVar(&o.bankRegistry, "bank-registry", "localhost", "`registry` with the images bank:1 and stock-bank:1")
 	f.StringVar(&o.namespace, "namespace", "pyro-story", "namespace to make, and to remove in the end")
 	f.StringVar(&o.out, "out", "", "folder for the table (story.md, story.json), the load test's report, and diagnostics after a failure")
 	f.StringVar(&o.work, "work", "add=3,echo:1KiB=1", "what is called, as \"pyro-cluster loadtest run --work\" takes it")
@@ -179,15 +189,21 @@ func (s *story) play(ctx context.Context, res *result) (json.RawMessage, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.tell(ctx, s.observer, steps, res); err != nil {
+	firstBank := slices.IndexFunc(steps, func(st step) bool { return st.bank })
+	if firstBank < 0 {
+		firstBank = len(steps)
+	}
+	if err := s.tell(ctx, s.observer, steps[:firstBank], res); err != nil {
 		return nil, err
 	}
 	report, err := s.observer.end(ctx, s.opts.limit)
 	if err != nil {
 		return nil, err
 	}
-	res.Doubts, err = doubtsIn(report)
-	return report, err
+	if res.Doubts, err = doubtsIn(report); err != nil {
+		return report, err
+	}
+	return report, s.playBanks(ctx, steps[firstBank:], res)
 }
 
 // cleanUp undoes what the story did, also after Ctrl-C.

@@ -24,6 +24,7 @@ type result struct {
 	Rate       float64   `json:"rate"`  // calls a second that were due
 	Names      float64   `json:"names"` // registrations a second, at most
 	Steps      []*row    `json:"steps"`
+	BankSteps  []bankRow `json:"bank_steps,omitempty"`
 	// Ledger says why calls that ran twice or were lost are not counted.
 	Ledger string `json:"ledger"`
 	// Doubts are what the load test says against itself, such as a rate that was not kept.
@@ -111,6 +112,9 @@ func (r *result) judge(err error) {
 	for _, s := range r.Steps {
 		r.Missed = append(r.Missed, s.missed()...)
 	}
+	for _, s := range r.BankSteps {
+		r.Missed = append(r.Missed, s.missed()...)
+	}
 	r.OK = err == nil && len(r.Missed) == 0
 }
 
@@ -187,10 +191,19 @@ func (r *result) total() *row {
 	return t
 }
 
-// writeTable writes the table for people: Markdown whose columns are aligned.
+// writeTable writes the tables for people.
 func (r *result) writeTable(w io.Writer) error {
-	rows := r.cells()
-	widths := make([]int, len(columns))
+	text := markdownTable(r.cells())
+	if len(r.BankSteps) > 0 {
+		text += "\n" + markdownTable(bankCells(r.BankSteps))
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+// markdownTable aligns the columns.  The first row is the header.
+func markdownTable(rows [][]string) string {
+	widths := make([]int, len(rows[0]))
 	for _, cells := range rows {
 		for i, c := range cells {
 			widths[i] = max(widths[i], len([]rune(c)))
@@ -216,8 +229,7 @@ func (r *result) writeTable(w io.Writer) error {
 			b.WriteString("\n")
 		}
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	return b.String()
 }
 
 // writeMarkdown writes the table with what has to be known of it.

@@ -11,7 +11,7 @@ import (
 
 // steps are the story, after the installation.
 func (s *story) steps() []step {
-	return []step{
+	return append([]step{
 		{key: "call", name: "register and call", planned: true, run: s.registerAndCall},
 		{key: "update-servers", name: "rolling update of the object servers", planned: true, run: func(ctx context.Context) (string, error) { return s.update(ctx, s.servers) }},
 		{key: "update-nodes", name: "rolling update of the nodes", planned: true, run: func(ctx context.Context) (string, error) { return s.update(ctx, s.nodes) }},
@@ -21,7 +21,7 @@ func (s *story) steps() []step {
 		{key: "delete-all", name: "delete all pods at once", run: s.deleteAll},
 		{key: "scale-up", name: "scale the object servers up", planned: true, run: func(ctx context.Context) (string, error) { return s.scale(ctx, 2) }},
 		{key: "scale-down", name: "scale the object servers down", planned: true, run: func(ctx context.Context) (string, error) { return s.scale(ctx, 1) }},
-	}
+	}, s.bankSteps()...)
 }
 
 // chosen are the steps with these keys, in the story's order; all if there are no keys.
@@ -43,7 +43,7 @@ func chosen(steps []step, keys []string) ([]step, error) {
 
 // ready waits until nodes and object servers are all ready.
 func (s *story) ready(ctx context.Context) error {
-	for _, w := range []workload{s.nodes, s.servers} {
+	for _, w := range append([]workload{s.nodes, s.servers}, s.banks...) {
 		if err := s.kube.settled(ctx, s.opts.limit, w); err != nil {
 			return err
 		}
@@ -242,8 +242,12 @@ func (s *story) drain(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	release, err := s.holdPodOn(ctx, first)
+	if err != nil {
+		return "", err
+	}
 	s.say("  draining %s, then %s", first, second)
-	if err := s.drainNode(ctx, first, drainTimeout); err != nil {
+	if err := s.drainNode(ctx, first, drainTimeout, "--skip-wait-for-delete-timeout=1"); err != nil {
 		return "", err
 	}
 	refused := s.refusedDrain(ctx, second, kept)
@@ -252,10 +256,33 @@ func (s *story) drain(ctx context.Context) (string, error) {
 			return "", errors.Join(refused, err)
 		}
 	}
-	if err := errors.Join(refused, s.ready(ctx)); err != nil {
+	if err := errors.Join(refused, release(ctx), s.ready(ctx)); err != nil {
 		return "", err
 	}
 	return "the second drain was refused", nil
+}
+
+// holdPodOn puts a finalizer on our node's pod on a machine.  After an eviction the pod is then not
+// replaced before release is called; otherwise it could be ready elsewhere before the second drain.
+func (s *story) holdPodOn(ctx context.Context, machine string) (release func(context.Context) error, err error) {
+	p, err := s.podOn(ctx, machine)
+	if err != nil {
+		return nil, err
+	}
+	setFinalizers := func(ctx context.Context, list string) error {
+		_, err := s.kube.run(ctx, "patch", "pod", p.Meta.Name, "--type=merge", `--patch={"metadata": {"finalizers": `+list+`}}`)
+		return err
+	}
+	var released func()
+	release = func(ctx context.Context) error {
+		err := setFinalizers(ctx, "null")
+		if err == nil {
+			released()
+		}
+		return err
+	}
+	released = s.onUndo("releasing "+p.Meta.Name, release)
+	return release, setFinalizers(ctx, `["pyro-cluster/story"]`)
 }
 
 // podOn returns our node's pod on a Kubernetes node.
@@ -272,13 +299,13 @@ func (s *story) podOn(ctx context.Context, node string) (pod, error) {
 }
 
 // drainNode drains a Kubernetes node of the story's pods: those of others stay.
-func (s *story) drainNode(ctx context.Context, name string, timeout time.Duration) error {
+func (s *story) drainNode(ctx context.Context, name string, timeout time.Duration, flags ...string) error {
 	s.onUndo("uncordoning "+name, func(ctx context.Context) error {
 		_, err := s.kube.run(ctx, "uncordon", name)
 		return err
 	})
-	_, err := s.kube.run(ctx, "drain", name, "--ignore-daemonsets", "--delete-emptydir-data",
-		"--pod-selector="+storyLabel, "--timeout="+timeout.String())
+	_, err := s.kube.run(ctx, append([]string{"drain", name, "--ignore-daemonsets", "--delete-emptydir-data",
+		"--pod-selector=" + storyLabel, "--timeout=" + timeout.String()}, flags...)...)
 	return err
 }
 

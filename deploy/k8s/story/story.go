@@ -19,9 +19,10 @@ type story struct {
 
 	observer observer
 	registry *registrar
-	nodes    workload // the StatefulSet
-	servers  workload // the Deployment
-	watch    string   // the Kubernetes node of the observer
+	nodes    workload   // the StatefulSet
+	servers  workload   // the Deployment
+	banks    []workload // the Deployments of bankNames, once they are installed
+	watch    string     // the Kubernetes node of the observer
 
 	installed bool // there is a namespace of ours
 
@@ -39,6 +40,7 @@ type step struct {
 	key     string // for -only
 	name    string
 	planned bool      // nobody may notice
+	bank    bool      // it runs under Python callers, after the load test
 	needs   []command // without which it cannot be run
 	run     func(ctx context.Context) (note string, err error)
 }
