@@ -14,8 +14,8 @@ import (
 // Errors of a node.  After ErrNoLeader and ErrStopped the command did not run.  After
 // ErrUnknownOutcome it may have run.
 var (
-	ErrNoLeader       = errors.New("cluster: no leader is known, or it does not reach a majority")
-	ErrUnknownOutcome = errors.New("cluster: leadership was lost while the command was under way")
+	ErrNoLeader       = errors.New("cluster: no leader is known, or it does not reach a quorum")
+	ErrUnknownOutcome = errors.New("cluster: leadership was lost while the command was in flight")
 	ErrStopped        = transport.ErrStopped
 	ErrWrongCluster   = transport.ErrWrongCluster
 	ErrRemoved        = transport.ErrRemoved

@@ -507,7 +507,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 			_ = n.reads.catchUp(helping)
 			cancel()
 		case !errors.Is(err, errAlone):
-			n.opts.Logger.Warn("cluster: leadership was not handed over", "err", err)
+			n.opts.Logger.Warn("cluster: leadership transfer failed", "err", err)
 		}
 		cancel()
 	}

@@ -57,10 +57,10 @@ var wordings = map[string]wording{
 	"failed to decode incoming command": {slog.LevelDebug, "raft: failed to decode incoming command"},
 
 	"Election timeout reached, restarting election": {
-		slog.LevelInfo, "cluster: nobody was elected, so another election begins",
+		slog.LevelInfo, "cluster: election timed out; starting another",
 	},
 	"failed to contact quorum of nodes, stepping down": {
-		slog.LevelWarn, "cluster: no majority of the nodes answers, so this one leads no more",
+		slog.LevelWarn, "cluster: quorum lost; stepping down",
 	},
 }
 
