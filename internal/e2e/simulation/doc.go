@@ -1,0 +1,31 @@
+// Package simulation runs whole clusters and their clients in simulated time, under random faults.
+//
+//	make simulate DURATION=10m SEED=n   schedules from seed n on, until one fails
+//	make simulate-bugs                  shows that it finds the bugs in testdata/bugs
+//
+// A schedule is one bubble of testing/synctest.  Its nodes are those of package server, whose network
+// (simnet), disks (simdisk) and wall clocks come through package host.  Clients and checkers are those
+// of package workload.
+//
+// The seed chooses the size of the cluster, its profile, log stores and snapshot thresholds, and a
+// subset of the workloads and of the faults (swarm testing).  It repeats all of that and the sequence
+// of faults, but not the interleaving of goroutines or raft's random timeouts.  So a failure may take
+// several runs to show again: -simulate.repeat stays with one seed.
+//
+// A schedule has several rounds.  Each is a burst of overlapping faults, and then liveness checks:
+// every client must succeed again while one node stays faulty, and every node must become ready once
+// that has ended too.  The safety checks come last.  A node that stops without a cause, a panic, and a
+// goroutine that outlives its node are failures as well.  A failure keeps the clients' histories, and
+// one log of all nodes and faults.
+//
+// # Limits
+//
+// Package chaos covers what cannot be simulated: a paused process, a power cut within a transaction
+// of bbolt or within raft's snapshot store, the kernel's sockets, and Python.
+//
+// Connections from nodes to the members of replicated objects break, but never deliver late: a stock
+// server cannot refuse the late request of a deposed leader (docs/state.md).
+//
+// A goroutine that waits for a [sync.Mutex] stops simulated time.  A lock that is held across I/O
+// must therefore be one of package chanlock.  The simulation prints all stacks when time stands still.
+package simulation

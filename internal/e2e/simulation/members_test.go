@@ -1,0 +1,123 @@
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+// object stands in for the object of a stock Pyro server, which runs each connection in a thread.
+type object struct {
+	mu     sync.Mutex
+	shared *workload.Shared
+}
+
+func (o *object) lock() (unlock func()) {
+	o.mu.Lock()
+	return o.mu.Unlock
+}
+
+func (o *object) Add(id string, n int) int     { defer o.lock()(); return o.shared.Add(id, n) }
+func (o *object) Swap(id, value string) string { defer o.lock()(); return o.shared.Swap(id, value) }
+func (o *object) Count() int                   { defer o.lock()(); return o.shared.Count() }
+func (o *object) Read() string                 { defer o.lock()(); return o.shared.Read() }
+func (o *object) Balances() []int              { defer o.lock()(); return slices.Clone(o.shared.Balances()) }
+func (o *object) State() (string, error)       { defer o.lock()(); return o.shared.State() }
+
+func (o *object) Move(id string, from, to, amount int) error {
+	defer o.lock()()
+	return o.shared.Move(id, from, to, amount)
+}
+
+func (o *object) SetState(state string) error {
+	defer o.lock()()
+	return o.shared.Restore([]byte(state))
+}
+
+// member is the server of an object.  It restarts with the initial state.
+type member struct {
+	w   *world
+	uri python.URI
+
+	// world.control guards what follows.
+	stop  func() // nil while it is down
+	holds int    // faults that keep it down
+}
+
+// startMembers starts three servers.
+func (w *world) startMembers() []*member {
+	for range 3 {
+		m := &member{w: w, uri: python.URI{Protocol: "PYRO", Object: "object", Host: fmt.Sprint("127.0.3.", len(w.members)+1), Port: pyroPort}}
+		w.members = append(w.members, m)
+		m.kill()()
+	}
+	return w.members[len(w.members)-3:]
+}
+
+func (m *member) startLocked() error {
+	sockets := m.w.net.Start(m.uri.Host)
+	_, address := m.uri.Address()
+	ln, err := sockets.Listen(context.Background(), address)
+	if err != nil {
+		return err
+	}
+	daemon, err := core.NewDaemon(ln, core.DaemonOptions{})
+	if err != nil {
+		return err
+	}
+	m.stop = func() { sockets.Kill(); daemon.Close() }
+	_, err = daemon.Register(m.uri.Object, &object{shared: workload.NewShared()}, expose.Options{})
+	m.w.running.Go(func() { daemon.Serve(context.Background()) })
+	return err
+}
+
+func (m *member) kill() (restart func()) {
+	m.w.control.Lock()
+	defer m.w.control.Unlock()
+	if m.holds++; m.stop != nil {
+		m.w.log.Info("member killed", "uri", m.uri)
+		m.stop()
+		m.stop = nil
+	}
+	return func() {
+		m.w.control.Lock()
+		defer m.w.control.Unlock()
+		if m.holds--; m.holds == 0 {
+			if err := m.startLocked(); err != nil {
+				m.w.t.Error(err)
+			}
+		}
+	}
+}
+
+func (w *world) startGroups() {
+	for _, m := range w.startMembers() {
+		_, err := w.admin.Join(w.t.Context(), "service", m.uri, naming.JoinOptions{})
+		w.must("join", err)
+	}
+	w.clients.StartGroupCalls("service")
+	w.clients.StartGroups()
+}
+
+// startReplicated starts a replicated object that is named after its mode, and its callers.
+func (w *world) startReplicated(mode conductor.Mode) {
+	d := conductor.Definition{Mode: mode, Get: "state", Set: "set_state", Read: []string{"count", "read", "balances"}}
+	for _, m := range w.startMembers() {
+		d.Members = append(d.Members, m.uri.String())
+	}
+	definition, err := json.Marshal(d)
+	w.must("encode the definition", err)
+	p := core.NewProxy(python.URI{Protocol: "PYRO", Object: conductor.ObjectID, Host: w.machines[0].ip, Port: pyroPort}, w.config.Proxy)
+	defer p.Close()
+	w.must("replicate", p.Call(w.t.Context(), "replicate", nil, string(mode), string(definition)))
+	w.clients.StartCalls(string(mode), 3)
+}

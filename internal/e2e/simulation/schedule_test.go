@@ -1,0 +1,126 @@
+package simulation
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+const (
+	rounds         = 3
+	faultsPerRound = 12
+	// recoveryTimeout is the bound of the liveness checks.  The longest timeout on the way is that of a
+	// leader whose snapshot makes no progress: 48 s in the default profile.
+	recoveryTimeout = 90 * time.Second
+)
+
+// dice are the source of a schedule's choices.  A goroutine gets its own by split, so that they do not
+// depend on the interleaving.
+type dice struct{ *rand.Rand }
+
+func newDice(seed uint64) dice { return dice{rand.New(rand.NewPCG(seed, 0))} }
+
+func (d dice) split() dice      { return newDice(d.Uint64()) }
+func (d dice) oneIn(n int) bool { return d.IntN(n) == 0 }
+
+// between returns a duration from a log-uniform distribution, so that every magnitude occurs.
+func (d dice) between(low, high time.Duration) time.Duration {
+	return time.Duration(float64(low) * math.Pow(float64(high)/float64(low), d.Float64()))
+}
+
+func pick[T any](d dice, from ...T) T { return from[d.IntN(len(from))] }
+
+// some returns between low and high of the items, in their order.
+func some[T any](d dice, low, high int, from []T) (chosen []T) {
+	indexes := d.Perm(len(from))[:low+d.IntN(high-low+1)]
+	slices.Sort(indexes)
+	for _, i := range indexes {
+		chosen = append(chosen, from[i])
+	}
+	return chosen
+}
+
+var workloads = []func(*world){
+	func(w *world) { w.clients.StartNames() },
+	func(w *world) { w.clients.StartLedger() },
+	func(w *world) { w.clients.StartLeases() },
+	func(w *world) { w.clients.StartLocks() },
+	func(w *world) { w.clients.StartTopic() },
+	func(w *world) { w.clients.StartNewTopics() },
+	func(w *world) { w.clients.StartConsumers() },
+	(*world).startGroups,
+	func(w *world) { w.startReplicated(conductor.ModeActive) },
+	func(w *world) { w.startReplicated(conductor.ModePrimary) },
+}
+
+func runSchedule(t *testing.T, seed uint64, dir string) {
+	d := newDice(seed)
+	w := startWorld(t, d.split(), dir)
+	for _, start := range some(d, 2, 4, workloads) {
+		start(w)
+	}
+	mix := some(d, 2, 8, faults)
+	if len(w.members) > 0 && d.oneIn(2) {
+		mix = append(mix, memberFaults...)
+	}
+	for range rounds {
+		w.burst(d, mix)
+		w.checkQuorumServes(d.split())
+		w.awaitReady()
+		if t.Failed() {
+			return
+		}
+	}
+	w.must("after all faults", w.clients.AwaitProgress(recoveryTimeout))
+	w.log.Info("final checks")
+	w.clients.Check()
+}
+
+// burst injects faults that overlap, and returns when all have been healed.
+func (w *world) burst(d dice, mix []fault) {
+	var active sync.WaitGroup
+	pace := d.between(500*time.Millisecond, 4*time.Second)
+	for range faultsPerRound {
+		time.Sleep(d.between(pace/50, pace))
+		f, own, lasts := pick(d, mix...), d.split(), d.between(20*time.Millisecond, 5*time.Second)
+		active.Go(func() {
+			defer w.inject(f, own)()
+			time.Sleep(lasts)
+		})
+	}
+	active.Wait()
+}
+
+// checkQuorumServes checks that clients recover from a burst although one node stays faulty.  Healing
+// everything would hide a cluster that waits for that node.
+func (w *world) checkQuorumServes(d dice) {
+	f := pick(d, slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !f.tolerated })...)
+	if d.oneIn(2) || w.replacing.Load() { // until the new node votes, the cluster tolerates no fault
+		w.awaitReady()
+	}
+	defer w.inject(f, d)()
+	time.Sleep(d.between(200*time.Millisecond, 2*time.Second))
+	w.must("while "+f.name, w.clients.AwaitProgress(recoveryTimeout))
+}
+
+// inject applies a fault, half of the time to the leader.
+func (w *world) inject(f fault, d dice) (heal func()) {
+	m := pick(d, w.machines...)
+	if i := slices.IndexFunc(w.machines, (*machine).leads); d.oneIn(2) && i >= 0 {
+		m = w.machines[i]
+	}
+	log := w.log.With("fault", f.name, "target", m.name, "number", injected.Add(1))
+	log.Info("FAULT")
+	undo := f.inject(target{w, m, d})
+	return func() {
+		if undo != nil {
+			undo()
+			log.Info("HEALED")
+		}
+	}
+}

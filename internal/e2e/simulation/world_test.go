@@ -1,0 +1,120 @@
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime/pprof"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simnet"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// clientHost has all clients.  No address of the simulation ever gets a socket.  They are loopback
+// addresses because nodes then need neither certificates nor an ACL.
+const clientHost = "127.0.2.1"
+
+// world is everything in one schedule.
+type world struct {
+	t       *testing.T
+	log     *slog.Logger
+	logFile io.Writer
+	net     *simnet.Network
+	profile cluster.Profile
+
+	machines []*machine
+	members  []*member
+	config   workload.Config
+	clients  *workload.Clients
+	admin    *naming.Client
+
+	control   chanlock.Mutex // held while a process starts or ends; one goroutine at a time may call synctest.Wait
+	running   sync.WaitGroup
+	replacing atomic.Bool // a node is being replaced
+}
+
+// startWorld returns a cluster that is ready, and stops with the test.
+func startWorld(t *testing.T, d dice, dir string) *world {
+	logFile, err := os.Create(filepath.Join(dir, "log.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { logFile.Close() })
+	w := &world{
+		t: t, logFile: logFile, log: slog.New(slog.NewTextHandler(logFile, nil)),
+		net:     simnet.New(d.Uint64(), d.between(100*time.Microsecond, 5*time.Millisecond)),
+		profile: pick(d, cluster.ProfileLAN, cluster.ProfileDefault),
+	}
+	w.config = workload.Config{
+		Proxy: core.ProxyOptions{Dial: w.net.Start(clientHost).Dial},
+		Seed:  d.Uint64(), Think: d.between(100*time.Millisecond, 500*time.Millisecond), Artifacts: dir,
+	}
+	for i := range pick(d, 3, 3, 3, 3, 5) {
+		m := newMachine(w, i+1, d.split())
+		w.machines, w.config.Nodes = append(w.machines, m), append(w.config.Nodes, m.address(pyroPort))
+	}
+	t.Cleanup(w.stop)
+	w.log.Info("world", "nodes", len(w.machines), "profile", w.profile, "think", w.config.Think)
+	w.admin, w.clients = w.config.Naming(t), workload.New(t, w.config)
+	for _, m := range w.machines {
+		m.kill()()
+	}
+	w.awaitReady()
+	return w
+}
+
+func (w *world) stop() {
+	w.admin.Close()
+	for _, m := range w.machines {
+		m.kill()
+	}
+	for _, m := range w.members {
+		m.kill()
+	}
+	w.running.Wait()
+	time.Sleep(10 * time.Minute) // synctest reports the goroutines that are left after all timeouts
+}
+
+// must ends the schedule after an error, and keeps the stacks, which show who waits for what.
+func (w *world) must(what string, err error) {
+	w.t.Helper()
+	if err != nil {
+		w.log.Error("VIOLATION", "what", what, "err", err)
+		var stacks bytes.Buffer
+		pprof.Lookup("goroutine").WriteTo(&stacks, 1)
+		w.t.Fatalf("%s: %v", what, errors.Join(err, os.WriteFile(filepath.Join(w.config.Artifacts, "goroutines.txt"), stacks.Bytes(), 0o666)))
+	}
+}
+
+// awaitReady returns when all nodes are ready voters.
+func (w *world) awaitReady() {
+	w.t.Helper()
+	ctx, cancel := context.WithTimeout(w.t.Context(), recoveryTimeout)
+	defer cancel()
+	for _, m := range w.machines {
+		w.must(m.name+" does not recover", retry(ctx, m.ready))
+	}
+	w.replacing.Store(false)
+}
+
+// retry calls f until it succeeds or ctx ends.
+func retry(ctx context.Context, f func(context.Context) error) error {
+	for {
+		if err := f(ctx); err == nil || !deadline.Sleep(ctx, 100*time.Millisecond) {
+			return err
+		}
+	}
+}
