@@ -11,19 +11,15 @@
 //	make chaos DURATION=30m
 //
 // makes one cluster after the other, each with a seed of its own, and strikes it with faults of all
-// kinds in random order until a promise breaks: those of processes and members (kinds), connections
-// that are slow or deliver late (delays), and snapshots that stall or arrive late (snapshotFaults).
+// kinds in random order until a promise breaks: those of processes, members and connections (kinds).
 // It prints the seed, keeps what the clients saw in bin/chaos, and ends with the number of faults of
 // each kind.  SEED=n begins with the same faults again, and -chaos.kinds selects some by name.  A new
 // kind of fault is a line in one of the lists.
 //
 // The seed also chooses the log stores of the nodes (chooseStores), and -chaos.store overrides it.
 //
-// Porcupine judges what clients saw of names and compare-and-set (model) together with the changes
-// of those names that watchers got (watchedModel), and what clients saw of leases and locks
-// (leaseModel).  Judges written by hand check that all watchers got the same, the order of changes
-// across names, the changes of all other names, and locks whose leases run out.  The states of the
-// nodes are compared byte by byte while the faults run (samples), and after the last one.
+// The clients and checkers are in package workload.  Delays, slow disks and faults of snapshots are
+// left to package simulation, which tries far more of them.
 //
 //	go test -v -timeout 0 -run TestReplicas ./internal/e2e/chaos -chaos.duration 30m
 //
@@ -44,7 +40,6 @@
 // nodes one after the other while a client writes.
 //
 // With -chaos.machines, as "make chaos" has it, each node has a machine and a disk of its own (see
-// packages machines and powercut).  Then there are three more lists of kinds: partitions of the
-// network (partitions), disks that are slow or hang (slowDisks), and cuts of the power (powerCuts),
-// which TestPowerCut repeats.
+// packages machines and powercut).  Then there are two more lists of kinds: partitions of the
+// network (partitions), and cuts of the power (powerCuts), which TestPowerCut repeats.
 package chaos

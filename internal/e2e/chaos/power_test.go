@@ -16,9 +16,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -58,65 +55,6 @@ func TestPowerCut(t *testing.T) {
 		t.Skip("make test-power runs this test, which needs namespaces and FUSE")
 	}
 	strikeWorlds(t, slices.Repeat(powerCuts, 3))
-}
-
-// A process that is killed leaves files of events whose names are not on the disk yet.  They are
-// there before a snapshot of the next process takes the place of the events in the log.
-func TestPowerCutAfterKill(t *testing.T) {
-	if !*randomMachines {
-		t.Skip("make test-power runs this test, which needs namespaces and FUSE")
-	}
-	if err := connectMachines(); err != nil {
-		t.Fatal(err)
-	}
-	eachStore(t, testPowerCutAfterKill)
-}
-
-func testPowerCutAfterKill(t *testing.T, store string) {
-	c := useStore(&spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}, store)
-	powercut := e2e.Build(t, "internal/testutil/powercut")
-	var disks []*disk
-	for i := range 3 {
-		disks = append(disks, mountDisk(t, powercut, filepath.Join(c.Dir, fmt.Sprint("node", i+1))))
-	}
-	start(t, c)
-	client, ns := connectEvents(t, c.Addresses()...), connect(t, c.Addresses())
-	defer client.Close()
-	defer ns.Close()
-	must := func(errs ...error) {
-		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
-		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
-	defer cancel()
-	const topics = 10
-	for i := range topics {
-		must(client.CreateTopic(ctx, fmt.Sprint("t", i), events.TopicOptions{}))
-		_, err := client.Append(ctx, fmt.Sprint("t", i), events.NewEvent{Message: []byte("kept")})
-		must(err)
-	}
-	for i := range disks {
-		must(c.End(i, syscall.SIGKILL), c.Launch(i))
-	}
-	much := naming.RegisterOptions{Tags: []string{strings.Repeat("x", 20<<10)}}
-	for i := range 100 { // enough for a snapshot when writes pause
-		must(ns.Register(ctx, "name", python.URI{Protocol: "PYRO", Object: "o", Host: "localhost", Port: 1 + i}, much))
-	}
-	for i := range disks {
-		eventually(t, "a snapshot", func() bool {
-			found, _ := filepath.Glob(filepath.Join(c.Dir, fmt.Sprint("node", i+1), "snapshots", "*[0-9]"))
-			return len(found) > 0
-		})
-	}
-	for i, d := range disks {
-		_, err := d.cut(uint64(i), c.PID(i))
-		must(err, c.End(i, syscall.SIGKILL))
-		if files, _ := filepath.Glob(filepath.Join(c.Dir, fmt.Sprint("node", i+1), "topics", "*", "*")); len(files) != topics {
-			t.Errorf("node%d: got %d files of events, want %d", i+1, len(files), topics)
-		}
-	}
 }
 
 // disk is one of internal/testutil/powercut.

@@ -74,9 +74,9 @@ var kinds = []kind{
 // they saw: "make chaos" does so for long.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
-	all := slices.Concat(kinds, delays)
-	if *randomMachines { // such runs have no race detector, which the large snapshots would overload
-		all = slices.Concat(all, snapshotFaults, partitions, powerCuts, slowDisks)
+	all := kinds
+	if *randomMachines {
+		all = slices.Concat(all, partitions, powerCuts)
 	}
 	strikeWorlds(t, all)
 }
@@ -155,7 +155,6 @@ type world struct {
 	*trial
 	random         *rand.Rand
 	clients, nodes []*link.Proxy // in front of each node: for its clients, and for the other nodes
-	backends       []string      // where each of nodes leads
 	objects        *objects
 	disks          []*disk  // of the nodes, if they have machines of their own
 	archive        *archive // likewise
@@ -190,7 +189,6 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 
 // front puts links in front of a node.
 func (w *world) front(_ int, clients, nodes string) (frontClients, frontNodes string, err error) {
-	w.backends = append(w.backends, nodes)
 	var addresses []string
 	for _, f := range []struct {
 		backend string

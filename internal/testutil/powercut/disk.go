@@ -16,8 +16,7 @@ import (
 // as it was at some moment since the last fsync, and so is the file's length.  A name that was
 // made, changed or removed is only certain after an fsync of its directory.
 type disk struct {
-	root  *inode
-	brake brake
+	root *inode
 
 	mu      sync.Mutex // guards what follows, and all inodes
 	last    uint64     // number of the newest inode
@@ -165,7 +164,6 @@ func (d *disk) cut(random *rand.Rand, kill func()) (left *disk, lost string) {
 	d.mu.Unlock()
 	kill()
 	close(d.off)
-	d.brake.set(0, "")
 	return left, lost
 }
 

@@ -1,18 +1,10 @@
-// Powercut serves a disk of its own in a directory, and slows it down or cuts its power:
+// Powercut serves a disk of its own in a directory, and cuts its power:
 //
 //	powercut DIR
 //
 // It prints "mounted" when the disk can be used.  For a line "cut SEED PID…" of its standard input
 // it kills these processes, which must be all that use the disk, and drops what they have not
 // synced, or a random part of that.  Then it prints "mounted" again, and what remains is in DIR.
-//
-// Three more lines change the speed of the disk, each until the next one or a cut, and are answered
-// with "ok":
-//
-//	slow DURATION  each fsync takes that long
-//	hang PATH      writes, fsyncs and new files below PATH do not return; "." is the whole disk
-//	heal           the disk is fast again
-//
 // It ends with its standard input.
 //
 // It needs Linux, /dev/fuse, and a namespace in which it is root: `unshare --map-root-user
@@ -24,10 +16,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
-	"time"
 )
 
 func main() {
@@ -50,14 +40,6 @@ func run(path string) error {
 		}
 		fmt.Println("mounted", lost)
 		more := commands.Scan()
-		for ; more && !strings.HasPrefix(commands.Text(), "cut"); more = commands.Scan() {
-			delay, hung, err := parseBrake(strings.Fields(commands.Text()))
-			if err != nil {
-				return err
-			}
-			d.brake.set(delay, hung)
-			fmt.Println("ok")
-		}
 		if more {
 			seed, processes, err := parse(commands.Text())
 			if err != nil {
@@ -76,20 +58,6 @@ func run(path string) error {
 			return commands.Err()
 		}
 	}
-}
-
-func parseBrake(fields []string) (delay time.Duration, hung string, err error) {
-	switch {
-	case len(fields) == 1 && fields[0] == "heal":
-		return 0, "", nil
-	case len(fields) == 2 && fields[0] == "hang" && filepath.IsLocal(fields[1]):
-		return 0, filepath.Clean(fields[1]), nil
-	case len(fields) == 2 && fields[0] == "slow":
-		if delay, err = time.ParseDuration(fields[1]); err == nil && delay >= 0 {
-			return delay, "", nil
-		}
-	}
-	return 0, "", fmt.Errorf("got %q, want: cut SEED PID…, slow DURATION, hang RELATIVE-PATH or heal", fields)
 }
 
 func parse(line string) (seed uint64, processes []int, err error) {

@@ -44,9 +44,6 @@ var _ = interface {
 	fs.NodeRenamer
 }(&node{})
 
-// path returns the node's path on the disk.
-func (n *node) path() string { return n.Path(nil) }
-
 func (i *inode) attributes(out *fuse.Attr) {
 	out.Mode, out.Size, out.Nlink = i.mode, uint64(len(i.data)), 1
 }
@@ -94,7 +91,6 @@ func (n *node) Read(_ context.Context, _ fs.FileHandle, dest []byte, at int64) (
 }
 
 func (n *node) Write(_ context.Context, _ fs.FileHandle, data []byte, at int64) (uint32, syscall.Errno) {
-	n.disk.brake.wait(n.path, false)
 	return uint32(len(data)), n.disk.use(func() syscall.Errno {
 		n.i.write(write{at, append([]byte{}, data...)})
 		return 0
@@ -102,7 +98,6 @@ func (n *node) Write(_ context.Context, _ fs.FileHandle, data []byte, at int64) 
 }
 
 func (n *node) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {
-	n.disk.brake.wait(n.path, true)
 	return n.disk.use(func() syscall.Errno {
 		if n.i.names != nil {
 			n.disk.syncDir(n.i)
@@ -143,7 +138,6 @@ func (n *node) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 
 // make creates a file or a directory.
 func (n *node) make(ctx context.Context, name string, mode uint32, out *fuse.EntryOut) (child *fs.Inode, errno syscall.Errno) {
-	n.disk.brake.wait(n.path, false)
 	errno = n.disk.use(func() syscall.Errno {
 		if n.i.names[name] != nil {
 			return syscall.EEXIST
