@@ -63,16 +63,14 @@ func sum(b []byte) string { return fmt.Sprintf("%08x", crc32.Checksum(b, castagn
 
 // Save durably records which parts are missing, if that has changed.
 func (f *Files) Save() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.saveLocked()
-}
-
-func (f *Files) saveLocked() error {
+	f.saving.Lock()
+	defer f.saving.Unlock()
 	var records []record
+	f.mu.Lock()
 	for id, gaps := range f.missing {
 		records = append(records, record{id, gaps})
 	}
+	f.mu.Unlock()
 	if len(records) == 0 && f.saved == "" {
 		return nil
 	}
@@ -121,16 +119,18 @@ func (f *Files) forget(id ID) {
 func (f *Files) Compare(v *fsm.View) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	missing := map[ID][]gap{}
+	sizes := map[uint64]map[uint64]uint64{} // by topic and segment
 	for t := range v.Topics("") {
-		sizes, err := f.sizes(t.Created)
-		if err != nil {
+		var err error
+		if sizes[t.Created], err = f.sizes(t.Created); err != nil {
 			return err
 		}
+	}
+	f.mu.Lock()
+	missing := map[ID][]gap{}
+	for t := range v.Topics("") {
 		for s := range t.Segments(0) {
-			id, has := ID{t.Created, s.First}, sizes[s.First]
+			id, has := ID{t.Created, s.First}, sizes[t.Created][s.First]
 			gaps, listed := f.missing[id]
 			if n := len(gaps); n > 0 {
 				has = max(has, gaps[n-1].To)
@@ -148,8 +148,9 @@ func (f *Files) Compare(v *fsm.View) error {
 		}
 	}
 	f.missing, f.unsure, f.suspended = missing, false, false
+	f.mu.Unlock()
 	wakeUp(f.Compared)
-	return f.saveLocked()
+	return f.Save()
 }
 
 // inherit notes the files that an earlier process has left.

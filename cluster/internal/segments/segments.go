@@ -48,10 +48,13 @@ type Files struct {
 	suspended bool            // Write writes nothing
 	inherited map[ID]uint64   // sizes of the files that Open found, until a snapshot covers them
 
-	mu      chanlock.Mutex // guards what follows
+	saving chanlock.Mutex // held by Save; comes after writing and before mu; guards saved
+	saved  string         // what the file of the missing parts has
+
+	// mu guards what follows.  It is never held across I/O, since health checks and metrics take it.
+	mu      sync.Mutex
 	places  map[place]uint64
 	missing map[ID][]gap // segments that may be wrong, with the parts that they are known to lack
-	saved   string       // what the file of the missing parts has
 	unsure  bool         // that file was damaged, and the next Compare believes no segment
 }
 
