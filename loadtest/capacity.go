@@ -71,6 +71,7 @@ func (o CapacityOptions) Check(c *Config) error {
 // The report is nil if no trial could run.  Later errors, and the end of ctx, become problems of a
 // report with the trials so far.
 func FindCapacity(ctx context.Context, cfg *Config, opts CapacityOptions, progress Progress) (*report.Capacity, error) {
+	cfg.warn(progress)
 	if err := opts.Check(cfg); err != nil {
 		return nil, err
 	}

@@ -60,7 +60,15 @@ type run struct {
 // fault cannot be injected or undone, the report says why the run was cut short: such a run proves
 // nothing.
 func Run(ctx context.Context, cfg *Config, progress Progress) (*report.Report, error) {
+	cfg.warn(progress)
 	return newRun(cfg, progress).execute(ctx)
+}
+
+// warn reports settings that are valid, but look like a typo.
+func (c *Config) warn(progress Progress) {
+	if c.args != nil && c.args.Suspect != nil {
+		progress.Stage(fmt.Sprintf("warning: the {{ in %q is sent as text; placeholders are {{counter}}, {{random:N}} and {{line:FILE}}", c.args.Suspect))
+	}
 }
 
 func newRun(cfg *Config, progress Progress) *run {

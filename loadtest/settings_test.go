@@ -27,7 +27,7 @@ func TestBadSettings(t *testing.T) {
 		{"target that is not a URI", func(s *Settings) { s.Target = "bank" }, `target "bank"`},
 		{"call without a method", func(s *Settings) { s.Target, s.Call = "", "PYRONAME:bank" }, "write OBJECT METHOD"},
 		{"call and work", func(s *Settings) { s.Target, s.Call, s.Work = "", "PYRONAME:bank balance", "echo:1B" }, "--work and --call exclude each other"},
-		{"unknown placeholder", func(s *Settings) { s.Target, s.Call = "", "PYRONAME:bank open {{count}}" }, "{{count}}: unknown placeholder"},
+		{"malformed placeholder", func(s *Settings) { s.Target, s.Call = "", "PYRONAME:bank open {{counter:5}}" }, "{{counter:5}}: malformed placeholder"},
 		{"publish with a target", func(s *Settings) { s.Work = "publish" }, "cannot be combined with a TARGET"},
 		{"publish in a mix", func(s *Settings) { s.Target, s.Work = "", "publish,add" }, "cannot be combined with other workloads"},
 		{"tiny event", func(s *Settings) { s.Work = "publish:1B" }, "24B to 127KiB"},

@@ -22,7 +22,7 @@ import (
 const maxFileBytes = 256 << 20
 
 var (
-	placeholderPattern = regexp.MustCompile(`\{\{[^{}]*\}\}`)
+	placeholderPattern = regexp.MustCompile(`\{\{ *(?:counter|random|line) *(?::[^{}]*)?\}\}`)
 	wordPattern        = regexp.MustCompile(`(?:` + placeholderPattern.String() + `|[^\s\pZ])+`)
 )
 
@@ -31,6 +31,10 @@ func Split(text string) []string { return wordPattern.FindAllString(text, -1) }
 
 // List generates the arguments of successive calls.  It is safe for concurrent use.
 type List struct {
+	// Suspect are the arguments with a "{{" that begins no placeholder.  That may be a typo, but it is
+	// no error: releases send such text as it is.
+	Suspect []string
+
 	constants []any // nil in the place of each template
 	templates []template
 	value     func(string) any
@@ -60,12 +64,12 @@ func Parse(words []string, seed uint64, value func(string) any) (*List, error) {
 			}
 			t.placeholders = append(t.placeholders, p)
 		}
-		switch {
-		case slices.ContainsFunc(t.literals, func(s string) bool { return strings.Contains(s, "{{") }):
-			return nil, fmt.Errorf("%s: the placeholder is not closed: add }}", word)
-		case len(t.placeholders) == 0:
+		if slices.ContainsFunc(t.literals, func(s string) bool { return strings.Contains(s, "{{") }) {
+			l.Suspect = append(l.Suspect, word)
+		}
+		if len(t.placeholders) == 0 {
 			l.constants[i] = value(word)
-		default:
+		} else {
 			l.templates = append(l.templates, t)
 		}
 	}
@@ -94,7 +98,7 @@ func parsePlaceholder(text string) (placeholder, error) {
 		}
 		return func(call uint64, _ *rand.Rand) string { return lines[call%uint64(len(lines))] }, nil
 	}
-	return nil, errors.New("unknown placeholder: use {{counter}}, {{random:N}} or {{line:FILE}}")
+	return nil, errors.New("malformed placeholder: use {{counter}}, {{random:N}} or {{line:FILE}}")
 }
 
 // Next returns the arguments of the next call.  The caller must not modify them.

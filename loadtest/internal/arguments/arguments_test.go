@@ -34,6 +34,7 @@ func TestExpansion(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"a":{}}`:                   `[{"a":{}}][{"a":{}}][{"a":{}}]`,
 		`{"a":{{counter}}} x`:        `[{"a":0} x][{"a":1} x][{"a":2} x]`,
+		"{{name}}":                   "[{{name}}][{{name}}][{{name}}]",
 		"k{{ counter }}{{random:1}}": "[k00][k10][k20]",
 		"{{line:" + file + "}}":      "[a b][#c][a b]",
 	} {
@@ -57,7 +58,7 @@ func TestRandom(t *testing.T) {
 	}
 }
 
-// A placeholder is expanded or refused, and never sent as it is.
+// A placeholder is expanded, refused or reported, and never sent silently.
 func TestNoPlaceholderRemains(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -67,7 +68,7 @@ func TestNoPlaceholderRemains(t *testing.T) {
 		for range rng.IntN(7) {
 			text += pieces[rng.IntN(len(pieces))]
 		}
-		if l, err := parseText(text, 1); err == nil && strings.Contains(fmt.Sprint(l.Next()), "{{") {
+		if l, err := parseText(text, 1); err == nil && l.Suspect == nil && strings.Contains(fmt.Sprint(l.Next()), "{{") {
 			t.Errorf("%q: got %q", text, l.Next())
 		}
 	}
