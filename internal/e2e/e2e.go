@@ -1,6 +1,7 @@
 // Package e2e gives tests the real programs of the project.  The end-to-end suites are below it:
 //
 //	interop        stock Pyro5 and Pyro4 programs                   make test
+//	simulation     whole clusters in simulated time                 make test, make simulate
 //	chaos          nodes and servers that are killed and paused     make test-faults, make chaos
 //	agents         mobile agents whose hosts are killed and paused  make test-faults
 //	releases       data that the releases have stored               make test-faults

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simnet"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 // fault is a kind of fault.  inject returns what heals it, or nil if it ends by itself.
@@ -24,7 +25,8 @@ type target struct {
 	dice
 }
 
-var faults = []fault{
+// clusterFaults need several nodes.
+var clusterFaults = []fault{
 	{"a node is isolated", true, func(t target) func() { return t.net.Cut(bothWays(t.inbound())...) }},
 	{"a node receives nothing", true, func(t target) func() { return t.net.Cut(t.inbound()...) }},
 	{"a node sends nothing", true, func(t target) func() { return t.net.Cut(reversed(t.inbound())...) }},
@@ -40,13 +42,23 @@ var faults = []fault{
 	{"a message stalls halfway", false, func(t target) func() {
 		return t.net.Set(simnet.Trap{Paths: t.somePaths(), Passes: t.Float64(), Delay: t.lateness()})
 	}},
-	{"a snapshot arrives late", false, func(t target) func() { return trapSnapshot(t, 0, t.lateness()) }},
-	{"a snapshot stalls halfway", false, func(t target) func() { return trapSnapshot(t, t.Float64(), pick(t.dice, t.lateness(), time.Hour)) }},
+	{"a snapshot arrives late", true, delaySnapshot},
+	{"a snapshot stalls halfway", true, func(t target) func() {
+		return trapSnapshot(t, 1-t.Float64()/3, time.Hour)
+	}},
 
+	{"a wall clock jumps", true, jumpClock},
+	{"leadership is transferred", false, transferLeadership},
+	{"a node is replaced", false, replaceNode},
+}
+
+// machineFaults also apply to a single node, where no replica hides what its disk loses.
+var machineFaults = []fault{
 	{"a node is killed", true, func(t target) func() { return t.m.kill() }},
 	{"a node loses power", true, func(t target) func() { return t.m.cutPower() }},
 	{"a node crashes during a sync", false, crashInSync},
 	{"all nodes crash", false, func(t target) func() { return each(t.machines, t.crash()) }},
+	{"a node is killed, and later loses power", false, killThenCut},
 	{"a node shuts down", false, shutDown},
 	{"a node restarts with any log store", false, func(t target) func() {
 		return t.m.end((*simnet.Process).Kill, func() { t.m.store = pick(t.dice, logStores...) })
@@ -57,16 +69,13 @@ var faults = []fault{
 	}},
 	{"a disk hangs", true, func(t target) func() { return t.m.disk.Inject(simdisk.Fault{Hang: true}) }},
 	{"the event files hang", true, func(t target) func() { return t.m.disk.Inject(simdisk.Fault{Hang: true, Prefix: "topics"}) }},
-	{"a disk is full", false, func(t target) func() { return t.m.disk.Inject(simdisk.Fault{Low: true, Full: t.oneIn(2)}) }},
-
-	{"a wall clock jumps", true, jumpClock},
-	{"leadership is transferred", false, transferLeadership},
-	{"a node is replaced", false, replaceNode},
+	{"a disk is full", false, fillDisk},
 }
 
 // memberFaults need a workload with object servers.
 var memberFaults = []fault{
 	{"members are killed", false, func(t target) func() { return each(some(t.dice, 1, 3, t.members), (*member).kill) }},
+	{"an object switches its mode", false, switchMode},
 	{"connections to a member are reset", false, func(t target) func() {
 		t.net.Reset(simnet.Path{From: t.m.ip, To: pick(t.dice, t.members...).uri.Host})
 		return nil
@@ -137,12 +146,19 @@ func splitCluster(t target) func() {
 // trapSnapshot keeps a node down until it is likely to need a snapshot, and then holds that back.
 func trapSnapshot(t target, passes float64, delay time.Duration) func() {
 	restart := t.m.kill()
-	time.Sleep(t.between(500*time.Millisecond, 3*time.Second))
+	time.Sleep(t.between(time.Second, 4*time.Second))
 	// Raft encodes a request as a map, with the names of its fields.
 	remove := t.net.Set(simnet.Trap{Paths: t.inbound(), Marker: "SnapshotVersion", Passes: passes, Delay: delay})
 	restart()
 	time.Sleep(500 * time.Millisecond)
 	return remove
+}
+
+// delaySnapshot lets the leader's retry overtake a snapshot, and lasts until that has arrived.
+func delaySnapshot(t target) func() {
+	delay := t.between(3*time.Second, 5*time.Second)
+	defer time.Sleep(delay)
+	return trapSnapshot(t, 0, delay)
 }
 
 // crashInSync aims at the short windows between the steps of a write.
@@ -158,6 +174,18 @@ func crashInSync(t target) func() {
 		}
 	}
 	return t.crash()(t.m)
+}
+
+// killThenCut has a process take over what its predecessor left in the page cache.
+func killThenCut(t target) func() {
+	t.m.kill()()
+	time.Sleep(t.between(500*time.Millisecond, 5*time.Second))
+	return t.m.cutPower()
+}
+
+func fillDisk(t target) func() {
+	t.filled.Store(true)
+	return t.m.disk.Inject(simdisk.Fault{Low: true, Full: t.oneIn(2)})
 }
 
 func shutDown(t target) func() {
@@ -180,6 +208,16 @@ func transferLeadership(t target) func() {
 	ctx, cancel := context.WithTimeout(t.t.Context(), 3*time.Second)
 	defer cancel()
 	t.log.Info("transfer", "err", t.admin.TransferLeadership(ctx, pick(t.dice, "", pick(t.dice, t.machines...).name)))
+	return nil
+}
+
+func switchMode(t target) func() {
+	if len(t.replicated) > 0 {
+		ctx, cancel := context.WithTimeout(t.t.Context(), 5*time.Second)
+		defer cancel()
+		name, mode := pick(t.dice, t.replicated...), pick(t.dice, conductor.ModeActive, conductor.ModePrimary)
+		t.log.Info("switch", "object", name, "mode", mode, "err", t.replicate(ctx, t.m, name, conductor.Definition{Mode: mode}))
+	}
 	return nil
 }
 

@@ -72,8 +72,8 @@ func newMachine(w *world, number int, d dice) *machine {
 		disk:  simdisk.New(w.t, d.Uint64(), d.between(200*time.Microsecond, 10*time.Millisecond)),
 		store: pick(d, logStores...),
 		snapshots: host.Simulated{
-			SnapshotInterval:  d.between(200*time.Millisecond, 3*time.Second),
-			SnapshotThreshold: pick[uint64](d, 2, 8, 32), TrailingLogs: pick[uint64](d, 1, 4, 16, 256),
+			SnapshotInterval:  d.between(200*time.Millisecond, 2*time.Second),
+			SnapshotThreshold: pick[uint64](d, 2, 8, 16), TrailingLogs: pick[uint64](d, 1, 2, 4, 16, 256),
 		},
 	}
 }
@@ -108,7 +108,9 @@ func (m *machine) startLocked() {
 		Expect: len(m.w.machines), Profile: m.w.profile, LogStore: m.store, Logger: slog.New(slog.NewTextHandler(p, nil)),
 	}
 	for _, other := range m.w.machines {
-		config.Join = append(config.Join, other.address(raftPort))
+		if other != m {
+			config.Join = append(config.Join, other.address(raftPort))
+		}
 	}
 	var err error
 	if p.Node, err = server.New(config); err != nil {

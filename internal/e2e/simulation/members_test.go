@@ -3,9 +3,11 @@ package simulation
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -108,16 +110,36 @@ func (w *world) startGroups() {
 	w.clients.StartGroups()
 }
 
-// startReplicated starts a replicated object that is named after its mode, and its callers.
+// startReplicated starts a replicated object that is named after its first mode, and its callers.
 func (w *world) startReplicated(mode conductor.Mode) {
 	d := conductor.Definition{Mode: mode, Get: "state", Set: "set_state", Read: []string{"count", "read", "balances"}}
 	for _, m := range w.startMembers() {
 		d.Members = append(d.Members, m.uri.String())
 	}
-	definition, err := json.Marshal(d)
-	w.must("encode the definition", err)
-	p := core.NewProxy(python.URI{Protocol: "PYRO", Object: conductor.ObjectID, Host: w.machines[0].ip, Port: pyroPort}, w.config.Proxy)
-	defer p.Close()
-	w.must("replicate", p.Call(w.t.Context(), "replicate", nil, string(mode), string(definition)))
+	w.must("replicate", w.replicate(w.t.Context(), w.machines[0], string(mode), d))
 	w.clients.StartCalls(string(mode), 3)
+	w.replicated = append(w.replicated, string(mode))
+}
+
+// replicate creates or changes a replicated object through a node.
+func (w *world) replicate(ctx context.Context, m *machine, name string, d conductor.Definition) error {
+	definition, err := json.Marshal(d)
+	if err != nil {
+		return err
+	}
+	p := core.NewProxy(python.URI{Protocol: "PYRO", Object: conductor.ObjectID, Host: m.ip, Port: pyroPort}, w.config.Proxy)
+	defer p.Close()
+	return p.Call(ctx, "replicate", nil, name, string(definition))
+}
+
+// callThrough reads all replicated objects through one node, as a stock client does.  Clients that
+// fail over would hide a node that is ready but cannot serve them.
+func (w *world) callThrough(ctx context.Context, m *machine) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	for _, name := range w.replicated {
+		p := core.NewProxy(python.URI{Protocol: "PYRO", Object: name, Host: m.ip, Port: pyroPort}, core.ProxyOptions{Dial: w.config.Proxy.Dial, Plain: true})
+		err = errors.Join(err, p.Call(ctx, "count", nil), p.Close())
+	}
+	return err
 }

@@ -61,7 +61,11 @@ var workloads = []func(*world){
 func runSchedule(t *testing.T, seed uint64, dir string) {
 	d := newDice(seed)
 	w := startWorld(t, d.split(), dir)
-	for _, start := range some(d, 2, 4, workloads) {
+	faults, load := slices.Concat(machineFaults, clusterFaults), 2
+	if len(w.machines) == 1 {
+		faults, load = machineFaults, 4
+	}
+	for _, start := range some(d, load, 2*load, workloads) {
 		start(w)
 	}
 	mix := some(d, 2, 8, faults)
@@ -70,7 +74,9 @@ func runSchedule(t *testing.T, seed uint64, dir string) {
 	}
 	for range rounds {
 		w.burst(d, mix)
-		w.checkQuorumServes(d.split())
+		if len(w.machines) > 1 {
+			w.checkQuorumServes(d.split(), faults)
+		}
 		w.awaitReady()
 		if t.Failed() {
 			return
@@ -84,7 +90,7 @@ func runSchedule(t *testing.T, seed uint64, dir string) {
 // burst injects faults that overlap, and returns when all have been healed.
 func (w *world) burst(d dice, mix []fault) {
 	var active sync.WaitGroup
-	pace := d.between(500*time.Millisecond, 4*time.Second)
+	pace := d.between(500*time.Millisecond, 8*time.Second)
 	for range faultsPerRound {
 		time.Sleep(d.between(pace/50, pace))
 		f, own, lasts := pick(d, mix...), d.split(), d.between(20*time.Millisecond, 5*time.Second)
@@ -98,10 +104,14 @@ func (w *world) burst(d dice, mix []fault) {
 
 // checkQuorumServes checks that clients recover from a burst although one node stays faulty.  Healing
 // everything would hide a cluster that waits for that node.
-func (w *world) checkQuorumServes(d dice) {
+func (w *world) checkQuorumServes(d dice, faults []fault) {
 	f := pick(d, slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !f.tolerated })...)
 	if d.oneIn(2) || w.replacing.Load() { // until the new node votes, the cluster tolerates no fault
 		w.awaitReady()
+	}
+	if w.filled.Swap(false) { // no topic takes events until that node has withdrawn its alarm
+		w.awaitReady()
+		time.Sleep(15 * time.Second)
 	}
 	defer w.inject(f, d)()
 	time.Sleep(d.between(200*time.Millisecond, 2*time.Second))

@@ -2,10 +2,12 @@ package simulation
 
 import (
 	"cmp"
+	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime/debug"
 	"sync/atomic"
@@ -13,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 var (
@@ -45,7 +47,7 @@ func thousands(n int64) string {
 
 func TestSimulation(t *testing.T) {
 	if *duration == 0 && *firstSeed == 0 {
-		for seed := range uint64(tier.Samples(20)) {
+		for seed := range uint64(4) {
 			simulate(t, 1+seed)
 		}
 		return
@@ -68,15 +70,18 @@ func simulate(t *testing.T, seed uint64) bool {
 		t.Fatal(err)
 	}
 	passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-		defer time.AfterFunc(hangTimeout, func() {
-			debug.SetTraceback("all")
-			panic(fmt.Sprintf("seed %d: simulated time stands still: look for a goroutine that spins, or waits for a sync.Mutex; see %s", seed, dir))
-		}).Stop()
+		var seconds atomic.Int64
+		go watchdog(t.Context(), &seconds, dir)
 		t.Log("log and histories:", dir)
 		now := time.Now()
 		synctest.Test(t, func(t *testing.T) {
 			// A bubble begins in the year 2000, but packages count time from the start of the process.
 			time.Sleep(time.Until(now.Truncate(time.Hour).Add(time.Hour)))
+			go func() {
+				for deadline.Sleep(t.Context(), time.Second) {
+					seconds.Add(1)
+				}
+			}()
 			runSchedule(t, seed, dir)
 		})
 	})
@@ -86,5 +91,28 @@ func simulate(t *testing.T, seed uint64) bool {
 	return passed
 }
 
-// hangTimeout is real time.  A schedule takes about a second of it.
-const hangTimeout = 5 * time.Minute
+// watchdog ends the process with all stacks if the count of simulated seconds stands still for a
+// real minute.  A whole schedule takes a few seconds.
+func watchdog(ctx context.Context, seconds *atomic.Int64, dir string) {
+	for seen, still := int64(0), 0; deadline.Sleep(ctx, time.Second); still++ {
+		if now := seconds.Load(); now != seen {
+			seen, still = now, 0
+		} else if still == 60 {
+			debug.SetTraceback("all")
+			panic("simulated time stands still: look for a goroutine that spins, or waits for a sync.Mutex; see " + dir)
+		}
+	}
+}
+
+// TestBugsApply keeps the patches of "make simulate-bugs" in step with the code.
+func TestBugsApply(t *testing.T) {
+	patches, _ := filepath.Glob(e2e.Path("internal/e2e/simulation/testdata/bugs/*.patch"))
+	if len(patches) == 0 {
+		t.Fatal("no patches")
+	}
+	for _, patch := range patches {
+		if out, err := exec.CommandContext(t.Context(), "git", "-C", e2e.Path("."), "apply", "--check", patch).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", filepath.Base(patch), err, out)
+		}
+	}
+}

@@ -35,15 +35,17 @@ type world struct {
 	net     *simnet.Network
 	profile cluster.Profile
 
-	machines []*machine
-	members  []*member
-	config   workload.Config
-	clients  *workload.Clients
-	admin    *naming.Client
+	machines   []*machine
+	members    []*member
+	replicated []string // names of objects
+	config     workload.Config
+	clients    *workload.Clients
+	admin      *naming.Client
 
 	control   chanlock.Mutex // held while a process starts or ends; one goroutine at a time may call synctest.Wait
 	running   sync.WaitGroup
 	replacing atomic.Bool // a node is being replaced
+	filled    atomic.Bool // a disk was full in this round
 }
 
 // startWorld returns a cluster that is ready, and stops with the test.
@@ -62,7 +64,7 @@ func startWorld(t *testing.T, d dice, dir string) *world {
 		Proxy: core.ProxyOptions{Dial: w.net.Start(clientHost).Dial},
 		Seed:  d.Uint64(), Think: d.between(100*time.Millisecond, 500*time.Millisecond), Artifacts: dir,
 	}
-	for i := range pick(d, 3, 3, 3, 3, 5) {
+	for i := range pick(d, 1, 1, 3, 3, 3, 3, 3, 5) {
 		m := newMachine(w, i+1, d.split())
 		w.machines, w.config.Nodes = append(w.machines, m), append(w.config.Nodes, m.address(pyroPort))
 	}
@@ -99,13 +101,14 @@ func (w *world) must(what string, err error) {
 	}
 }
 
-// awaitReady returns when all nodes are ready voters.
+// awaitReady returns when all nodes are ready voters, and serve.
 func (w *world) awaitReady() {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), recoveryTimeout)
 	defer cancel()
 	for _, m := range w.machines {
 		w.must(m.name+" does not recover", retry(ctx, m.ready))
+		w.must(m.name+" does not serve replicated objects", retry(ctx, func(ctx context.Context) error { return w.callThrough(ctx, m) }))
 	}
 	w.replacing.Store(false)
 }

@@ -73,7 +73,7 @@ func (d *Disk) Unmount(disconnect func()) {
 	defer d.mu.Unlock()
 	d.must(d.mount.pack())
 	d.mount = nil
-disconnect()
+	disconnect()
 	d.changed.Wake()
 }
 
