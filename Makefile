@@ -74,10 +74,11 @@ chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSI
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
 RACEFLAGS = -race -vet=off -count=1 -timeout 20m
 # These settings share the compiled packages of "make build".
-PLAIN = CGO_ENABLED=0 go test -trimpath -vet=off -count=1
+PLAINFLAGS = -trimpath -vet=off -count=1
+PLAIN = CGO_ENABLED=0 go test $(PLAINFLAGS)
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
-# Packages without goroutines, which the race detector only makes ten times slower.
-SEQUENTIAL = ./internal/repocheck ./loadtest/report
+# The race detector makes these ten times slower.  The first has it in "make test-faults"; the others have no goroutines.
+UNRACED = ./internal/e2e/simulation ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
@@ -85,8 +86,8 @@ TOOLS = ./deploy/k8s/... ./internal/testutil/powercut/... ./internal/release/...
 
 .PHONY: test
 test: build venv ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five minutes
-	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(SEQUENTIAL))")
-	$(PLAIN) $(SEQUENTIAL)
+	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED))")
+	CGO_ENABLED=0 scripts/in-memory.sh go test $(PLAINFLAGS) $(UNRACED)
 	$(PLAIN) -run Alloc ./core ./failover ./metrics
 	scripts/in-memory.sh $(PYTEST) -m 'not faults and not install'
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
@@ -98,6 +99,7 @@ test-long: venv ## the tests that "make test" shortens or leaves out, at their f
 .PHONY: test-faults
 test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused
 	$(RACE) go test $(RACEFLAGS) $(FAULTS)
+	$(RACE) scripts/in-memory.sh go test $(RACEFLAGS) ./internal/e2e/simulation
 	$(PYTEST) -m faults
 
 .PHONY: test-tools
@@ -116,6 +118,16 @@ api: ## programs of each release keep working: the Go API, the releases' example
 .PHONY: api-update
 api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
 	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
+
+# One core is fastest, since simulated time advances only when all goroutines wait.  Start several for more.
+.PHONY: simulate
+simulate: ## whole clusters under random faults in simulated time, a failure is kept in bin/simulate (DURATION=30m; SEED=n repeats the faults)
+	@$(PLAIN) -c -o bin/simulation ./internal/e2e/simulation
+	@GOMAXPROCS=1 GOGC=400 scripts/in-memory.sh bin/simulation -test.run Simulation -simulate.duration $(DURATION) -simulate.seed $(SEED)
+
+.PHONY: simulate-bugs
+simulate-bugs: ## put fixed bugs back, one at a time: the simulation must find each within two minutes (BUGS=late-snapshot)
+	@SEED=$(SEED) scripts/in-memory.sh scripts/simulate-bugs.sh $(BUGS)
 
 .PHONY: chaos
 chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
@@ -204,10 +216,21 @@ lint: venv ## formatting, vet, staticcheck; ruff, mypy
 	scripts/ruff.sh check --no-cache
 	.venv/bin/mypy
 
+ENGINE ?= podman
+PYTHON_IMAGE ?= python:3.13-slim
+
+.PHONY: example-images
+example-images: ## images of examples/kubernetes, as bin/bank.tar and bin/stock-bank.tar (ENGINE=podman)
+	$(MAKE) wheels WHEELS=linux/$(ARCH)
+	$(ENGINE) build -t localhost/bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) --build-context wheels=bin -f examples/kubernetes/bank/Containerfile examples/kubernetes/bank
+	$(ENGINE) build -t localhost/stock-bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) -f examples/kubernetes/sidecar/Containerfile examples/replicated
+	$(ENGINE) save localhost/bank:1 >bin/bank.tar
+	$(ENGINE) save localhost/stock-bank:1 >bin/stock-bank.tar
+
 .PHONY: test-kube
-test-kube: image ## the story on the Kubernetes of KUBECONFIG, see CONTRIBUTING.md (STORY='-out story', IMAGE_LOAD=...)
+test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see CONTRIBUTING.md (STORY='-out story', IMAGE_LOAD=...)
 	@go build -o bin/story ./deploy/k8s/story
-	bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' $(STORY)
+	bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' -bank-archive bin/bank.tar -bank-archive bin/stock-bank.tar $(STORY)
 
 .PHONY: bench
 bench: ## all benchmarks (BENCHTIME=1s), then bench-rpc: calls against raw TCP, net/rpc and grpc-go (BENCHRPC='-rounds 5', see -h)
@@ -218,6 +241,10 @@ bench: ## all benchmarks (BENCHTIME=1s), then bench-rpc: calls against raw TCP, 
 bench-rpc:
 	go build -o bin/bench ./loadtest/bench
 	bin/bench $(BENCHRPC)
+
+.PHONY: bench-peers
+bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, etcd, NATS and Restate, which it installs (PEERS=-h)
+	scripts/bench-peers.sh $(PEERS)
 
 .PHONY: fuzz
 fuzz: venv ## every fuzz target for a while (FUZZTIME=20s), random values to and from stock Pyro5 (VALUES=5000)
