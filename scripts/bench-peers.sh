@@ -70,6 +70,8 @@ for peer in $peers; do
 done
 # /tmp may be in memory, where a sync costs nothing.
 export TMPDIR="${TMPDIR:-$cache/data}"
+# These would tune some of the systems and not the others.
+unset GOGC GOMEMLIMIT GOMAXPROCS GODEBUG
 failed=
 for peer in $peers; do
     "run_$peer" -rounds "$rounds" -duration "$duration" || failed="$failed $peer"
