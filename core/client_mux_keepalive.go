@@ -234,13 +234,16 @@ func (k *keepalive) leaveSilentLocked() {
 	p.mux.CompareAndSwap(m, nil)
 }
 
-// recover puts the connection back into use, unless it has been replaced.
+// recover puts the connection back into use, unless it has been replaced or retired.
 func (k *keepalive) recover() {
 	m := k.m
 	p := m.c.proxy
 	p.silent.Add(-1)
 	m.lost.Store(false)
-	if m.c.generation != p.generation.Load() || !p.mux.CompareAndSwap(nil, m) {
+	m.mu.Lock() // whoever retires it later also takes it out of p.mux
+	reused := !m.retired && m.c.generation == p.generation.Load() && p.mux.CompareAndSwap(nil, m)
+	m.mu.Unlock()
+	if !reused {
 		m.retire()
 	}
 }

@@ -446,3 +446,21 @@ func TestOwnConnectTimeoutIsNotShared(t *testing.T) {
 		}
 	})
 }
+
+// What a silent server says at last may be its goodbye.  A proxy that took that connection back would
+// retry all later calls on it, in a busy loop.
+func TestEndedConnectionDoesNotRecover(t *testing.T) {
+	behindWall(t, ProxyOptions{}, func(t *testing.T, _ *wall, a *account, p *Proxy) {
+		warmUp(t, a, p)
+		m := p.mux.Load()
+		p.silent.Add(1) // as after a check that has heard it again
+		m.retire()
+		m.keepalive.recover()
+		if p.mux.Load() == m {
+			t.Fatal("the proxy uses the ended connection again")
+		}
+		if err := p.Ping(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
