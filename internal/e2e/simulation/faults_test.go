@@ -40,7 +40,8 @@ var clusterFaults = []fault{
 	{"connections are forgotten", false, func(t target) func() { t.net.Forget(t.somePaths()...); return nil }},
 	{"connections are reset", false, func(t target) func() { t.net.Reset(t.somePaths()...); return nil }},
 	{"a message stalls halfway", false, func(t target) func() {
-		return t.net.Set(simnet.Trap{Paths: t.somePaths(), Passes: t.Float64(), Delay: t.lateness()})
+		_, remove := t.net.Set(simnet.Trap{Paths: t.somePaths(), Passes: t.Float64(), Delay: t.lateness()})
+		return remove
 	}},
 	{"a snapshot arrives late", true, delaySnapshot},
 	{"a snapshot stalls halfway", true, func(t target) func() {
@@ -146,11 +147,15 @@ func splitCluster(t target) func() {
 // trapSnapshot keeps a node down until it is likely to need a snapshot, and then holds that back.
 func trapSnapshot(t target, passes float64, delay time.Duration) func() {
 	restart := t.m.kill()
-	time.Sleep(t.between(time.Second, 4*time.Second))
+	time.Sleep(t.between(2*time.Second, 5*time.Second))
 	// Raft encodes a request as a map, with the names of its fields.
-	remove := t.net.Set(simnet.Trap{Paths: t.inbound(), Marker: "SnapshotVersion", Passes: passes, Delay: delay})
+	caught, remove := t.net.Set(simnet.Trap{Paths: t.inbound(), Marker: "SnapshotVersion", Passes: passes, Delay: delay})
 	restart()
-	time.Sleep(500 * time.Millisecond)
+	select {
+	case <-caught:
+		t.log.Info("snapshot caught", "target", t.m.name)
+	case <-time.After(3 * time.Second):
+	}
 	return remove
 }
 

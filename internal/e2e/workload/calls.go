@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 // sharedCall is a call of the replicated object.
 type sharedCall struct {
+	id     string
 	method string
 	number int    // add
 	text   string // swap
@@ -105,15 +107,15 @@ type Calls struct {
 	name    string
 	history *history
 
-	mu     sync.Mutex      // guards what follows
-	issued map[string]bool // ids of calls that change the object, and whether they were acknowledged
+	mu     sync.Mutex       // guards what follows
+	issued map[string]error // outcomes of the calls that change the object, by id
 	failed []error
 }
 
 // StartCalls has clients call a replicated [Shared].  Their history must be linearizable, and each
 // call must have run once.
 func (c *Clients) StartCalls(name string, clients int) *Calls {
-	h := &Calls{Gaps: NewGaps(), name: name, history: c.newHistory(name), issued: map[string]bool{}}
+	h := &Calls{Gaps: NewGaps(), name: name, history: c.newHistory(name), issued: map[string]error{}}
 	c.start("calls of "+name, clients, h.run)
 	c.checks = append(c.checks, func() { h.check(c.t, c.config) })
 	return h
@@ -137,7 +139,7 @@ func (h *Calls) run(ctx context.Context, t *testing.T, c *client) {
 	defer disconnect()
 	for n := 0; c.pause(ctx, 20*time.Millisecond); n++ {
 		id := fmt.Sprintf("%d.%d", c.id, n)
-		in := sharedCall{method: []string{"add", "count", "swap", "read", "move", "balances"}[c.random.IntN(6)]}
+		in := sharedCall{id: id, method: []string{"add", "count", "swap", "read", "move", "balances"}[c.random.IntN(6)]}
 		args := []any{id}
 		switch in.method {
 		case "add":
@@ -158,7 +160,7 @@ func (h *Calls) run(ctx context.Context, t *testing.T, c *client) {
 		h.history.record(c.id, call, in, out, out.unknown)
 		h.mu.Lock()
 		if args != nil {
-			h.issued[id] = err == nil
+			h.issued[id] = err
 		}
 		if err != nil {
 			h.failed = append(h.failed, fmt.Errorf("%+v after %v: %w", in, time.Since(h.history.start)-call, err))
@@ -191,7 +193,6 @@ func askShared(ctx context.Context, p core.Caller, in sharedCall, args []any) (o
 // check checks the history, and the object's final state.
 func (h *Calls) check(t *testing.T, c Config) {
 	t.Helper()
-	h.history.check(t, sharedModel)
 	p, disconnect := h.connect(t, c)
 	defer disconnect()
 	var state string
@@ -203,11 +204,16 @@ func (h *Calls) check(t *testing.T, c Config) {
 	if err != nil {
 		t.Fatalf("state of %s: %v", h.name, err)
 	}
-	for id, acknowledged := range h.issued {
-		if n := last.Ran[id]; n > 1 || acknowledged && n != 1 {
-			t.Errorf("%s: call %s (acknowledged: %t) ran %d times", h.name, id, acknowledged, n)
+	for id, err := range h.issued {
+		if n := last.Ran[id]; n > 1 || err == nil && n != 1 || n > 0 && core.OutcomeOf(err) == core.CallNotExecuted {
+			t.Errorf("%s: call %s ran %d times, and its error was: %v", h.name, id, n, err)
 		}
 	}
+	// Porcupine would try every subset of the failed calls.  The state tells which of them had no effect.
+	h.history.ops = slices.DeleteFunc(h.history.ops, func(op porcupine.Operation) bool {
+		return op.Output.(sharedAnswer).unknown && last.Ran[op.Input.(sharedCall).id] == 0
+	})
+	h.history.check(t, sharedModel)
 	total := 0
 	for _, balance := range last.Accounts {
 		total += balance

@@ -130,7 +130,7 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 	data := bytes.Clone(b)
 	var delay time.Duration
-	if t := c.net.springLocked(c.peer.in, b); t != nil {
+	if t := c.net.springLocked(c.peer, b); t != nil {
 		if n := min(int(t.Passes*float64(len(b))), len(b)-1); n > 0 {
 			c.sendLocked(data[:n], 0)
 			data = data[n:]

@@ -122,21 +122,25 @@ type Trap struct {
 	Marker string
 	Passes float64       // the share of the write that arrives in time
 	Delay  time.Duration // of the rest, and so of all that follows
+
+	caught chan struct{}
 }
 
-// Set arms a trap until it has caught a write, or remove is called.
-func (n *Network) Set(t Trap) (remove func()) {
+// Set arms a trap until it has caught a write, which closes caught, or remove is called.
+func (n *Network) Set(t Trap) (caught <-chan struct{}, remove func()) {
+	t.caught = make(chan struct{})
 	n.locked(func() { n.traps = append(n.traps, &t) })
-	return func() {
+	return t.caught, func() {
 		n.locked(func() { n.traps = slices.DeleteFunc(n.traps, func(other *Trap) bool { return other == &t }) })
 	}
 }
 
 // springLocked disarms and returns the trap that catches a write, or returns nil.
-func (n *Network) springLocked(p Path, b []byte) *Trap {
+func (n *Network) springLocked(to *conn, b []byte) *Trap {
 	for i, t := range n.traps {
-		if slices.Contains(t.Paths, p) && bytes.Contains(b, []byte(t.Marker)) {
+		if !to.closed && !to.silent && slices.Contains(t.Paths, to.in) && bytes.Contains(b, []byte(t.Marker)) {
 			n.traps = slices.Delete(n.traps, i, i+1)
+			close(t.caught)
 			return t
 		}
 	}
