@@ -45,7 +45,7 @@ var clusterFaults = []fault{
 	}},
 	{"a snapshot arrives late", true, delaySnapshot},
 	{"a snapshot stalls halfway", true, func(t target) func() {
-		return trapSnapshot(t, 1-t.Float64()/3, time.Hour)
+		return trapSnapshot(t, 1, time.Hour) // raft writes the request, and then the state
 	}},
 
 	{"a wall clock jumps", true, jumpClock},

@@ -23,6 +23,7 @@ type conn struct {
 
 	queue                       []packet
 	stalledUntil                time.Time
+	trappedUntil                time.Time // holds back what this end writes
 	readDeadline, writeDeadline time.Time
 	waiting                     bool // the reader
 	closed, reset, silent       bool
@@ -129,21 +130,22 @@ func (c *conn) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	data := bytes.Clone(b)
-	var delay time.Duration
 	if t := c.net.springLocked(c.peer, b); t != nil {
-		if n := min(int(t.Passes*float64(len(b))), len(b)-1); n > 0 {
-			c.sendLocked(data[:n], 0)
+		if n := int(t.Passes * float64(len(b))); n > 0 {
+			c.sendLocked(data[:n])
 			data = data[n:]
 		}
-		delay = t.Delay
+		c.trappedUntil = time.Now().Add(t.Delay)
 	}
-	c.sendLocked(data, delay)
+	if len(data) > 0 {
+		c.sendLocked(data)
+	}
 	return len(b), nil
 }
 
-func (c *conn) sendLocked(data []byte, delay time.Duration) {
+func (c *conn) sendLocked(data []byte) {
 	if to := c.peer; !to.closed && !to.silent {
-		to.queue = append(to.queue, packet{time.Now().Add(delay + c.net.transitLocked(to.in)), data})
+		to.queue = append(to.queue, packet{later(time.Now(), c.trappedUntil).Add(c.net.transitLocked(to.in)), data})
 		to.armLocked()
 	}
 }
@@ -157,7 +159,7 @@ func (c *conn) closeLocked() {
 	if !c.closed {
 		c.closed, c.queue = true, nil
 		delete(c.net.conns, c)
-		c.sendLocked(nil, 0)
+		c.sendLocked(nil)
 		c.wakeUp()
 	}
 }

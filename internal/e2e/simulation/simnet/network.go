@@ -121,7 +121,7 @@ type Trap struct {
 	Paths  []Path
 	Marker string
 	Passes float64       // the share of the write that arrives in time
-	Delay  time.Duration // of the rest, and so of all that follows
+	Delay  time.Duration // of the rest, and of later writes
 
 	caught chan struct{}
 }
