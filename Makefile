@@ -158,13 +158,13 @@ test-java: ## a Java program with Pyrolite, a JDK and Maven are installed if the
 	go test -tags java -count=1 -timeout 5m ./internal/e2e/pyrolite
 
 .PHONY: test-page
-test-page: ## the page of a node in Chromium, which is installed if it is missing
+test-page: venv ## the web UI in Chromium, which is installed if it is missing
 	@scripts/chromium.sh
 	go vet -tags browser ./internal/e2e/browser
 	go test -tags browser -count=1 -timeout 5m ./internal/e2e/browser
 
 .PHONY: screenshots
-screenshots: ## those of docs/console.md, two minutes
+screenshots: venv ## those of docs/console.md, two minutes
 	@scripts/chromium.sh
 	go test -tags browser,shots -count=1 -run TestShots ./internal/e2e/browser
 
