@@ -367,7 +367,7 @@ func TestWaitingCommandsShareEntries(t *testing.T) {
 
 // What Prepare sees is what its command is applied to, while others write all the time.
 func TestPrepareSeesExactState(t *testing.T) {
-	t.Parallel()
+	// Not parallel: its clients take all the CPU, and the elections of other tests would time out.
 	prepare := func(v *fsm.View, c fsm.Command) (fsm.Command, error) {
 		if c.Name == "[" {
 			return c, errors.New("bad expression")

@@ -80,7 +80,7 @@ func (h *cellHistory) read(ctx context.Context, t *testing.T, client int, n *Nod
 // hand over.  The others elect as early as they can, so that the leases alone keep the old
 // leader's reads from being stale.
 func TestLeaseHistory(t *testing.T) {
-	t.Parallel()
+	// Not parallel: its clients take all the CPU, and the elections of other tests would time out.
 	wires := make([]wire, 3)
 	nodes := newCluster(t, 3, func(i int, o *Options) {
 		o.cut = wires[i].down.Load

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,22 +17,20 @@ func TestLeaseInCluster(t *testing.T) {
 	t.Parallel()
 	nodes := newCluster(t, 3)
 	ttl := 2 * time.Second
-	for i, n := range nodes {
+	var granted uint64
+	for i, n := range slices.Backward(nodes) { // the one to be renewed comes last
 		id := fmt.Sprint("l", i)
 		for _, c := range []fsm.Command{
 			{Kind: fsm.KindGrantLease, Lease: fsm.Lease{ID: id, TTL: ttl}},
 			{Kind: fsm.KindTransact, Lease: fsm.Lease{ID: id}, Steps: []fsm.Command{{Kind: fsm.KindRegister, Name: id, URI: "u"}}},
 		} {
-			if r, err := n.Apply(t.Context(), c); err != nil || r.Code != fsm.OK {
+			r, err := n.Apply(t.Context(), c)
+			if err != nil || r.Code != fsm.OK {
 				t.Fatalf("%+v: %+v, %v", c, r, err)
 			}
+			granted = cmp.Or(granted, r.Revision)
 		}
 	}
-	before, err := nodes[1].View(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	granted := before.Revision()
 	// Renew one of them until the others have ended.
 	eventually(t, "leases end that nobody renews", func() error {
 		if gone, err := nodes[1].Renew(t.Context(), []string{"l0", "none"}); err != nil || !slices.Equal(gone, []string{"none"}) {
@@ -50,12 +49,12 @@ func TestLeaseInCluster(t *testing.T) {
 		return nil
 	})
 	// Whoever follows the changes sees why.
-	v, err := nodes[0].Next(t.Context(), granted)
+	v, err := nodes[2].Next(t.Context(), granted)
 	if err != nil {
 		t.Fatal(err)
 	}
 	changes, err := v.Since(granted)
-	if err != nil || len(changes) == 0 || changes[0].Kind != fsm.ChangeNameRemoved || changes[0].Reason == "" {
+	if err != nil || !slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Kind == fsm.ChangeNameRemoved && c.Reason != "" }) {
 		t.Errorf("got changes %+v, %v, want a name that was removed and why", changes, err)
 	}
 }

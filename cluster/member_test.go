@@ -312,7 +312,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 // A reader never sees less than what anybody saw before, on whatever node: a read index from the
 // leader's commit index, not from what it applied.
 func TestReadsNeverGoBack(t *testing.T) {
-	t.Parallel()
+	// Not parallel: its clients take all the CPU, and the elections of other tests would time out.
 	nodes := newCluster(t, 3)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()

@@ -69,7 +69,6 @@ func wantResponsive(ctx context.Context, t *testing.T, n *Node, writes map[strin
 
 func TestOverloadSparesRegistry(t *testing.T) {
 	tier.Long(t)
-	t.Parallel()
 	const leader, follower, other = 0, 1, 2
 	largeName := fsm.Command{Kind: fsm.KindRegister, Name: "large", URI: strings.Repeat("x", 200_000)}
 	for _, test := range []struct {

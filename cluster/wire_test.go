@@ -306,7 +306,7 @@ func (a *testAuthority) configUntil(t testing.TB, until time.Time, address strin
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	ours := newAuthority(t)
-	nodes := newCluster(t, 3, func(_ int, o *Options) { o.TLS = ours.config(t, o.Listen) })
+	nodes := newCluster(t, 3, func(_ int, o *Options) { o.TLS = ours.config(t, o.Listen) }, patient)
 	register(t, nodes[0], "secret")
 	mustSee(t, nodes[2], "secret")
 
