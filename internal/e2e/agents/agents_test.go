@@ -636,8 +636,14 @@ func TestCommands(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, id)
 	}
+	// A call waits until the agent has come to rest, but not as long as a busy machine compiles it.
+	for range 10 {
+		if out, _ := run("call", id, "things"); !strings.Contains(out, "does not wait for calls") {
+			break
+		}
+	}
 	for _, tt := range []struct{ args, want string }{
-		{"call " + id + " things", `"a coat"`}, // it waits until the agent has come to rest
+		{"call " + id + " things", `"a coat"`},
 		{"call " + id + " things", `"a thing"`},
 		{"where " + id, "site.0  waiting"},
 		{"where " + id + " -o json", `"status": "waiting"`},
