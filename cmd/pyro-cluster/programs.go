@@ -88,7 +88,7 @@ func newContract(g *globals) *cobra.Command {
 }
 
 func newEvents(g *globals) *cobra.Command {
-	return newGroup("events", "Publish events and subscribe to them", topics.Long, topics.Commands(topics.Program{
+	return newGroup("events", "Publish events and subscribe to them", topics.Help, topics.Commands(topics.Program{
 		Connect: g.withEvents, Context: g.context, Print: g.print, Row: row, IsJSON: g.isJSON,
 		Value: jsonValue, JSON: introspect.JSON, Text: printableText, Usage: usageError, Exactly: exactly, Choice: choice,
 		WithoutOutput: func(cmd *cobra.Command) *cobra.Command { return without(cmd, "output") },
@@ -129,14 +129,14 @@ func newReplicate(g *globals) *cobra.Command {
 }
 
 func newSupport(g *globals) *cobra.Command {
-	return newGroup("support", "Collect diagnostics for troubleshooting", support.Long, support.Bundle(support.Program{
+	return newGroup("support", "Collect diagnostics for troubleshooting", support.Help, support.Bundle(support.Program{
 		Version: programVersion(), Client: g.client, Proxy: g.nodeProxy, Events: g.withEvents, Context: g.context, Origin: origin,
 		Print: g.print, Usage: usageError, Error: g.viewsError,
 	}))
 }
 
 func newTLS(g *globals) *cobra.Command {
-	return offline(newGroup("tls", "Manage the CA and the certificates of a cluster", tls.Long, tls.Commands(tls.Program{
+	return offline(newGroup("tls", "Manage the CA and the certificates of a cluster", tls.Help, tls.Commands(tls.Program{
 		Print: g.print, Row: row, Exactly: exactly, Usage: usageError, NotFound: failWith(exitNotFound), Choice: choice, Offline: offline,
 		NodeURI: cluster.DefaultNodeURI,
 	})...))

@@ -50,8 +50,8 @@ type Program struct {
 	Usage func(err error, hint string) error
 }
 
-// Long is the help of "support".
-const Long = `support collects diagnostics for troubleshooting a cluster.`
+// Help is the help of "support".
+const Help = `support collects diagnostics for troubleshooting a cluster.`
 
 // Bundle returns the command "support bundle".
 func Bundle(p Program) *cobra.Command {

@@ -40,3 +40,8 @@ func NewNode(flags *pflag.FlagSet, origin func(*pflag.Flag) string) *Node {
 func (n *Node) Servant(metrics prometheus.Gatherer, authorize func(ctx context.Context) error) *expose.Servant {
 	return support.Servant(n.Log.Bytes, n.settings, metrics, authorize)
 }
+
+// Long is the help as it was released.
+//
+// Deprecated: Use [Help].
+const Long = `support gathers what somebody needs who is to find out what is wrong with a cluster.`

@@ -43,8 +43,8 @@ func Commands(p Program) []*cobra.Command {
 	return []*cobra.Command{p.Offline(p.init()), p.Offline(p.issue()), p.Offline(p.renew()), p.Offline(p.list())}
 }
 
-// Long describes the group of commands.
-const Long = `tls makes the certificates of a cluster.  DIR has the CA, which signs them: whoever has its key, ca.key, can make certificates for everybody.
+// Help describes the group of commands.
+const Help = `tls makes the certificates of a cluster.  DIR has the CA, which signs them: whoever has its key, ca.key, can make certificates for everybody.
 So keep DIR on a machine that is no server, and copy to the others only what they need: ca.pem, and their own certificate and key.
 
 Programs read files that change again, without a restart.  docs/security.md says which flags and settings take the files.`

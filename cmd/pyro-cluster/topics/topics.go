@@ -47,8 +47,8 @@ func Commands(p Program) []*cobra.Command {
 	return []*cobra.Command{p.create(), p.pub(), p.sub(), p.replay(), p.info(), p.purge(), p.remove(), p.list()}
 }
 
-// Long is the help of "events".
-const Long = `events publishes events to topics and shows those that others publish.  Each node has an event server; what is published at one is heard at all.
+// Help is the help of "events".
+const Help = `events publishes events to topics and shows those that others publish.  Each node has an event server; what is published at one is heard at all.
 
 An event is delivered at most once, to those who subscribe at that time, unless its topic was created: then a quorum of the nodes has it on disk
 before "pub" returns, and subscriptions with a name get it until they have acknowledged it.  See docs/events.md.`
