@@ -92,9 +92,13 @@ test: build venv ## unit tests, clusters in one process, stock Python programs a
 	scripts/in-memory.sh $(PYTEST) -m 'not faults and not install'
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
 
+# This test moves gigabytes, which takes the race detector minutes.
+BULKY = TestOverloadSparesRegistry
+
 .PHONY: test-long
 test-long: venv ## the tests that "make test" shortens or leaves out, at their full size
-	$(RACE) scripts/test-long.sh $(RACEFLAGS)
+	$(RACE) scripts/test-long.sh $(RACEFLAGS) -skip $(BULKY)
+	CGO_ENABLED=0 scripts/in-memory.sh go test $(PLAINFLAGS) -run $(BULKY) ./cluster
 
 .PHONY: test-faults
 test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused

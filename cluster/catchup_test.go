@@ -33,7 +33,7 @@ func TestCatchUpReadsEntriesOnce(t *testing.T) {
 	var read [3]atomic.Int64
 	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
 		o.disk = func(s storage.Backend) storage.Backend { return readMeter{s, &read[i]} }
-	})
+	}, patient) // a request that times out is read again
 	leader := leaderOf(t, nodes...)
 	late := others(nodes, leader)[0]
 	apply(t, leader, fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
@@ -43,10 +43,8 @@ func TestCatchUpReadsEntriesOnce(t *testing.T) {
 	}
 	meter := &read[slices.Index(nodes, leader)]
 	meter.Store(0)
-	late.opts.timing = &timing{election: calm.election, lease: calm.lease, request: limit, promiseTimeout: limit}
 	waitServing(t, reopen(t, late))
-	// A request that times out on a busy machine is read again.  Reading again what did not fit
-	// takes 10 times as much.
+	// Reading again what did not fit takes 10 times as much.
 	if got := meter.Load(); got > 4*events*size {
 		t.Errorf("the leader read %d MiB to send %d MiB", got>>20, events)
 	}
