@@ -154,6 +154,9 @@ func (co completer) addCompletion(root *cobra.Command) {
 func (co completer) completeFlags(cmd *cobra.Command) error {
 	var err error
 	add := func(f *pflag.Flag) {
+		if _, done := cmd.GetFlagCompletionFunc(f.Name); done {
+			return // inherited
+		}
 		switch v := f.Value.(type) {
 		case *enum:
 			err = cmd.RegisterFlagCompletionFunc(f.Name, cobra.FixedCompletions(v.allowed, cobra.ShellCompDirectiveNoFileComp))
@@ -168,7 +171,8 @@ func (co completer) completeFlags(cmd *cobra.Command) error {
 		}
 	}
 	cmd.PersistentFlags().VisitAll(add)
-	cmd.LocalNonPersistentFlags().VisitAll(add)
+	// Cobra's LocalNonPersistentFlags would copy and sort the inherited flags of every command, at each start.
+	cmd.Flags().VisitAll(add)
 	for _, c := range cmd.Commands() {
 		if err == nil {
 			err = co.completeFlags(c)
