@@ -568,7 +568,7 @@ func TestMuxSizes(t *testing.T) {
 	var wg sync.WaitGroup
 	for caller := range 8 {
 		wg.Go(func() {
-			for i := range 30 {
+			for i := range max(tier.Samples(30), 8) {
 				want := bytes.Repeat([]byte{byte(caller + i)}, (caller*7919+i*104729)%400_000)
 				var got []byte
 				if err := p.Call(context.Background(), "echo", &got, want); err != nil || !bytes.Equal(got, want) {

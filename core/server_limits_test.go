@@ -157,7 +157,7 @@ func TestLimitsAfterAborts(t *testing.T) {
 	}
 	var aborted sync.WaitGroup
 	for _, kind := range kinds {
-		for i := range 20 {
+		for i := range max(tier.Samples(20), 4) { // four ways to connect and abort
 			connect := connectRaw
 			if i%4 < 2 {
 				connect = func(t testing.TB, d *Daemon, object string) *rawClient { return connectPacked(t, d, object).rawClient }

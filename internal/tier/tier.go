@@ -12,7 +12,7 @@ func Long(t testing.TB) {
 	}
 }
 
-// Samples returns how many inputs a randomized test tries: all, or with -short a tenth.
+// Samples returns how many inputs, rounds or bytes a test tries: all, or with -short a tenth.
 func Samples(all int) int {
 	if testing.Short() {
 		return all / 10

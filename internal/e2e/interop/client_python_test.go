@@ -3,6 +3,7 @@ package interop
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"regexp"
 	"sync/atomic"
@@ -21,13 +22,14 @@ func TestPythonClient(t *testing.T) {
 	for _, serializer := range serializerNames {
 		t.Run(serializer, func(t *testing.T) {
 			t.Parallel()
-			d := serve(t, core.DaemonOptions{MaxMessageBytes: maxMessageBytes, ValidateHandshake: validateHandshake, Compress: serializer == "json"}, func(d *core.Daemon) error {
+			limit := tier.Samples(maxMessageBytes)
+			d := serve(t, core.DaemonOptions{MaxMessageBytes: limit, ValidateHandshake: validateHandshake, Compress: serializer == "json"}, func(d *core.Daemon) error {
 				_, err := d.Register("thing", new(Thing), thingOptions)
 				_, err2 := d.Register("servant", greeter(), expose.Options{})
 				_, err3 := d.Register("session", sessions(), expose.Options{})
 				return errors.Join(err, err2, err3)
 			})
-			runChecks(t, nil, "client.py", serializer, d.URI("thing").String())
+			runChecks(t, []string{fmt.Sprint("MAX_MESSAGE_BYTES=", limit)}, "client.py", serializer, d.URI("thing").String())
 		})
 	}
 }

@@ -52,7 +52,7 @@ func TestPythonClientRouted(t *testing.T) {
 				return errors.Join(err, err2, err3)
 			})
 			router := routerTo(t, d, core.DaemonOptions{MaxMessageBytes: maxMessageBytes})
-			runChecks(t, []string{"ROUTED=1"}, "client.py", serializer, router.URI("thing").String())
+			runChecks(t, []string{"ROUTED=1", fmt.Sprint("MAX_MESSAGE_BYTES=", maxMessageBytes)}, "client.py", serializer, router.URI("thing").String())
 		})
 	}
 }

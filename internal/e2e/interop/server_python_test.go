@@ -15,6 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // startServer starts testdata/server.py and returns the URI of its object.
@@ -78,7 +79,7 @@ func TestPythonServer(t *testing.T) {
 			t.Run("daemon object", s.testDaemonObject)
 			t.Run("callback", s.testCallback)
 			t.Run("blobs", s.testBlobs)
-			t.Run("big messages", s.testBigMessages)
+			t.Run("big messages", func(t *testing.T) { s.testBigMessages(t, tier.Samples(4<<20)) })
 			t.Run("concurrent calls", s.testConcurrentCalls)
 			t.Run("cancelled call", s.testCancelledCall)
 		})
@@ -558,10 +559,10 @@ func (s *pythonServer) testBlobs(t *testing.T) {
 
 // testBigMessages sends and gets more than fits into buffers, compressed on the way back, and there
 // if the proxy is told.
-func (s *pythonServer) testBigMessages(t *testing.T) {
+func (s *pythonServer) testBigMessages(t *testing.T, largest int) {
 	ctx := patient(t)
 	compressing := newProxy(t, s.uri, core.ProxyOptions{Serializer: s.serializer, Compress: true})
-	for _, size := range []int{99, 100, 101, 1 << 16, 4 << 20} {
+	for _, size := range []int{99, 100, 101, 1 << 16, largest} {
 		text := strings.Repeat("ab", size)[:size]
 		for _, p := range []*core.Proxy{s.proxy, compressing} {
 			if got := call(ctx, t, p, "echo", text); got != any(text) {
@@ -569,8 +570,8 @@ func (s *pythonServer) testBigMessages(t *testing.T) {
 			}
 		}
 	}
-	p := newProxy(t, s.uri, core.ProxyOptions{Serializer: s.serializer, MaxMessageBytes: 1 << 20})
-	if err := p.Call(ctx, "echo", nil, strings.Repeat("x", 2<<20)); err == nil { // small on the wire, too big unpacked
+	p := newProxy(t, s.uri, core.ProxyOptions{Serializer: s.serializer, MaxMessageBytes: largest / 4})
+	if err := p.Call(ctx, "echo", nil, strings.Repeat("x", largest/2)); err == nil { // small on the wire, too big unpacked
 		t.Error("a reply beyond MaxMessageBytes was taken")
 	}
 	call(ctx, t, p, "echo", "still there")

@@ -584,9 +584,10 @@ def unknown_object():
 
 @check
 def big_messages():
-    big = "x" * (8 << 20)
+    limit = int(os.environ["MAX_MESSAGE_BYTES"])
+    big = "x" * (limit // 2)
     equal(len(thing.echo(big)), len(big))
-    too_big = "x" * (17 << 20)  # the daemon takes 16 MiB
+    too_big = "x" * (limit + (1 << 20))
     raises(Pyro5.errors.MessageTooLargeError, None, thing.echo, too_big)
     equal(thing.echo("still there"), "still there")
 
