@@ -2,6 +2,13 @@
 SHELL := /bin/sh
 # Tests and the demo find the Python with stock Pyro5 here.
 export PCLUSTER_PYTHON ?= $(CURDIR)/.venv/bin/python
+# Go compiles every package again for each combination of settings.  So all targets use those of the
+# released program, and only the race detector needs a second compilation.
+export CGO_ENABLED := 0
+export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev/null))
+# The compiler is faster with fewer garbage collections.  Tests get the default back.
+GO = GOGC=400 go
+TESTFLAGS = -exec 'env GOGC=100 CGO_ENABLED=0' -vet=off -count=1
 
 VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
 FUZZTIME ?= 20s
@@ -16,11 +23,11 @@ NAMESPACE := unshare --map-root-user --mount
 
 .PHONY: help
 help: ## show this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## the program, as bin/pyro-cluster
-	CGO_ENABLED=0 go build -trimpath -ldflags '-X main.version=$(VERSION)' -o bin/pyro-cluster ./cmd/pyro-cluster
+	$(GO) build -ldflags '-X main.version=$(VERSION)' -o bin/pyro-cluster ./cmd/pyro-cluster
 
 # The time of the latest commit stands for the time of all that is made from it.
 COMMITTED = $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null)}
@@ -61,34 +68,34 @@ UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
 
 .PHONY: cross
 cross: ## check that the program and the tests compile for macOS and Windows
-	GOOS=darwin CGO_ENABLED=0 go vet $$(go list ./... | grep -v /internal/e2e/chaos) # which mounts file systems
-	GOOS=windows CGO_ENABLED=0 go vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
-	GOOS=windows CGO_ENABLED=0 go build -o bin/cross/ ./cmd/pyro-cluster
+	GOOS=darwin $(GO) vet $$(go list ./... | grep -v /internal/e2e/chaos) # which mounts file systems
+	GOOS=windows $(GO) vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
+	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
 
 .PHONY: chart
 chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSION.tgz
 	@go run ./internal/release/mkchart -version '$(VERSION)'
 
 # The race detector needs a C compiler; nothing else does.  By default it waits a second at the end of
-# each package.  "make lint" runs vet.
-RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0
-RACEFLAGS = -race -vet=off -count=1 -timeout 20m
-# These settings share the compiled packages of "make build".
-PLAINFLAGS = -trimpath -vet=off -count=1
-PLAIN = CGO_ENABLED=0 go test $(PLAINFLAGS)
+# each package.  "go test" discards debug information, and "make lint" runs vet.
+RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/scripts/race-suppressions.txt"'
+RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
 # The race detector makes these ten times slower.  The first has it in "make test-faults"; the others have no goroutines.
 UNRACED = ./internal/e2e/simulation ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
-TOOLS = ./deploy/k8s/... ./internal/testutil/powercut/... ./internal/release/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
+TOOLS = ./deploy/k8s/story/... ./internal/testutil/powercut/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
+# These tools do one thing at a time, and need no race detector.
+SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 
 .PHONY: test
-test: build venv ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five minutes
+test: ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five minutes
+	@$(MAKE) --no-print-directory -j2 build venv
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED))")
-	CGO_ENABLED=0 scripts/in-memory.sh go test $(PLAINFLAGS) $(UNRACED)
-	$(PLAIN) -run Alloc ./core ./failover ./metrics
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) $(UNRACED)
+	$(GO) test $(TESTFLAGS) -run Alloc ./core ./failover ./metrics
 	scripts/in-memory.sh $(PYTEST) -m 'not faults and not install'
 	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
 
@@ -98,7 +105,7 @@ BULKY = TestOverloadSparesRegistry
 .PHONY: test-long
 test-long: venv ## the tests that "make test" shortens or leaves out, at their full size
 	$(RACE) scripts/test-long.sh $(RACEFLAGS) -skip $(BULKY)
-	CGO_ENABLED=0 scripts/in-memory.sh go test $(PLAINFLAGS) -run $(BULKY) ./cluster
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run $(BULKY) ./cluster
 
 .PHONY: test-faults
 test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused
@@ -109,6 +116,7 @@ test-faults: build venv ## nodes, servers and hosts of agents as real processes 
 .PHONY: test-tools
 test-tools: venv ## the release tools, the Kubernetes manifests and the benchmark programs
 	$(RACE) go test $(RACEFLAGS) $(TOOLS)
+	$(GO) test $(TESTFLAGS) -timeout 20m $(SERIAL_TOOLS)
 
 .PHONY: test-install
 test-install: venv ## the README's Python quick start in new venvs, installed from a wheel and from git
@@ -126,7 +134,7 @@ api-update: ## record new commands, flags, variables, routes, JSON keys and metr
 # One core is fastest, since simulated time advances only when all goroutines wait.  Start several for more.
 .PHONY: simulate
 simulate: ## whole clusters under random faults in simulated time, a failure is kept in bin/simulate (DURATION=30m; SEED=n repeats the faults)
-	@$(PLAIN) -c -o bin/simulation ./internal/e2e/simulation
+	@$(GO) test -vet=off -c -o bin/simulation ./internal/e2e/simulation
 	@GOMAXPROCS=1 GOGC=400 scripts/in-memory.sh bin/simulation -test.run Simulation -simulate.duration $(DURATION) -simulate.seed $(SEED)
 
 .PHONY: simulate-bugs
@@ -190,6 +198,10 @@ test-upgrade: ## clusters of the releases are upgraded while clients write, need
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
 	$(NAMESPACE) --net go test -tags machines -count=1 -timeout 5m ./internal/e2e/machines
 
+.PHONY: test-localhost6
+test-localhost6: venv ## Python and Go programs together, where localhost is ::1 first, Linux
+	scripts/localhost6.sh go test -count=1 ./internal/e2e/interop ./loadtest/servant
+
 .PHONY: test-deb
 test-deb: ## packages that are installed, crashed, upgraded and removed on a second Debian with systemd, as root on Debian
 	@command -v rpm >/dev/null || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends rpm; }
@@ -215,7 +227,7 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 .PHONY: lint
 lint: venv ## formatting, vet, staticcheck; ruff, mypy
 	@files=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$files" ] || { echo "not formatted: $$files"; exit 1; }
-	go vet work
+	$(GO) vet work
 	go tool staticcheck work
 	scripts/ruff.sh check --no-cache
 	.venv/bin/mypy
