@@ -82,9 +82,10 @@
 //
 // # Data races in raft
 //
-//  24. After AddVoter with a new address, raft reads that address without its lock when a follower
-//     accepts entries.  appendEntries returns an error for a reply from the old address, and raft
-//     sends again.  TestReplicationRetriesWithoutBackoff.
+//  24. After AddVoter with a new address, raft reads the follower's ID without its lock when that
+//     accepts entries (v1.8.0 too).  appendEntries returns an error for a reply from the old address,
+//     and raft sends again.  TestReplicationRetriesWithoutBackoff.  A pipelined reply can still race.
+//     That is harmless, since the ID keeps its value; scripts/race-suppressions.txt hides the report.
 //  25. Raft does the same when a pipeline cannot send (hashicorp/raft issue 681).  Our pipeline
 //     reports a rejection instead, which ends it as well.  TestPipelineUnsent.
 //

@@ -308,8 +308,8 @@ func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesReques
 // learn nothing meanwhile.
 //
 // A response does not count if the configuration has changed the node's address meanwhile; raft
-// sends the request again, to the new address.  Raft would read that address without its lock while
-// AddVoter writes it, which is a data race (v1.7.3: replication.go, updateLastAppended).
+// sends the request again, to the new address.  Raft would read the node's ID without its lock
+// while AddVoter rewrites it, which is a data race (v1.7.3: replication.go, updateLastAppended).
 func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0 {
