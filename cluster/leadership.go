@@ -104,7 +104,7 @@ func (l *leadership) runTerm(ctx context.Context) {
 	}
 	l.current.Store(t)
 	l.config.watch.changes.Wake()
-	l.config.opts.Logger.Info("cluster: this node leads", "term", number)
+	l.config.opts.Logger.Info("cluster: this node is the leader", "term", number)
 	t.maintain()
 	l.current.Store(nil)
 	l.config.watch.changes.Wake()

@@ -36,7 +36,7 @@ func (t *term) maintain() {
 			t.opts.Logger.Warn("cluster: a dead node stays for now", "err", err)
 		}
 		if t.raiseFormat() {
-			t.opts.Logger.Info("cluster: all nodes run a version that knows more: it can be used now", "format", t.view().Format())
+			t.opts.Logger.Info("cluster: all nodes support a newer log format; enabled it", "format", t.view().Format())
 		}
 	}
 }

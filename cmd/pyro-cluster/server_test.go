@@ -361,7 +361,7 @@ func TestLogOfHealthyNode(t *testing.T) {
 		word, _, _ = strings.Cut(word, " reason=")
 		messages = append(messages, word)
 	}
-	want := []string{"starting", "cluster: formed a new one", "cluster: this node is a member", "cluster: this node leads", "ready: clients are served", "stopping"}
+	want := []string{"starting", "cluster: formed a new one", "cluster: this node is a member", "cluster: this node is the leader", "ready: clients are served", "stopping"}
 	if !slices.Equal(messages, want) {
 		t.Errorf("got %q\nwant %q", messages, want)
 	}

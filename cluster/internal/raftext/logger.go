@@ -47,7 +47,7 @@ type wording struct {
 }
 
 var wordings = map[string]wording{
-	startsElection: {slog.LevelInfo, "cluster: no word from the leader, so an election begins"},
+	startsElection: {slog.LevelInfo, "cluster: no heartbeat from the leader; starting an election"},
 	// Raft tries many times a second; see raftLogger.said.
 	"failed to appendEntries to": {slog.LevelWarn, "cluster: a node cannot be reached"},
 

@@ -38,7 +38,7 @@ func TestRaftLog(t *testing.T) {
 		log.Warn("rejecting vote request since we have a leader")
 		expect("a fresh node", "")
 		log.Warn(startsElection, "last-leader-addr", raft.ServerAddress("a"), "last-leader-id", raft.ServerID("n"))
-		expect("the leader is gone", `level=INFO msg="cluster: no word from the leader, so an election begins" last-leader-addr=a last-leader-id=n`+"\n")
+		expect("the leader is gone", `level=INFO msg="cluster: no heartbeat from the leader; starting an election" last-leader-addr=a last-leader-id=n`+"\n")
 		for range 100 {
 			log.Named("x").Error("failed to appendEntries to", "peer", "a", "error", "refused")
 			log.Error("failed to appendEntries to", "peer", "b", "error", "refused")
