@@ -206,6 +206,10 @@ func (t *term) join(ctx context.Context, p peer) error {
 	if err := t.checkFormat(ctx, p); err != nil {
 		return err
 	}
+	// The node may take the name of one whose removal was interrupted, which only a tombstone frees.
+	if err := t.finishRemovals(); err != nil {
+		return err
+	}
 	t.opts.Logger.Info("cluster: node joins", "member", p.ID, "address", p.Address)
 	return t.put(raft.ServerID(p.ID), raft.ServerAddress(p.Address), raft.Nonvoter)
 }

@@ -86,3 +86,22 @@ func TestRemovalOfEarlierVersionIsFinished(t *testing.T) {
 		return nil
 	})
 }
+
+// A node without a tombstone still has its name, and its replacement would stop with ErrNameTaken.
+func TestJoinFinishesInterruptedRemoval(t *testing.T) {
+	t.Parallel()
+	nodes := newQuietCluster(t, 3)
+	leader := leaderOf(t, nodes...)
+	lost := others(nodes, leader)[0]
+	lost.Close()
+	fresh := open(t, testOptions(t, lost.Address(), 0, freeAddresses(t, 1))) // finds nobody by itself
+	if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, limit).Error(); err != nil {
+		t.Fatal(err)
+	}
+	if err := leader.leadership.current.Load().join(t.Context(), peer{fresh.ID(), fresh.Address()}); err != nil {
+		t.Fatal(err)
+	}
+	if old, _ := leader.LocalView().Node(lost.ID()); !old.Removed {
+		t.Errorf("the lost node after its replacement has joined: got %+v, want a tombstone", old)
+	}
+}
