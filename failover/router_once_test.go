@@ -9,12 +9,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simnet"
 )
 
 // stockKinds are the ways in which stock programs speak.
@@ -30,7 +32,16 @@ var stockKinds = map[string]core.ProxyOptions{
 // serveOnce serves an object whose method "pay" must run once.
 func serveOnce(t *testing.T, opts expose.Options, pay func(context.Context, *core.Daemon) (any, error)) python.URI {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{Answers: core.AnswerOptions{MaxBytes: 1 << 20}})
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return serveOnceOn(t, ln, opts, pay)
+}
+
+func serveOnceOn(t *testing.T, ln net.Listener, opts expose.Options, pay func(context.Context, *core.Daemon) (any, error)) python.URI {
+	t.Helper()
+	d, err := core.NewDaemon(ln, core.DaemonOptions{Answers: core.AnswerOptions{MaxBytes: 1 << 20}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,30 +242,42 @@ func TestOnceThroughRouterIsLost(t *testing.T) {
 
 // The connection to a member breaks while it runs a call.  Its object is not asked about the call,
 // by the other member either: that would keep the call from taking effect.
+// Time is simulated, since the proxy does ask the other member if the first is slow to answer.
 func TestBrokenConnectionSparesNotedCall(t *testing.T) {
 	t.Parallel()
-	var conns sync.Map // by their local addresses
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		nc, err := new(net.Dialer).DialContext(ctx, network, address)
-		if err == nil {
-			conns.Store(nc.LocalAddr().String(), nc)
+	synctest.Test(t, func(t *testing.T) {
+		sockets := simnet.New(1, 100*time.Microsecond).Start("127.0.0.1")
+		defer sockets.Kill()
+		var conns sync.Map // by their local addresses
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			nc, err := sockets.Dial(ctx, network, address)
+			if err == nil {
+				conns.Store(nc.LocalAddr().String(), nc)
+			}
+			return nc, err
 		}
-		return nc, err
-	}
-	var ran, outcomeResolver atomic.Int64
-	opts := expose.Options{Outcome: func(context.Context, string) (any, bool, error) {
-		outcomeResolver.Add(1)
-		return nil, false, nil
-	}}
-	pay := func(ctx context.Context, _ *core.Daemon) (any, error) {
-		ran.Add(1)
-		nc, _ := conns.Load(core.CallInfoFrom(ctx).Peer.String())
-		return "paid", nc.(net.Conn).Close()
-	}
-	p := failover.New("tills", failover.Static(serveOnce(t, opts, pay), serveOnce(t, opts, pay)),
-		failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute, Proxy: core.ProxyOptions{Dial: dial}})
-	defer p.Close()
-	if err := p.Call(t.Context(), "pay", nil); err != nil || ran.Load() != 1 {
-		t.Errorf("got %v after %d runs and %d questions to the object, want one run", err, ran.Load(), outcomeResolver.Load())
-	}
+		var ran, asked atomic.Int64
+		opts := expose.Options{Outcome: func(context.Context, string) (any, bool, error) {
+			asked.Add(1)
+			return nil, false, nil
+		}}
+		pay := func(ctx context.Context, _ *core.Daemon) (any, error) {
+			ran.Add(1)
+			nc, _ := conns.Load(core.CallInfoFrom(ctx).Peer.String())
+			return "paid", nc.(net.Conn).Close()
+		}
+		member := func(address string) python.URI {
+			ln, err := sockets.Listen(t.Context(), address)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return serveOnceOn(t, ln, opts, pay)
+		}
+		p := failover.New("tills", failover.Static(member("127.0.0.1:1"), member("127.0.0.1:2")),
+			failover.Options{CallTimeout: time.Minute, SilenceTimeout: time.Minute, Proxy: core.ProxyOptions{Dial: dial}})
+		defer p.Close()
+		if err := p.Call(t.Context(), "pay", nil); err != nil || ran.Load() != 1 {
+			t.Errorf("got %v after %d runs and %d questions to the object, want one run", err, ran.Load(), asked.Load())
+		}
+	})
 }
