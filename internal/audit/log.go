@@ -26,8 +26,8 @@ import (
 type Record struct {
 	Number uint64    `json:"number"` // line number, from 1
 	Time   time.Time `json:"time"`
-	// Event is "started", "refused", "allowed" for what administrators do, "lost", or what happened
-	// to a name, a member, a node or the rules.
+	// Event is "started", "rotated", "refused", "allowed" for what administrators do, "lost", or what
+	// happened to a name, a member, a node or the rules.
 	Event  string `json:"event"`
 	Who    string `json:"who,omitempty"`    // name and address of the caller
 	Action string `json:"action,omitempty"` // the ACL action that the caller attempted
@@ -181,20 +181,26 @@ func (l *Log) run() {
 	tick := time.NewTicker(flushEvery)
 	defer tick.Stop()
 	for {
-		ending := false
 		select {
 		case <-l.wake:
+			l.take(false)
 		case <-tick.C:
-			l.follow()
-			l.take(true)
-			continue
+			l.endPeriod()
 		case <-l.done:
-			ending = true
-		}
-		l.take(ending)
-		if ending {
+			l.endPeriod()
 			return
 		}
+	}
+}
+
+// endPeriod follows a rotation and flushes the queue.  It leaves no file empty, since [Open] takes the
+// chain and the revision from the last line.
+func (l *Log) endPeriod() {
+	l.follow()
+	l.take(true)
+	if info, err := l.file.Stat(); err == nil && info.Mode().IsRegular() && info.Size() == 0 && !l.failing {
+		l.Add(Record{Event: "rotated"})
+		l.take(false)
 	}
 }
 

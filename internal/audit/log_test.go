@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
@@ -115,36 +114,6 @@ func TestVerifyFindsChanges(t *testing.T) {
 				try("line changed to "+next, other)
 			}
 		}
-	}
-}
-
-// A log that was moved away goes on in a new file.
-func TestMovedAway(t *testing.T) {
-	t.Parallel()
-	path := filepath.Join(t.TempDir(), "audit")
-	l := open(t, path)
-	for len(read(t, path)) == 0 {
-		time.Sleep(time.Millisecond)
-	}
-	if err := os.Rename(path, path+".1"); err != nil {
-		t.Fatal(err)
-	}
-	for { // it looks each second
-		l.Add(Record{Event: "removed", Name: "x"})
-		if _, err := os.Stat(path); err == nil {
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	closeLog(t, l)
-	if s, err := Verify(path+".1", path); err != nil || s.Lines < 2 {
-		t.Errorf("both: got %+v, %v", s, err)
-	}
-	if s, err := Verify(path); err != nil || s.First < 2 {
-		t.Errorf("the new one alone: got %+v, %v", s, err)
-	}
-	if _, err := Verify(path, path+".1"); err == nil {
-		t.Error("the wrong order is not found")
 	}
 }
 

@@ -43,6 +43,9 @@ func (s *Summary) add(name string, chain *string) error {
 		if err != nil {
 			return fmt.Errorf("%s:%d: %w", name, i, err)
 		}
+		if i == 1 && r.Number == 1 && s.Lines > 0 {
+			return fmt.Errorf("%s:1: a new chain begins here: the files are not given oldest first, or the log was replaced, or rotated while the node was stopped", name)
+		}
 		if s.Lines == 0 && r.Number > 1 { // older files are absent, so the first line is trusted
 			*chain = told
 		} else if *chain = next(*chain, body[:len(body)-1]); *chain != told {
