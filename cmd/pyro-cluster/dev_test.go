@@ -109,6 +109,11 @@ func TestCommands(t *testing.T) {
 	jokegen := "PYRONAME:jokegen@" + all
 	unused := join("localhost", freePorts(t, 0))
 	publishedNodes(t, all, 3)
+	var history []struct{ Revision json.Number } // each election takes a revision, so none is known in advance
+	if err := json.Unmarshal([]byte(must(t, "ns", "history", "jokegen", "-o", "json", "--ns", all, slowElection)), &history); err != nil || len(history) == 0 {
+		t.Fatalf("history of jokegen: got %v, %v", history, err)
+	}
+	joined := history[0].Revision.String()
 
 	steps := []struct {
 		name   string
@@ -134,7 +139,7 @@ func TestCommands(t *testing.T) {
 		{"list", []string{"ns", "list"}, 0, `NAME +KIND +URI +TAGS\nPyro.NameServer +object +PYRO:\S+ +\S+\njokegen +group +3/3 alive +-\nshop.bank +object +PYRO:bank@localhost:7002 +a,open\n`, ""},
 		{"list a prefix", []string{"ns", "list", "--prefix", "joke"}, 0, `NAME +KIND +URI +TAGS\njokegen .*\n`, ""},
 		{"list an expression", []string{"ns", "list", "--regex", `.*\.bank$`}, 0, `NAME +KIND +URI +TAGS\nshop.bank .*\n`, ""},
-		{"watch", []string{"ns", "watch", "--prefix", "shop.", "--after", "2", "--count", "1", "-o", "json"}, 0, `{"revision":\d+,"time":"[^"]+","action":"registered","name":"shop.bank","uri":.*\n`, ""},
+		{"watch", []string{"ns", "watch", "--prefix", "shop.", "--after", joined, "--count", "1", "-o", "json"}, 0, `{"revision":\d+,"time":"[^"]+","action":"registered","name":"shop.bank","uri":.*\n`, ""},
 		{"history", []string{"ns", "history", "shop.bank"}, 0, `REVISION +TIME +ACTION +NAME +ADDRESS +BY +REASON\n\d+ .* registered +shop.bank +PYRO:\S+ +127.*\n(.*shop.bank.*\n)+`, ""},
 		{"difference", []string{"ns", "diff", "1000000"}, 1, ``, "?"},
 		{"a lookup by lease", []string{"ns", "lookup", "shop.bank", "--consistency", "lease"}, 0, `PYRO:bank@localhost:7002\n`, ""},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -122,6 +123,9 @@ func shellStage(t *testing.T, patience time.Duration) *stage {
 
 func TestPlay(t *testing.T) {
 	t.Parallel()
+	// A script's background job ignores SIGINT.  Children inherit that, unless the signal is handled, as in main.
+	_, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	t.Cleanup(stop)
 	for _, tt := range []struct {
 		name string
 		play func(s *stage)
