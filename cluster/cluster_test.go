@@ -341,7 +341,7 @@ func TestRepeatedCommandRunsOnce(t *testing.T) {
 
 func TestWaitingCommandsShareEntries(t *testing.T) {
 	t.Parallel()
-	nodes := newCluster(t, 3)
+	nodes := newQuietCluster(t, 3)
 	leader := leaderOf(t, nodes...)
 	before := leader.raft.LastIndex()
 	const callers, each = 64, 10

@@ -173,7 +173,7 @@ func TestRemovedCandidateIsTold(t *testing.T) {
 
 func TestRemoveRefuses(t *testing.T) {
 	t.Parallel()
-	nodes := newCluster(t, 3)
+	nodes := newQuietCluster(t, 3)
 	leader := leaderOf(t, nodes...)
 	rest := others(nodes, leader)
 	if err := rest[0].RemoveMember(t.Context(), "n-nobody"); !errors.Is(err, ErrUnknownNode) {
@@ -219,7 +219,7 @@ func TestReplacedNode(t *testing.T) {
 
 func TestAddressOfLivingNodeIsNotTaken(t *testing.T) {
 	t.Parallel()
-	nodes := newCluster(t, 3)
+	nodes := newQuietCluster(t, 3)
 	leader := leaderOf(t, nodes...)
 	err := leader.leadership.current.Load().join(t.Context(), peer{"n-thief", others(nodes, leader)[0].Address()})
 	if err == nil || !strings.Contains(err.Error(), "alive") {

@@ -50,7 +50,7 @@ func (w *watcher) observer() Observer {
 func TestStats(t *testing.T) {
 	t.Parallel()
 	watchers := []*watcher{{}, {}, {}}
-	nodes := newCluster(t, 3, func(i int, o *Options) {
+	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
 		o.Observer, o.raftConfig = watchers[i].observer(), smallLogs
 	})
 	leader := leaderOf(t, nodes...)

@@ -176,22 +176,24 @@ func TestDamagedPages(t *testing.T) {
 			t.Fatal(err)
 		}
 		var found int
-		for i := range tier.Samples(150) {
+		random := rand.New(rand.NewPCG(1, 1))
+		// Most pages are free, and which ones differs between runs.  So a small sample may need more tries.
+		for i := 0; i < tier.Samples(150) || found == 0 && i < 1000; i++ {
 			b := bytes.Clone(good)
-			page := rand.N(len(b)/4096) * 4096
+			page := random.IntN(len(b)/4096) * 4096
 			switch i % 6 {
 			case 0:
 				clear(b[page : page+4096])
 			case 1:
 				for j := range 64 {
-					b[page+j] = byte(rand.Uint32())
+					b[page+j] = byte(random.Uint32())
 				}
 			default:
-				at := page + rand.N(4096)
+				at := page + random.IntN(4096)
 				for b[at] == 0 && at%4096 != 0 { // what is in use is at both ends of a page
 					at--
 				}
-				b[at] ^= 1 << rand.N(8)
+				b[at] ^= 1 << random.IntN(8)
 			}
 			if err := os.WriteFile(path, b, 0o600); err != nil {
 				t.Fatal(err)

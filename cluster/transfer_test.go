@@ -319,7 +319,7 @@ func TestReadyWithoutWrites(t *testing.T) {
 func TestNewVoterIsElected(t *testing.T) {
 	t.Parallel()
 	var wires [3]wire
-	nodes := newCluster(t, 3, func(i int, o *Options) { o.cut = wires[i].down.Load })
+	nodes := newQuietCluster(t, 3, func(i int, o *Options) { o.cut = wires[i].down.Load })
 	leader := leaderOf(t, nodes...)
 	at := slices.Index(nodes, leader)
 	fresh, behind := (at+1)%3, (at+2)%3

@@ -20,7 +20,7 @@ func roundsOf(leading *term, f func()) uint64 {
 func TestVoucher(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{3, 5} {
-		nodes := newCluster(t, size)
+		nodes := newQuietCluster(t, size)
 		leader := leaderOf(t, nodes...)
 		follower := others(nodes, leader)[0]
 		leading, err := leader.leadership.term()
