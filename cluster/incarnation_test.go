@@ -135,7 +135,7 @@ func TestCopiedBeforeForming(t *testing.T) {
 // one stays.
 func TestReturnOfTheSucceeded(t *testing.T) {
 	t.Parallel()
-	wires := make([]wire, 3)
+	wires := []*wire{{}, {}, {}}
 	nodes := newCluster(t, 3, func(i int, o *Options) { o.cut = wires[i].down.Load })
 	for _, leads := range []bool{false, true} {
 		away := leaderOf(t, nodes...)
@@ -149,13 +149,15 @@ func TestReturnOfTheSucceeded(t *testing.T) {
 		leaderOf(t, rest...)
 		o := copyOf(t, away)
 		o.Join = []string{o.Listen, rest[0].Address(), rest[1].Address()}
+		nextWire := new(wire) // the successor may be the leader in the second round
+		o.cut = nextWire.down.Load
 		next := open(t, o)
 		waitServing(t, append(rest, next)...)
 		wires[i].down.Store(false)
 		if err := ended(t, away); !errors.Is(err, ErrDuplicate) {
 			t.Errorf("the node that was away, leader=%t: got %v, want %v", leads, err, ErrDuplicate)
 		}
-		nodes[i] = next
+		nodes[i], wires[i] = next, nextWire
 		waitServing(t, nodes...)
 		register(t, next, fmt.Sprint("after", leads))
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/goleak"
 
@@ -200,6 +201,8 @@ func TestCommands(t *testing.T) {
 		{"cluster transfer to nobody", []string{"cluster", "transfer", "--to", "nobody"}, 4, ``, "pyro-cluster: cluster transfer: unknown node: nobody: see \"pyro-cluster cluster members\"\n"},
 		{"cluster remove nobody", []string{"cluster", "remove", "nobody"}, 4, ``, "pyro-cluster: cluster remove: unknown node: nobody: see \"pyro-cluster cluster members\"\n"},
 	}
+	// These report health, which a busy machine disturbs for a moment.
+	polled := []string{"list", "cluster status", "cluster members"}
 	for _, s := range steps {
 		if !strings.Contains(strings.Join(s.args, " "), "--ns") {
 			s.args = append(s.args, "--ns", all)
@@ -208,8 +211,13 @@ func TestCommands(t *testing.T) {
 			}
 		}
 		t.Run(s.name, func(t *testing.T) {
+			stdout := regexp.MustCompile(`^(?:` + s.stdout + `)$`)
 			r := cli(t, s.args...)
-			if r.code != s.code || !regexp.MustCompile(`^(?:`+s.stdout+`)$`).MatchString(r.stdout) {
+			for end := time.Now().Add(deadline); slices.Contains(polled, s.name) && !stdout.MatchString(r.stdout) && time.Now().Before(end); {
+				time.Sleep(10 * time.Millisecond)
+				r = cli(t, s.args...)
+			}
+			if r.code != s.code || !stdout.MatchString(r.stdout) {
 				t.Errorf("%q: exit %d, stdout %q, stderr %q; want exit %d, stdout %s", s.args, r.code, r.stdout, r.stderr, s.code, s.stdout)
 			}
 			if s.stderr == "?" {
