@@ -75,7 +75,21 @@ func newCluster(t testing.TB, n int, change ...func(i int, o *Options)) []*Node 
 		nodes[i] = open(t, o)
 	}
 	waitServing(t, nodes...)
+	waitFormat(t, nodes)
 	return nodes
+}
+
+// waitFormat returns when the nodes use the latest log format that all of them know.  If one is slow
+// to answer the first leader, that is only after they serve.
+func waitFormat(t testing.TB, nodes []*Node) {
+	t.Helper()
+	want := uint8(fsm.Format)
+	for _, n := range nodes {
+		want = min(want, *n.opts.format)
+	}
+	for _, n := range nodes {
+		eventually(t, "the log format", func() error { return atLeast(int(n.LocalView().Format()), int(want)) })
+	}
 }
 
 func open(t testing.TB, o Options) *Node {

@@ -249,6 +249,17 @@ func TestHandshakeFailures(t *testing.T) {
 	})
 }
 
+// awaitHangUp returns when p can see that the server has closed its idle connection.  An earlier call
+// would race with the close.
+func awaitHangUp(t *testing.T, p *Proxy) {
+	t.Helper()
+	eventually(t, func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return len(p.idle) == 0 || !p.idle[0].isQuiet()
+	})
+}
+
 // TestSerpentFallback has a server without msgpack, which closes without a word.
 func TestSerpentFallback(t *testing.T) {
 	t.Parallel()
@@ -279,11 +290,7 @@ func TestSerpentFallback(t *testing.T) {
 		if err := p.Call(t.Context(), "m", &out); err != nil || out != "ok" {
 			t.Fatalf("got %q, %v", out, err)
 		}
-		eventually(t, func() bool {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			return len(p.idle) == 0 || !p.idle[0].isQuiet()
-		})
+		awaitHangUp(t, p)
 	}
 	mu.Lock()
 	defer mu.Unlock()
@@ -314,6 +321,7 @@ func TestNoFallbackAfterRestart(t *testing.T) {
 		if err := p.Call(t.Context(), "m", &serializer); err != nil || serializer != 4 {
 			t.Errorf("got serializer %d, %v, want 4", serializer, err)
 		}
+		awaitHangUp(t, p)
 	}
 	if n := connects.Load(); n != 4 {
 		t.Errorf("%d connections, want 4: msgpack, serpent, msgpack, and one for the second call", n)
