@@ -327,9 +327,12 @@ func publishedNodes(t *testing.T, ns string, want int) []naming.NodeInfo {
 	t.Helper()
 	var text string
 	for end := time.Now().Add(deadline); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		text = must(t, "cluster", "members", "-o", "json", "--ns", ns)
+		r := cli(t, "cluster", "members", "-o", "json", "--ns", ns)
+		if text = r.stdout + r.stderr; r.code != exitOK { // as during an election
+			continue
+		}
 		var nodes []naming.NodeInfo
-		if err := json.Unmarshal([]byte(text), &nodes); err != nil {
+		if err := json.Unmarshal([]byte(r.stdout), &nodes); err != nil {
 			t.Fatal(err)
 		}
 		if len(nodes) == want && !slices.ContainsFunc(nodes, func(n naming.NodeInfo) bool { return n.PyroAddress == "" }) {
