@@ -284,7 +284,9 @@ func (l *Log) follow() {
 		l.log.Error("the audit log cannot be opened again", "error", err)
 		return
 	}
-	old.Close()
+	if err := errors.Join(old.Sync(), old.Close()); err != nil {
+		l.log.Error("the rotated audit log cannot be flushed", "error", err)
+	}
 }
 
 var errNoLine = errors.New("this is no line of an audit log")
