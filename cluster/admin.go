@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // Members returns the nodes of the cluster.  Errors are those of [Node.View].
@@ -73,7 +75,13 @@ func (n *Node) Health(ctx context.Context) []Health {
 // Other errors are [ErrUnknownNode] and those of [Node.Apply].
 func (n *Node) RemoveMember(ctx context.Context, id string) error {
 	remove := func(ctx context.Context, t *term) error { return t.remove(ctx, id) }
-	return n.forward.request(ctx, requestRemove, transport.AppendString(nil, id), remove)
+	_, wasMember := n.members.server(id)
+	err := n.forward.request(ctx, requestRemove, transport.AppendString(nil, id), remove)
+	if wasMember && errors.Is(err, ErrUnknownNode) {
+		// The node had not entered the state yet, and its removal was interrupted before the tombstone.
+		_, err = n.Apply(ctx, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: id}})
+	}
+	return err
 }
 
 // TransferLeadership hands leadership to the node with that id, or to the most up-to-date voter if

@@ -74,18 +74,6 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// waitPublished returns when the state has the node.  Before that, a removal that an election interrupts
-// leaves no trace of the node, and its retry reports ErrUnknownNode.
-func waitPublished(t *testing.T, n *Node) {
-	t.Helper()
-	eventually(t, "the node is in the state", func() error {
-		if _, ok := n.LocalView().Node(n.ID()); !ok {
-			return errors.New("not yet")
-		}
-		return nil
-	})
-}
-
 func TestRemove(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
@@ -104,7 +92,6 @@ func TestRemove(t *testing.T) {
 				gone = others(nodes, gone)[0]
 			}
 			rest := others(nodes, gone)
-			waitPublished(t, gone)
 			if test.down {
 				gone.Close()
 			}
@@ -162,7 +149,6 @@ func TestRemovedCandidateIsTold(t *testing.T) {
 	leader := leaderOf(t, nodes...)
 	gone := others(nodes, leader)[0]
 	w := &wires[slices.Index(nodes, gone)]
-	waitPublished(t, gone)
 	setElection(t, time.Hour, gone) // a candidate for long
 	w.cut(gone)
 	if err := gone.transport.StandForElection(t.Context(), raft.ServerID(leader.ID())); err != nil {

@@ -105,3 +105,39 @@ func TestJoinFinishesInterruptedRemoval(t *testing.T) {
 		t.Errorf("the lost node after its replacement has joined: got %+v, want a tombstone", old)
 	}
 }
+
+// The node has never entered the state, so the next leader finds no trace of it.
+func TestInterruptedRemovalOfNewNode(t *testing.T) {
+	t.Parallel()
+	var hooks [3]atomic.Pointer[func(*raft.Log) error]
+	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+		o.LogStore = LogStoreBoltDB // which replicates no entry that the leader fails to write
+		o.disk = func(s storage.Backend) storage.Backend { return hookedDisk{s, &hooks[i]} }
+	})
+	leader := leaderOf(t, nodes...)
+	asked := others(nodes, leader)[0]
+	const id = "n-new"
+	if err := leader.raft.AddNonvoter(id, raft.ServerAddress(freeAddresses(t, 1)[0]), 0, limit).Error(); err != nil {
+		t.Fatal(err)
+	}
+	waitServing(t, nodes...)
+	hooks[slices.Index(nodes, leader)].Store(new(func(l *raft.Log) error {
+		if l.Type == raft.LogCommand {
+			return errors.New("crash")
+		}
+		return nil
+	}))
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	if err := asked.RemoveMember(ctx, id); err != nil {
+		t.Fatal(err)
+	}
+	ended(t, leader)
+	v, err := asked.View(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n, _ := v.Node(id); !n.Removed {
+		t.Errorf("the removed node: got %+v, want a tombstone", n)
+	}
+}
