@@ -260,7 +260,7 @@ func TestEventsThatCannotBeWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish(t, others(nodes, leader)[0], "news", "one") // until another node leads
-	<-leader.Done()
+	ended(t, leader)
 	if _, ok := errors.AsType[*fs.PathError](leader.Err()); !ok {
 		t.Errorf("the node stopped with %v, want an error of the disk", leader.Err())
 	}

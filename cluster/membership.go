@@ -69,7 +69,24 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 		return nil
 	}
 	t.opts.Logger.Info("cluster: node has caught up; promoting it to voter", "member", id)
-	return t.change(func() raft.IndexFuture { return t.raft.AddVoter(s.ID, s.Address, 0, enqueueTimeout) })
+	return t.promote(s)
+}
+
+// promote makes a nonvoter a voter.
+//
+// Raft (v1.7.3: appendConfigurationEntry) replicates the entry before it counts the node as a voter,
+// and drops an acknowledgement that arrives in between.  If the quorum needs that node, the entry is
+// committed only with the next one.  So a no-op follows it.
+func (t *term) promote(s raft.Server) error {
+	return t.change(func() raft.IndexFuture {
+		promotion := t.raft.AddVoter(s.ID, s.Address, 0, enqueueTimeout)
+		for t.leads() {
+			if _, err := t.apply(t.ctx, fsm.Command{Kind: fsm.KindNoop}); !errors.Is(err, errNotRun) {
+				break // any other error ends the term, and the promotion with it
+			}
+		}
+		return promotion
+	})
 }
 
 // wantsEvents reports whether a node still has to fetch events of topics.  It is not promoted

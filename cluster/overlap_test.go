@@ -73,8 +73,7 @@ func TestLeadersOnlyWriteFails(t *testing.T) {
 		broken[slices.Index(nodes, leader)].Store(true)
 		rest := others(nodes, leader)
 		register(t, rest[0], "meanwhile")
-		<-leader.Done()
-		if err := leader.Err(); !errors.Is(err, syscall.ENOSPC) {
+		if err := ended(t, leader); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("the leader stopped with %v, want %v", err, syscall.ENOSPC)
 		}
 		mustSee(t, rest[1], "meanwhile")

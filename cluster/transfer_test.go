@@ -338,7 +338,11 @@ func TestNewVoterIsElected(t *testing.T) {
 	})
 	wires[behind].cut(nodes[behind])
 	server, _ := leader.members.server(nodes[fresh].ID())
-	if err := leader.raft.AddVoter(server.ID, server.Address, 0, time.Second).Error(); err != nil {
+	leading, err := leader.leadership.term()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := leading.promote(server); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the new vote", func() error {

@@ -79,26 +79,29 @@
 //     with runtime.Goexit and stop the node, which is as safe as a crash.  TestDiskFailsWhileRunning.
 //  23. Moved members.  Raft dials the configured address.  We dial the one that the member has
 //     announced since; item 8 makes that safe.  TestRestartWithOtherAddresses.
+//  24. Promotions (cluster.term.promote).  Raft drops a new voter's acknowledgement of its promotion if
+//     it comes early, so an idle cluster may never commit that entry.  We append a no-op, as any client
+//     could.  TestPromotionCommitsInIdleCluster.
 //
 // # Data races in raft
 //
-//  24. After AddVoter with a new address, raft reads the follower's ID without its lock when that
+//  25. After AddVoter with a new address, raft reads the follower's ID without its lock when that
 //     accepts entries (v1.8.0 too).  appendEntries returns an error for a reply from the old address,
 //     and raft sends again.  TestReplicationRetriesWithoutBackoff.  A pipelined reply can still race.
 //     That is harmless, since the ID keeps its value; scripts/race-suppressions.txt hides the report.
-//  25. Raft does the same when a pipeline cannot send (hashicorp/raft issue 681).  Our pipeline
+//  26. Raft does the same when a pipeline cannot send (hashicorp/raft issue 681).  Our pipeline
 //     reports a rejection instead, which ends it as well.  TestPipelineUnsent.
 //
 // # Performance
 //
-//  26. Overlapped writes, with the write-ahead log only.  Raft's contract is that StoreLogs returns
+//  27. Overlapped writes, with the write-ahead log only.  Raft's contract is that StoreLogs returns
 //     when the entries are durable.  On a leader with other voters it returns earlier, and the
 //     transport withholds every acknowledgement until the write has ended (thesis, section 10.2.1;
 //     wal.Overlap has the argument).  TestCommitWaitsForLeadersDisk, TestFormerLeaderAnswersFromDisk.
-//  27. Commit notification.  Raft sends a new commit index with the next entry, or after its
+//  28. Commit notification.  Raft sends a new commit index with the next entry, or after its
 //     CommitTimeout.  sendCommit sends the same request after 2 ms.  TestFollowerIsToldOfCommit.
-//  28. Idle pipelines.  Raft sends an empty request every CommitTimeout.  After [IdleAfter] we send
+//  29. Idle pipelines.  Raft sends an empty request every CommitTimeout.  After [IdleAfter] we send
 //     one a second; heartbeats are unaffected.  TestIdleFollowerGetsLess.
-//  29. Compaction (storage.Compactor).  Raft counts entries.  We also count bytes, and use only raft's
+//  30. Compaction (storage.Compactor).  Raft counts entries.  We also count bytes, and use only raft's
 //     Snapshot and ReloadConfig.  TestSnapshotByBytes.
 package raftext
