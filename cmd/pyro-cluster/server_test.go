@@ -365,7 +365,8 @@ func TestLogOfHealthyNode(t *testing.T) {
 		messages = append(messages, word)
 	}
 	want := []string{"starting", "cluster: formed a new one", "cluster: this node is a member", "cluster: this node is the leader", "ready: clients are served", "stopping"}
-	if !slices.Equal(messages, want) {
+	// After the first line, several goroutines log.
+	if !slices.Equal(slices.Sorted(slices.Values(messages)), slices.Sorted(slices.Values(want))) || messages[0] != want[0] {
 		t.Errorf("got %q\nwant %q", messages, want)
 	}
 }
