@@ -84,6 +84,9 @@ func (f *bootstrapper) step() error {
 	defer cancel()
 	others := f.discover(ctx)
 	id := f.dir.Identity()
+	if id.Cluster != "" {
+		return nil // this node became a member meanwhile
+	}
 	p := id.Promise
 	for _, o := range others {
 		if o.cluster != "" {

@@ -244,3 +244,12 @@ func promised(peers []peer) (members []storage.Peer) {
 	}
 	return members
 }
+
+// A node may become a member after its bootstrapper has begun a step.
+func TestMemberFormsNoSecondCluster(t *testing.T) {
+	t.Parallel()
+	n := newCluster(t, 1)[0]
+	if err := n.bootstrapper.step(); err != nil {
+		t.Errorf("step of a member: got %v, want nil", err)
+	}
+}
