@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,10 +12,14 @@ import (
 
 // slowDispatch pauses raft's main goroutine after it has handed entries to replication, as a busy
 // machine may.  The metric that raft records there is the only hook at that point.
-type slowDispatch struct{ metrics.BlackholeSink }
+type slowDispatch struct {
+	metrics.BlackholeSink
+	paused atomic.Bool
+}
 
-func (*slowDispatch) AddSampleWithLabels(key []string, _ float32, _ []metrics.Label) {
+func (s *slowDispatch) AddSampleWithLabels(key []string, _ float32, _ []metrics.Label) {
 	if slices.Contains(key, "dispatchLog") {
+		s.paused.Store(true)
 		time.Sleep(20 * time.Millisecond)
 	}
 }
@@ -30,7 +35,8 @@ func setRaftMetrics(t *testing.T, sink metrics.MetricSink) {
 // counts it, and no client writes.
 func TestPromotionCommitsInIdleCluster(t *testing.T) {
 	// Not parallel: raft's metrics are global.
-	setRaftMetrics(t, &slowDispatch{})
+	dispatch := &slowDispatch{}
+	setRaftMetrics(t, dispatch)
 	defer setRaftMetrics(t, &metrics.BlackholeSink{})
 	synctest.Test(t, func(t *testing.T) {
 		_, leader, followers := newSlowCluster(t)
@@ -55,4 +61,7 @@ func TestPromotionCommitsInIdleCluster(t *testing.T) {
 			t.Errorf("the promotion hangs with %d of %d entries committed", leader.raft.CommitIndex(), leader.raft.LastIndex())
 		}
 	})
+	if !dispatch.paused.Load() {
+		t.Error("raft was never paused: it records no metric dispatchLog")
+	}
 }

@@ -364,9 +364,16 @@ func TestLogOfHealthyNode(t *testing.T) {
 		word, _, _ = strings.Cut(word, " reason=")
 		messages = append(messages, word)
 	}
-	want := []string{"starting", "cluster: formed a new one", "cluster: this node is a member", "cluster: this node is the leader", "ready: clients are served", "stopping"}
-	// After the first line, several goroutines log.
-	if !slices.Equal(slices.Sorted(slices.Values(messages)), slices.Sorted(slices.Values(want))) || messages[0] != want[0] {
+	// These are logged after they take effect, so later lines may overtake them.
+	for _, m := range []string{"cluster: formed a new one", "cluster: this node is the leader"} {
+		i := slices.Index(messages, m)
+		if i < 1 {
+			t.Fatalf("got %q, want %q after the first line", messages, m)
+		}
+		messages = slices.Delete(messages, i, i+1)
+	}
+	want := []string{"starting", "cluster: this node is a member", "ready: clients are served", "stopping"}
+	if !slices.Equal(messages, want) {
 		t.Errorf("got %q\nwant %q", messages, want)
 	}
 }
