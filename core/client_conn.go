@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // clientConn is one connection of a proxy, used by one call at a time.
@@ -139,7 +140,8 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 		return err
 	}
 	if m.Type == wire.MsgConnectFail {
-		return &dial.RefusedError{Endpoint: c.endpoint, Reason: fmt.Sprint(v)}
+		code, _ := m.Annotation(wire.AnnotationErrorCode)
+		return &dial.RefusedError{Endpoint: c.endpoint, Reason: fmt.Sprint(v), Code: errcode.Code(code)}
 	}
 	reply, ok := v.(map[string]any)
 	if !ok {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // TestExceptionHierarchy is Pyro5's errors.py.
@@ -44,10 +44,10 @@ func TestExceptionHierarchy(t *testing.T) {
 func TestRefusalCauses(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[string]error{
-		dial.ReasonDenied:                     ErrAccessDenied,
-		dial.ReasonDenied + ": token expired": ErrAccessDenied,
-		dial.ReasonNoTLS:                      ErrTLSRequired,
-		dial.ReasonFull:                       nil,
+		errcode.ReasonDenied:                     ErrAccessDenied,
+		errcode.ReasonDenied + ": token expired": ErrAccessDenied,
+		errcode.ReasonNoTLS:                      ErrTLSRequired,
+		errcode.ReasonFull:                       nil,
 	} {
 		d := serve(t, DaemonOptions{ValidateHandshake: func(context.Context, any) (any, error) { return nil, errors.New(reason) }})
 		p := NewProxy(d.URI(daemonID), ProxyOptions{})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // Observer receives the events of proxies and daemons, for metrics; package metrics has one for
@@ -95,6 +96,9 @@ func OutcomeOf(err error) CallOutcome {
 		return e.CallOutcome()
 	}
 	if e, ok := errors.AsType[*python.Exception](err); ok {
+		if errcode.Of(e) == errcode.KeyExpired {
+			return CallUnknown
+		}
 		return eitherOr(e.NotExecuted, CallNotExecuted, CallException)
 	}
 	return eitherOr(errors.Is(err, ErrClosed), CallNotExecuted, CallUnknown)

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 )
 
@@ -240,7 +241,7 @@ func (d *Daemon) start(ctx context.Context, nc net.Conn) {
 		defer d.running.Done()
 		defer d.forget(c, full)
 		if full {
-			c.refuse(ctx, dial.ReasonFull)
+			c.refuse(ctx, errcode.ReasonFull)
 		} else {
 			c.serve(ctx)
 		}

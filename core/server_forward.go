@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // A daemon can act as a reverse proxy for objects on other servers.  Each client connection gets
@@ -71,7 +72,8 @@ func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions
 	meta, err := p.Metadata(ctx)
 	if err != nil {
 		if refused, ok := errors.AsType[*dial.RefusedError](err); ok {
-			refused.Final = refused.Reason != dial.ReasonDraining && refused.Reason != dial.ReasonFull
+			code := refused.RefusalCode()
+			refused.Final = code != errcode.ShuttingDown && code != errcode.TooManyConnections
 		}
 		p.Close()
 		return nil, err
@@ -142,7 +144,7 @@ func (c *serverConn) visitor(m wire.Message, s python.Serializer, handshake any)
 // and the handshake response for the client.
 func (c *serverConn) openForwarder(call *servedCall, v *Visitor) (*object, any, error) {
 	if v == nil {
-		return nil, nil, errors.New("unknown object")
+		return nil, nil, errors.New(errcode.ReasonUnknownObject)
 	}
 	v.Object = call.info.Object
 	forwarder, err := c.daemon.opts.Forward(call, v)
@@ -330,7 +332,7 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 	defer func() { call.observation.report(len(dp.out)) }()
 	defer call.end()
 	if dp.conn.refuses() {
-		dp.replyError(call, m, s, python.ConnectionClosedError.New(dial.ReasonDraining), notExecuted)
+		dp.replyError(call, m, s, python.ConnectionClosedError.New(errcode.ReasonDraining), notExecuted)
 		return false
 	}
 	request, err := relay.Read(m, s, call.deadline)

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // handshake answers CONNECT; false means that the connection is to be closed.
@@ -115,7 +116,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		}
 	}()
 	if c.daemon.draining.Load() {
-		return nil, nil, errors.New(dial.ReasonDraining)
+		return nil, nil, errors.New(errcode.ReasonDraining)
 	}
 	v, err := s.ParseValue(m.Payload)
 	if err != nil {
@@ -139,7 +140,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	}
 	if !c.quota.Rename(name) {
 		c.daemon.observeConn(ConnRefused)
-		return nil, nil, errors.New(dial.ReasonFull)
+		return nil, nil, errors.New(errcode.ReasonFull)
 	}
 	_, c.native = m.Annotation(wire.AnnotationAbilities)
 	if !withMeta {
@@ -218,7 +219,7 @@ func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
 	if err != nil {
 		return
 	}
-	out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnectFail, Serializer: serializerID, Seq: seq}, nil, payload)
+	out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnectFail, Serializer: serializerID, Seq: seq}, dial.RefusalAnnotations(text), payload)
 	if err == nil && c.Pyro4 != nil {
 		out, err = c.Pyro4.Translate(out, 0)
 	}

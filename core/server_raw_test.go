@@ -566,6 +566,9 @@ func TestMaxConnections(t *testing.T) {
 		text != "no free workers, increase server threadpool size" {
 		t.Errorf("got %+v: %v", m.Header, text)
 	}
+	if code, _ := m.Annotation("PCER"); string(code) != "too_many_connections" {
+		t.Errorf("the refusal has the code %q", code)
+	}
 	third.expectClosed()
 	garbage := dialRaw(t, d)
 	garbage.sendBytes([]byte("GET / "))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // Register makes obj callable under id.  An empty id generates one: "obj_" and 32 hexadecimal
@@ -126,4 +127,4 @@ func (d *Daemon) registered() []string {
 	return append([]string{daemonID}, slices.Sorted(maps.Keys(ids))...)
 }
 
-func errUnknownObject() error { return python.DaemonError.New("unknown object") }
+func errUnknownObject() error { return python.DaemonError.New(errcode.ReasonUnknownObject) }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // CallError is the error of a call that failed on every member that was tried.  It wraps the last
@@ -119,6 +120,9 @@ func classifyRemote(e *python.Exception) class {
 	// the connection is intact.
 	lost := e.Is(python.CommunicationError) && !e.Is(python.ProtocolError)
 	switch {
+	case errcode.Of(e) == errcode.KeyExpired:
+		// An earlier attempt may have run, and no member has its reply any more.
+		return class{outcome: core.CallUnknown, answered: true}
 	case e.NotExecuted:
 		// If the server is draining, lacks the object or found the deadline expired, another one
 		// may run the method.  An unknown method or an unreadable request would fail on every

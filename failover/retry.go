@@ -270,6 +270,8 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		return true, nil
 	case !result.retryable && result.outcome == core.CallNotExecuted && c.mayHaveRun:
 		return true, c.fail(err) // this replica did not run it, but one before may have
+	case result.answered && result.outcome == core.CallUnknown:
+		return true, c.fail(err)
 	case !result.retryable:
 		return true, err
 	}

@@ -3,9 +3,9 @@ package naming
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -41,19 +41,16 @@ var (
 	ErrForgotten = errors.New("naming: these changes are forgotten")
 )
 
-// sentinels maps the texts of NamingErrors to the errors that callers test for.
-var sentinels = []struct {
-	prefix   string
-	sentinel error
-}{
-	{protocol.TextUnknownName, ErrUnknownName},
-	{protocol.TextAlreadyRegistered, ErrAlreadyRegistered},
-	{protocol.TextUnknownNode, ErrUnknownNode},
-	{protocol.TextLeaseEnded, ErrLeaseEnded},
-	{protocol.TextConflict, ErrConflict},
-	{protocol.TextDisagreement, ErrDisagreement},
-	{protocol.TextOldNodes, ErrOldNodes},
-	{protocol.TextForgotten, ErrForgotten},
+// sentinels maps the codes of NamingErrors to the errors that callers test for.
+var sentinels = map[errcode.Code]error{
+	errcode.UnknownName:       ErrUnknownName,
+	errcode.AlreadyRegistered: ErrAlreadyRegistered,
+	errcode.UnknownNode:       ErrUnknownNode,
+	errcode.HistoryCompacted:  ErrForgotten,
+	errcode.LeaseExpired:      ErrLeaseEnded,
+	errcode.ConditionFailed:   ErrConflict,
+	errcode.ContractMismatch:  ErrDisagreement,
+	errcode.UpgradeRequired:   ErrOldNodes,
 }
 
 // nameError is a NamingError that also matches a sentinel.
@@ -65,16 +62,14 @@ type nameError struct {
 // Unwrap makes both known to errors.Is and errors.As.
 func (e *nameError) Unwrap() []error { return []error{e.Exception, e.sentinel} }
 
-// withSentinel attaches the sentinel to a NamingError, which Pyro identifies only by its text.
+// withSentinel attaches the sentinel to a NamingError.
 func withSentinel(err error) error {
 	e, ok := errors.AsType[*python.Exception](err)
 	if !ok || e.Class != python.NamingError {
 		return err
 	}
-	for _, m := range sentinels {
-		if strings.HasPrefix(e.Text(), m.prefix) {
-			return &nameError{e, m.sentinel}
-		}
+	if sentinel := sentinels[errcode.Of(e)]; sentinel != nil {
+		return &nameError{e, sentinel}
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -96,7 +97,7 @@ func TestRepeatedCall(t *testing.T) {
 			t.Error(err)
 		}
 		n.Sequence = 1
-		if _, err := c.numbered(t.Context(), n, "deposit", "irmen", 1); err == nil || !strings.Contains(err.Error(), "answered before") {
+		if _, err := c.numbered(t.Context(), n, "deposit", "irmen", 1); errcode.Of(err) != errcode.KeyExpired {
 			t.Errorf("a call that its caller gave up: got %v", err)
 		}
 		for _, s := range []*site{a, b, c} {

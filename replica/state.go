@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
@@ -55,7 +56,7 @@ func (s *state) run(c *call, seed [32]byte) outcome {
 	if o, known := s.results.lookup(c.session, c.sequence); o != nil {
 		return *o
 	} else if known {
-		return c.outcome(nil, python.PyroError.New("this call was answered before, and the answer is forgotten"))
+		return c.outcome(nil, errcode.ErrKeyExpired)
 	}
 	ctx := &orderedCall{Context: context.Background(), now: time.Unix(0, s.time).UTC(), from: c.from, seed: seed}
 	o := c.outcome(s.call(ctx, c))

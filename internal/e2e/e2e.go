@@ -2,6 +2,7 @@
 //
 //	interop        stock Pyro5 and Pyro4 programs                   make test
 //	simulation     whole clusters in simulated time                 make test, make simulate
+//	conformance    what every call can rely on                      make test-conformance
 //	chaos          nodes and servers that are killed and paused     make test-faults, make chaos
 //	agents         mobile agents whose hosts are killed and paused  make test-faults
 //	releases       data that the releases have stored               make test-faults

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -117,7 +118,7 @@ func adminError(err error, node string) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, protocol.ErrUnknownNode):
-		return python.NamingError.New("%s%s", protocol.TextUnknownNode, node)
+		return errcode.UnknownNode.New("%s", node)
 	case isRemote(err):
 		return err
 	}

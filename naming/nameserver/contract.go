@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -56,7 +57,7 @@ func joinWithContract(v *fsm.View, join fsm.Command, contract map[string]string,
 		all = maps.Clone(known)
 	}
 	if lines := differences(contract, all); len(lines) > 0 && !renew {
-		return join, python.NamingError.New("%s%s (the new member's, and the group's): %s", protocol.TextDisagreement, join.Name, strings.Join(lines, "; "))
+		return join, errcode.ContractMismatch.New("%s (the new member's, and the group's): %s", join.Name, strings.Join(lines, "; "))
 	}
 	if maps.Copy(all, contract); maps.Equal(all, known) {
 		return join, nil // the usual case; unconditional, so concurrent joins do not conflict

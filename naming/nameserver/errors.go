@@ -5,7 +5,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // unavailable returns the exception for a node that cannot answer, which makes clients try another.
@@ -23,18 +23,18 @@ func isRemote(err error) bool {
 }
 
 func unknownName(name string) error {
-	return python.NamingError.New("%s%s", protocol.TextUnknownName, name)
+	return errcode.UnknownName.New("%s", name)
 }
 
 func forgotten(v *fsm.View, revision uint64) error {
 	if v.Format() == 0 {
-		return python.NamingError.New("%sit begins when all nodes run a version that knows it", protocol.TextForgotten)
+		return errcode.HistoryCompacted.New("it begins when all nodes run a version that knows it")
 	}
-	return python.NamingError.New("%sit begins after revision %d, want %d", protocol.TextForgotten, v.Oldest(), revision)
+	return errcode.HistoryCompacted.New("it begins after revision %d, want %d", v.Oldest(), revision)
 }
 
 func alreadyRegistered(name string) error {
-	return python.NamingError.New("%s%s", protocol.TextAlreadyRegistered, name)
+	return errcode.AlreadyRegistered.New("%s", name)
 }
 
 func noGroup(name string) error {

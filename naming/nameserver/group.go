@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -57,7 +58,7 @@ func (s *Server) join(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, err
 	case r.Code == fsm.ConditionFailed:
-		return nil, python.NamingError.New("%s%s has changed", protocol.TextConflict, group)
+		return nil, errcode.ConditionFailed.New("%s has changed", group)
 	case r.Code != fsm.OK:
 		return nil, noGroup(group)
 	}

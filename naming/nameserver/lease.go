@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -122,7 +123,7 @@ func (s *Server) timeLeft(ctx context.Context, args []any) (any, error) {
 	defer cancel()
 	switch left, err := s.store.TimeLeft(ctx, id); {
 	case errors.Is(err, errors.ErrUnsupported):
-		return nil, python.NamingError.New("%sthe time left of a lease", protocol.TextOldNodes)
+		return nil, errcode.UpgradeRequired.New("the time left of a lease")
 	case err != nil:
 		return nil, unavailable(err)
 	case left == 0:

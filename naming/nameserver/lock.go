@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // lockPollDelay is the minimum time between two checks of a lock by one waiter.  Every change of
@@ -74,7 +74,7 @@ func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wai
 		claim, ok := claimOf(v, c.Name, c.Lease.ID)
 		switch {
 		case !ok:
-			return nil, python.NamingError.New("%s%s", protocol.TextLeaseEnded, c.Lease.ID)
+			return nil, errcode.LeaseExpired.New("%s", c.Lease.ID)
 		case claim.Fence > 0:
 			return claim.Fence, nil
 		}

@@ -3,7 +3,7 @@ package nameserver
 import (
 	"context"
 	"crypto/tls"
-	"strings"
+	"errors"
 	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -49,7 +49,7 @@ func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
 // mayBeTLSMismatch reports whether a probe failed as it does when only one side uses TLS.  A Python
 // server then hangs up, and a Go server gives the reason.
 func mayBeTLSMismatch(err error) bool {
-	return classifyProbe(err) == probeNoAnswer || err != nil && strings.Contains(err.Error(), "requires TLS")
+	return classifyProbe(err) == probeNoAnswer || errors.Is(err, core.ErrTLSRequired)
 }
 
 func (c *probeClient) ping(ctx context.Context, uri python.URI, flipTLS bool) error {

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -487,11 +487,11 @@ func classifyProbe(err error) probeResult {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return probeAlive // it rejects this node's certificate
 	}
-	reason, ok := refusal(err)
+	code, ok := errcode.OfRefusal(err)
 	switch {
 	case !ok:
 		return probeNoAnswer
-	case strings.Contains(reason, "unknown object"):
+	case code == errcode.UnknownObject:
 		return probeMissing
 	}
 	return probeAlive // "no free workers", or a daemon that wants another handshake
@@ -510,10 +510,4 @@ func isLocalError(err error) bool {
 	}
 	_, local := errors.AsType[*core.LocalError](err)
 	return local
-}
-
-// refusal returns the text with which a daemon answered the CONNECT message, if it did.
-func refusal(err error) (string, bool) {
-	_, reason, ok := strings.Cut(err.Error(), " rejected: ")
-	return reason, ok && errors.Is(err, python.CommunicationError)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -144,8 +145,13 @@ var (
 	errSilent  = &core.TransportError{Op: "handshake", Err: context.DeadlineExceeded}
 	errHangs   = errors.New("answers when the context ends")
 	errSleeps  = errors.New("answers long after the context has ended")
-	errMissing = &core.TransportError{Op: "handshake", Err: python.CommunicationError.New("connection to h:1 rejected: unknown object")}
+	errMissing = &core.TransportError{Op: "handshake", Err: refusal(errcode.UnknownObject)}
 )
+
+type refusal errcode.Code
+
+func (r refusal) Error() string             { return "rejected: " + string(r) }
+func (r refusal) RefusalCode() errcode.Code { return errcode.Code(r) }
 
 func TestProber(t *testing.T) {
 	t.Parallel()

@@ -6,7 +6,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // RulesDocument is the name of the [fsm.Document] that holds the ACL.
@@ -47,7 +47,7 @@ func (s *Server) setRules(ctx context.Context, args []any) (any, error) {
 	}
 	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindPutDocument, Name: RulesDocument, Settings: text, Expect: revision})
 	if err == nil && r.Code == fsm.ConditionFailed {
-		err = python.NamingError.New("%sthe rules have changed since revision %d", protocol.TextConflict, revision)
+		err = errcode.ConditionFailed.New("the rules have changed since revision %d", revision)
 	}
 	return nil, err
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -50,7 +51,7 @@ func (s *Server) transact(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, err
 	case r.Code == fsm.ConditionFailed:
-		return nil, python.NamingError.New("%s%s has changed", protocol.TextConflict, c.Conditions[r.Count].Name)
+		return nil, errcode.ConditionFailed.New("%s has changed", c.Conditions[r.Count].Name)
 	case r.Code == fsm.UnknownName:
 		return nil, unknownName(c.Steps[r.Count].Name)
 	case r.Code != fsm.OK:

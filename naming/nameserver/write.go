@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -49,11 +50,11 @@ func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	}
 	switch r.Code {
 	case fsm.Forgotten:
-		return r, python.PyroError.New("this call was answered before, and the answer is forgotten")
+		return r, errcode.ErrKeyExpired
 	case fsm.FormatNeeded:
-		return r, python.NamingError.New("%supdate all nodes", protocol.TextOldNodes)
+		return r, errcode.UpgradeRequired.New("update all nodes")
 	case fsm.LeaseEnded:
-		return r, python.NamingError.New("%s%s", protocol.TextLeaseEnded, c.Lease.ID)
+		return r, errcode.LeaseExpired.New("%s", c.Lease.ID)
 	}
 	if s.leader != nil && c.Session != "" { // only our clients send idempotency keys, and they follow the hint
 		leaderwrite.TellLeader(ctx, s.leader())

@@ -11,7 +11,7 @@ from typing import Any
 from Pyro5 import errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
-from . import _contract, _exceptions, _values
+from . import _codes, _contract, _exceptions, _values
 from ._runtime import RemoteStopIteration, Stream
 from ._values import Serializer
 
@@ -63,7 +63,9 @@ class Connection:
                 return
         except Exception as error:
             raise errors.ProtocolError(f"invalid reply to the handshake: {error!r}") from error
-        raise Refused(str(answer))
+        refused = Refused(str(answer))
+        setattr(refused, _codes.ATTRIBUTE, bytes(reply.annotations.get("PCER", b"")).decode(errors="replace"))
+        raise refused
 
     async def ping(self, deadline: float) -> None:
         await self.stream.send(self._encode(protocol.MSG_PING, 0, b"ping", None, None), deadline)

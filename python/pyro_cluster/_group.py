@@ -12,6 +12,7 @@ from Pyro5.callcontext import current_context
 from Pyro5.core import URI
 
 from ._call import DESCRIBE, Call, end_to_end
+from ._codes import Code, code_of
 from ._connection import Connection, Message, Metadata
 from ._contract import Contract
 from ._errors import Closed, is_unavailable
@@ -23,7 +24,6 @@ from ._runtime import reset_after_fork
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
 _PROBE_AFTER = 0.25  # seconds without a reply
 _FREE_RESETS = 3  # a request that has ended more connections may be what crashes the servers
-_KEY_EXPIRED = "the idempotency key of the call has expired"
 
 
 class _Failed(Exception):
@@ -230,7 +230,7 @@ class Group:
         value = connection.decode(reply)
         raised = reply.flags & protocol.FLAGS_EXCEPTION
         if raised:
-            if isinstance(value, errors.PyroError) and str(value).startswith(_KEY_EXPIRED):
+            if code_of(value) == Code.KEY_EXPIRED:
                 call.maybe_ran = True
                 raise self._rejection(call, member, value)
             lost = is_unavailable(value)

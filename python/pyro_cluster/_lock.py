@@ -12,6 +12,7 @@ from typing import Generic
 from Pyro5.errors import CommunicationError, NamingError
 
 from ._client import Client
+from ._codes import Code, code_of
 from ._errors import Closed
 from ._lease import BaseLease, E, Renewer
 from ._runtime import deadline_after, log, reset_after_fork, run
@@ -126,7 +127,7 @@ class BaseLock(Generic[E]):
             try:
                 fence: int | None = await self._client.write("lock", self.name, lease.id, self._value, wait, True, wait=wait)
             except NamingError as error:
-                if str(error).startswith("the lease has ended"):
+                if code_of(error) == Code.LEASE_EXPIRED:
                     break
                 raise
             if fence is not None and lease.time_left():

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from Pyro5.core import URI
 from Pyro5.errors import CommunicationError
 
+from ._codes import Code, code_of
 from ._connection import Connection, Refused
 from ._runtime import Address, Runtime, log
 from ._values import Serializer
@@ -38,7 +39,7 @@ class Dialer:
 def is_denial(error: BaseException) -> bool:
     """Report whether a failure to connect will last until somebody changes credentials or settings."""
     if isinstance(error, Refused):
-        return str(error).startswith(("access denied", "this server requires TLS"))
+        return code_of(error) in (Code.ACCESS_DENIED, Code.TLS_REQUIRED)
     return isinstance(error, ssl.SSLError) and error.errno == ssl.SSL_ERROR_SSL and "EOF" not in str(error)
 
 

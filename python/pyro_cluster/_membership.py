@@ -14,12 +14,12 @@ from typing import NamedTuple, Protocol
 import Pyro5.errors
 
 from ._client import Client
+from ._codes import Code, code_of
 from ._lease import Lease
 from ._runtime import run
 
 log = logging.getLogger("pyro_cluster.serve")
 
-_CONFLICT = "a condition does not hold: "
 _JOINING = "joining"
 _REPLICATOR = "Pyro.Replicator"
 _CHECK_TIMEOUT = 3.0
@@ -53,14 +53,14 @@ class GroupMember:
                 run(self.client.write("join", self.name, self.uri, None, "", 1, "", lease, self.contract, self.new_contract))
                 return
             except Pyro5.errors.NamingError as error:
-                if not str(error).startswith(_CONFLICT):  # another member has joined at the same time
+                if code_of(error) != Code.CONDITION_FAILED:  # another member has joined at the same time
                     raise
 
     def check(self) -> Standing:
         try:
             group = run(self.client.read("members", self.name, timeout=_CHECK_TIMEOUT))
         except Pyro5.errors.NamingError as error:
-            if str(error).startswith("unknown name"):
+            if code_of(error) == Code.UNKNOWN_NAME:
                 return Standing(member=False)
             raise
         for member in group["members"]:

@@ -10,11 +10,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
-// errKeyExpired answers a duplicate whose reply is no longer cached.  It is not a
-// CommunicationError, since clients would retry that.
-var errKeyExpired = python.PyroError.New("the idempotency key of the call has expired: it may have run before, and was not run again")
+// errKeyExpired answers a duplicate whose reply is no longer cached.
+var errKeyExpired = errcode.ErrKeyExpired
 
 // keyOf returns the idempotency key of a request, if it has one.  The error is an exception for the
 // client.

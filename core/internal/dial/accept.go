@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // AcceptTLS does the server's TLS handshake, if the connection uses TLS, under the current
@@ -56,11 +57,11 @@ func chooseTLS(c *wire.Conn, raw net.Conn, config *tls.Config) error {
 
 // refusePlain answers CONNECT without TLS.
 func refusePlain(nc net.Conn) {
-	payload, err := AppendRefusal(nil, MarshalID, ReasonNoTLS)
+	payload, err := AppendRefusal(nil, MarshalID, errcode.ReasonNoTLS)
 	if err != nil {
 		return
 	}
-	if out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnectFail, Serializer: MarshalID}, nil, payload); err == nil {
+	if out, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgConnectFail, Serializer: MarshalID}, RefusalAnnotations(errcode.ReasonNoTLS), payload); err == nil {
 		nc.Write(out) // best effort
 	}
 }

@@ -1,30 +1,21 @@
 package dial
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-)
-
-// Reasons of refusals.  The first two are permanent.
-const (
-	ReasonDenied = "access denied"
-	ReasonNoTLS  = "this server requires TLS (SSL)"
-
-	// These two are temporary.
-	ReasonDraining = "server is shutting down"
-	ReasonFull     = "no free workers, increase server threadpool size"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // Refusals that errors.Is finds in a [RefusedError].  Package core exports them.
 var (
-	ErrAccessDenied = errors.New("core: " + ReasonDenied)
-	ErrTLSRequired  = errors.New("core: " + ReasonNoTLS)
+	ErrAccessDenied = errors.New("core: " + errcode.ReasonDenied)
+	ErrTLSRequired  = errors.New("core: " + errcode.ReasonNoTLS)
 )
 
 // IsFinal reports whether a failure to connect is permanent, until credentials, certificates or
@@ -45,22 +36,34 @@ func IsFinal(err error) bool {
 type RefusedError struct {
 	Endpoint string
 	Reason   string
-	Final    bool // the reason is known to be permanent
+	Code     errcode.Code // as the server has sent it; see RefusalCode
+	Final    bool         // the reason is known to be permanent
 }
 
 func (e *RefusedError) Error() string {
 	return "connection to " + e.Endpoint + " rejected: " + e.Reason
 }
 
-// Is classifies the refusal by its reason, which is all that Pyro's CONNECTFAIL carries.
+// RefusalCode returns the code that the server has sent, or else that of its reason.
+func (e *RefusedError) RefusalCode() errcode.Code { return cmp.Or(e.Code, errcode.OfReason(e.Reason)) }
+
+// Is classifies the refusal by its code.
 func (e *RefusedError) Is(target error) bool {
 	switch target {
 	case ErrAccessDenied:
-		return e.Reason == ReasonDenied || strings.HasPrefix(e.Reason, ReasonDenied+": ")
+		return e.RefusalCode() == errcode.AccessDenied
 	case ErrTLSRequired:
-		return e.Reason == ReasonNoTLS
+		return e.RefusalCode() == errcode.TLSRequired
 	}
 	return python.CommunicationError.Is(target)
+}
+
+// RefusalAnnotations returns the annotations of a CONNECTFAIL with that reason.
+func RefusalAnnotations(reason string) map[string][]byte {
+	if code := errcode.OfReason(reason); code != "" {
+		return map[string][]byte{wire.AnnotationErrorCode: []byte(code)}
+	}
+	return nil
 }
 
 // ErrSerializer48 is why a client of protocol 48 is refused.

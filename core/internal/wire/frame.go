@@ -78,6 +78,7 @@ const (
 	AnnotationBlob        = "BLBI"
 	AnnotationContracts   = "PCCT"
 	AnnotationNotExecuted = "PCNX"
+	AnnotationErrorCode   = "PCER"
 	AnnotationMaxBytes    = "PCMX"
 	AnnotationReplyCache  = "PCKA"
 	AnnotationCallID      = "PCID"

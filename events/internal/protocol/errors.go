@@ -6,6 +6,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // The attributes of an exception that carry the Code and the Number of an [fsm.Result], and the
@@ -43,6 +44,9 @@ func Refusal(name string, r fsm.Result) error {
 	}
 	e := python.ValueError.New("%s", text)
 	e.Attributes = map[string]any{CodeAttribute: int64(r.Code), NumberAttribute: int64(r.Number)}
+	if r.Code == fsm.Forgotten {
+		e.Attributes[errcode.Attribute] = string(errcode.KeyExpired)
+	}
 	return e
 }
 

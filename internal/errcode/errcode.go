@@ -1,0 +1,87 @@
+// Package errcode has the stable codes of the errors that clients branch on.  docs/node-api.md lists
+// them, and python/pyro_cluster/_codes.py is the same for Python.
+//
+// Stock Pyro and earlier releases know these errors only by how their messages begin.  So those
+// prefixes are stable too, and stand in for a missing code.
+package errcode
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// Code identifies a kind of error.  The empty Code is that of all other errors.
+type Code string
+
+// Attribute is the attribute of an exception that carries its code.
+const Attribute = "_pyroErrorCode"
+
+// The codes of exceptions.
+const (
+	UnknownName       Code = "unknown_name"
+	AlreadyRegistered Code = "already_registered"
+	UnknownNode       Code = "unknown_node"
+	HistoryCompacted  Code = "history_compacted"
+	LeaseExpired      Code = "lease_expired"
+	ConditionFailed   Code = "condition_failed"
+	ContractMismatch  Code = "contract_mismatch"
+	UpgradeRequired   Code = "upgrade_required"
+	KeyExpired        Code = "idempotency_key_expired"
+)
+
+var exceptions = map[Code]struct {
+	class  python.ExceptionClass
+	prefix string
+}{
+	UnknownName:       {python.NamingError, "unknown name: "},
+	AlreadyRegistered: {python.NamingError, "name already registered: "},
+	UnknownNode:       {python.NamingError, "unknown node: "},
+	HistoryCompacted:  {python.NamingError, "the history does not go back that far: "},
+	LeaseExpired:      {python.NamingError, "the lease has ended: "},
+	ConditionFailed:   {python.NamingError, "a condition does not hold: "},
+	ContractMismatch:  {python.NamingError, "cannot join group: the contract differs from that of "},
+	UpgradeRequired:   {python.NamingError, "a node of the cluster runs an earlier version, which does not know this: "},
+	KeyExpired:        {python.PyroError, "the idempotency key of the call has expired: "},
+}
+
+// ErrKeyExpired answers a retry whose reply is no longer cached.  It is not a CommunicationError,
+// since clients would retry that.
+var ErrKeyExpired = KeyExpired.New("it may have run before, and was not run again")
+
+// releasedKeyExpired is what name servers and Go replicas without codes say for [ErrKeyExpired].
+const releasedKeyExpired = "this call was answered before, and the answer is forgotten"
+
+// New returns an exception with the code.  The formatted details follow the code's prefix.
+func (c Code) New(format string, args ...any) *python.Exception {
+	kind := exceptions[c]
+	e := kind.class.New("%s%s", kind.prefix, fmt.Sprintf(format, args...))
+	e.Attributes = map[string]any{Attribute: string(c)}
+	return e
+}
+
+// Of returns the code of the exception that err wraps.
+func Of(err error) Code {
+	e, ok := errors.AsType[*python.Exception](err)
+	if !ok {
+		return ""
+	}
+	if code, ok := e.Attributes[Attribute].(string); ok {
+		return Code(code)
+	}
+	if !e.Is(python.PyroError) {
+		return ""
+	}
+	text := e.Text()
+	if text == releasedKeyExpired {
+		return KeyExpired
+	}
+	for code, kind := range exceptions {
+		if e.Class == kind.class && strings.HasPrefix(text, kind.prefix) {
+			return code
+		}
+	}
+	return ""
+}

@@ -1,0 +1,40 @@
+"""The error codes of docs/node-api.md that this package branches on."""
+
+from __future__ import annotations
+
+import enum
+
+from Pyro5.errors import PyroError
+
+ATTRIBUTE = "_pyroErrorCode"
+
+
+class Code(str, enum.Enum):
+    UNKNOWN_NAME = "unknown_name"
+    LEASE_EXPIRED = "lease_expired"
+    CONDITION_FAILED = "condition_failed"
+    KEY_EXPIRED = "idempotency_key_expired"
+    ACCESS_DENIED = "access_denied"
+    TLS_REQUIRED = "tls_required"
+
+
+# Stock Pyro and earlier releases send no code. Their messages begin like this.
+_PREFIXES = {
+    "unknown name: ": Code.UNKNOWN_NAME,
+    "the lease has ended: ": Code.LEASE_EXPIRED,
+    "a condition does not hold: ": Code.CONDITION_FAILED,
+    "the idempotency key of the call has expired: ": Code.KEY_EXPIRED,
+    "this call was answered before, and the answer is forgotten": Code.KEY_EXPIRED,
+    "access denied": Code.ACCESS_DENIED,
+    "this server requires TLS": Code.TLS_REQUIRED,
+}
+
+
+def code_of(error: BaseException) -> str | None:
+    """Return the code of a remote exception or of a refused handshake, if it has one."""
+    if code := vars(error).get(ATTRIBUTE):
+        return str(code)
+    if not isinstance(error, PyroError):
+        return None
+    message = str(error)
+    return next((code for prefix, code in _PREFIXES.items() if message.startswith(prefix)), None)
