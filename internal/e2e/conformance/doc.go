@@ -1,0 +1,14 @@
+// Package conformance checks what every call can rely on: rules × kinds of server × kinds of client,
+// with nodes and servers as real processes.
+//
+//	make test-conformance
+//	make test-conformance CONFORMANCE='-v -run /rule1/slow_write/go-active/gateway'
+//
+// A row is a situation, written once, that names its rule and the kinds to which it applies.  It gets
+// a world: servers of one kind under a name of their own, and one client of each kind.  Worlds mostly
+// wait, so they run side by side, on one shared cluster unless they disturb the nodes.
+//
+// The servers run the test service, which exists in Go (service) and in Python (testdata/service.py).
+// It records each execution in a journal outside its state, so a row can compare what a client was
+// told, what ran, and what the object kept.
+package conformance

@@ -1,0 +1,62 @@
+// Command service is the test service of the conformance suite.  testdata/service.py is the same in
+// Python.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica"
+)
+
+var (
+	kind    = flag.String("kind", "", "kind of server")
+	name    = flag.String("name", "", "name of the object")
+	port    = flag.String("port", "0", "port to listen on")
+	member  = flag.Int("member", 0, "number of this server in the journal")
+	release = flag.Int("version", 1, "version of the service")
+	dir     = flag.String("dir", "", "directory of the journal and the gates")
+
+	nodes = strings.Split(os.Getenv("PCLUSTER_NS"), ",")
+)
+
+func main() {
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	if err := serve(ctx); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func serve(ctx context.Context) error {
+	opts := naming.ServeOptions{
+		Address: "127.0.0.1:" + *port,
+		Nodes:   nodes,
+		Group:   &naming.JoinOptions{NewContract: true},
+		Ready:   func(map[string]python.URI) { fmt.Println("ready") },
+		Object: expose.Options{
+			Serial:    *kind == "go-serial",
+			Oneway:    []string{"notify"},
+			Contracts: map[string]expose.Contract{"read": expose.ReadOnly, "kept": expose.ReadOnly, "echo": expose.ReadOnly},
+		},
+	}
+	var object replica.Object = new(version2)
+	if *release == 1 {
+		object = new(version1)
+		opts.Object.Contracts["changed"] = expose.ReadOnly
+	}
+	if *kind == "go-active" || *kind == "go-primary" {
+		return replica.Serve(ctx, *name, object, replica.Options{ServeOptions: opts, Primary: *kind == "go-primary"})
+	}
+	return naming.Serve(ctx, map[string]any{*name: object}, opts)
+}

@@ -1,0 +1,108 @@
+//go:build conformance
+
+package conformance
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"runtime"
+	"sync"
+	"testing"
+	"time"
+)
+
+var worlds = flag.Int("conformance.worlds", 6*runtime.NumCPU(), "how many worlds run side by side")
+
+// A row is a situation that shows a rule.
+type row struct {
+	rule int
+	name string
+	// servers and clients are the kinds to which the row applies; zero means all.
+	servers serverKind
+	clients clientKind
+	// members is the number of servers; zero means three.
+	members int
+	// perClient gives each kind of client a world of its own.
+	perClient bool
+	// ownNodes gives each world its own cluster, which the row may disturb.
+	ownNodes bool
+	run      func(t *testing.T, w *world)
+}
+
+var table []row
+
+// rows adds to the table, from a declaration in the file of their subject.
+func rows(more ...row) bool {
+	table = append(table, more...)
+	return true
+}
+
+func TestConformance(t *testing.T) {
+	shared := startNodes(t)
+	slots := make(chan struct{}, *worlds)
+	var all sync.WaitGroup
+	defer all.Wait()
+	for _, r := range table {
+		clients := []clientKind{cmp.Or(r.clients, allClients)}
+		if r.perClient {
+			clients = kinds(clients[0])
+		}
+		for _, server := range kinds(cmp.Or(r.servers, allServers)) {
+			for _, client := range clients {
+				name := fmt.Sprintf("rule%d/%s/%v", r.rule, r.name, server)
+				if r.perClient {
+					name += "/" + client.String()
+				}
+				slots <- struct{}{}
+				all.Go(func() {
+					defer func() { <-slots }()
+					t.Run(name, func(t *testing.T) {
+						nodes := shared
+						if r.ownNodes {
+							nodes = startNodes(t)
+						}
+						r.run(t, newWorld(t, nodes, server, cmp.Or(r.members, 3), client))
+					})
+				})
+			}
+		}
+	}
+}
+
+// kinds returns the elements of a set of kinds.
+func kinds[K ~uint](set K) (each []K) {
+	for k := K(1); k <= set; k <<= 1 {
+		if set&k != 0 {
+			each = append(each, k)
+		}
+	}
+	return each
+}
+
+// generous is the timeout of whatever is expected to succeed, also on a busy machine.
+const generous = 40 * time.Second
+
+func bounded(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), generous)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// eventually waits until a condition holds.
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	for end := time.Now().Add(generous); !holds(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,77 @@
+"""The Python clients of the conformance suite.
+
+Each line of standard input is a call in JSON. Calls run concurrently, and each prints a line with its outcome.
+"""
+
+import asyncio
+import json
+import os
+import sys
+import threading
+
+import Pyro5.api
+import Pyro5.errors
+
+import pyro_cluster as pc
+
+NAME = sys.argv[1]
+loop = asyncio.new_event_loop()
+threading.Thread(target=loop.run_forever, daemon=True).start()
+printing = threading.Lock()
+idle_stock_proxies = []
+
+
+def on_loop(function):
+    async def run():
+        return await function()
+
+    return asyncio.run_coroutine_threadsafe(run(), loop).result()
+
+
+cluster, aio_cluster = pc.connect(), on_loop(pc.aio.connect)
+
+
+def call_blocking(call):
+    return getattr(cluster.proxy(NAME, timeout=call["timeout"]), call["method"])(*call["args"])
+
+
+def call_asyncio(call):
+    return on_loop(lambda: getattr(aio_cluster.proxy(NAME, timeout=call["timeout"]), call["method"])(*call["args"]))
+
+
+def call_stock(call):
+    try:
+        proxy = idle_stock_proxies.pop()
+    except IndexError:
+        proxy = Pyro5.api.Proxy(f"PYRO:{NAME}@{call['node']}")
+    proxy._pyroClaimOwnership()
+    proxy._pyroTimeout = call["timeout"]
+    try:
+        return getattr(proxy, call["method"])(*call["args"])
+    finally:
+        if proxy._pyroConnection:
+            idle_stock_proxies.append(proxy)
+
+
+def outcome_of(error):
+    if isinstance(error, pc.NotExecuted):
+        return "not executed"
+    if isinstance(error, Pyro5.errors.CommunicationError) and not isinstance(error, Pyro5.errors.ProtocolError):
+        return "unknown"
+    return "executed"
+
+
+def answer(call):
+    try:
+        client = {"blocking": call_blocking, "asyncio": call_asyncio, "stock": call_stock}[call["client"]]
+        reply = {"outcome": "ok", "value": client(call)}
+    except BaseException as error:
+        reply = {"outcome": outcome_of(error), "error": f"{type(error).__name__}: {error}"}
+    with printing:
+        print(json.dumps({"serial": call["serial"], **reply}, default=repr), file=replies, flush=True)
+
+
+replies = os.fdopen(3, "w")
+print("ready", flush=True)
+for line in sys.stdin:
+    threading.Thread(target=answer, args=(json.loads(line),), daemon=True).start()

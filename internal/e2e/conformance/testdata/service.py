@@ -1,0 +1,141 @@
+"""The test service of the conformance suite. ../service is the same in Go."""
+
+import argparse
+import ctypes
+import logging
+import os
+import signal
+import sys
+import time
+from pathlib import Path
+
+import Pyro5.api
+
+import pyro_cluster as pc
+
+parser = argparse.ArgumentParser()
+parser.add_argument("--kind")
+parser.add_argument("--name")
+parser.add_argument("--port", type=int)
+parser.add_argument("--member", type=int)
+parser.add_argument("--version", type=int)
+parser.add_argument("--dir", type=Path)
+flags = parser.parse_args()
+
+
+def record(event, id):
+    with open(flags.dir / "journal", "a") as journal:
+        journal.write(f"{event} {id} {flags.member}\n")
+
+
+def act(id, action, arg):
+    """Do one of the actions that calls_test.go describes."""
+    record("start", id)
+    try:
+        match action:
+            case "" | "unsavable":
+                pass
+            case "sleep":
+                time.sleep(arg / 1000)
+            case "hold":
+                ctypes.PyDLL(None).usleep(arg * 1000)  # PyDLL keeps the GIL
+            case "gate":
+                while not (flags.dir / arg).exists():
+                    time.sleep(0.02)
+            case "raise":
+                raise ValueError(id)
+            case "panic":
+                raise RuntimeError(id)
+            case "exit":
+                sys.exit(2)
+            case "call":
+                with Pyro5.api.Proxy(f"PYRONAME:{arg}@{os.environ['PCLUSTER_NS'].split(',')[0]}") as other:
+                    other.write(id + ".1", "", None)
+                    other.write(id + ".2", "", None)
+            case _:
+                raise LookupError(f"unknown action {action!r}")
+    finally:
+        record("end", id)
+    return id
+
+
+@Pyro5.api.expose
+class Service:
+    def __init__(self):
+        self.ids = []
+
+    def write(self, id, action, arg):
+        act(id, action, arg)
+        self.ids.append((lambda: id) if action == "unsavable" else id)
+        return id
+
+    @Pyro5.api.oneway
+    def notify(self, id, action, arg):
+        self.write(id, action, arg)
+
+    @pc.read_only
+    def read(self, id, action, arg):
+        return act(id, action, arg)
+
+    @pc.read_only
+    def echo(self, value):
+        return value
+
+    @pc.read_only
+    def kept(self):
+        return list(self.ids)
+
+    if flags.version == 1:
+
+        def removed(self, id, action, arg):
+            return self.write(id, action, arg)
+
+        @pc.read_only
+        def changed(self, id, action, arg):
+            return self.read(id, action, arg)
+
+    else:
+
+        def added(self, id, action, arg):
+            return self.write(id, action, arg)
+
+        def changed(self, id, action, arg):
+            return self.write(id, action, arg)
+
+
+@Pyro5.api.expose
+class StockService(Service):
+    def get_state(self):
+        return self.ids
+
+    def set_state(self, state):
+        self.ids = state
+
+
+class StockDaemon(Pyro5.api.Daemon):
+    def annotations(self):
+        return {"PCCT": b"read=2\necho=2\nkept=2\n" + (b"changed=2\n" if flags.version == 1 else b"")}
+
+
+def serve_stock():
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
+    daemon = StockDaemon("127.0.0.1", flags.port)
+    daemon.register(StockService(), flags.name)
+    print("ready", flush=True)
+    daemon.requestLoop()
+
+
+def serve():
+    logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
+    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+    options = {"replicated": True} if flags.kind == "python-replicated" else {"new_contract": True}
+    with pc.Server(flags.name, Service(), host="127.0.0.1", port=flags.port, **options) as server:
+        server.ready.wait()
+        print("ready", flush=True)
+        signal.sigwait({signal.SIGTERM})
+
+
+if flags.kind.startswith("stock"):
+    serve_stock()
+else:
+    serve()
