@@ -230,6 +230,7 @@ lint: venv ## formatting, vet, staticcheck; ruff, mypy
 	$(GO) vet work
 	go tool staticcheck work
 	scripts/ruff.sh check --no-cache
+	scripts/ruff.sh format --no-cache --check python
 	.venv/bin/mypy
 
 ENGINE ?= podman

@@ -83,7 +83,9 @@ class Cluster:
         """See :meth:`pyro_cluster.Cluster.revision`."""
         return int(await self._client.read("revision"))
 
-    def watch(self, name: str = "", *, prefix: str = "", tag: str = "", after: int | None = None) -> AsyncStream[Change]:
+    def watch(
+        self, name: str = "", *, prefix: str = "", tag: str = "", after: int | None = None
+    ) -> AsyncStream[Change]:
         """See :meth:`pyro_cluster.Cluster.watch`."""
         return AsyncStream(Watch(self._client, name, prefix, tag, after))
 

@@ -18,12 +18,15 @@ from typing import Any, TypeAlias
 Allowed: TypeAlias = "Callable[..., object] | str"
 """A class, a function, or the name of a package."""
 
-_EXCEPTIONS = [name for name, value in vars(builtins).items() if isinstance(value, type) and issubclass(value, Exception)]
+_EXCEPTIONS = [
+    name for name, value in vars(builtins).items() if isinstance(value, type) and issubclass(value, Exception)
+]
 _PATHS = "Path PosixPath WindowsPath PurePath PurePosixPath PureWindowsPath"
 
 # By module, as pickles name them. Python 3.13 and numpy 2 moved some, so those are here twice.
 _STANDARD = {
-    "builtins": "bool bytearray bytes complex dict float frozenset int list range set slice str tuple " + " ".join(_EXCEPTIONS),
+    "builtins": "bool bytearray bytes complex dict float frozenset int list range set slice str tuple "
+    + " ".join(_EXCEPTIONS),
     "array": "array _array_reconstructor",
     "collections": "ChainMap Counter OrderedDict UserDict UserList UserString defaultdict deque",
     "datetime": "date datetime time timedelta timezone",
@@ -90,7 +93,9 @@ class AllowList:
             found = _import(module, name)
             if isinstance(found, type) and self._is_application(found.__module__):
                 return found
-        raise pickle.UnpicklingError(f"{module}.{name} is not on the allow-list: pass it in allow=[...] if you trust it")
+        raise pickle.UnpicklingError(
+            f"{module}.{name} is not on the allow-list: pass it in allow=[...] if you trust it"
+        )
 
     def _is_listed(self, module: str) -> bool:
         return (module + ".").startswith(tuple(self._packages))
@@ -107,7 +112,12 @@ class AllowList:
 
 
 def _is_installed(path: str) -> bool:
-    libraries = [sysconfig.get_path("stdlib"), sysconfig.get_path("platstdlib"), site.getusersitepackages(), *site.getsitepackages()]
+    libraries = [
+        sysconfig.get_path("stdlib"),
+        sysconfig.get_path("platstdlib"),
+        site.getusersitepackages(),
+        *site.getsitepackages(),
+    ]
     parents = Path(path).resolve().parents
     return any(Path(library).resolve() in parents for library in libraries) or any(
         parent.name in ("site-packages", "dist-packages", "DLLs") for parent in parents

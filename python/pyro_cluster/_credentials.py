@@ -95,7 +95,9 @@ class TLSFiles:
             try:
                 context.load_cert_chain(self.cert, self.key, refuse_passphrase)
             except ssl.SSLError as error:
-                raise ValueError(f"{self.cert} and {self.key} are not a certificate and its key, as PEM in UTF-8") from error
+                raise ValueError(
+                    f"{self.cert} and {self.key} are not a certificate and its key, as PEM in UTF-8"
+                ) from error
         return context
 
 

@@ -155,7 +155,9 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
         while not self._draining:
             try:
                 sock, peer = self._listener.accept()
-                threading.Thread(target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True).start()
+                threading.Thread(
+                    target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
+                ).start()
             except TimeoutError:
                 pass
             except (OSError, RuntimeError) as error:  # out of files or threads, for now
@@ -210,6 +212,11 @@ def _refuse(connection: Connection) -> None:
     error = Pyro5.errors.ConnectionClosedError("the server is shutting down, and did not run the call")
     payload = Pyro5.serializers.serializers_by_id[request.serializer_id].dumps(error)
     reply = Pyro5.protocol.SendingMessage(
-        Pyro5.protocol.MSG_RESULT, Pyro5.protocol.FLAGS_EXCEPTION, request.seq, request.serializer_id, payload, {"PCNX": b""}
+        Pyro5.protocol.MSG_RESULT,
+        Pyro5.protocol.FLAGS_EXCEPTION,
+        request.seq,
+        request.serializer_id,
+        payload,
+        {"PCNX": b""},
     )
     connection.send(reply.data)

@@ -24,7 +24,9 @@ class _Lookup(threading.Thread):
     def run(self) -> None:
         try:
             found = socket.getaddrinfo(self._host, None, type=socket.SOCK_STREAM)
-            self.answer = [socket.getnameinfo(entry[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0] for entry in found]
+            self.answer = [
+                socket.getnameinfo(entry[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0] for entry in found
+            ]
         except Exception as error:  # noqa: BLE001 (resolve raises it)
             self.answer = error
         self.expires = time.monotonic() + _KEEP_LATE_ANSWER

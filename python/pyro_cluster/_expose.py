@@ -44,7 +44,10 @@ class Interface:
         )
         if exposed.methods or exposed.properties:
             return exposed
-        public = cls({name: member for name, member in methods.items() if name[0] != "_" or name in _CONTAINER_METHODS}, properties)
+        public = cls(
+            {name: member for name, member in methods.items() if name[0] != "_" or name in _CONTAINER_METHODS},
+            properties,
+        )
         if not public.methods and not public.properties:
             raise TypeError(f"{served.__qualname__} has no public methods")
         return public

@@ -125,7 +125,9 @@ class BaseLock(Generic[E]):
         while lease.time_left():
             wait = max(min(_POLL_WAIT, deadline - time.monotonic()), 0.0)
             try:
-                fence: int | None = await self._client.write("lock", self.name, lease.id, self._value, wait, True, wait=wait)
+                fence: int | None = await self._client.write(
+                    "lock", self.name, lease.id, self._value, wait, True, wait=wait
+                )
             except NamingError as error:
                 if code_of(error) == Code.LEASE_EXPIRED:
                     break

@@ -50,7 +50,11 @@ class GroupMember:
     def join(self, lease: str) -> None:
         while True:
             try:
-                run(self.client.write("join", self.name, self.uri, None, "", 1, "", lease, self.contract, self.new_contract))
+                run(
+                    self.client.write(
+                        "join", self.name, self.uri, None, "", 1, "", lease, self.contract, self.new_contract
+                    )
+                )
                 return
             except Pyro5.errors.NamingError as error:
                 if code_of(error) != Code.CONDITION_FAILED:  # another member has joined at the same time
@@ -65,7 +69,9 @@ class GroupMember:
             raise
         for member in group["members"]:
             if member["uri"] == self.uri:
-                return Standing(True, None if member["alive"] else f"the nodes cannot reach {self.uri}: {member['reason']}")
+                return Standing(
+                    True, None if member["alive"] else f"the nodes cannot reach {self.uri}: {member['reason']}"
+                )
         return Standing(member=False)
 
     def leave(self, timeout: float) -> None:
@@ -83,8 +89,13 @@ class ReplicaMember:
         run(self.client.read("join", self.name, self.uri, lease, self.new_token(), obj=_REPLICATOR, attempt=10))
 
     def check(self) -> Standing:
-        status = json.loads(run(self.client.read("member", self.name, self.uri, obj=_REPLICATOR, timeout=_CHECK_TIMEOUT)))
-        return Standing(status["member"], None if status["in_sync"] else f"not in sync: {status['trouble'] or 'waiting for the state'}")
+        status = json.loads(
+            run(self.client.read("member", self.name, self.uri, obj=_REPLICATOR, timeout=_CHECK_TIMEOUT))
+        )
+        return Standing(
+            status["member"],
+            None if status["in_sync"] else f"not in sync: {status['trouble'] or 'waiting for the state'}",
+        )
 
     def leave(self, timeout: float) -> None:
         run(self.client.read("leave", self.name, self.uri, obj=_REPLICATOR, timeout=timeout, attempt=timeout / 2))
@@ -93,7 +104,9 @@ class ReplicaMember:
 class Membership:
     """Joins with a lease, and joins again whenever the lease or the membership was lost."""
 
-    def __init__(self, name: str, role: Role, grant: Callable[[], Lease], interval: float, ready: threading.Event) -> None:
+    def __init__(
+        self, name: str, role: Role, grant: Callable[[], Lease], interval: float, ready: threading.Event
+    ) -> None:
         self._name = name
         self._role = role
         self._grant = grant

@@ -60,7 +60,16 @@ class Watch(Source[Change]):
     async def _poll(self, wait: float, timeout: float) -> None:
         answer = await self.client.read("changes", self._after, *self._filters, wait, wait=wait, timeout=timeout)
         self.items += [
-            Change(c["revision"], c["time"], c["action"], c["name"], c["uri"], frozenset(c["tags"]), c["member"], c["reason"])
+            Change(
+                c["revision"],
+                c["time"],
+                c["action"],
+                c["name"],
+                c["uri"],
+                frozenset(c["tags"]),
+                c["member"],
+                c["reason"],
+            )
             for c in answer["changes"]
         ]
         self._after = answer["revision"]

@@ -78,7 +78,9 @@ class Publisher:
                 if not is_unknown_topic(error):
                     raise
                 if not id and not key:
-                    raise ValueError(f"a message of over 128 KiB needs a durable topic: call create_topic({topic!r}) first") from error
+                    raise ValueError(
+                        f"a message of over 128 KiB needs a durable topic: call create_topic({topic!r}) first"
+                    ) from error
                 await create_on_first_use(self._client, topic)
                 await self._append(topic, event)
             return
@@ -115,7 +117,12 @@ class Publisher:
         client = self._client
         try:
             results = await client.write(
-                "publish_events", *args, obj=EVENT_SERVICE, attempt=_ATTEMPT_TIMEOUT, serializer=SERIALIZER, repeat=False
+                "publish_events",
+                *args,
+                obj=EVENT_SERVICE,
+                attempt=_ATTEMPT_TIMEOUT,
+                serializer=SERIALIZER,
+                repeat=False,
             )
             if any(result["unsure"] for result in results or ()):
                 raise OutcomeUnknown("the cluster has no quorum")

@@ -63,7 +63,9 @@ class Replica:
             self._check_caller()
             result = self._runner.run(operation, self._object)
         if isinstance(result, Iterator):
-            raise TypeError("a method of a replicated object cannot return an iterator, which would stay on one server: return a list")
+            raise TypeError(
+                "a method of a replicated object cannot return an iterator, which would stay on one server: return a list"
+            )
         return result
 
     def get_state(self) -> bytes:

@@ -116,7 +116,13 @@ class Server:
         self._activity = Activity()
         self._runner = Runner()
         self._replica = Replica(name, obj, self._runner, allow) if replicated else None
-        self._cluster, self._host, self._port, self._advertise, self._http_port = cluster, host, port, advertise, http_port
+        self._cluster, self._host, self._port, self._advertise, self._http_port = (
+            cluster,
+            host,
+            port,
+            advertise,
+            http_port,
+        )
         self._ttl, self._drain_timeout, self._new_contract = ttl, drain_timeout, new_contract
         self._running: contextlib.ExitStack | None = None
         self._pid = 0  # of the process that started the server
@@ -127,7 +133,9 @@ class Server:
             raise RuntimeError("a server can be started only once")
         with contextlib.ExitStack() as stack:
             stack.callback(self._runner.close)
-            cluster = self._cluster if isinstance(self._cluster, Cluster) else stack.enter_context(connect(self._cluster))
+            cluster = (
+                self._cluster if isinstance(self._cluster, Cluster) else stack.enter_context(connect(self._cluster))
+            )
             config = cluster._client.config
             address = choose_address(self._host, self._advertise, config.nodes)
             config.server_tls()  # report bad files now
@@ -142,10 +150,14 @@ class Server:
             stack.callback(daemon.close)
             daemon.register(self._servant(), self.name)
             self.uri = f"PYRO:{self.name}@{address.location(daemon.port)}"
-            membership = Membership(self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), self._ttl / 3, self.ready)
+            membership = Membership(
+                self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), self._ttl / 3, self.ready
+            )
             stack.callback(membership.release)
             if self._http_port is not None:
-                probes = Probes(address.listen, self._http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem})
+                probes = Probes(
+                    address.listen, self._http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem}
+                )
                 stack.callback(probes.close)
             daemon.start()
             membership.start()
@@ -168,7 +180,9 @@ class Server:
     def _servant(self) -> object:
         if self._replica is None:
             return self._interface.servant(self._run)
-        return self._interface.servant(self._replica.run, pc_get_state=self._replica.get_state, pc_set_state=self._replica.set_state)
+        return self._interface.servant(
+            self._replica.run, pc_get_state=self._replica.get_state, pc_set_state=self._replica.set_state
+        )
 
     def _run(self, operation: Operation) -> Any:
         with self._activity:  # a one-way call outlasts its request
@@ -177,7 +191,9 @@ class Server:
     def _role(self, cluster: Cluster) -> Role:
         if self._replica is not None:
             return ReplicaMember(cluster._client, self.name, self.uri, self._replica.new_token)
-        contract = {name: contract_of(method).name.lower().replace("_", "-") for name, method in self._interface.methods.items()}
+        contract = {
+            name: contract_of(method).name.lower().replace("_", "-") for name, method in self._interface.methods.items()
+        }
         return GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract)
 
     def _drain(self, membership: Membership, daemon: Daemon) -> None:
@@ -185,7 +201,11 @@ class Server:
         deadline = time.monotonic() + self._drain_timeout
         membership.close(deadline)
         if not daemon.drain(deadline):
-            log.warning("%s: calls or iterators may have been cut off after the drain timeout of %g s", self.name, self._drain_timeout)
+            log.warning(
+                "%s: calls or iterators may have been cut off after the drain timeout of %g s",
+                self.name,
+                self._drain_timeout,
+            )
 
 
 class _SigtermInterrupts:

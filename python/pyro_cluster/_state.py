@@ -93,7 +93,11 @@ class StateCodec:
         if not missing:
             return
         # A new attribute that refers to the initial object or its containers must refer to the loaded ones.
-        memo = {id(value): present[name] for name, value in initial.items() if name in present and isinstance(value, dict | list | set)}
+        memo = {
+            id(value): present[name]
+            for name, value in initial.items()
+            if name in present and isinstance(value, dict | list | set)
+        }
         memo[id(self._initial)] = obj
         for name in missing:
             if name not in self._saved:  # local to the process, such as a lock or a connection

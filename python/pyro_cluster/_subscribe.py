@@ -99,7 +99,9 @@ def subscription(
         raise ValueError(f"ack_wait must be from 1 to 86400 seconds, got {ack_wait!r}")
     if max_attempts is not None and max_attempts < 1:
         raise ValueError(f"max_attempts must be at least 1, got {max_attempts!r}")
-    return Durable(client, kind, topics, durable, {"from": offset, "ack_wait": ack_wait or 30, "tries": max_attempts or 0})
+    return Durable(
+        client, kind, topics, durable, {"from": offset, "ack_wait": ack_wait or 30, "tries": max_attempts or 0}
+    )
 
 
 class _Subscription(Source[V]):
@@ -303,4 +305,6 @@ class Durable(_Subscription[V]):
             await self._confirm({offset})
         if lost:
             log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
-        self.items.append(self._kind(self._topic, nanoseconds / 1e9, lost, record.fixed(1), record.rest(), offset, id, key, self))
+        self.items.append(
+            self._kind(self._topic, nanoseconds / 1e9, lost, record.fixed(1), record.rest(), offset, id, key, self)
+        )

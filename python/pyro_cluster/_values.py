@@ -20,7 +20,9 @@ _SERPENT = serializers.SerpentSerializer.serializer_id
 _UNKNOWN_CLASS = ("unsupported serialized class: ", "refused to deserialize types with double underscores")
 
 
-def dump_call(serializer: Serializer, object_id: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> bytes:
+def dump_call(
+    serializer: Serializer, object_id: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]
+) -> bytes:
     if serializer.serializer_id == _SERPENT:
         return bytes(serpent.dumps((object_id, method, args, kwargs), module_in_classname=True, bytes_repr=True))
     return bytes(serializer.dumpsCall(object_id, method, args, kwargs))

@@ -152,7 +152,9 @@ class LocalCluster:
         """Run a ``pyro-cluster`` command on this cluster, and return what it prints."""
         done = self._run(*args)
         if done.returncode != 0:
-            raise RuntimeError(f"pyro-cluster {' '.join(args)}: exit code {done.returncode}\n{done.stdout}{done.stderr}")
+            raise RuntimeError(
+                f"pyro-cluster {' '.join(args)}: exit code {done.returncode}\n{done.stdout}{done.stderr}"
+            )
         return done.stdout
 
     def log(self, node: int) -> str:
@@ -181,7 +183,9 @@ class LocalCluster:
         command += ["--host", _HOST, "--port", str(self._ports[node]), "--expect", str(self._size)]
         command += ["--join", ",".join(f"{_HOST}:{port + 2}" for port in self._ports), *self._args]
         with open(self._dir / f"{node}.out", "wb") as out, open(self._dir / f"{node}.log", "ab") as log:
-            self._running[node] = subprocess.Popen(command, env=self._env, stdin=subprocess.DEVNULL, stdout=out, stderr=log)
+            self._running[node] = subprocess.Popen(
+                command, env=self._env, stdin=subprocess.DEVNULL, stdout=out, stderr=log
+            )
 
     def _await_ready(self, node: int) -> None:
         deadline = time.monotonic() + _TIMEOUT

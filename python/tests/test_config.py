@@ -44,7 +44,11 @@ def test_bad_addresses(address):
 
 @pytest.mark.parametrize(
     ("options", "message"),
-    [({"tls": True}, "want an ssl.SSLContext"), ({"secret": b"x"}, "secret is bytes"), ({"address": ("n1", 9090)}, "host:port")],
+    [
+        ({"tls": True}, "want an ssl.SSLContext"),
+        ({"secret": b"x"}, "secret is bytes"),
+        ({"address": ("n1", 9090)}, "host:port"),
+    ],
 )
 def test_arguments_of_the_wrong_type(options, message):
     with pytest.raises(TypeError, match=message):

@@ -57,7 +57,9 @@ def test_quick_start(source, tmp_path, monkeypatch):
             stack.callback(bank.kill)
         for bank in banks:
             assert any(b"ready" in line for line in bank.stderr)
-        client = stack.enter_context(subprocess.Popen(["python", "-u", "client.py", "6"], stdout=subprocess.PIPE, text=True))
+        client = stack.enter_context(
+            subprocess.Popen(["python", "-u", "client.py", "6"], stdout=subprocess.PIPE, text=True)
+        )
         stack.callback(client.kill)
         for deposits in range(1, 7):
             assert client.stdout.readline() == f"balance: {10 * deposits}\n"

@@ -54,7 +54,9 @@ def serve_ledger():
 @pytest.fixture
 def start_server():
     def start():
-        server = stack.enter_context(subprocess.Popen([sys.executable, __file__], stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+        server = stack.enter_context(
+            subprocess.Popen([sys.executable, __file__], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        )
         stack.callback(server.kill)
         assert server.stdout.readline().strip() == b"True"
 
@@ -146,12 +148,27 @@ def test_repeated_key_gets_its_reply_until_it_expires(shared_cluster, monkeypatc
 @pytest.mark.faults
 def test_tls_and_a_secret(monkeypatch, tmp_path, start_server):
     monkeypatch.chdir(tmp_path)
-    for command in ("init pki", "issue pki --for node n1 --host 127.0.0.1", "issue pki --for server app --host 127.0.0.1"):
+    for command in (
+        "init pki",
+        "issue pki --for node n1 --host 127.0.0.1",
+        "issue pki --for server app --host 127.0.0.1",
+    ):
         subprocess.run([_config.find_program(), "tls", *command.split()], check=True, capture_output=True)
     (tmp_path / "secret").write_text("a-made-up-secret-for-tests\n")
-    for name, value in {"TLS_CA": "pki/ca.pem", "TLS_CERT": "pki/app.pem", "TLS_KEY": "pki/app.key", "SECRET_FILE": "secret"}.items():
+    for name, value in {
+        "TLS_CA": "pki/ca.pem",
+        "TLS_CERT": "pki/app.pem",
+        "TLS_KEY": "pki/app.key",
+        "SECRET_FILE": "secret",
+    }.items():
         monkeypatch.setenv("PCLUSTER_" + name, value)
-    flags = ["--tls-cert=pki/n1.pem", "--tls-key=pki/n1.key", "--tls-client-ca=pki/ca.pem", "--tls-ca=pki/ca.pem", "--secret-file=secret"]
+    flags = [
+        "--tls-cert=pki/n1.pem",
+        "--tls-key=pki/n1.key",
+        "--tls-client-ca=pki/ca.pem",
+        "--tls-ca=pki/ca.pem",
+        "--secret-file=secret",
+    ]
     large = "x" * 300_000  # many TLS records
 
     async def with_asyncio():

@@ -217,7 +217,9 @@ def test_example_survives_its_servers(shared_cluster):
     servers = []
 
     def start():
-        servers.append(subprocess.Popen([sys.executable, EXAMPLE / "bank.py"], env=env, stderr=subprocess.PIPE, text=True))
+        servers.append(
+            subprocess.Popen([sys.executable, EXAMPLE / "bank.py"], env=env, stderr=subprocess.PIPE, text=True)
+        )
         assert any("bank: ready" in line for line in servers[-1].stderr)
 
     def deposit():
@@ -279,7 +281,9 @@ def forking_server(shared_cluster, name):
     env = os.environ | {"PCLUSTER_NS": shared_cluster.address}
     with (
         pc.connect(shared_cluster.address, timeout=60) as cluster,
-        subprocess.Popen([sys.executable, "-c", FORKING_SERVER, name], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server,
+        subprocess.Popen(
+            [sys.executable, "-c", FORKING_SERVER, name], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+        ) as server,
     ):
         try:
             eventually(lambda: cluster.list(name))

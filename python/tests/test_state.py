@@ -104,7 +104,14 @@ def test_random_generator_continues():
 
 def test_numpy():
     matrix = np.arange(6.0).reshape(2, 3)
-    for value in matrix, matrix.T, matrix[:, ::2], np.float32(1.5), np.array(["2026-01-02"], "datetime64[D]"), np.zeros(2, "i4,f8"):
+    for value in (
+        matrix,
+        matrix.T,
+        matrix[:, ::2],
+        np.float32(1.5),
+        np.array(["2026-01-02"], "datetime64[D]"),
+        np.zeros(2, "i4,f8"),
+    ):
         loaded = round_trip(value)
         assert np.array_equal(loaded, value)
         assert loaded.dtype == value.dtype
