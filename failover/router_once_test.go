@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simnet"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 
 // stockKinds are the ways in which stock programs speak.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
-	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simnet"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simnet"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
