@@ -49,6 +49,9 @@ _STANDARD = {
     "numpy._core.multiarray": "_reconstruct scalar",
     "numpy.core.numeric": "_frombuffer",
     "numpy._core.numeric": "_frombuffer",
+    "pydantic.networks": "AnyHttpUrl AnyUrl HttpUrl NameEmail",
+    "pydantic.types": "ByteSize SecretBytes SecretStr",
+    "pydantic_core._pydantic_core": "MultiHostUrl TzInfo Url",
     "Pyro5.core": "URI",
 }
 
@@ -82,7 +85,7 @@ class AllowList:
 
     def _find(self, module: str, name: str) -> Any:
         if name in _STANDARD.get(module, "").split():
-            return _import(module, name)
+            return _import("pathlib" if module == "pathlib._local" else module, name)
         # Whether the module qualifies is decided before it is imported, since an import runs code.
         # The check of __module__ keeps out what a module has only imported.
         if self._is_listed(module):

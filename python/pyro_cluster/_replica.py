@@ -81,7 +81,9 @@ class Replica:
         with self._call_lock:
             self._check_caller()
             try:
-                self._object = self._codec.load(bytes(serpent.tobytes(state)))
+                loaded = self._codec.load(bytes(serpent.tobytes(state)))
+                self._codec.discard(self._object)
+                self._object = loaded
             except ValueError as error:
                 log.error("%s: %s", self._name, error)
                 raise

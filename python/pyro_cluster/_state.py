@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import io
 import json
 import pickle
 import sys
-import types
 from collections.abc import Callable, Iterable
 from typing import Any
 
 from ._allowlist import Allowed, AllowList
+from ._state_graph import attributes, is_mutable, reachable, rebind
+from ._state_pickle import dumps
+from ._state_records import check_rename, fields, upgrade
 
 _FORMAT = 1
-_PROTOCOL = 5  # fixed, so that members with different versions of Python read each other's states
 
 
 class StateCodec:
     """Saves and loads objects of the class of ``initial``, which it never modifies.
 
+    Attributes that ``__getstate__`` omits are *local*: a loaded object gets those of ``initial``.
     Raises TypeError if ``initial`` itself does not survive that.
     """
 
@@ -28,14 +31,25 @@ class StateCodec:
         self._class = type(initial)
         self._allowed = AllowList(self._class, allow)
         self._verified = b""  # the latest pickle that is known to load
-        self._saved = _attributes(initial).keys()
-        self._saved = _attributes(self._unpickle(self._pickle(initial))).keys()  # without what __getstate__ omits
-        header = {"format": _FORMAT, "module": self._class.__module__, "attributes": sorted(self._saved)}
-        self._header = json.dumps(header).encode() + b"\n"
+        self._fields: dict[str, list[str]] = {}  # the fields of the record classes in it
+        self._local: set[str] = set()
+        pristine, _ = self._unpickle(self._pickle(initial))
+        self._pristine = attributes(pristine)
+        self._local = attributes(initial).keys() - self._pristine.keys()
+        self._linked: set[str] = set()  # local attributes that refer to the state, and are rebound at each load
+        self._shared: dict[str, str] = {}  # saved attributes, each with a local one that refers to it even then
+        if self._local:
+            self._find_links(pristine)
 
     def dump(self, obj: object) -> bytes:
         """Return the state of ``obj``. Raises TypeError unless it loads again."""
-        return self._header + self._pickle(obj)
+        pickled = self._pickle(obj)
+        self._check_shared(obj)
+        self._check_shared(self._initial)
+        header = {"format": _FORMAT, "module": self._class.__module__, "attributes": sorted(self._pristine)}
+        if self._fields:
+            header["fields"] = self._fields
+        return json.dumps(header).encode() + b"\n" + pickled
 
     def load(self, state: bytes) -> Any:
         """Return a new object. Raises ValueError if this version of the class cannot load the state."""
@@ -48,17 +62,30 @@ class StateCodec:
         if version != _FORMAT:
             raise ValueError(f"the state has format {version}: upgrade pyro_cluster on this server")
         try:
-            obj = self._unpickle(pickled, module)
+            obj, classes = self._unpickle(pickled, module)
+            upgrade(obj, {cls: header.get("fields", {}).get(name) for name, cls in classes.items()})
+            self._check_shared(obj)
             self._complete(obj, known)
         except Exception as error:
-            raise ValueError(f"cannot load the state as {self._class.__qualname__}: {_describe(error)}") from error
+            problem = _describe(error)
+            if isinstance(error, AttributeError | ImportError):
+                problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
+            raise ValueError(f"cannot load the state as {self._class.__qualname__}: {problem}") from error
         return obj
+
+    def discard(self, obj: object) -> None:
+        """Take the local attributes from a loaded object, so that its ``__del__`` cannot close them."""
+        initial, present = attributes(self._initial), attributes(obj)
+        for name in self._local & present.keys() if hasattr(self._class, "__del__") else ():
+            if present[name] is initial.get(name):
+                object.__delattr__(obj, name)
 
     def _pickle(self, obj: object) -> bytes:
         try:
-            pickled = pickle.dumps(obj, _PROTOCOL)
+            pickled = dumps(obj)
             if pickled != self._verified:
-                self._unpickle(pickled)
+                _, classes = self._unpickle(pickled)
+                self._fields = {name: list(fields(cls)) for name, cls in classes.items() if fields(cls)}
         except Exception as error:
             name = self._class.__qualname__
             where = ", ".join(f"{name}.{attribute}" for attribute in self._unsavable(obj)) or name
@@ -68,51 +95,103 @@ class StateCodec:
         self._verified = pickled
         return pickled
 
-    def _unpickle(self, pickled: bytes, writer: str | None = None) -> Any:
-        """Load a pickle. ``writer`` is the module that the served class had where the pickle was written."""
+    def _unpickle(self, pickled: bytes, writer: str | None = None) -> tuple[Any, dict[str, Any]]:
+        """Return the object in a pickle, and the classes by their names there.
+
+        ``writer`` is the module that the served class had where the pickle was written.
+        """
         here = self._class.__module__
+        classes = {}
 
         def resolve(module: str, name: str) -> Any:
             # The module has another name when a script has become part of a package, or is imported.
-            if module == writer != here and hasattr(sys.modules[here], name.partition(".")[0]):
-                module = here
-            return self._allowed.resolve(module, name)
+            moved = module == writer != here and hasattr(sys.modules[here], name.partition(".")[0])
+            found = self._allowed.resolve(here if moved else module, name)
+            if isinstance(found, type):
+                classes[f"{module}.{name}"] = found
+            return found
 
         obj = _Unpickler(pickled, resolve).load()
         if type(obj) is not self._class:
             raise pickle.UnpicklingError(f"it is an instance of {type(obj).__module__}.{type(obj).__qualname__}")
-        return obj
+        return obj, classes
 
     def _complete(self, obj: object, known: list[str]) -> None:
         """Give a loaded object the attributes that its state cannot have.
 
         ``known`` are those that the writer's initial state had. If one of them is missing, a method deleted it.
         """
-        initial, present = _attributes(self._initial), _attributes(obj)
-        missing = [name for name in initial if name not in present]
-        if not missing:
-            return
-        # A new attribute that refers to the initial object or its containers must refer to the loaded ones.
-        memo = {
+        initial, present = attributes(self._initial), attributes(obj)
+        new = [name for name in initial if name in self._pristine and name not in present and name not in known]
+        declared = initial.keys() | self._pristine.keys()
+        check_rename(self._class, [name for name in known if name in present and name not in declared], new)
+        memo = self._counterparts(obj)
+        for name in new:
+            object.__setattr__(obj, name, copy.deepcopy(initial[name], memo))
+        counterparts = self._counterparts(obj)
+        for name, value in initial.items():
+            if name not in self._pristine and name not in present:
+                object.__setattr__(obj, name, rebind(value, counterparts) if name in self._linked else value)
+
+    def _counterparts(self, obj: object) -> dict[int, Any]:
+        """Return a loaded object and its attributes, by the ids of the initial object and of its attributes."""
+        present = attributes(obj)
+        return {id(self._initial): obj} | {
             id(value): present[name]
-            for name, value in initial.items()
-            if name in present and isinstance(value, dict | list | set)
+            for name, value in attributes(self._initial).items()
+            # A value that a copy shares, such as None or a class, stands for no attribute.
+            if name in present and is_mutable(value) and value is not self._pristine.get(name, value)
         }
-        memo[id(self._initial)] = obj
-        for name in missing:
-            if name not in self._saved:  # local to the process, such as a lock or a connection
-                object.__setattr__(obj, name, initial[name])
-            elif name not in known:  # new in this version of the class
-                object.__setattr__(obj, name, copy.deepcopy(initial[name], memo))
+
+    def _find_links(self, pristine: object) -> None:
+        """Find the local attributes that would read or change the initial object, in place of the loaded one."""
+        initial, counterparts = attributes(self._initial), self._counterparts(pristine)
+        singletons = reachable(pristine)
+        owners = {
+            key: name
+            for name in initial.keys() - self._local
+            for key, part in reachable(initial[name], stop=self._initial).items()
+            if is_mutable(part) and key not in singletons
+        }
+        for name in sorted(self._local):
+            rebound = rebind(initial[name], counterparts)
+            if rebound is not initial[name]:
+                self._linked.add(name)
+            reached = reachable(rebound)
+            if id(self._initial) in reached:
+                raise TypeError(
+                    f"{self._class.__qualname__}.{name} is left out of the state, but refers to the initial object, "
+                    "whose changes are never saved: create it again in __setstate__"
+                )
+            self._shared |= {owners[key]: name for key in reached.keys() & owners.keys()}
+
+    def _check_shared(self, obj: object) -> None:
+        """A local attribute may keep a part of the initial state, such as settings, for as long as that is constant."""
+        for name, local in self._shared.items():
+            pristine = self._pristine[name]
+            if not self._equal(getattr(obj, name, pristine), pristine):
+                cls = self._class.__qualname__
+                raise TypeError(
+                    f"{cls}.{name} has changed, but {cls}.{local}, which is left out of the state, refers to the "
+                    f"initial object's: create {local} again in __setstate__, or give it a copy"
+                )
+
+    def _equal(self, one: object, other: object) -> bool:
+        with contextlib.suppress(ValueError, RecursionError):  # arrays have no truth value
+            if one == other:
+                return True
+        return dumps(self._copy(one)) == dumps(self._copy(other))
+
+    def _copy(self, value: object) -> Any:
+        return _Unpickler(dumps(value), self._allowed.resolve).load()
 
     def _unsavable(self, obj: object) -> list[str]:
         """Name the attributes that are to blame for a failed save."""
-        local = _attributes(self._initial).keys() - self._saved
         culprits = []
-        for name, value in _attributes(obj).items():
+        for name, value in attributes(obj).items():
             try:
-                if name not in local:
-                    _Unpickler(pickle.dumps(value, _PROTOCOL), self._allowed.resolve).load()
+                if name not in self._local:
+                    self._copy(value)
             except Exception:  # noqa: BLE001 - __reduce__ and __setstate__ may raise anything
                 culprits.append(name)
         return culprits
@@ -125,18 +204,6 @@ class _Unpickler(pickle.Unpickler):
 
     def find_class(self, module: str, name: str) -> Any:
         return self._resolve(module, name)
-
-
-def _attributes(obj: object) -> dict[str, Any]:
-    """Return the instance attributes, from ``__dict__`` and from slots."""
-    slots = (
-        name
-        for base in type(obj).__mro__
-        if "__slots__" in vars(base)
-        for name, member in vars(base).items()
-        if isinstance(member, types.MemberDescriptorType)
-    )
-    return {name: getattr(obj, name) for name in slots if hasattr(obj, name)} | getattr(obj, "__dict__", {})
 
 
 def _describe(error: Exception) -> str:

@@ -1,10 +1,9 @@
 import re
 from pathlib import Path
 
+import pyro_cluster as pc
 import pytest
 from Pyro5 import errors
-
-import pyro_cluster as pc
 from pyro_cluster._codes import Code, code_of
 
 

@@ -23,6 +23,7 @@ import uuid
 import zoneinfo
 
 import numpy as np
+import pydantic
 import pytest
 from pyro_cluster._allowlist import AllowList
 from pyro_cluster._state import StateCodec
@@ -87,6 +88,9 @@ VALUES = [
     Permission.READ | Permission.WRITE,
     Entry(decimal.Decimal(1)),
     Point(1, 2),
+    pydantic.TypeAdapter(datetime.datetime).validate_python("2026-01-02T03:04:05Z"),
+    pydantic.HttpUrl("https://example.org/"),
+    pydantic.SecretStr("x"),
 ]
 
 
@@ -203,67 +207,6 @@ def test_deleted_attribute_stays_deleted():
     assert vars(codec.load(codec.dump(box))) == {}
 
 
-@pytest.fixture
-def define(monkeypatch):
-    """Run source as a module, in place of its earlier version."""
-
-    def define(source, name="__main__"):
-        module = types.ModuleType(name)
-        monkeypatch.setitem(sys.modules, name, module)
-        exec(source, vars(module))  # noqa: S102
-        return module
-
-    return define
-
-
-OLD = """
-class Bank:
-    def __init__(self):
-        self.accounts = {}
-"""
-
-NEW = """
-class Bank:
-    def __init__(self):
-        self.accounts = {}
-        self.history = []
-        self.views = [self, self.accounts]
-"""
-
-
-def saved_by_old_version(define, slots=False):
-    old = define(OLD + "    __slots__ = ['accounts']" * slots)
-    bank = old.Bank()
-    bank.accounts["joe"] = 10
-    return StateCodec(old.Bank()).dump(bank)
-
-
-@pytest.mark.parametrize("slots", [False, True])
-@pytest.mark.parametrize("module", ["__main__", "bank_in_a_module"])
-def test_new_version_gets_its_new_attributes(define, slots, module):
-    state = saved_by_old_version(define, slots)
-    new = define(NEW + "    __slots__ = ['accounts', 'history', 'views']" * slots, module)
-    codec = StateCodec(new.Bank())
-    bank = codec.load(state)
-    assert (type(bank), bank.accounts, bank.history) == (new.Bank, {"joe": 10}, [])
-    assert bank.views[0] is bank
-    assert bank.views[1] is bank.accounts
-    bank.history.append("rolled back")
-    assert codec.load(state).history == []
-
-
-def test_other_class_refuses_the_state_until_it_has_an_alias(define):
-    state = saved_by_old_version(define)
-    renamed = define(OLD.replace("Bank", "Ledger"))
-    with pytest.raises(ValueError, match="cannot load the state as Ledger: .*'Bank'"):
-        StateCodec(renamed.Ledger()).load(state)
-    renamed.Bank = renamed.Ledger
-    assert StateCodec(renamed.Ledger()).load(state).accounts == {"joe": 10}
-    both = define(OLD + OLD.replace("Bank", "Ledger"))
-    with pytest.raises(ValueError, match="an instance of __main__.Bank"):
-        StateCodec(both.Ledger()).load(state)
-
-
 def test_module_that_only_the_primary_has_imported(tmp_path, monkeypatch):
     (tmp_path / "lazy_models.py").write_text("class Order: pass")
     monkeypatch.syspath_prepend(tmp_path)
@@ -271,3 +214,101 @@ def test_module_that_only_the_primary_has_imported(tmp_path, monkeypatch):
     del sys.modules["lazy_models"]
     assert type(StateCodec(Box()).load(state).value).__name__ == "Order"
     del sys.modules["lazy_models"]
+
+
+def test_path_that_python_3_13_has_saved():
+    assert AllowList(Box).resolve("pathlib._local", "PosixPath") is pathlib.PosixPath
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_linked_records(seed):
+    generator = random.Random(seed)
+    boxes = [Box([]) for _ in range(4000)]
+    for box, following in zip(boxes, boxes[1:] + boxes[:1], strict=True):
+        box.value += [following, generator.choice(boxes), generator.randrange(len(VALUES))]
+    cycle = ([],)
+    cycle[0].append(cycle)
+    large = [b"x" * 100_000, "y" * 100_000, bytearray(100_000)]
+    loaded, values, cycle, matrix = round_trip([boxes, VALUES + large, cycle, np.eye(200)])
+
+    def links(boxes):
+        place = {box: i for i, box in enumerate(boxes)}
+        return [[place.get(link, link) for link in box.value] for box in boxes]
+
+    assert links(loaded) == links(boxes)
+    assert values == VALUES + large
+    assert cycle[0][0] is cycle
+    assert np.array_equal(matrix, np.eye(200))
+
+
+def test_endless_chain_names_the_limit(monkeypatch):
+    class Endless:
+        def __reduce__(self):
+            return Box, (Endless(),)
+
+    monkeypatch.setattr("pyro_cluster._state_pickle._MAX_DEPTH", 1000)
+    with pytest.raises(TypeError, match=r"Box\.value: a chain of references is longer than 1,000"):
+        round_trip(Endless())
+
+
+class WithLocal:
+    def __init__(self, make):
+        self.items, self.settings, self.last = [], Box({"url": "db"}), None
+        self.local = make(self)
+
+    def __getstate__(self):
+        return {name: value for name, value in vars(self).items() if name != "local"}
+
+    def add(self, item):
+        self.items.append(item)
+
+
+def served(initial):
+    codec = StateCodec(initial)
+    return codec, codec.load(codec.dump(initial))
+
+
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda self: {0: self.add},
+        lambda self: [functools.partial(WithLocal.add, self)],
+        lambda self: (self.items.append,),
+    ],
+)
+def test_local_attribute_follows_the_loaded_object(make):
+    codec, obj = served(WithLocal(make))
+    for item in 1, 2:
+        obj.local[0](item)
+        obj = codec.load(codec.dump(obj))
+    assert obj.items == [1, 2]
+
+
+@pytest.mark.parametrize("make", [Box, lambda self: lambda: self.items, lambda self: functools.cache(self.add)])
+def test_local_attribute_that_cannot_follow_is_refused(make):
+    with pytest.raises(TypeError, match=r"WithLocal\.local .* __setstate__"):
+        StateCodec(WithLocal(make))
+
+
+@pytest.mark.parametrize("settings", [lambda obj: obj.settings, lambda obj: obj.local[0].value])
+def test_local_attribute_may_share_only_what_is_constant(settings):
+    codec, obj = served(WithLocal(lambda self: [Box(self.settings), None]))
+    obj.last = 1
+    obj = codec.load(codec.dump(obj))
+    assert (obj.last, obj.local[1]) == (1, None)
+    settings(obj).value["url"] = "other"
+    with pytest.raises(TypeError, match=r"WithLocal\.settings has changed, but WithLocal\.local"):
+        codec.dump(obj)
+
+
+class Closing(WithLocal):
+    def __del__(self):
+        getattr(self, "local", []).append("closed")
+
+
+def test_discarded_copy_closes_nothing():
+    initial = Closing(lambda _: [])
+    codec, obj = served(initial)
+    codec.discard(obj)
+    del obj
+    assert initial.local == []

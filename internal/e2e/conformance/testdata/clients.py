@@ -11,7 +11,6 @@ import threading
 
 import Pyro5.api
 import Pyro5.errors
-
 import pyro_cluster as pc
 
 NAME = sys.argv[1]
@@ -65,7 +64,7 @@ def answer(call):
     try:
         client = {"blocking": call_blocking, "asyncio": call_asyncio, "stock": call_stock}[call["client"]]
         reply = {"outcome": "ok", "value": client(call)}
-    except BaseException as error:
+    except BaseException as error:  # noqa: BLE001 - every failure is an outcome
         reply = {"outcome": outcome_of(error), "error": f"{type(error).__name__}: {error}"}
     with printing:
         print(json.dumps({"serial": call["serial"], **reply}, default=repr), file=replies, flush=True)

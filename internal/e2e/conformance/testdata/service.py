@@ -10,7 +10,6 @@ import time
 from pathlib import Path
 
 import Pyro5.api
-
 import pyro_cluster as pc
 
 parser = argparse.ArgumentParser()

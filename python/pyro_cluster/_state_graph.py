@@ -1,0 +1,75 @@
+"""Walking and rebinding the references between objects."""
+
+from __future__ import annotations
+
+import functools
+import gc
+import logging
+import types
+from collections.abc import Mapping
+from typing import Any
+
+_SCALARS = frozenset({str, bytes, int, float, bool, type(None)})
+_GLOBAL = (type, types.ModuleType, types.FrameType, logging.Logger)  # these lead to the whole program
+
+
+def attributes(obj: object) -> dict[str, Any]:
+    """Return the instance attributes, from ``__dict__`` and from slots."""
+    return {name: getattr(obj, name) for name in slots(type(obj)) if hasattr(obj, name)} | getattr(obj, "__dict__", {})
+
+
+def slots(cls: type) -> list[str]:
+    return [
+        name
+        for base in cls.__mro__
+        if "__slots__" in vars(base)
+        for name, member in vars(base).items()
+        if isinstance(member, types.MemberDescriptorType)
+    ]
+
+
+def reachable(root: object, stop: object = None) -> dict[int, Any]:
+    """Return ``root`` and the objects to which it leads, by id, without scalars, globals and ``stop``."""
+    found: dict[int, Any] = {}
+    stack = [root]
+    while stack:
+        obj = stack.pop()
+        kind = type(obj)  # isinstance() would run code of proxies
+        if kind in _SCALARS or obj is stop or id(obj) in found or issubclass(kind, _GLOBAL):
+            continue
+        found[id(obj)] = obj
+        if type(obj) is types.FunctionType:
+            stack += (obj.__closure__, obj.__defaults__, obj.__kwdefaults__)
+        else:
+            stack += gc.get_referents(obj)
+    return found
+
+
+def is_mutable(obj: object) -> bool:
+    """Report whether an object may change. By Python's convention, one that hashes by value does not."""
+    hashing: object = type(obj).__hash__
+    return hashing is None or hashing is object.__hash__
+
+
+def rebind(value: Any, replacements: Mapping[int, object], depth: int = 8) -> Any:
+    """Return ``value`` with objects replaced by id, also within bound methods, partials and plain containers."""
+    if id(value) in replacements:
+        return replacements[id(value)]
+    if depth == 0 or replacements.keys().isdisjoint(reachable(value)):
+        return value
+
+    def again(part: Any) -> Any:
+        return rebind(part, replacements, depth - 1)
+
+    kind = type(value)
+    if kind is types.MethodType:
+        return types.MethodType(value.__func__, again(value.__self__))
+    if kind is types.BuiltinMethodType:
+        return getattr(again(value.__self__), value.__name__)
+    if kind is functools.partial:
+        return functools.partial(again(value.func), *again(value.args), **again(value.keywords))
+    if kind is dict:
+        return {key: again(item) for key, item in value.items()}
+    if kind in (list, tuple, set):
+        return kind(map(again, value))
+    return value

@@ -1,0 +1,103 @@
+"""Records that another version of their class has saved: dataclasses, attrs, pydantic, named tuples and slots."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import sys
+from collections.abc import Callable, Collection, Mapping
+from pickle import UnpicklingError
+from typing import Any
+
+from ._state_graph import attributes, reachable, slots
+
+_Default = Callable[[Any], object] | None  # makes the value of a field for a record
+
+
+@functools.cache
+def fields(cls: Any) -> dict[str, _Default]:
+    """Return the fields that a class declares, in order, with their defaults."""
+    if dataclasses.is_dataclass(cls):
+        return {field.name: _dataclass_default(field) for field in dataclasses.fields(cls)}
+    if hasattr(cls, "__attrs_attrs__"):
+        return {field.name: _attrs_default(field) for field in cls.__attrs_attrs__}
+    if hasattr(cls, "__pydantic_validator__"):
+        return {name: _pydantic_default(field) for name, field in cls.model_fields.items()}
+    if issubclass(cls, tuple):
+        return dict.fromkeys(getattr(cls, "_fields", ()))
+    if cls.__reduce__ is object.__reduce__ and not hasattr(cls, "__setstate__"):
+        return dict.fromkeys(slots(cls))
+    return {}
+
+
+def _dataclass_default(field: Any) -> _Default:
+    if field.default_factory is not dataclasses.MISSING:
+        return lambda _: field.default_factory()
+    if hasattr(field.default, "is_required"):  # pydantic's Field() in its dataclasses
+        return _pydantic_default(field.default)
+    return None if field.default is dataclasses.MISSING else lambda _: field.default
+
+
+def _attrs_default(field: Any) -> _Default:
+    attr, default = sys.modules["attr"], field.default
+    convert = field.converter if callable(field.converter) else lambda value: value
+    if isinstance(default, attr.Factory):
+        return lambda record: convert(default.factory(record) if default.takes_self else default.factory())
+    return None if default is attr.NOTHING else lambda _: convert(default)
+
+
+def _pydantic_default(field: Any) -> _Default:
+    if getattr(field, "default_factory_takes_validated_data", False):
+        return lambda record: field.default_factory(attributes(record))
+    return None if field.is_required() else lambda _: field.get_default(call_default_factory=True)
+
+
+def upgrade(root: object, written: Mapping[type, list[str] | None]) -> None:
+    """Give the records below ``root`` the defaults of new fields. Raise UnpicklingError if data would be lost.
+
+    ``written`` has the fields that each class had where the state was saved, or None if that is unknown.
+    """
+    changed = {cls: old for cls, old in written.items() if fields(cls) and old != list(fields(cls))}
+    for cls, old in changed.items():
+        _check_layout(cls, old or [])
+    for record in reachable(root).values() if changed else ():
+        if type(record) in changed and record is not root and not isinstance(record, tuple):
+            _complete(record, changed[type(record)])
+
+
+def _check_layout(cls: Any, old: list[str]) -> None:
+    """Refuse what the code that libraries generate would load without an error, but wrongly."""
+    new = list(fields(cls))
+    loader = getattr(getattr(cls, "__setstate__", None), "__module__", None)
+    by_position = loader == "dataclasses" or issubclass(cls, tuple)
+    if by_position and (moved := [name for name in old if name in new and old.index(name) != new.index(name)]):
+        raise UnpicklingError(
+            f"{cls.__qualname__} is stored by position, and {moved[0]} has moved: add fields at the end"
+        )
+    if loader in ("dataclasses", "attr._make") and (lost := [name for name in old if name not in new]):
+        raise UnpicklingError(
+            f"this version would drop {cls.__qualname__}.{lost[0]}: declare that field, or migrate it in __setstate__"
+        )
+
+
+def _complete(record: object, old: list[str] | None) -> None:
+    cls: Any = type(record)
+    declared, present = fields(cls), attributes(record)
+    new = [name for name in declared if name not in present and name not in (old or ())]
+    check_rename(cls, [name for name in old or () if name in present and name not in declared], new)
+    for name in new:
+        if default := declared[name]:
+            object.__setattr__(record, name, default(record))
+        elif old is not None and not hasattr(record, name):
+            raise UnpicklingError(
+                f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
+            )
+
+
+def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]) -> None:
+    """Refuse what may be a renamed attribute, which would start empty."""
+    if vanished and appeared:
+        raise UnpicklingError(
+            f"the stored {cls.__qualname__} has {', '.join(vanished)}, and this version has {', '.join(appeared)} "
+            "instead: move the data to its new name in __setstate__, or delete it there"
+        )

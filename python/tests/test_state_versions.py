@@ -1,0 +1,173 @@
+"""Loading a state that another version of the classes has saved."""
+
+import re
+import sys
+import types
+
+import pytest
+from pyro_cluster._state import StateCodec
+
+
+@pytest.fixture
+def define(monkeypatch):
+    """Run source as a module, in place of its earlier version."""
+
+    def define(source, name="__main__"):
+        module = types.ModuleType(name)
+        monkeypatch.setitem(sys.modules, name, module)
+        exec(source, vars(module))  # noqa: S102
+        return module
+
+    return define
+
+
+OLD = """
+class Bank:
+    def __init__(self):
+        self.accounts = {}
+"""
+
+NEW = """
+class Bank:
+    def __init__(self):
+        self.accounts = {}
+        self.history = []
+        self.views = [self, self.accounts]
+"""
+
+
+def saved_by_old_version(define, slots=False):
+    old = define(OLD + "    __slots__ = ['accounts']" * slots)
+    bank = old.Bank()
+    bank.accounts["joe"] = 10
+    return StateCodec(old.Bank()).dump(bank)
+
+
+@pytest.mark.parametrize("slots", [False, True])
+@pytest.mark.parametrize("module", ["__main__", "bank_in_a_module"])
+def test_new_version_gets_its_new_attributes(define, slots, module):
+    state = saved_by_old_version(define, slots)
+    new = define(NEW + "    __slots__ = ['accounts', 'history', 'views']" * slots, module)
+    codec = StateCodec(new.Bank())
+    bank = codec.load(state)
+    assert (type(bank), bank.accounts, bank.history) == (new.Bank, {"joe": 10}, [])
+    assert bank.views[0] is bank
+    assert bank.views[1] is bank.accounts
+    bank.history.append("rolled back")
+    assert codec.load(state).history == []
+
+
+def test_other_class_refuses_the_state_until_it_has_an_alias(define):
+    state = saved_by_old_version(define)
+    renamed = define(OLD.replace("Bank", "Ledger"))
+    with pytest.raises(ValueError, match="cannot load the state as Ledger: .*'Bank'"):
+        StateCodec(renamed.Ledger()).load(state)
+    renamed.Bank = renamed.Ledger
+    assert StateCodec(renamed.Ledger()).load(state).accounts == {"joe": 10}
+    both = define(OLD + OLD.replace("Bank", "Ledger"))
+    with pytest.raises(ValueError, match="an instance of __main__.Bank"):
+        StateCodec(both.Ledger()).load(state)
+
+
+MIGRATION = """
+    def __setstate__(self, state):
+        if "_Bank__accounts" in state:
+            state["_Ledger__accounts"] = state.pop("_Bank__accounts")
+        vars(self).update(state)
+"""
+
+
+def test_renamed_attribute_is_refused_until_it_is_migrated(define):
+    private = OLD.replace("accounts", "__accounts")
+    old = define(private)
+    bank = old.Bank()
+    bank._Bank__accounts["joe"] = 10
+    state = StateCodec(old.Bank()).dump(bank)
+    renamed = private.replace("Bank", "Ledger")
+    with pytest.raises(ValueError, match="has _Bank__accounts, .* _Ledger__accounts instead: .*__setstate__"):
+        StateCodec(define(renamed + "Bank = Ledger").Ledger()).load(state)
+    migrated = StateCodec(define(renamed + MIGRATION + "Bank = Ledger").Ledger()).load(state)
+    assert vars(migrated) == {"_Ledger__accounts": {"joe": 10}}
+
+
+# How a record class begins, and how it gives a field a new list.
+RECORDS = {
+    "dataclass": ("@dataclass\nclass Account:", "field(default_factory=list)"),
+    "slots": ("@dataclass(slots=True)\nclass Account:", "field(default_factory=list)"),
+    "frozen slots": ("@dataclass(slots=True, frozen=True)\nclass Account:", "field(default_factory=list)"),
+    "attrs": ("@attrs.define\nclass Account:", "attrs.Factory(list)"),
+    "pydantic": ("class Account(pydantic.BaseModel):", "[]"),
+}
+
+
+@pytest.fixture(params=RECORDS)
+def kind(request):
+    return request.param
+
+
+@pytest.fixture
+def version(define, kind):
+    """Return the codec of a version whose Account has these fields."""
+
+    def version(*fields):
+        head, new_list = RECORDS[kind]
+        record = "\n    ".join([head, *fields]).replace("LIST", new_list)
+        return StateCodec(define(f"import attrs, pydantic\nfrom dataclasses import *\n{record}\n{OLD}").Bank())
+
+    return version
+
+
+def state_with(codec, **values):
+    module = sys.modules["__main__"]
+    bank = module.Bank()
+    bank.accounts = {name: module.Account(**values) for name in ("ann", "joe")}
+    return codec.dump(bank)
+
+
+@pytest.mark.parametrize("lists_fields", [True, False])
+def test_new_fields_get_their_defaults(version, lists_fields):
+    state = state_with(version("balance: int"), balance=10)
+    if not lists_fields:
+        state = re.sub(rb', "fields": {.*?}', b"", state, count=1)
+    codec = version("balance: int", "limit: int = 5", "tags: list = LIST")
+    ann, joe = codec.load(codec.dump(codec.load(state))).accounts.values()
+    assert (ann.balance, ann.limit, ann.tags) == (10, 5, [])
+    assert ann.tags is not joe.tags
+
+
+@pytest.mark.parametrize(
+    ("fields", "named"), [(["balance: int", "owner: str"], "owner"), (["cents: int = 0"], "balance")]
+)
+def test_required_or_renamed_field_is_refused(version, fields, named):
+    state = state_with(version("balance: int"), balance=10)
+    with pytest.raises(ValueError, match=f"{named}.*__setstate__"):
+        version(*fields).load(state)
+
+
+@pytest.mark.parametrize("kind", ["frozen slots"])
+def test_positional_fields_must_not_move(version):
+    state = state_with(version("balance: int"), balance=10)
+    with pytest.raises(ValueError, match="balance has moved"):
+        version("limit: int = 0", "balance: int = 0").load(state)
+
+
+def test_rollback_keeps_new_fields_or_is_refused(version, kind):
+    new = "balance: int", "limit: int = 0"
+    state = state_with(version(*new), balance=10, limit=7)
+    old = version("balance: int")
+    if kind in ("dataclass", "pydantic"):
+        state = old.dump(old.load(state))
+        assert version(*new).load(state).accounts["joe"].limit == 7
+    else:
+        with pytest.raises(ValueError, match="limit"):
+            old.load(state)
+
+
+def test_rollback_keeps_new_attributes(define):
+    new = define(NEW)
+    bank = new.Bank()
+    bank.history.append("kept")
+    state = StateCodec(new.Bank()).dump(bank)
+    old = StateCodec(define(OLD).Bank())
+    state = old.dump(old.load(state))
+    assert StateCodec(define(NEW).Bank()).load(state).history == ["kept"]
