@@ -52,6 +52,7 @@ type class struct {
 	fault        bool // the error counts against the replica's health
 	answered     bool // the server answered: the replica works
 	unauthorized bool // the replica denied access, and would do so again
+	overloaded   bool // the replica has shed the call
 }
 
 // classify maps an error to its class (CORBA 3.0, 23.2.6).  The outermost error decides: a
@@ -123,6 +124,8 @@ func classifyRemote(e *python.Exception) class {
 	case errcode.Of(e) == errcode.KeyExpired:
 		// An earlier attempt may have run, and no member has its reply any more.
 		return class{outcome: core.CallUnknown, answered: true}
+	case e.NotExecuted && errcode.Of(e) == errcode.Overloaded:
+		return class{outcome: core.CallNotExecuted, retryable: true, overloaded: true}
 	case e.NotExecuted:
 		// If the server is draining, lacks the object or found the deadline expired, another one
 		// may run the method.  An unknown method or an unreadable request would fail on every

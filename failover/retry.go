@@ -92,6 +92,8 @@ type call struct {
 	tried        []*replica // members tried in this round
 	other        *replica   // the member whose hedged attempt won, see hedge
 	unauthorized int        // how many of tried denied access
+	shed         error      // the refusal of an overloaded member that had the whole deadline, or nil
+	patient      bool       // a member was overloaded, so attempts get the whole deadline
 	mayHaveRun   bool       // the outcome of some attempt is unknown
 	last         error      // error of the last attempt
 	tries        []Try      // the failed attempts, or all if there is a receipt
@@ -171,12 +173,17 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 		switch {
 		case r == nil && c.unauthorized > 0 && c.unauthorized == len(c.tried):
 			return c.fail(c.last)
+		case r == nil && c.shed != nil && !c.mayHaveRun: // another round would only add to the load
+			return c.fail(c.shed)
 		case r == nil:
 			c.rounds++
 			c.tried, c.unauthorized = c.tried[:0], 0
 			c.sleep(ctx)
 		case c.attempts > 0 && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
+			if c.shed != nil && !c.mayHaveRun {
+				return c.fail(c.shed)
+			}
 			c.sleep(ctx)
 		default:
 			if done, err := c.attempt(ctx, r, now); done {
@@ -285,6 +292,13 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	if result.unauthorized {
 		c.unauthorized++
 	}
+	if result.overloaded {
+		if c.patient || !isRepeatable(contract) {
+			c.shed = err
+		}
+		c.patient = true
+		return false, nil
+	}
 	if result.fault {
 		c.eject(ctx, r, start, result.outcome == core.CallUnknown)
 	}
@@ -341,7 +355,7 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 	contract := c.contract(r)
 	c.within(contract.Deadline())
 	limit := c.deadline
-	if isRepeatable(contract) {
+	if isRepeatable(contract) && !c.patient {
 		end := c.p.epoch.Add(time.Duration(c.p.now()) + c.roundTimeout(c.p.opts.AttemptTimeout))
 		if limit.IsZero() || end.Before(limit) {
 			limit = end

@@ -30,6 +30,7 @@ const (
 	ContractMismatch  Code = "contract_mismatch"
 	UpgradeRequired   Code = "upgrade_required"
 	KeyExpired        Code = "idempotency_key_expired"
+	Overloaded        Code = "overloaded"
 )
 
 var exceptions = map[Code]struct {
@@ -45,11 +46,16 @@ var exceptions = map[Code]struct {
 	ContractMismatch:  {python.NamingError, "cannot join group: the contract differs from that of "},
 	UpgradeRequired:   {python.NamingError, "a node of the cluster runs an earlier version, which does not know this: "},
 	KeyExpired:        {python.PyroError, "the idempotency key of the call has expired: "},
+	Overloaded:        {"builtins.TimeoutError", "the object is overloaded: "},
 }
 
 // ErrKeyExpired answers a retry whose reply is no longer cached.  It is not a CommunicationError,
 // since clients would retry that.
 var ErrKeyExpired = KeyExpired.New("it may have run before, and was not run again")
+
+// ErrOverloaded refuses a call that admission control has shed, and must be sent as not executed.
+// Its class keeps the connection open, and clients without codes retry it until their deadline.
+var ErrOverloaded = Overloaded.New("the call cannot finish before its deadline, and was not run")
 
 // releasedKeyExpired is what name servers and Go replicas without codes say for [ErrKeyExpired].
 const releasedKeyExpired = "this call was answered before, and the answer is forgotten"
@@ -71,7 +77,7 @@ func Of(err error) Code {
 	if code, ok := e.Attributes[Attribute].(string); ok {
 		return Code(code)
 	}
-	if !e.Is(python.PyroError) {
+	if !e.Is(python.PyroError) && e.Class != exceptions[Overloaded].class {
 		return ""
 	}
 	text := e.Text()

@@ -24,6 +24,7 @@ var pinned = []struct {
 	{"contract_mismatch", "NamingError", "cannot join group: the contract differs from that of "},
 	{"upgrade_required", "NamingError", "a node of the cluster runs an earlier version, which does not know this: "},
 	{"idempotency_key_expired", "PyroError", "the idempotency key of the call has expired: "},
+	{"overloaded", "TimeoutError", "the object is overloaded: "},
 	{"access_denied", "", "access denied"},
 	{"tls_required", "", "this server requires TLS (SSL)"},
 	{"shutting_down", "", "server is shutting down"},

@@ -14,6 +14,7 @@ class Code(str, enum.Enum):
     LEASE_EXPIRED = "lease_expired"
     CONDITION_FAILED = "condition_failed"
     KEY_EXPIRED = "idempotency_key_expired"
+    OVERLOADED = "overloaded"
     ACCESS_DENIED = "access_denied"
     TLS_REQUIRED = "tls_required"
 

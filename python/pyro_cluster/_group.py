@@ -84,6 +84,8 @@ class Group:
                 if member is None:
                     if tried and all(is_denial(call.errors[each.location]) for each in tried):
                         raise call.failure(self.name, "no server admits this client")
+                    if not call.maybe_ran and any(_is_overload(call.errors[each.location]) for each in tried):
+                        raise call.failure(self.name, "the object is overloaded")
                     tried.clear()
                     call.rounds += 1
                     await self._pause(call, min(_MIN_PAUSE * 2 ** min(call.rounds, 10), _MAX_PAUSE))
@@ -93,7 +95,8 @@ class Group:
                 except _Failed as failed:
                     error, sent, repeatable = failed.error, failed.sent, failed.repeatable
                 tried.append(member)
-                member.eject(error)
+                if not _is_overload(error):
+                    member.eject(error)
                 if sent or time.monotonic() < call.deadline or member.location not in call.errors:
                     call.errors[member.location] = error  # unless the deadline cut the attempt short
                 call.maybe_ran |= sent
@@ -256,6 +259,10 @@ class Group:
             return error
         call.errors[member.location] = error
         return call.failure(self.name, "its repetition was rejected")
+
+
+def _is_overload(error: BaseException) -> bool:
+    return code_of(error) == Code.OVERLOADED
 
 
 def _is_unknown_object(error: BaseException) -> bool:

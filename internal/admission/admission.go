@@ -1,0 +1,212 @@
+// Package admission is deadline-aware admission control for an object that runs one call at a time.
+// It learns the service time of each method, and sheds the calls that cannot finish in time, so that
+// an overloaded object spends its capacity on callers who still wait.
+//
+// A call is checked on arrival, against an optimistic estimate of the backlog, and again until it
+// starts.  Estimates may be wrong, so three kinds of call are not shed for them: one without a
+// deadline, one that finds the object idle, and one that can start almost at once.
+package admission
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+// ErrOverloaded means that a call was shed before it started.
+var ErrOverloaded = errors.New("the call cannot finish before its deadline")
+
+// A part of each call's time is reserved for its reply or refusal to reach the caller.
+const (
+	marginDivisor = 10
+	maxMargin     = 500 * time.Millisecond
+)
+
+// Queue tracks the calls of one object.  The zero value is ready, and safe for concurrent use.
+type Queue struct {
+	// Window is how much estimated work [Ticket.Wait] lets start ahead of the object, to keep a
+	// pipeline such as a log full.  With zero, Wait and Done are a FIFO mutex.
+	Window time.Duration
+
+	mu       sync.Mutex // guards what follows, and the mutable fields of tickets
+	times    serviceTimes
+	workers  int           // zero means one
+	tickets  int           // calls that were admitted and are not done
+	backlog  time.Duration // sum of their shortest service times
+	started  int           // calls that have passed Wait and are not done
+	work     time.Duration // sum of their costs
+	progress time.Time     // when a call last ended, or found the queue idle
+	waiting  list.List     // of *Ticket, in the order of their calls of Wait
+}
+
+// Ticket is an admitted call.  Its owner must call [Ticket.Done].
+type Ticket struct {
+	queue             *Queue
+	method            string
+	arrived, deadline time.Time
+	foundIdle         bool
+	backlog, work     time.Duration // its shares of the queue's sums
+	started, done     bool
+	place             *list.Element // in waiting, or nil
+	decided           chan struct{} // closed when the queue takes it out of waiting
+}
+
+// SetWorkers sets how many calls can run at once, as reads do on several replicas.
+func (q *Queue) SetWorkers(n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.workers = n
+	q.dispatch(time.Now())
+}
+
+// Admit adds a call to the backlog, or returns [ErrOverloaded].  A call that must not be shed, such
+// as a one-way call, has a zero deadline.
+func (q *Queue) Admit(method string, deadline time.Time) (*Ticket, error) {
+	now := time.Now()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	workers := max(q.workers, 1)
+	t := &Ticket{queue: q, method: method, arrived: now, deadline: deadline, foundIdle: q.tickets < workers, backlog: q.times.of(method, now).shortest}
+	if t.foundIdle {
+		q.progress = now
+	} else if !deadline.IsZero() && q.progress.Add(q.backlog/time.Duration(workers)).After(t.latestStart(t.backlog)) {
+		return nil, ErrOverloaded
+	}
+	q.tickets++
+	q.backlog += t.backlog
+	return t, nil
+}
+
+// latestStart returns until when the call may start, if its reply takes that long from then on.
+func (t *Ticket) latestStart(needs time.Duration) time.Time {
+	budget := t.deadline.Sub(t.arrived)
+	margin := min(budget/marginDivisor, maxMargin)
+	if t.foundIdle {
+		needs = 0
+	}
+	return t.arrived.Add(max(margin, budget-margin-needs))
+}
+
+// unlimited is the slack of a call without a deadline.
+const unlimited = 100 * 365 * 24 * time.Hour
+
+// Slack returns how much longer the call may wait for its start; if that is not positive, it should
+// be shed.  delay is what its reply takes besides the method, such as a commit.  Slack and Cost are
+// for owners that schedule calls themselves instead of using Wait.
+func (t *Ticket) Slack(delay time.Duration) time.Duration {
+	t.queue.mu.Lock()
+	defer t.queue.mu.Unlock()
+	return t.slack(time.Now(), delay)
+}
+
+func (t *Ticket) slack(now time.Time, delay time.Duration) time.Duration {
+	if t.deadline.IsZero() {
+		return unlimited
+	}
+	return t.latestStart(t.queue.times.of(t.method, now).mean + delay).Sub(now)
+}
+
+// Cost returns a pessimistic estimate of the call's service time, for bounding a batch, or unknown
+// if the method has never run.
+func (t *Ticket) Cost(unknown time.Duration) time.Duration {
+	t.queue.mu.Lock()
+	defer t.queue.mu.Unlock()
+	return t.queue.times.cost(t.method, unknown)
+}
+
+// Wait blocks until it is the call's turn.  It returns [ErrOverloaded] as soon as the call can no
+// longer finish in time, or the cause of ctx.  Done must follow in any case.
+func (t *Ticket) Wait(ctx context.Context) error {
+	q := t.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.waiting.Len() == 0 && q.hasRoom(t.arrived) {
+		t.start()
+		return nil
+	}
+	t.place, t.decided = q.waiting.PushBack(t), make(chan struct{})
+	var err error
+	for t.place != nil {
+		slack := t.slack(time.Now(), 0)
+		if slack <= 0 || err != nil {
+			t.dequeue()
+			break
+		}
+		q.mu.Unlock()
+		select {
+		case <-t.decided:
+		case <-time.After(slack):
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+		q.mu.Lock()
+	}
+	if err == nil && !t.started {
+		return ErrOverloaded
+	}
+	return err
+}
+
+// hasRoom reports whether another call may start.  The window closes while no call ends, since the
+// estimates have then proved too low.
+func (q *Queue) hasRoom(now time.Time) bool {
+	return q.started < max(q.workers, 1) || q.work < q.Window && now.Sub(q.progress) < q.Window
+}
+
+func (t *Ticket) start() {
+	q := t.queue
+	if q.Window > 0 {
+		t.work = q.times.cost(t.method, q.Window)
+	}
+	t.started = true
+	q.started++
+	q.work += t.work
+}
+
+func (t *Ticket) dequeue() {
+	t.queue.waiting.Remove(t.place)
+	t.place = nil
+	close(t.decided)
+}
+
+// dispatch starts or sheds waiting calls while there is room.
+func (q *Queue) dispatch(now time.Time) {
+	for q.waiting.Len() > 0 && q.hasRoom(now) {
+		t := q.waiting.Front().Value.(*Ticket)
+		if t.slack(now, min(q.work, q.Window)) > 0 {
+			t.start()
+		}
+		t.dequeue()
+	}
+}
+
+// NotRun is the argument of [Ticket.Done] for a call without a service time.
+const NotRun time.Duration = -1
+
+// Done removes the call from the queue, and records how long its method took.  Only the first call
+// counts, and a nil ticket is ignored.
+func (t *Ticket) Done(took time.Duration) {
+	if t == nil {
+		return
+	}
+	q, now := t.queue, time.Now()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if t.done {
+		return
+	}
+	t.done = true
+	q.tickets--
+	q.backlog -= t.backlog
+	if t.started {
+		q.started--
+		q.work -= t.work
+	}
+	if took != NotRun {
+		q.progress = now
+		q.times.add(t.method, took, now)
+	}
+	q.dispatch(now)
+}

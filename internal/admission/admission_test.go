@@ -1,0 +1,187 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// object runs one call at a time, behind a queue.
+type object struct {
+	Queue
+	turn             chan struct{}
+	calls            sync.WaitGroup
+	useful           atomic.Int64 // time spent on calls that ended in time
+	shed, late, done atomic.Int64
+}
+
+func withObject(t *testing.T, window time.Duration, f func(t *testing.T, o *object)) {
+	synctest.Test(t, func(t *testing.T) {
+		o := &object{Queue: Queue{Window: window}, turn: make(chan struct{}, 1)}
+		f(t, o)
+		if o.calls.Wait(); o.tickets != 0 || o.started != 0 || o.backlog != 0 || o.work != 0 || o.waiting.Len() != 0 {
+			t.Errorf("the idle queue is %+v", &o.Queue)
+		}
+	})
+}
+
+// call reports whether the call ran.  A timeout of zero means none.
+func (o *object) call(method string, takes, timeout time.Duration) bool {
+	var deadline time.Time
+	if timeout > 0 {
+		deadline = time.Now().Add(timeout)
+	}
+	ticket, err := o.Admit(method, deadline)
+	defer ticket.Done(NotRun)
+	if err == nil {
+		err = ticket.Wait(context.Background())
+	}
+	if err == nil {
+		o.turn <- struct{}{}
+		time.Sleep(takes)
+		<-o.turn
+		ticket.Done(takes)
+	}
+	switch {
+	case timeout > 0 && time.Now().After(deadline):
+		o.late.Add(1)
+	case err != nil:
+		o.shed.Add(1)
+	default:
+		o.done.Add(1)
+		o.useful.Add(int64(takes))
+	}
+	return err == nil
+}
+
+func (o *object) burst(n int, method string, takes, timeout time.Duration) {
+	for range n {
+		o.calls.Go(func() { o.call(method, takes, timeout) })
+	}
+}
+
+func TestOverloadKeepsGoodput(t *testing.T) {
+	type draw func(*rand.Rand) (string, time.Duration)
+	for name, next := range map[string]draw{
+		"constant": func(*rand.Rand) (string, time.Duration) { return "m", 50 * ms },
+		"slow":     func(*rand.Rand) (string, time.Duration) { return "m", time.Second },
+		"varying":  func(r *rand.Rand) (string, time.Duration) { return "m", time.Duration(r.ExpFloat64() * float64(50*ms)) },
+		"mixed": func(r *rand.Rand) (string, time.Duration) {
+			if r.IntN(10) == 0 {
+				return "slow", 500 * ms
+			}
+			return "fast", 5 * ms
+		},
+	} {
+		for _, load := range []float64{0.7, 1.5, 10} {
+			for _, window := range []time.Duration{0, 100 * ms} {
+				t.Run(fmt.Sprint(name, "/", load, "/", window), func(t *testing.T) {
+					withObject(t, window, func(t *testing.T, o *object) {
+						random, began := rand.New(rand.NewPCG(1, 2)), time.Now()
+						for time.Since(began) < 20*time.Second {
+							method, takes := next(random)
+							o.burst(1, method, takes, 2500*ms)
+							time.Sleep(time.Duration(float64(takes) / load))
+						}
+						o.calls.Wait()
+						goodput := float64(o.useful.Load()) / float64(time.Since(began))
+						if load < 1 && o.shed.Load() > 0 || load > 1 && goodput < 0.9 || o.late.Load() > o.done.Load()/50 {
+							t.Errorf("goodput %.2f: %d answered, %d shed, %d late", goodput, o.done.Load(), o.shed.Load(), o.late.Load())
+						}
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestBurstOfUnknownMethod(t *testing.T) {
+	withObject(t, 100*ms, func(t *testing.T, o *object) {
+		o.burst(16, "m", time.Second, 10*time.Second)
+		if o.calls.Wait(); o.done.Load() != 9 || o.shed.Load() != 7 {
+			t.Errorf("%d answered and %d shed, want 9 and 7", o.done.Load(), o.shed.Load())
+		}
+	})
+}
+
+func TestBacklogShedsOnArrival(t *testing.T) {
+	withObject(t, 0, func(t *testing.T, o *object) {
+		for range minSamples {
+			o.call("m", time.Second, 0)
+		}
+		o.burst(100, "m", time.Second, 0)
+		synctest.Wait()
+		if _, err := o.Admit("other", time.Now().Add(time.Minute)); !errors.Is(err, ErrOverloaded) {
+			t.Errorf("behind 100 s of work: %v", err)
+		}
+		if o.calls.Wait(); o.shed.Load() > 0 {
+			t.Error("calls without a deadline were shed")
+		}
+	})
+}
+
+func TestOutlierShedsNothing(t *testing.T) {
+	withObject(t, 0, func(t *testing.T, o *object) {
+		o.call("m", time.Minute, 0)
+		o.burst(20, "m", ms, time.Second)
+		if o.calls.Wait(); o.shed.Load() > 0 {
+			t.Errorf("%d calls were shed", o.shed.Load())
+		}
+	})
+}
+
+func TestStaleEstimateExpires(t *testing.T) {
+	withObject(t, 0, func(t *testing.T, o *object) {
+		for range maxSamples {
+			if !o.call("m", 3*time.Second, 2*time.Second) {
+				t.Fatal("the idle object has shed a call")
+			}
+		}
+		for range 3 {
+			o.calls.Go(func() {
+				for range 100 {
+					o.call("other", 200*ms, 0)
+				}
+			})
+		}
+		time.Sleep(20 * time.Second)
+		for range 3 {
+			if !o.call("m", ms, 2*time.Second) {
+				t.Error("a method that was slow stays locked out")
+			}
+		}
+	})
+}
+
+func TestWorkersAndCancellation(t *testing.T) {
+	withObject(t, 0, func(t *testing.T, o *object) {
+		o.SetWorkers(2)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		for i, want := range []error{nil, nil, context.DeadlineExceeded} {
+			ticket, _ := o.Admit("m", time.Time{})
+			defer ticket.Done(NotRun)
+			if err := ticket.Wait(ctx); err != want {
+				t.Errorf("call %d: got %v, want %v", i, err, want)
+			}
+		}
+	})
+}
+
+func BenchmarkUncontended(b *testing.B) {
+	var q Queue
+	deadline := time.Now().Add(time.Hour)
+	for b.Loop() {
+		ticket, _ := q.Admit("m", deadline)
+		ticket.Wait(b.Context())
+		ticket.Done(time.Microsecond)
+	}
+}
