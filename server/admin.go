@@ -58,6 +58,9 @@ func (a admin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
 	if err != nil {
 		return nil, err
 	}
+	if !events { // "ns export" decodes this backup, and may be of any release
+		b.View = b.View.Portable()
+	}
 	return b, nil
 }
 
