@@ -2,7 +2,8 @@
 // tests, which have the build tag api.
 //
 // The Go library is compared with each release by apidiff, and the examples of each release are
-// compiled against it.  Both need the history of git.
+// compiled against it.  Each release's client commands run against today's node.  All of these need
+// the history of git.  python/tests/releases does the same for the Python package.
 //
 // Everything else that programs use is a line in an inventory: commands, flags, environment
 // variables, HTTP routes, Pyro methods, JSON keys, metrics and exit codes.  testdata has the lists:

@@ -19,7 +19,7 @@ import (
 const module = "github.com/pyro-cluster/pyro-cluster"
 
 // releases are commits, the oldest first.
-var releases = []string{firstRelease, "541cb90b"}
+var releases = []string{firstRelease, "541cb90b", "b8caa184"}
 
 const firstRelease = "e8fa523"
 

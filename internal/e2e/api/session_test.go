@@ -8,7 +8,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // patience bounds each step: far more than it takes on a busy machine.
@@ -108,20 +108,19 @@ type session struct {
 	found        inventory
 }
 
+func newSession(t *testing.T, program string) *session {
+	return &session{t: t, program: program, dir: t.TempDir(), found: inventory{}}
+}
+
 // useProgram runs a node and the script.  It leaves out the commands that known does not have.
 func useProgram(t *testing.T, program string, known inventory, routes []string) inventory {
 	t.Helper()
-	s := &session{t: t, program: program, dir: t.TempDir(), found: inventory{}}
+	s := newSession(t, program)
 	write(t, filepath.Join(s.dir, "damaged", "node.json"), "{")
-	httpPort := freePort(t)
-	uri, stop := s.startNode("--data-dir", "node", "--expect", "1", "--host", "127.0.0.1", "--port", "0", "--raft-port", "0", "--http-port", httpPort, "--pprof")
+	httpPort := strconv.Itoa(testport.Reserve(t))
+	uri, stop := s.startNode(nodeFlags("node", "--http-port", httpPort, "--pprof")...)
 	defer stop()
-	expand := strings.NewReplacer("$NS", uri.Location(), "$URI", uri.String(), "$NOBODY", "127.0.0.1:"+freePort(t))
-	for _, line := range script {
-		if args := strings.Fields(expand.Replace(line)); known.hasCommand(args) {
-			s.runLine(strings.TrimSuffix(line, " --ns $NS"), args)
-		}
-	}
+	s.runScript(script, known, uri)
 	s.found.add("exit %d from ns list with a wrong secret", s.wrongSecret())
 	for _, route := range slices.Concat(routes, gatewayRoutes) {
 		s.probe("http://127.0.0.1:"+httpPort, route)
@@ -145,12 +144,20 @@ func (v inventory) hasCommand(args []string) bool {
 	return v["command "+args[0]]
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	defer ln.Close()
-	return strconv.Itoa(ln.Addr().(*net.TCPAddr).Port)
+// runScript runs those lines whose commands are known, with the node at uri.
+func (s *session) runScript(script []string, known inventory, uri python.URI) {
+	s.t.Helper()
+	expand := strings.NewReplacer("$NS", uri.Location(), "$URI", uri.String(), "$NOBODY", testport.Address(s.t))
+	for _, line := range script {
+		if args := strings.Fields(expand.Replace(line)); known.hasCommand(args) {
+			s.runLine(strings.TrimSuffix(line, " --ns $NS"), args)
+		}
+	}
+}
+
+// nodeFlags are the flags of a cluster of one node on free ports.
+func nodeFlags(dir string, more ...string) []string {
+	return append([]string{"--data-dir", dir, "--expect", "1", "--host", "127.0.0.1", "--port", "0", "--raft-port", "0", "--http-port", "0"}, more...)
 }
 
 // command runs the program without the settings of whoever runs the test.
@@ -249,7 +256,7 @@ func (s *session) wrongSecret() int {
 	s.t.Helper()
 	write(s.t, filepath.Join(s.dir, "right"), "the secret of the node\n")
 	write(s.t, filepath.Join(s.dir, "wrong"), "the secret of somebody else\n")
-	uri, stop := s.startNode("--data-dir", "closed", "--expect", "1", "--host", "127.0.0.1", "--port", "0", "--raft-port", "0", "--http-port", "0", "--secret-file", "right")
+	uri, stop := s.startNode(nodeFlags("closed", "--secret-file", "right")...)
 	defer stop()
 	code, _ := s.run("ns", "list", "--ns", uri.Location(), "--secret-file", "wrong")
 	return code

@@ -20,24 +20,30 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// The releases.  The first one speaks an older node protocol.
-const (
-	firstRelease  = "e8fa5230c5ddf45c29c63e8ccc08ca65b45dc9eb"
-	latestRelease = "541cb90bd8bff58c2c1f41f82551b3b13325e04d"
-	latestFormat  = 3 // of its log
-)
+// firstRelease speaks an older node protocol.
+const firstRelease = "e8fa523"
 
-// TestUpgradeFromLatestRelease upgrades three nodes one after the other, while clients register
+func TestUpgradeRolling(t *testing.T) {
+	for _, release := range []struct {
+		commit string
+		format uint8 // its log format
+	}{{"541cb90b", 3}, {"b8caa184", 4}} {
+		t.Run(release.commit, func(t *testing.T) { rollingUpgrade(t, release.commit, release.format) })
+	}
+}
+
+// rollingUpgrade upgrades three nodes one after the other, while clients register
 // names and append events, and one holds a lock.  Nodes of both versions lead, send each other
 // snapshots and events, and have the same state.  A node can go back until the last one is upgraded.
-func TestUpgradeFromLatestRelease(t *testing.T) {
-	old, present := buildCommit(t, latestRelease), e2e.Program(t)
+func rollingUpgrade(t *testing.T, commit string, oldFormat uint8) {
+	old, present := releases.Program(t, commit), e2e.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	u := startUpgrade(t, old, present)
@@ -63,7 +69,7 @@ func TestUpgradeFromLatestRelease(t *testing.T) {
 			t.Fatalf("log format: got %d, want %d", got, format)
 		}
 	}
-	mustWork(latestFormat)
+	mustWork(oldFormat)
 
 	const last = 2
 	for i := range last {
@@ -72,7 +78,7 @@ func TestUpgradeFromLatestRelease(t *testing.T) {
 		for _, leader := range []int{last, i} {
 			t.Logf("%d of 3 nodes are new, node%d leads", i+1, leader+1)
 			u.lead(ctx, t, leader)
-			mustWork(latestFormat)
+			mustWork(oldFormat)
 		}
 	}
 
@@ -81,19 +87,19 @@ func TestUpgradeFromLatestRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	u.launch(ctx, t, 1, old)
-	mustWork(latestFormat)
+	mustWork(oldFormat)
 	t.Log("a new node gets its events from old ones")
-	u.needRepair(t, 0, func() { mustWork(latestFormat) })
+	u.needRepair(t, 0, func() { mustWork(oldFormat) })
 	t.Log("a new node gets a snapshot from an old leader")
 	u.needSnapshot(ctx, t, published.client, 0, present)
-	mustWork(latestFormat)
+	mustWork(oldFormat)
 	u.stop(t, 1)
 	u.launch(ctx, t, 1, present)
 	t.Log("an old node gets its events from new ones")
-	u.needRepair(t, last, func() { mustWork(latestFormat) })
+	u.needRepair(t, last, func() { mustWork(oldFormat) })
 	t.Log("an old node gets a snapshot from a new leader")
 	u.needSnapshot(ctx, t, published.client, last, old)
-	mustWork(latestFormat)
+	mustWork(oldFormat)
 
 	t.Log("all nodes are new")
 	u.stop(t, last)
@@ -113,7 +119,7 @@ func TestUpgradeFromLatestRelease(t *testing.T) {
 // TestUpgradeFromFirstRelease tries a rolling upgrade, which these nodes cannot do.  The new node and
 // the status say what to do instead, and that loses nothing.
 func TestUpgradeFromFirstRelease(t *testing.T) {
-	old, present := buildCommit(t, firstRelease), e2e.Program(t)
+	old, present := releases.Program(t, firstRelease), e2e.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	u := startUpgrade(t, old, present)
@@ -173,7 +179,7 @@ func startUpgrade(t *testing.T, old, present string) *upgrade {
 	storeFlags := c.NodeFlags
 	c.NodeFlags = func(i int) []string {
 		if c.Program != present {
-			return nil // a release has no such flag, and must read whichever store it finds
+			return nil // a release must read whichever store it finds
 		}
 		return storeFlags(i)
 	}
@@ -187,11 +193,11 @@ func startUpgrade(t *testing.T, old, present string) *upgrade {
 	return u
 }
 
-// format returns the log format of the cluster.
+// format returns the log format of the cluster, which only a backup with events keeps.
 func (u *upgrade) format(ctx context.Context, t *testing.T) uint8 {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup")
-	_, err := backups.Save(path, func(w io.Writer) error { return u.ns.Backup(ctx, w, false) })
+	_, err := backups.Save(path, func(w io.Writer) error { return u.ns.Backup(ctx, w, true) })
 	b, readErr := backups.Read(path)
 	if err := errors.Join(err, readErr); err != nil {
 		t.Fatalf("backup: %v", err)

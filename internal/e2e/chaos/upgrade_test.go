@@ -6,9 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -17,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -32,7 +31,7 @@ const newRules = "rules: [{who: anyone, may: all}]"
 // docs/operating.md says, while a client registers.  Old and new nodes work together whichever of
 // them leads, and refuse what needs the new format until the last one is updated.
 func TestUpgrade(t *testing.T) {
-	previous, present := buildCommit(t, previousCommit), e2e.Program(t)
+	previous, present := releases.Program(t, previousCommit), e2e.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	u := startUpgrade(t, previous, present)
@@ -81,30 +80,6 @@ func TestUpgrade(t *testing.T) {
 	stopClient()
 	u.ledger.Check(t, at(u.Addresses()...))
 	workload.CheckStates(t, at(u.Addresses()...))
-}
-
-// buildCommit builds the program of an earlier commit.
-func buildCommit(t *testing.T, commit string) string {
-	t.Helper()
-	dir := t.TempDir()
-	archive, program := filepath.Join(dir, "source.tar"), filepath.Join(dir, "previous")
-	git := exec.CommandContext(t.Context(), "git", "-C", "../../..", "archive", "-o", archive, commit)
-	if out, err := git.CombinedOutput(); err != nil {
-		t.Fatalf("this test needs a clone that has commit %s; if yours is shallow, run "+
-			"\"git fetch --unshallow\": git archive: %v\n%s", commit, err, out)
-	}
-	for _, args := range [][]string{
-		{"tar", "-xf", archive},
-		// With -trimpath, the cache of Go serves the next run, which has another directory.
-		{"go", "build", "-trimpath", "-buildvcs=false", "-o", program, "./cmd/pyro-cluster"},
-	} {
-		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%q: %v\n%s", args, err, out)
-		}
-	}
-	return program
 }
 
 // upgrade is a cluster whose nodes run two programs.

@@ -103,7 +103,10 @@ func (f *fixture) comparePrograms() {
 			f.run("replicate", "resume", name)
 		}
 	}
-	f.compare("objects")
+	if f.answers["served"] != nil {
+		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served.py")), "serving")
+	}
+	f.compare("objects", "served")
 	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
 		var agents []struct{ At string }
 		must(f.T, json.Unmarshal(f.run("agent", "list", "-o", "json"), &agents))

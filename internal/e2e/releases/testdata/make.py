@@ -54,10 +54,12 @@ class Release:
         self.source.mkdir()
         archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit])
         subprocess.run(["tar", "-x", "-C", self.source], input=archive, check=True)
-        self.program = self.build("cmd/pyro-cluster")
+        built = subprocess.check_output([ROOT / "scripts/release.sh", commit], text=True).strip()
+        self.program = f"{built}/pyro-cluster"
         self.is_first = not (self.source / "replica").is_dir()  # which stores only names, groups and subscribers
         self.env = {"PCLUSTER_NS": f"127.0.0.1:{port}", "PYRO_NS_HOST": "127.0.0.1", "PYRO_NS_PORT": str(port)}
         self.env |= {"XDG_CONFIG_HOME": str(work / "config"), "PATH": os.environ["PATH"]}
+        self.env["PYTHONPATH"] = str(self.source / "python")
         self.processes: list[subprocess.Popen[str]] = []
         self.answers: dict[str, list[dict[str, Any]]] = {}
 
@@ -151,6 +153,13 @@ def store_objects(r: Release) -> None:
     )
 
 
+def store_served(r: Release) -> None:
+    r.start(sys.executable, str(HERE / "served.py"), until="serving")
+    for word in WORDS:
+        r.run("call", "PYRONAME:journal", "add", word)
+    r.record("served", "call", "PYRONAME:journal", "words")
+
+
 def store_agents(r: Release) -> None:
     r.run("agent", "keygen", "signer")
     r.start(r.program, "agent", "host", "site", "--signers", "signer.pub", "--host", "127.0.0.1", "--ttl", "2s")
@@ -194,10 +203,13 @@ def store(r: Release) -> None:
     r.record("directory", "ns", "locks")
     others = len(r.processes)
     store_objects(r)
+    if (r.source / "python/pyro_cluster").is_dir():
+        store_served(r)
     store_agents(r)
     # A node probes the members of groups, and in a test their ports would belong to somebody else.
     r.kill(but=others)
-    wait_for("the replicas' leases", lambda: not {"tally", "standby"} & {e["name"] for e in r.ask("ns", "list")[0]})
+    groups = {"tally", "standby", "journal.members"}
+    wait_for("the replicas' leases", lambda: not groups & {e["name"] for e in r.ask("ns", "list")[0]})
     r.record("state", "events", "topics")
     r.run("backup", "save", "pyro.backup")
     r.run("context", "add", "prod", "--ns", "localhost:1,localhost:2", "--timeout", "3s", "--use")

@@ -1,0 +1,22 @@
+#!/bin/sh
+# Prints a directory with the program of an earlier commit, pyro-cluster, and its python/ if it has one.
+# Each commit is built once.
+set -eu
+cd "$(dirname "$0")/.."
+if ! commit=$(git rev-parse --quiet --verify "${1:?usage: release.sh COMMIT}^{commit}"); then
+    echo "release.sh: this clone lacks commit $1: if it is shallow, run git fetch --unshallow" >&2
+    exit 1
+fi
+dir=$PWD/.cache/releases/$commit
+mkdir -p .cache/releases
+exec 9>"$dir.lock"
+flock 9
+if [ ! -d "$dir" ]; then
+    work=$(mktemp -d "$dir.XXXXXX")
+    trap 'rm -rf "$work"' EXIT
+    git archive --prefix source/ "$commit" | tar -x -C "$work"
+    CGO_ENABLED=0 GOWORK=off go build -C "$work/source" -trimpath -buildvcs=false -o "$work/built/" ./cmd/pyro-cluster
+    [ ! -d "$work/source/python" ] || mv "$work/source/python" "$work/built"
+    mv "$work/built" "$dir"
+fi
+echo "$dir"
