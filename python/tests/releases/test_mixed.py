@@ -1,0 +1,78 @@
+"""Released and present clients, servers and nodes work together, and values arrive as they did.
+
+values.json is what the first release of the package does by itself. After adding a value to
+application.py, record it by running this file as a program.
+"""
+
+import contextlib
+import itertools
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from pyro_cluster.testing import LocalCluster
+from released import PACKAGES, TODAY, program, python_path
+
+pytestmark = pytest.mark.releases
+
+APPLICATION = [sys.executable, Path(__file__).with_name("application.py")]
+RECORD = Path(__file__).with_name("values.json")
+COORDINATED = ["PYRO:thing@127.0.0.1:1", "registered", "removed", "joe", None]
+EVENT = repr({"raw": b"\xff", "sizes": [1, 2.5]})
+MIXES = sorted({mix for release in PACKAGES for mix in itertools.product([release, TODAY], repeat=3) if TODAY in mix})
+
+
+def cluster_of(version):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PCLUSTER_PROGRAM", str(program(version)))
+        return LocalCluster(1)
+
+
+def environment(cluster, version):
+    return os.environ | {"PCLUSTER_NS": cluster.address, "PYTHONPATH": str(python_path(version))}
+
+
+def run(cluster, version, *args):
+    return json.loads(subprocess.check_output([*APPLICATION, *args], env=environment(cluster, version), timeout=300))
+
+
+@contextlib.contextmanager
+def serving(cluster, version):
+    env = environment(cluster, version)
+    with subprocess.Popen([*APPLICATION, "serve"], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+        try:
+            assert server.stdout.readline() == b"serving\n"
+            yield
+            server.communicate(timeout=120)
+            assert server.returncode == 0
+        finally:
+            server.kill()
+
+
+@pytest.mark.parametrize(("client", "server", "nodes"), MIXES)
+def test_versions_work_together(client, server, nodes):
+    recorded = json.loads(RECORD.read_text())
+    with cluster_of(nodes) as cluster, contextlib.ExitStack() as successor:
+        with serving(cluster, server):
+            for target in "group", "replicated":
+                seen = run(cluster, client, "values", target)
+                assert {key: seen.get(key) for key in recorded} == recorded, target
+            assert run(cluster, client, "add") == 1
+            successor.enter_context(serving(cluster, client))
+        assert run(cluster, server, "add") == 2, "the other version takes the state over"
+        assert run(cluster, client, "coordinate") == COORDINATED
+        assert run(cluster, server, "consume") == EVENT
+
+
+def test_nodes_older_than_the_package():
+    with cluster_of("541cb90b") as cluster:
+        assert run(cluster, TODAY, "coordinate") == COORDINATED
+        assert run(cluster, TODAY, "consume") == EVENT
+
+
+if __name__ == "__main__":
+    with cluster_of(PACKAGES[0]) as first, serving(first, PACKAGES[0]):
+        RECORD.write_text(json.dumps(run(first, PACKAGES[0], "values", "group"), indent=1) + "\n")

@@ -1,0 +1,45 @@
+"""The public names and signatures of each release still exist."""
+
+import shutil
+
+import griffe
+import pytest
+from released import PACKAGES, TODAY, python_path
+
+pytestmark = pytest.mark.releases
+
+
+def breakages(old_path, new_path):
+    old, new = (
+        griffe.load("pyro_cluster", search_paths=[path], try_relative_path=False, resolve_aliases=True)
+        for path in (old_path, new_path)
+    )
+    return [
+        breakage.explain()
+        for breakage in griffe.find_breaking_changes(old, new)
+        # The "value" of an instance attribute is the source text that __init__ assigns.
+        if breakage.kind is not griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE
+        or breakage.obj.labels != {"instance-attribute"}
+    ]
+
+
+@pytest.mark.parametrize("release", PACKAGES)
+def test_no_breaking_change(release):
+    assert breakages(python_path(release), python_path(TODAY)) == []
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new", "reported"),
+    [
+        ("__init__.py", "RemoteError", "NotExecuted", "RemoteError"),
+        ("_cluster.py", "def holder(", "def owner(", "holder"),
+        ("_aio_cluster.py", "max_events", "limit", "max_events"),
+        ("_serve.py", "ttl: float = 10.0", "ttl: float = 5.0", "ttl"),
+        ("testing.py", "def leader(self", "def leader(self, wait", "wait"),
+    ],
+)
+def test_breaking_change_is_found(tmp_path, file, old, new, reported):
+    release = python_path(PACKAGES[0])
+    changed = shutil.copytree(release / "pyro_cluster", tmp_path / "pyro_cluster") / file
+    changed.write_text(changed.read_text().replace(old, new))
+    assert any(reported in line for line in breakages(release, tmp_path))
