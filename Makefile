@@ -81,6 +81,7 @@ chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSI
 RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/scripts/race-suppressions.txt"'
 RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
+QUICK = -m 'not faults and not install and not releases'
 # The race detector makes these ten times slower.  The first has it in "make test-faults"; the others have no goroutines.
 UNRACED = ./internal/e2e/simulation ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
@@ -96,8 +97,8 @@ test: ## unit tests, clusters in one process, stock Python programs and the Pyth
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED))")
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) $(UNRACED)
 	$(GO) test $(TESTFLAGS) -run Alloc ./core ./failover ./metrics
-	scripts/in-memory.sh $(PYTEST) -m 'not faults and not install'
-	@echo 'Passed.  The slower tests are in: make test-long test-faults test-tools'
+	scripts/in-memory.sh $(PYTEST) $(QUICK)
+	@echo 'Passed.  The slower tests are in: make test-long test-conformance test-faults test-tools'
 
 # This test moves gigabytes, which takes the race detector minutes.
 BULKY = TestOverloadSparesRegistry
@@ -106,6 +107,17 @@ BULKY = TestOverloadSparesRegistry
 test-long: venv ## the tests that "make test" shortens or leaves out, at their full size
 	$(RACE) scripts/test-long.sh $(RACEFLAGS) -skip $(BULKY)
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run $(BULKY) ./cluster
+	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
+
+.PHONY: test-conformance
+test-conformance: build venv ## what every call can rely on, for each kind of server and client (CONFORMANCE='-run ... -v')
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -tags conformance -timeout 20m ./internal/e2e/conformance $(CONFORMANCE)
+
+.PHONY: test-pythons test-python-oldest test-python-newest
+test-pythons: test-python-oldest test-python-newest ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
+test-python-oldest test-python-newest: test-python-%: build
+	@scripts/python.sh $*
+	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases --ignore python/tests/replicate
 
 .PHONY: test-faults
 test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused
@@ -122,10 +134,13 @@ test-tools: venv ## the release tools, the Kubernetes manifests and the benchmar
 test-install: venv ## the README's Python quick start in new venvs, installed from a wheel and from git
 	$(PYTEST) -m install
 
-.PHONY: api
-api: ## programs of each release keep working: the Go API, the releases' examples, commands, flags, routes, JSON, metrics
+.PHONY: api api-go api-python
+api: api-go api-python ## programs of each release keep working: the Go and Python APIs, the releases' examples and clients, commands, flags, routes, JSON, metrics
+api-go:
 	go vet -tags api ./internal/e2e/api
 	go test -tags api -count=1 -v -timeout 20m ./internal/e2e/api
+api-python: build venv
+	scripts/in-memory.sh $(PYTEST) -m releases
 
 .PHONY: api-update
 api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
@@ -219,16 +234,22 @@ test-power: ## machines whose network and power fail, or whose disk is full, Lin
 	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
 
 .PHONY: test-packages
-test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyomo), which it installs (600 MB), with a node as name server; the test suites of Pyro5 and Pyro4
+test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyomo), which it installs (600 MB), with a node as name server
 	@scripts/packages.sh
 	go vet -tags packages ./internal/e2e/packages
-	go test -tags packages -count=1 -timeout 10m ./internal/e2e/packages
+	go test -tags packages -count=1 -timeout 10m -run TestPackages ./internal/e2e/packages
+
+.PHONY: test-suites
+test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node and a Go server
+	@scripts/suites.sh
+	go vet -tags packages ./internal/e2e/packages
+	go test -tags packages -count=1 -timeout 10m -run TestSuites ./internal/e2e/packages
 
 .PHONY: lint
 lint: venv ## formatting, vet, staticcheck; ruff, mypy
 	@files=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$files" ] || { echo "not formatted: $$files"; exit 1; }
-	$(GO) vet work
-	go tool staticcheck work
+	$(GO) vet -tags conformance work
+	go tool staticcheck -tags conformance work
 	scripts/ruff.sh check --no-cache
 	scripts/ruff.sh format --no-cache --check python
 	.venv/bin/mypy

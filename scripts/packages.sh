@@ -17,11 +17,6 @@ for package in $(grep -v '^#' internal/e2e/packages/requirements.txt); do
     echo "installing $package"
     .cache/packages/bin/pip install -q --disable-pip-version-check -c internal/e2e/packages/constraints.txt "$package" || failed="$failed $package"
 done
-# The test suites of Pyro5 and Pyro4 are in their source packages.
-for source in pyro5-5.17 Pyro4-4.82; do
-    .cache/packages/bin/pip download -q --disable-pip-version-check --no-deps --no-binary "${source%-*}" -d .cache/packages "${source%-*}==${source#*-}" &&
-        tar -xzf ".cache/packages/$source.tar.gz" -C .cache/packages || failed="$failed the source of $source"
-done
 if [ -n "$failed" ]; then
     echo "packages.sh: pip could not install$failed: see its errors above" >&2
     exit 1

@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -170,11 +169,7 @@ func TestSuites(t *testing.T) {
 	program := e2e.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	interpreter, err1 := filepath.Abs("../../../.cache/packages/bin/python")
-	plugin, err2 := filepath.Abs("testdata")
-	if err1 != nil || err2 != nil {
-		t.Fatal(err1, err2)
-	}
+	interpreter, plugin := e2e.Python(t), e2e.Path("internal/e2e/packages/testdata")
 	node := startNode(t, ctx, program)
 	direct, routed := uri, route(t, uri)
 	for _, suite := range []struct {
@@ -182,14 +177,14 @@ func TestSuites(t *testing.T) {
 		objects     python.URI
 		files       []string
 	}{
-		{"suite", "pyro5-5.17/tests", direct, []string{"test_server.py", "test_naming.py"}},
-		{"suite4", "Pyro4-4.82/tests/PyroTests", direct, []string{"test_server.py", "test_naming.py", "test_naming2.py"}},
-		{"suite", "pyro5-5.17/tests", routed, []string{"test_server.py"}},
-		{"suite4", "Pyro4-4.82/tests/PyroTests", routed, []string{"test_server.py"}},
+		{"suite", "Pyro5/tests", direct, []string{"test_server.py", "test_naming.py"}},
+		{"suite4", "Pyro4/tests/PyroTests", direct, []string{"test_server.py", "test_naming.py", "test_naming2.py"}},
+		{"suite", "Pyro5/tests", routed, []string{"test_server.py"}},
+		{"suite4", "Pyro4/tests/PyroTests", routed, []string{"test_server.py"}},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		tests := exec.CommandContext(ctx, interpreter, append([]string{"-W", "ignore", "-m", "pytest", "-q", "-p", suite.plugin, "-p", "no:cacheprovider", "--tb=short"}, suite.files...)...)
-		tests.Dir = "../../../.cache/packages/" + suite.dir
+		tests.Dir = e2e.Path(".cache/suites/" + suite.dir)
 		tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node)
 		tests.SysProcAttr = spawn.NoOrphan()
 		tests.WaitDelay = 5 * time.Second
