@@ -5,8 +5,8 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/netip"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -16,10 +16,16 @@ type conn struct {
 	net   *Network
 	owner *Process
 	peer  *conn
-	local netip.AddrPort
+	local net.Addr
 	in    Path
 	wake  chan struct{} // has a token when the reader must look again
 	timer *time.Timer   // runs while the reader waits for a time
+
+	writable     sync.Cond // signaled when writers must look again
+	writing      bool      // a write of this end is under way
+	unsent       []packet  // packets that wait for the link, and then join queue
+	transmitting bool      // a packet occupies the link
+	unread       int       // bytes that the peer has written and this end has not read
 
 	queue                       []packet
 	stalledUntil                time.Time
@@ -35,14 +41,16 @@ type packet struct {
 	data []byte
 }
 
-func (p *Process) newConnLocked(local netip.AddrPort, in Path) *conn {
+func (p *Process) newConnLocked(local net.Addr, in Path) *conn {
 	c := &conn{net: p.net, owner: p, local: local, in: in, wake: make(chan struct{}, 1), timer: time.NewTimer(time.Hour)}
 	c.timer.Stop()
+	c.writable.L = &p.net.mu
 	p.net.conns[c] = true
 	return c
 }
 
 func (c *conn) wakeUp() {
+	c.writable.Broadcast()
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -117,6 +125,8 @@ func (c *conn) takeLocked(b []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n := copy(b, p.data)
+	c.unread -= n
+	c.peer.writable.Broadcast()
 	if p.data = p.data[n:]; len(p.data) == 0 {
 		c.queue = c.queue[1:]
 	}
@@ -129,24 +139,32 @@ func (c *conn) Write(b []byte) (int, error) {
 	if err := c.errLocked("write", c.writeDeadline); err != nil || len(b) == 0 {
 		return 0, err
 	}
-	data := bytes.Clone(b)
+	if err := c.awaitLocked(func() bool { return !c.writing }); err != nil {
+		return 0, err
+	}
+	c.writing = true
+	defer func() {
+		c.writing = false
+		c.writable.Broadcast()
+	}()
+	data, passed := bytes.Clone(b), 0
 	if t := c.net.springLocked(c.peer, b); t != nil {
-		if n := int(t.Passes * float64(len(b))); n > 0 {
-			c.sendLocked(data[:n])
-			data = data[n:]
+		passed = int(t.Passes * float64(len(b)))
+		if n, err := c.writeLocked(data[:passed]); err != nil {
+			return n, err
 		}
 		c.trappedUntil = time.Now().Add(t.Delay)
 	}
-	if len(data) > 0 {
-		c.sendLocked(data)
-	}
-	return len(b), nil
+	n, err := c.writeLocked(data[passed:])
+	return passed + n, err
 }
 
 func (c *conn) sendLocked(data []byte) {
-	if to := c.peer; !to.closed && !to.silent {
-		to.queue = append(to.queue, packet{later(time.Now(), c.trappedUntil).Add(c.net.transitLocked(to.in)), data})
-		to.armLocked()
+	to := c.peer
+	to.unread += len(data)
+	if !to.closed && !to.silent {
+		to.unsent = append(to.unsent, packet{c.trappedUntil, data})
+		to.transmitLocked()
 	}
 }
 
@@ -157,14 +175,15 @@ func (c *conn) Close() error {
 
 func (c *conn) closeLocked() {
 	if !c.closed {
-		c.closed, c.queue = true, nil
+		c.closed, c.queue, c.unsent = true, nil, nil
+		c.peer.writable.Broadcast()
 		delete(c.net.conns, c)
 		c.sendLocked(nil)
 		c.wakeUp()
 	}
 }
 
-func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) LocalAddr() net.Addr  { return c.local }
 func (c *conn) RemoteAddr() net.Addr { return c.peer.LocalAddr() }
 
 func (c *conn) SetDeadline(t time.Time) error {
@@ -180,7 +199,10 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.net.locked(func() { c.writeDeadline = t })
+	c.net.locked(func() {
+		c.writeDeadline = t
+		c.writable.Broadcast()
+	})
 	return nil
 }
 

@@ -1,8 +1,8 @@
 // Package simnet is an in-memory TCP network with faults, for a bubble of testing/synctest.
 //
 // As in TCP, a connection delivers a prefix of what was written, in order, and also after its writer
-// has closed it.  Unlike TCP it has no flow control and no keepalive: a write never blocks, and a
-// connection whose peer has vanished stays silent for ever.
+// has closed it.  Unlike TCP it has no keepalive: a connection whose peer has vanished stays silent
+// for ever.  A write never blocks, unless the network has [Limits].
 package simnet
 
 import (
@@ -16,12 +16,13 @@ import (
 // retransmit bounds how long after the end of a partition a connection resumes.
 const retransmit = 200 * time.Millisecond
 
-// Path is one direction between two hosts, which are IP addresses.
+// Path is one direction between two hosts, which are IP addresses or names.
 type Path struct{ From, To string }
 
 // Network connects processes.  It is safe for concurrent use.
 type Network struct {
 	latency time.Duration
+	limits  *Limits // nil for none
 
 	mu        sync.Mutex // guards what follows, and all processes, listeners and connections
 	random    *rand.Rand
@@ -30,6 +31,7 @@ type Network struct {
 	port      uint16         // the latest ephemeral one
 	cuts      map[Path]int
 	delays    map[Path]time.Duration
+	links     map[Path]*link
 	traps     []*Trap
 }
 
@@ -38,6 +40,7 @@ func New(seed uint64, latency time.Duration) *Network {
 	return &Network{
 		latency: latency, random: rand.New(rand.NewPCG(seed, 0)),
 		listeners: map[string]*listener{}, conns: map[*conn]bool{}, cuts: map[Path]int{}, delays: map[Path]time.Duration{},
+		links: map[Path]*link{},
 	}
 }
 

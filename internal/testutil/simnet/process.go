@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -14,12 +15,12 @@ import (
 // Process owns sockets on a host.
 type Process struct {
 	net  *Network
-	host netip.Addr
+	host string
 	dead bool
 }
 
-// Start returns a new process on the host with that IP address.
-func (n *Network) Start(ip string) *Process { return &Process{net: n, host: netip.MustParseAddr(ip)} }
+// Start returns a new process on the host with that IP address or name.
+func (n *Network) Start(host string) *Process { return &Process{net: n, host: host} }
 
 // Kill closes the sockets of p, as the kernel does for a process that has ended.
 func (p *Process) Kill() { p.end(false) }
@@ -49,19 +50,22 @@ const backlog = 128
 
 type listener struct {
 	owner   *Process
-	address netip.AddrPort
+	address net.Addr
 	waiting chan *conn
 }
 
-// Listen listens on ip:port.
+// Listen listens on host:port.  Port 0 is an ephemeral one.
 func (p *Process) Listen(_ context.Context, address string) (net.Listener, error) {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
-	parsed, err := netip.ParseAddrPort(address)
+	host, port, err := net.SplitHostPort(address)
+	if port == "0" {
+		address = p.net.ephemeralLocked(host)
+	}
 	if err != nil || p.dead || p.net.listeners[address] != nil {
 		return nil, opError("listen", cmp.Or[error](err, syscall.EADDRINUSE))
 	}
-	l := &listener{p, parsed, make(chan *conn, backlog)}
+	l := &listener{p, addrOf(address), make(chan *conn, backlog)}
 	p.net.listeners[address] = l
 	return l, nil
 }
@@ -73,7 +77,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	return nil, opError("accept", net.ErrClosed)
 }
 
-func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.address) }
+func (l *listener) Addr() net.Addr { return l.address }
 
 func (l *listener) Close() error {
 	l.owner.net.locked(l.closeLocked)
@@ -93,7 +97,7 @@ func (l *listener) closeLocked() {
 // Dial is [net.Dialer.DialContext].  It takes a round trip, and retries during a partition.
 func (p *Process) Dial(ctx context.Context, _, address string) (net.Conn, error) {
 	to, _, _ := net.SplitHostPort(address)
-	n, out, back := p.net, Path{p.host.String(), to}, Path{to, p.host.String()}
+	n, out, back := p.net, Path{p.host, to}, Path{to, p.host}
 	var wait time.Duration
 	n.locked(func() { wait = n.transitLocked(out) + n.transitLocked(back) })
 	for ; deadline.Sleep(ctx, wait); wait = retransmit {
@@ -118,11 +122,28 @@ func (p *Process) connect(address string, out, back Path) (net.Conn, error) {
 	case l == nil:
 		return nil, opError("dial", syscall.ECONNREFUSED)
 	}
-	n.port++
-	near, far := p.newConnLocked(netip.AddrPortFrom(p.host, 1<<15|n.port), back), l.owner.newConnLocked(l.address, out)
+	near, far := p.newConnLocked(addrOf(n.ephemeralLocked(p.host)), back), l.owner.newConnLocked(l.address, out)
 	near.peer, far.peer = far, near
 	l.waiting <- far
 	return near, nil
 }
+
+func (n *Network) ephemeralLocked(host string) string {
+	n.port++
+	return net.JoinHostPort(host, strconv.Itoa(int(1<<15|n.port)))
+}
+
+func addrOf(address string) net.Addr {
+	if parsed, err := netip.ParseAddrPort(address); err == nil {
+		return net.TCPAddrFromAddrPort(parsed)
+	}
+	return namedAddr(address)
+}
+
+// namedAddr is host:port with a name for the host.
+type namedAddr string
+
+func (namedAddr) Network() string  { return "tcp" }
+func (a namedAddr) String() string { return string(a) }
 
 func opError(op string, err error) error { return &net.OpError{Op: op, Net: "tcp", Err: err} }
