@@ -42,60 +42,66 @@ func wantUnharmed(t *testing.T, n *Node, off time.Duration) {
 
 func TestClockJumpsWhileLeading(t *testing.T) {
 	t.Parallel()
-	var wall wallClock
-	n := newCluster(t, 1, func(_ int, o *Options) { o.wall = wall.now })[0]
-	keptForAnHour(t, n)
-	wall.Store(int64(year))
-	wantUnharmed(t, n, 0)
+	simulate(t, func(t *testing.T) {
+		var wall wallClock
+		n := newCluster(t, 1, func(_ int, o *Options) { o.wall = wall.now })[0]
+		keptForAnHour(t, n)
+		wall.Store(int64(year))
+		wantUnharmed(t, n, 0)
+	})
 }
 
 func TestNodeWithWrongClockIsElected(t *testing.T) {
 	t.Parallel()
-	var walls [3]wallClock
-	nodes := newCluster(t, 3, func(i int, o *Options) { o.wall = walls[i].now })
-	keptForAnHour(t, nodes[0])
-	next := 0
-	if leaderOf(t, nodes...) == nodes[0] {
-		next = 1
-	}
-	walls[next].Store(int64(48 * time.Hour))
-	eventually(t, "the node with the wrong clock leads", func() error {
-		if nodes[next].leadership.isLeader() {
-			return nil
+	simulate(t, func(t *testing.T) {
+		var walls [3]wallClock
+		nodes := newCluster(t, 3, func(i int, o *Options) { o.wall = walls[i].now })
+		keptForAnHour(t, nodes[0])
+		next := 0
+		if leaderOf(t, nodes...) == nodes[0] {
+			next = 1
 		}
-		return errors.Join(errors.New("another node leads"), nodes[next].TransferLeadership(t.Context(), nodes[next].ID()))
+		walls[next].Store(int64(48 * time.Hour))
+		eventually(t, "the node with the wrong clock leads", func() error {
+			if nodes[next].leadership.isLeader() {
+				return nil
+			}
+			return errors.Join(errors.New("another node leads"), nodes[next].TransferLeadership(t.Context(), nodes[next].ID()))
+		})
+		wantUnharmed(t, nodes[next], 0)
 	})
-	wantUnharmed(t, nodes[next], 0)
 }
 
 // The only node starts with a clock that is far ahead, and later with the right one.
 func TestClockAheadAtStartIsHealed(t *testing.T) {
 	t.Parallel()
-	var wall wallClock
-	n := newCluster(t, 1, func(_ int, o *Options) { o.wall = wall.now })[0]
-	keptForAnHour(t, n)
-	for _, off := range []time.Duration{year, 0} {
-		n.Close()
-		wall.Store(int64(off))
-		n = reopen(t, n)
-		waitServing(t, n)
-		wantUnharmed(t, n, year)
-	}
-
-	// This is what the timekeeper does when the hold is over.
-	leading, err := n.leadership.term()
-	if err == nil {
-		err = leading.stepClock(t.Context(), -year)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantUnharmed(t, n, 0)
-	apply(t, n, fsm.Command{Kind: fsm.KindPutTopic, Name: "t", Limits: fsm.Limits{Age: time.Millisecond}})
-	eventually(t, "retention works again", func() error {
-		if topic, _ := n.LocalView().Topic("t"); topic.First <= topic.Last {
-			return fmt.Errorf("events %d to %d are left", topic.First, topic.Last)
+	simulate(t, func(t *testing.T) {
+		var wall wallClock
+		n := newCluster(t, 1, func(_ int, o *Options) { o.wall = wall.now })[0]
+		keptForAnHour(t, n)
+		for _, off := range []time.Duration{year, 0} {
+			n.Close()
+			wall.Store(int64(off))
+			n = reopen(t, n)
+			waitServing(t, n)
+			wantUnharmed(t, n, year)
 		}
-		return nil
+
+		// This is what the timekeeper does when the hold is over.
+		leading, err := n.leadership.term()
+		if err == nil {
+			err = leading.stepClock(t.Context(), -year)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantUnharmed(t, n, 0)
+		apply(t, n, fsm.Command{Kind: fsm.KindPutTopic, Name: "t", Limits: fsm.Limits{Age: time.Millisecond}})
+		eventually(t, "retention works again", func() error {
+			if topic, _ := n.LocalView().Topic("t"); topic.First <= topic.Last {
+				return fmt.Errorf("events %d to %d are left", topic.First, topic.Last)
+			}
+			return nil
+		})
 	})
 }

@@ -14,48 +14,51 @@ import (
 // others elect a leader.
 func TestElectionWithoutNames(t *testing.T) {
 	t.Parallel()
-	var lost atomic.Bool
-	names := map[string]string{}
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		if _, err := netip.ParseAddrPort(address); err != nil {
-			if lost.Load() {
-				<-ctx.Done()
-				return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "i/o timeout", Name: address, IsTimeout: true}}
+	simulate(t, func(t *testing.T) {
+		var lost atomic.Bool
+		names := map[string]string{}
+		sockets := netOf(t).at("127.0.0.1:0")
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			if _, err := netip.ParseAddrPort(address); err != nil {
+				if lost.Load() {
+					<-ctx.Done()
+					return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "i/o timeout", Name: address, IsTimeout: true}}
+				}
+				address = names[address]
 			}
-			address = names[address]
+			return sockets.Dial(ctx, network, address)
 		}
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}
-	addresses := freeAddresses(t, 3)
-	var join []string
-	for i, a := range addresses {
-		name := fmt.Sprintf("node-%d.test:%s", i, a[strings.LastIndex(a, ":")+1:])
-		names[name] = a
-		join = append(join, name)
-	}
-	nodes := make([]*Node, 3)
-	for i, a := range addresses {
-		o := testOptions(t, a, 3, join)
-		o.Advertise, o.Insecure, o.network.Dial = join[i], true, dial
-		nodes[i] = open(t, o)
-	}
-	waitServing(t, nodes...)
-	for _, from := range nodes { // each has reached each: so do the messages of event servers
-		for _, to := range nodes {
-			if from != to {
-				eventually(t, "connection", func() error { _, err := from.members.status(t.Context(), peer{to.ID(), to.Address()}); return err })
+		addresses := freeAddresses(t, 3)
+		var join []string
+		for i, a := range addresses {
+			name := fmt.Sprintf("node-%d.test:%s", i, a[strings.LastIndex(a, ":")+1:])
+			names[name] = a
+			join = append(join, name)
+		}
+		nodes := make([]*Node, 3)
+		for i, a := range addresses {
+			o := testOptions(t, a, 3, join)
+			o.Advertise, o.Insecure, o.network.Dial = join[i], true, dial
+			nodes[i] = open(t, o)
+		}
+		waitServing(t, nodes...)
+		for _, from := range nodes { // each has reached each: so do the messages of event servers
+			for _, to := range nodes {
+				if from != to {
+					eventually(t, "connection", func() error { _, err := from.members.status(t.Context(), peer{to.ID(), to.Address()}); return err })
+				}
 			}
 		}
-	}
-	leader := leaderOf(t, nodes...)
-	lost.Store(true)
-	leader.Close()
-	var rest []*Node
-	for _, n := range nodes {
-		if n != leader {
-			rest = append(rest, n)
+		leader := leaderOf(t, nodes...)
+		lost.Store(true)
+		leader.Close()
+		var rest []*Node
+		for _, n := range nodes {
+			if n != leader {
+				rest = append(rest, n)
+			}
 		}
-	}
-	waitServing(t, rest...)
-	register(t, rest[0], "after")
+		waitServing(t, rest...)
+		register(t, rest[0], "after")
+	})
 }

@@ -23,7 +23,7 @@ func TestLateSnapshotLeavesStateAlone(t *testing.T) {
 	for name, installed := range map[string]bool{"the retry was installed": true, "the log was enough": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
 				f := newFollower(t)
 				if installed {
 					f.mustAccept(f.install(4, 3, strings.NewReader(f.snapshot(4))))
@@ -43,7 +43,7 @@ func TestLateSnapshotLeavesStateAlone(t *testing.T) {
 // Raft takes the members from a snapshot, and does not read the entries after it again.
 func TestLateSnapshotLeavesMembersAlone(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		f := newFollower(t)
 		members := raft.Configuration{Servers: []raft.Server{{ID: "leader", Address: "h:1"}}}
 		entries := append(f.entries(1, 2, 2, 2, 2),
@@ -59,7 +59,7 @@ func TestLateSnapshotLeavesMembersAlone(t *testing.T) {
 // A follower whose disk is slower than the leader's timeout gets the same snapshot several times.
 func TestResentSnapshotIsInstalledOnce(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		written := 0
 		f := newFollower(t, func(o *Options) { o.Observer.Snapshot = func(time.Duration, int64, error) { written++ } })
 		for range 5 {
@@ -90,7 +90,7 @@ func TestStateMachineRefusesOlderSnapshot(t *testing.T) {
 
 func TestFollowerVotesWhileSnapshotStalls(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		f := newFollower(t)
 		rest, sender := io.Pipe()
 		install := f.install(4, 2, io.MultiReader(strings.NewReader(f.snapshot(4)[:30]), rest))
@@ -115,7 +115,7 @@ func TestFollowerVotesWhileSnapshotStalls(t *testing.T) {
 
 func TestIncompleteSnapshotIsRefused(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		f := newFollower(t)
 		for _, body := range []io.Reader{strings.NewReader(f.snapshot(4)[:30]), iotest.ErrReader(io.ErrClosedPipe)} {
 			if a := <-f.install(4, 2, body).answer; a.Error == nil {
@@ -130,7 +130,7 @@ func TestIncompleteSnapshotIsRefused(t *testing.T) {
 // A node finishes its own snapshot after it has installed a newer one of the leader.
 func TestOwnSnapshotDoesNotSupersedeLeaders(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		f := newFollower(t)
 		f.mustAccept(f.append(0, 3, 2, 2))
 		synctest.Wait()
@@ -160,7 +160,7 @@ func TestOwnSnapshotDoesNotSupersedeLeaders(t *testing.T) {
 // between.
 func TestLeadersSnapshotWaitsUntilOwnIsRecorded(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		f := newFollower(t)
 		f.mustAccept(f.append(0, 3, 2, 2))
 		synctest.Wait()
@@ -190,7 +190,7 @@ func TestLeadersSnapshotWaitsUntilOwnIsRecorded(t *testing.T) {
 // must not accept the entries after it.
 func TestUnloadableSnapshotStopsNode(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		var f *follower
 		f = newFollower(t, func(o *Options) {
 			o.Observer.Snapshot = func(time.Duration, int64, error) {

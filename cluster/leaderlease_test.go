@@ -80,60 +80,62 @@ func (h *cellHistory) read(ctx context.Context, t *testing.T, client int, n *Nod
 // hand over.  The others elect as early as they can, so that the leases alone keep the old
 // leader's reads from being stale.
 func TestLeaseHistory(t *testing.T) {
-	// Not parallel: its clients take all the CPU, and the elections of other tests would time out.
-	wires := make([]wire, 3)
-	nodes := newCluster(t, 3, func(i int, o *Options) {
-		o.cut = wires[i].down.Load
-		// Pledges last 0.4 s, which is longer than an election takes.
-		o.timing = &timing{election: 2 * time.Second, lease: 500 * time.Millisecond, request: time.Second, promiseTimeout: time.Second}
-	})
-	h := &cellHistory{start: time.Now(), reads: map[*Node]int{}}
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-	var clients sync.WaitGroup
-	for i, n := range nodes {
-		work := func(client int, do func(ctx context.Context, i int)) {
-			clients.Go(func() {
-				for i := 1; ctx.Err() == nil; i++ {
-					attempt, cancel := context.WithTimeout(t.Context(), quick.election)
-					do(attempt, client*1_000_000+i)
-					cancel()
-					deadline.Sleep(ctx, time.Millisecond) // what the checker can judge in a second
-				}
-			})
+	simulate(t, func(t *testing.T) {
+		// Not parallel: its clients take all the CPU, and the elections of other tests would time out.
+		wires := make([]wire, 3)
+		nodes := newCluster(t, 3, func(i int, o *Options) {
+			o.cut = wires[i].down.Load
+			// Pledges last 0.4 s, which is longer than an election takes.
+			o.timing = &timing{election: 2 * time.Second, lease: 500 * time.Millisecond, request: time.Second, promiseTimeout: time.Second}
+		})
+		h := &cellHistory{start: time.Now(), reads: map[*Node]int{}}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		var clients sync.WaitGroup
+		for i, n := range nodes {
+			work := func(client int, do func(ctx context.Context, i int)) {
+				clients.Go(func() {
+					for i := 1; ctx.Err() == nil; i++ {
+						attempt, cancel := context.WithTimeout(t.Context(), quick.election)
+						do(attempt, client*1_000_000+i)
+						cancel()
+						deadline.Sleep(ctx, time.Millisecond) // what the checker can judge in a second
+					}
+				})
+			}
+			work(2*i+1, func(ctx context.Context, value int) { h.write(ctx, t, 2*i+1, value, n) })
+			work(2*i+2, func(ctx context.Context, _ int) { h.read(ctx, t, 2*i+2, n) })
 		}
-		work(2*i+1, func(ctx context.Context, value int) { h.write(ctx, t, 2*i+1, value, n) })
-		work(2*i+2, func(ctx context.Context, _ int) { h.read(ctx, t, 2*i+2, n) })
-	}
-	hurry := func(from *Node, to *Node) { // errors are no matter: raft elects somebody in the end
-		to.transport.StandForElection(t.Context(), raft.ServerID(from.ID()))
-	}
-	for range 2 {
-		leader := leaderOf(t, nodes...)
-		rest := others(nodes, leader)
-		w := &wires[slices.Index(nodes, leader)]
-		w.cut(leader)
-		hurry(leader, rest[0])
-		register(t, rest[0], "while the leader is cut off")
-		w.down.Store(false)
-		waitServing(t, nodes...)
+		hurry := func(from *Node, to *Node) { // errors are no matter: raft elects somebody in the end
+			to.transport.StandForElection(t.Context(), raft.ServerID(from.ID()))
+		}
+		for range 2 {
+			leader := leaderOf(t, nodes...)
+			rest := others(nodes, leader)
+			w := &wires[slices.Index(nodes, leader)]
+			w.cut(leader)
+			hurry(leader, rest[0])
+			register(t, rest[0], "while the leader is cut off")
+			w.down.Store(false)
+			waitServing(t, nodes...)
 
-		leader = leaderOf(t, nodes...)
-		hurry(leader, others(nodes, leader)[1])
-		waitServing(t, nodes...)
-		if err := nodes[0].TransferLeadership(t.Context(), ""); err != nil {
-			t.Logf("transfer: %v", err)
+			leader = leaderOf(t, nodes...)
+			hurry(leader, others(nodes, leader)[1])
+			waitServing(t, nodes...)
+			if err := nodes[0].TransferLeadership(t.Context(), ""); err != nil {
+				t.Logf("transfer: %v", err)
+			}
+			waitServing(t, nodes...)
 		}
-		waitServing(t, nodes...)
-	}
-	stop()
-	clients.Wait()
-	for _, n := range nodes {
-		if h.reads[n] < 10 {
-			t.Errorf("%d reads at %s: that judges nothing", h.reads[n], n.ID())
+		stop()
+		clients.Wait()
+		for _, n := range nodes {
+			if h.reads[n] < 10 {
+				t.Errorf("%d reads at %s: that judges nothing", h.reads[n], n.ID())
+			}
 		}
-	}
-	if result, _ := porcupine.CheckOperationsVerbose(cell, h.ops, time.Minute); result != porcupine.Ok {
-		t.Errorf("%d reads and writes: %s, want a linearizable history", len(h.ops), result)
-	}
+		if result, _ := porcupine.CheckOperationsVerbose(cell, h.ops, time.Minute); result != porcupine.Ok {
+			t.Errorf("%d reads and writes: %s, want a linearizable history", len(h.ops), result)
+		}
+	})
 }

@@ -36,37 +36,39 @@ func withWAL(_ int, o *Options) { o.LogStore = LogStoreWAL }
 // Each node of a mixed cluster changes its store in a rolling restart, while writes go on.
 func TestRollingChangeOfLogStore(t *testing.T) {
 	t.Parallel()
-	nodes := newCluster(t, 3)
-	want := map[string]LogStore{}
-	for i, n := range nodes {
-		register(t, n, fmt.Sprint("name", i))
-		n.Close()
-		if s, err := ReadStopped(n.opts.DataDir); err != nil || s.LogStore != storeFor(t, i) {
-			t.Fatalf("stopped node: got %+v, %v, want store %s", s, err, storeFor(t, i))
+	simulate(t, func(t *testing.T) {
+		nodes := newCluster(t, 3)
+		want := map[string]LogStore{}
+		for i, n := range nodes {
+			register(t, n, fmt.Sprint("name", i))
+			n.Close()
+			if s, err := ReadStopped(n.opts.DataDir); err != nil || s.LogStore != storeFor(t, i) {
+				t.Fatalf("stopped node: got %+v, %v, want store %s", s, err, storeFor(t, i))
+			}
+			n.opts.LogStore = storeFor(t, i+1)
+			want[n.ID()] = n.opts.LogStore
+			nodes[i] = reopen(t, n)
+			waitServing(t, nodes...)
 		}
-		n.opts.LogStore = storeFor(t, i+1)
-		want[n.ID()] = n.opts.LogStore
-		nodes[i] = reopen(t, n)
-		waitServing(t, nodes...)
-	}
-	for _, n := range nodes {
-		for i := range nodes {
-			mustSee(t, n, fmt.Sprint("name", i))
-		}
-		if got := n.Stats().LogStore; got != want[n.ID()] {
-			t.Errorf("stats: got store %q, want %q", got, want[n.ID()])
-		}
-	}
-	eventually(t, "health names each member's store", func() error {
-		for _, h := range nodes[0].Health(t.Context()) {
-			if h.LogStore != want[h.ID] {
-				return fmt.Errorf("got %+v, want store %q", h, want[h.ID])
+		for _, n := range nodes {
+			for i := range nodes {
+				mustSee(t, n, fmt.Sprint("name", i))
+			}
+			if got := n.Stats().LogStore; got != want[n.ID()] {
+				t.Errorf("stats: got store %q, want %q", got, want[n.ID()])
 			}
 		}
-		return nil
+		eventually(t, "health names each member's store", func() error {
+			for _, h := range nodes[0].Health(t.Context()) {
+				if h.LogStore != want[h.ID] {
+					return fmt.Errorf("got %+v, want store %q", h, want[h.ID])
+				}
+			}
+			return nil
+		})
+		// Older versions send no body, and reject a reply that has more than they know.
+		if reply := nodes[0].health.handleHealth(t.Context(), nil); strings.HasSuffix(string(reply), string(want[nodes[0].ID()])) {
+			t.Errorf("reply to an older version names the store: %q", reply)
+		}
 	})
-	// Older versions send no body, and reject a reply that has more than they know.
-	if reply := nodes[0].health.handleHealth(t.Context(), nil); strings.HasSuffix(string(reply), string(want[nodes[0].ID()])) {
-		t.Errorf("reply to an older version names the store: %q", reply)
-	}
 }

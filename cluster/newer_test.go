@@ -120,23 +120,25 @@ func TestNewerDirectory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			n := newCluster(t, 1, withWAL)[0]
-			register(t, n, "name")
-			takeSnapshot(t, n)
-			n.Close()
-			o := n.opts
-			o.Listen = n.Address()
-			change(t, o)
-			check := func(what string, err error) {
-				if !errors.Is(err, versions.ErrNewer) || errors.Is(err, ErrDamaged) || strings.Contains(err.Error(), "damaged") {
-					t.Fatalf("%s: got %v, want %v", what, err, versions.ErrNewer)
+			simulate(t, func(t *testing.T) {
+				n := newCluster(t, 1, withWAL)[0]
+				register(t, n, "name")
+				takeSnapshot(t, n)
+				n.Close()
+				o := n.opts
+				o.Listen = n.Address()
+				change(t, o)
+				check := func(what string, err error) {
+					if !errors.Is(err, versions.ErrNewer) || errors.Is(err, ErrDamaged) || strings.Contains(err.Error(), "damaged") {
+						t.Fatalf("%s: got %v, want %v", what, err, versions.ErrNewer)
+					}
 				}
-			}
-			_, err := readUnchanged(t, o.DataDir)
-			check("read", err)
-			_, _, err = Recover(o.DataDir)
-			check("recover", err)
-			check("open", openAndEnd(t, o))
+				_, err := readUnchanged(t, o.DataDir)
+				check("read", err)
+				_, _, err = Recover(o.DataDir)
+				check("recover", err)
+				check("open", openAndEnd(t, o))
+			})
 		})
 	}
 }

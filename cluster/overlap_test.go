@@ -21,40 +21,42 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			nodes, hang := newStuckCluster(t, size, patient, withWAL)
-			leader := leaderOf(t, nodes...)
-			register(t, leader, "before")
-			entry := leader.raft.LastIndex() + 1
-			free := hang(leader)
-			applied := make(chan error, 1)
-			go func() {
-				_, err := leader.Apply(t.Context(), fsm.Command{Kind: fsm.KindNoop})
-				applied <- err
-			}()
-			eventually(t, "the leader writes the entry, and the others have it", func() error {
-				for _, n := range others(nodes, leader) {
-					if n.raft.LastIndex() < entry {
-						return errors.New("a follower lacks it")
+			simulate(t, func(t *testing.T) {
+				nodes, hang := newStuckCluster(t, size, patient, withWAL)
+				leader := leaderOf(t, nodes...)
+				register(t, leader, "before")
+				entry := leader.raft.LastIndex() + 1
+				free := hang(leader)
+				applied := make(chan error, 1)
+				go func() {
+					_, err := leader.Apply(t.Context(), fsm.Command{Kind: fsm.KindNoop})
+					applied <- err
+				}()
+				eventually(t, "the leader writes the entry, and the others have it", func() error {
+					for _, n := range others(nodes, leader) {
+						if n.raft.LastIndex() < entry {
+							return errors.New("a follower lacks it")
+						}
 					}
+					if leader.disk.Log.Writing.Elapsed() == 0 {
+						return errors.New("no write")
+					}
+					return nil
+				})
+				for range 50 { // each takes a round of messages, which follow the answers to the entry
+					mustSee(t, leader, "before")
 				}
-				if leader.disk.Log.Writing.Elapsed() == 0 {
-					return errors.New("no write")
+				if pending := leader.disk.Log.Background.Last(); pending > 0 {
+					entry = min(entry, pending) // an earlier one, if that was answered before it was written
 				}
-				return nil
+				if got := leader.raft.CommitIndex(); got >= entry && leader.raft.State() == raft.Leader {
+					t.Errorf("entry %d is committed, and the leader does not have it on its disk", got)
+				}
+				free()
+				if err := <-applied; err != nil {
+					t.Error(err)
+				}
 			})
-			for range 50 { // each takes a round of messages, which follow the answers to the entry
-				mustSee(t, leader, "before")
-			}
-			if pending := leader.disk.Log.Background.Last(); pending > 0 {
-				entry = min(entry, pending) // an earlier one, if that was answered before it was written
-			}
-			if got := leader.raft.CommitIndex(); got >= entry && leader.raft.State() == raft.Leader {
-				t.Errorf("entry %d is committed, and the leader does not have it on its disk", got)
-			}
-			free()
-			if err := <-applied; err != nil {
-				t.Error(err)
-			}
 		})
 	}
 }
@@ -64,18 +66,20 @@ func TestCommitWaitsForLeadersDisk(t *testing.T) {
 func TestLeadersOnlyWriteFails(t *testing.T) {
 	t.Parallel()
 	eachStore(t, func(t *testing.T) {
-		broken := make([]atomic.Bool, 3)
-		nodes := newQuietCluster(t, 3, func(i int, o *Options) {
-			o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{s, &broken[i]} }
+		simulate(t, func(t *testing.T) {
+			broken := make([]atomic.Bool, 3)
+			nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+				o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{s, &broken[i]} }
+			})
+			leader := leaderOf(t, nodes...)
+			register(t, leader, "before")
+			broken[slices.Index(nodes, leader)].Store(true)
+			rest := others(nodes, leader)
+			register(t, rest[0], "meanwhile")
+			if err := ended(t, leader); !errors.Is(err, syscall.ENOSPC) {
+				t.Errorf("the leader stopped with %v, want %v", err, syscall.ENOSPC)
+			}
+			mustSee(t, rest[1], "meanwhile")
 		})
-		leader := leaderOf(t, nodes...)
-		register(t, leader, "before")
-		broken[slices.Index(nodes, leader)].Store(true)
-		rest := others(nodes, leader)
-		register(t, rest[0], "meanwhile")
-		if err := ended(t, leader); !errors.Is(err, syscall.ENOSPC) {
-			t.Errorf("the leader stopped with %v, want %v", err, syscall.ENOSPC)
-		}
-		mustSee(t, rest[1], "meanwhile")
 	})
 }

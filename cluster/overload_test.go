@@ -7,7 +7,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -86,7 +85,7 @@ func TestOverloadSparesRegistry(t *testing.T) {
 		{"slow follower", eventOf(1e6), 64, []int{leader}, fastEthernet * 6 / 10},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
 				network, first, followers := newSlowCluster(t)
 				nodes := append([]*Node{first}, followers...)
 				network.setRate(first, nodes[other], test.rate)
@@ -118,7 +117,7 @@ func TestOverloadSparesRegistry(t *testing.T) {
 // A command that takes longer than a request may is neither forwarded nor proposed again.
 func TestBulkCommandIsSentOnce(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		network, leader, followers := newSlowCluster(t)
 		leading, err := leader.leadership.term()
 		if err != nil {
@@ -142,7 +141,7 @@ func TestQueuedBulkCommandsSurviveLeaderChange(t *testing.T) {
 	t.Parallel()
 	for name, crash := range map[string]bool{"crash": true, "transfer": false} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
 				_, leader, nodes := newSlowCluster(t)
 				if !crash {
 					nodes = append(nodes, leader)
@@ -174,7 +173,7 @@ func TestQueuedBulkCommandsSurviveLeaderChange(t *testing.T) {
 // A caller whose deadline passes on the fast path must not be told that its command did not run.
 func TestShortDeadlineAtLeader(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		network, leader, followers := newSlowCluster(t)
 		for _, f := range followers {
 			network.setRate(leader, f, 100_000)

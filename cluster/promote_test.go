@@ -4,7 +4,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	metrics "github.com/hashicorp/go-metrics/compat"
@@ -38,7 +37,7 @@ func TestPromotionCommitsInIdleCluster(t *testing.T) {
 	dispatch := &slowDispatch{}
 	setRaftMetrics(t, dispatch)
 	defer setRaftMetrics(t, &metrics.BlackholeSink{})
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		_, leader, followers := newSlowCluster(t)
 		time.Sleep(time.Second) // the nodes publish their addresses
 		leading, err := leader.leadership.term()

@@ -35,39 +35,41 @@ func TestInterruptedRemovalKeepsQuorum(t *testing.T) {
 	for name, at := range map[string]raft.LogType{"configuration": raft.LogConfiguration, "tombstone": raft.LogCommand} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var hooks [2]atomic.Pointer[func(*raft.Log) error]
-			nodes := newQuietCluster(t, 2, func(i int, o *Options) {
-				o.disk = func(s storage.Backend) storage.Backend { return hookedDisk{s, &hooks[i]} }
+			simulate(t, func(t *testing.T) {
+				var hooks [2]atomic.Pointer[func(*raft.Log) error]
+				nodes := newQuietCluster(t, 2, func(i int, o *Options) {
+					o.disk = func(s storage.Backend) storage.Backend { return hookedDisk{s, &hooks[i]} }
+				})
+				leader := leaderOf(t, nodes...)
+				gone := others(nodes, leader)[0]
+				hook := &hooks[slices.Index(nodes, leader)]
+				hook.Store(new(func(l *raft.Log) error {
+					if l.Type != at {
+						return nil
+					}
+					if at == raft.LogConfiguration { // the other node learns all that was committed before
+						ctx, cancel := context.WithTimeout(t.Context(), limit)
+						defer cancel()
+						_ = gone.machine.wait(ctx, l.Index-1)
+					}
+					return errors.New("crash")
+				}))
+				if err := leader.RemoveMember(t.Context(), gone.ID()); err == nil {
+					t.Fatal("the removal was not interrupted")
+				}
+				ended(t, leader)
+				hook.Store(nil)
+				leader = reopen(t, leader)
+				register(t, leader, "after")
+				if at == raft.LogConfiguration { // nothing has happened, so the operator tries again
+					if err := leader.RemoveMember(t.Context(), gone.ID()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if err := ended(t, gone); !errors.Is(err, ErrRemoved) {
+					t.Errorf("removed node ended with %v, want %v", err, ErrRemoved)
+				}
 			})
-			leader := leaderOf(t, nodes...)
-			gone := others(nodes, leader)[0]
-			hook := &hooks[slices.Index(nodes, leader)]
-			hook.Store(new(func(l *raft.Log) error {
-				if l.Type != at {
-					return nil
-				}
-				if at == raft.LogConfiguration { // the other node learns all that was committed before
-					ctx, cancel := context.WithTimeout(t.Context(), limit)
-					defer cancel()
-					_ = gone.machine.wait(ctx, l.Index-1)
-				}
-				return errors.New("crash")
-			}))
-			if err := leader.RemoveMember(t.Context(), gone.ID()); err == nil {
-				t.Fatal("the removal was not interrupted")
-			}
-			ended(t, leader)
-			hook.Store(nil)
-			leader = reopen(t, leader)
-			register(t, leader, "after")
-			if at == raft.LogConfiguration { // nothing has happened, so the operator tries again
-				if err := leader.RemoveMember(t.Context(), gone.ID()); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := ended(t, gone); !errors.Is(err, ErrRemoved) {
-				t.Errorf("removed node ended with %v, want %v", err, ErrRemoved)
-			}
 		})
 	}
 }
@@ -75,69 +77,75 @@ func TestInterruptedRemovalKeepsQuorum(t *testing.T) {
 // Earlier versions write the tombstone first, and may be interrupted after it.
 func TestRemovalOfEarlierVersionIsFinished(t *testing.T) {
 	t.Parallel()
-	nodes := newCluster(t, 3)
-	leader := leaderOf(t, nodes...)
-	gone := others(nodes, leader)[0]
-	apply(t, leader, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: gone.ID()}})
-	eventually(t, "two members", func() error {
-		if servers := leader.members.servers(); len(servers) != 2 {
-			return fmt.Errorf("got %v", servers)
-		}
-		return nil
+	simulate(t, func(t *testing.T) {
+		nodes := newCluster(t, 3)
+		leader := leaderOf(t, nodes...)
+		gone := others(nodes, leader)[0]
+		apply(t, leader, fsm.Command{Kind: fsm.KindRemoveNode, Node: fsm.Node{ID: gone.ID()}})
+		eventually(t, "two members", func() error {
+			if servers := leader.members.servers(); len(servers) != 2 {
+				return fmt.Errorf("got %v", servers)
+			}
+			return nil
+		})
 	})
 }
 
 // A node without a tombstone still has its name, and its replacement would stop with ErrNameTaken.
 func TestJoinFinishesInterruptedRemoval(t *testing.T) {
 	t.Parallel()
-	nodes := newQuietCluster(t, 3)
-	leader := leaderOf(t, nodes...)
-	lost := others(nodes, leader)[0]
-	lost.Close()
-	fresh := open(t, testOptions(t, lost.Address(), 0, freeAddresses(t, 1))) // finds nobody by itself
-	if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, limit).Error(); err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.leadership.current.Load().join(t.Context(), peer{fresh.ID(), fresh.Address()}); err != nil {
-		t.Fatal(err)
-	}
-	if old, _ := leader.LocalView().Node(lost.ID()); !old.Removed {
-		t.Errorf("the lost node after its replacement has joined: got %+v, want a tombstone", old)
-	}
+	simulate(t, func(t *testing.T) {
+		nodes := newQuietCluster(t, 3)
+		leader := leaderOf(t, nodes...)
+		lost := others(nodes, leader)[0]
+		lost.Close()
+		fresh := open(t, testOptions(t, lost.Address(), 0, freeAddresses(t, 1))) // finds nobody by itself
+		if err := leader.raft.RemoveServer(raft.ServerID(lost.ID()), 0, limit).Error(); err != nil {
+			t.Fatal(err)
+		}
+		if err := leader.leadership.current.Load().join(t.Context(), peer{fresh.ID(), fresh.Address()}); err != nil {
+			t.Fatal(err)
+		}
+		if old, _ := leader.LocalView().Node(lost.ID()); !old.Removed {
+			t.Errorf("the lost node after its replacement has joined: got %+v, want a tombstone", old)
+		}
+	})
 }
 
 // The node has never entered the state, so the next leader finds no trace of it.
 func TestInterruptedRemovalOfNewNode(t *testing.T) {
 	t.Parallel()
-	var hooks [3]atomic.Pointer[func(*raft.Log) error]
-	nodes := newQuietCluster(t, 3, func(i int, o *Options) {
-		o.LogStore = LogStoreBoltDB // which replicates no entry that the leader fails to write
-		o.disk = func(s storage.Backend) storage.Backend { return hookedDisk{s, &hooks[i]} }
-	})
-	leader := leaderOf(t, nodes...)
-	asked := others(nodes, leader)[0]
-	const id = "n-new"
-	if err := leader.raft.AddNonvoter(id, raft.ServerAddress(freeAddresses(t, 1)[0]), 0, limit).Error(); err != nil {
-		t.Fatal(err)
-	}
-	waitServing(t, nodes...)
-	hooks[slices.Index(nodes, leader)].Store(new(func(l *raft.Log) error {
-		if l.Type == raft.LogCommand {
-			return errors.New("crash")
+	simulate(t, func(t *testing.T) {
+		var hooks [3]atomic.Pointer[func(*raft.Log) error]
+		nodes := newQuietCluster(t, 3, func(i int, o *Options) {
+			o.LogStore = LogStoreBoltDB // which replicates no entry that the leader fails to write
+			o.disk = func(s storage.Backend) storage.Backend { return hookedDisk{s, &hooks[i]} }
+		})
+		leader := leaderOf(t, nodes...)
+		asked := others(nodes, leader)[0]
+		const id = "n-new"
+		if err := leader.raft.AddNonvoter(id, raft.ServerAddress(freeAddresses(t, 1)[0]), 0, limit).Error(); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	}))
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	if err := asked.RemoveMember(ctx, id); err != nil {
-		t.Fatal(err)
-	}
-	ended(t, leader)
-	v, err := asked.View(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n, _ := v.Node(id); !n.Removed {
-		t.Errorf("the removed node: got %+v, want a tombstone", n)
-	}
+		waitServing(t, nodes...)
+		hooks[slices.Index(nodes, leader)].Store(new(func(l *raft.Log) error {
+			if l.Type == raft.LogCommand {
+				return errors.New("crash")
+			}
+			return nil
+		}))
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		if err := asked.RemoveMember(ctx, id); err != nil {
+			t.Fatal(err)
+		}
+		ended(t, leader)
+		v, err := asked.View(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n, _ := v.Node(id); !n.Removed {
+			t.Errorf("the removed node: got %+v, want a tombstone", n)
+		}
+	})
 }

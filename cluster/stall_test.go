@@ -45,68 +45,74 @@ func awaitHung(t *testing.T, n *Node) {
 
 func TestLeaderWithHungStateMachineHandsOver(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newHangingCluster(t)
-	old := leaderOf(t, nodes...)
-	rest := others(nodes, old)
-	hang(old)
-	register(t, rest[0], "meanwhile")
-	mustSee(t, rest[1], "meanwhile")
-	awaitHung(t, old)
+	simulate(t, func(t *testing.T) {
+		nodes, hang := newHangingCluster(t)
+		old := leaderOf(t, nodes...)
+		rest := others(nodes, old)
+		hang(old)
+		register(t, rest[0], "meanwhile")
+		mustSee(t, rest[1], "meanwhile")
+		awaitHung(t, old)
+	})
 }
 
 // An operator, or SIGTERM, need not wait until the hang counts as a stall.
 func TestTransferBeforeHangIsAStall(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newHangingCluster(t, func(o *Options) {
-		o.timing = &timing{election: calm.election, lease: calm.lease, request: time.Hour, promiseTimeout: calm.promiseTimeout}
-	})
-	old := leaderOf(t, nodes...)
-	next := others(nodes, old)[0]
-	leading, err := old.leadership.term()
-	if err != nil {
-		t.Fatal(err)
-	}
-	hang(old)
-	go old.Apply(t.Context(), fsm.Command{Kind: fsm.KindRegister, Name: "hangs", URI: "PYRO:o@h:1"})
-	eventually(t, "the state machine hangs", func() error { return atLeast(int(old.machine.applying.Elapsed()), int(quick.election)) })
-	eventually(t, "a transfer", func() error { // a busy machine may need several attempts
-		if !old.IsLeader() {
-			return nil
+	simulate(t, func(t *testing.T) {
+		nodes, hang := newHangingCluster(t, func(o *Options) {
+			o.timing = &timing{election: calm.election, lease: calm.lease, request: time.Hour, promiseTimeout: calm.promiseTimeout}
+		})
+		old := leaderOf(t, nodes...)
+		next := others(nodes, old)[0]
+		leading, err := old.leadership.term()
+		if err != nil {
+			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), limit)
-		defer cancel()
-		return leading.transfer(ctx, next.ID())
+		hang(old)
+		go old.Apply(t.Context(), fsm.Command{Kind: fsm.KindRegister, Name: "hangs", URI: "PYRO:o@h:1"})
+		eventually(t, "the state machine hangs", func() error { return atLeast(int(old.machine.applying.Elapsed()), int(quick.election)) })
+		eventually(t, "a transfer", func() error { // a busy machine may need several attempts
+			if !old.IsLeader() {
+				return nil
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			return leading.transfer(ctx, next.ID())
+		})
+		register(t, next, "after")
 	})
-	register(t, next, "after")
 }
 
 // A command that needs the exact state waits for the entries in flight, and the batcher cannot
 // pause meanwhile.
 func TestLeaderWithBlockedBatcherHandsOver(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newStuckCluster(t, 3)
-	old := leaderOf(t, nodes...)
-	leading, err := old.leadership.term()
-	if err != nil {
-		t.Fatal(err)
-	}
-	hang(old)
-	for _, kind := range []fsm.Kind{fsm.KindNoop, fsm.KindRemoveMatching} {
-		leading.batcher.queue <- leading.batcher.newProposal(&fsm.Command{Kind: kind}, 1)
-	}
-	register(t, others(nodes, old)[0], "meanwhile")
+	simulate(t, func(t *testing.T) {
+		nodes, hang := newStuckCluster(t, 3)
+		old := leaderOf(t, nodes...)
+		leading, err := old.leadership.term()
+		if err != nil {
+			t.Fatal(err)
+		}
+		hang(old)
+		for _, kind := range []fsm.Kind{fsm.KindNoop, fsm.KindRemoveMatching} {
+			leading.batcher.queue <- leading.batcher.newProposal(&fsm.Command{Kind: kind}, 1)
+		}
+		register(t, others(nodes, old)[0], "meanwhile")
+	})
 }
 
 // A node whose state machine hangs is no successor.  If it is elected all the same, it never
 // applies its first entry, and hands over without it.
 func TestHungFollowerDoesNotKeepLeadership(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newHangingCluster(t)
-	leader := leaderOf(t, nodes...)
-	hung := others(nodes, leader)[0]
-	hang(hung)
-	register(t, leader, "before")
-	t.Run("elected", func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes, hang := newHangingCluster(t)
+		leader := leaderOf(t, nodes...)
+		hung := others(nodes, leader)[0]
+		hang(hung)
+		register(t, leader, "before")
 		eventually(t, "the hung node is elected", func() error {
 			if hung.raft.State() == raft.Leader {
 				return nil
@@ -120,8 +126,6 @@ func TestHungFollowerDoesNotKeepLeadership(t *testing.T) {
 			return errors.New("not yet")
 		})
 		register(t, leader, "after")
-	})
-	t.Run("asked to lead", func(t *testing.T) {
 		awaitHung(t, hung)
 		eventually(t, "a refusal", func() error {
 			if err := leader.TransferLeadership(t.Context(), hung.ID()); err == nil || !strings.Contains(err.Error(), "state machine") {
@@ -137,26 +141,28 @@ func TestHungFollowerDoesNotKeepLeadership(t *testing.T) {
 
 func TestShutdownDoesNotWaitForHungStateMachine(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newHangingCluster(t)
-	old := leaderOf(t, nodes...)
-	rest := others(nodes, old)
-	hang(old)
-	go old.Apply(t.Context(), fsm.Command{Kind: fsm.KindRegister, Name: "hangs", URI: "PYRO:o@h:1"})
-	eventually(t, "the state machine hangs", func() error { return atLeast(int(old.machine.applying.Elapsed()), int(quick.election)) })
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	stopped := make(chan error, 1)
-	go func() { stopped <- old.Shutdown(ctx) }()
-	select {
-	case err := <-stopped:
-		if err == nil || !strings.Contains(err.Error(), "state machine") {
-			t.Errorf("shutdown: got %v, want an error that names the state machine", err)
+	simulate(t, func(t *testing.T) {
+		nodes, hang := newHangingCluster(t)
+		old := leaderOf(t, nodes...)
+		rest := others(nodes, old)
+		hang(old)
+		go old.Apply(t.Context(), fsm.Command{Kind: fsm.KindRegister, Name: "hangs", URI: "PYRO:o@h:1"})
+		eventually(t, "the state machine hangs", func() error { return atLeast(int(old.machine.applying.Elapsed()), int(quick.election)) })
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		stopped := make(chan error, 1)
+		go func() { stopped <- old.Shutdown(ctx) }()
+		select {
+		case err := <-stopped:
+			if err == nil || !strings.Contains(err.Error(), "state machine") {
+				t.Errorf("shutdown: got %v, want an error that names the state machine", err)
+			}
+		case <-ctx.Done():
+			t.Fatal("shutdown waits for the state machine")
 		}
-	case <-ctx.Done():
-		t.Fatal("shutdown waits for the state machine")
-	}
-	register(t, rest[0], "after")
-	if _, err := Open(t.Context(), old.opts); !errors.Is(err, ErrInUse) {
-		t.Errorf("open while the old node may still write: got %v, want %v", err, ErrInUse)
-	}
+		register(t, rest[0], "after")
+		if _, err := Open(t.Context(), old.opts); !errors.Is(err, ErrInUse) {
+			t.Errorf("open while the old node may still write: got %v, want %v", err, ErrInUse)
+		}
+	})
 }

@@ -104,29 +104,31 @@ func TestDamagedDirectory(t *testing.T) {
 			}
 			t.Run(test.name, func(t *testing.T) {
 				t.Parallel()
-				o := dataOf(t)
-				path := filepath.Join(o.DataDir, test.file)
-				if name, ok := strings.CutPrefix(test.file, newest("")); ok {
-					found, err := filepath.Glob(filepath.Join(o.DataDir, storage.SnapshotDir, "*", name))
-					if err != nil || len(found) != 1 {
-						t.Fatalf("snapshots: got %v, %v, want one", found, err)
+				simulate(t, func(t *testing.T) {
+					o := dataOf(t)
+					path := filepath.Join(o.DataDir, test.file)
+					if name, ok := strings.CutPrefix(test.file, newest("")); ok {
+						found, err := filepath.Glob(filepath.Join(o.DataDir, storage.SnapshotDir, "*", name))
+						if err != nil || len(found) != 1 {
+							t.Fatalf("snapshots: got %v, %v, want one", found, err)
+						}
+						path = found[0]
 					}
-					path = found[0]
-				}
-				if test.change == nil {
-					if err := os.Remove(path); err != nil {
-						t.Fatal(err)
+					if test.change == nil {
+						if err := os.Remove(path); err != nil {
+							t.Fatal(err)
+						}
+					} else {
+						overwrite(t, path, test.change)
 					}
-				} else {
-					overwrite(t, path, test.change)
-				}
-				if _, err := readUnchanged(t, o.DataDir); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) {
-					t.Errorf("read: got %v, want %v with the file", err, ErrDamaged)
-				}
-				err := openAndEnd(t, o)
-				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) || !strings.Contains(err.Error(), "join anew") {
-					t.Errorf("open: got %v, want %v with the file and what to do", err, ErrDamaged)
-				}
+					if _, err := readUnchanged(t, o.DataDir); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) {
+						t.Errorf("read: got %v, want %v with the file", err, ErrDamaged)
+					}
+					err := openAndEnd(t, o)
+					if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), o.DataDir) || !strings.Contains(err.Error(), "join anew") {
+						t.Errorf("open: got %v, want %v with the file and what to do", err, ErrDamaged)
+					}
+				})
 			})
 		}
 	})
@@ -136,27 +138,29 @@ func TestDamagedDirectory(t *testing.T) {
 func TestLogOfKilledNode(t *testing.T) {
 	t.Parallel()
 	eachStore(t, func(t *testing.T) {
-		n := newCluster(t, 1)[0]
-		register(t, n, "a")
-		acknowledged := n.raft.AppliedIndex()
-		killed := copyOfRunning(t, n)
-		s, err := ReadStopped(killed)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, ok := s.View.Entry("a"); !ok {
-			t.Error("read the directory: the name is missing")
-		}
-		o := n.opts
-		o.DataDir = killed
-		d, err := openDisk(&o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer d.Close()
-		if d.Last < acknowledged {
-			t.Errorf("open: got entries up to %d, want %d", d.Last, acknowledged)
-		}
+		simulate(t, func(t *testing.T) {
+			n := newCluster(t, 1)[0]
+			register(t, n, "a")
+			acknowledged := n.raft.AppliedIndex()
+			killed := copyOfRunning(t, n)
+			s, err := ReadStopped(killed)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, ok := s.View.Entry("a"); !ok {
+				t.Error("read the directory: the name is missing")
+			}
+			o := n.opts
+			o.DataDir = killed
+			d, err := openDisk(&o)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer d.Close()
+			if d.Last < acknowledged {
+				t.Errorf("open: got entries up to %d, want %d", d.Last, acknowledged)
+			}
+		})
 	})
 }
 
@@ -165,51 +169,53 @@ func TestLogOfKilledNode(t *testing.T) {
 func TestDamagedPages(t *testing.T) {
 	t.Parallel()
 	eachStore(t, func(t *testing.T) {
-		o := dataOf(t)
-		path := filepath.Join(o.DataDir, storage.LogFile)
-		want, err := contentOf(o)
-		if err != nil {
-			t.Fatal(err)
-		}
-		good, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var found int
-		random := rand.New(rand.NewPCG(1, 1))
-		// Most pages are free, and which ones differs between runs.  So a small sample may need more tries.
-		for i := 0; i < tier.Samples(150) || found == 0 && i < 1000; i++ {
-			b := bytes.Clone(good)
-			page := random.IntN(len(b)/4096) * 4096
-			switch i % 6 {
-			case 0:
-				clear(b[page : page+4096])
-			case 1:
-				for j := range 64 {
-					b[page+j] = byte(random.Uint32())
-				}
-			default:
-				at := page + random.IntN(4096)
-				for b[at] == 0 && at%4096 != 0 { // what is in use is at both ends of a page
-					at--
-				}
-				b[at] ^= 1 << random.IntN(8)
-			}
-			if err := os.WriteFile(path, b, 0o600); err != nil {
+		simulate(t, func(t *testing.T) {
+			o := dataOf(t)
+			path := filepath.Join(o.DataDir, storage.LogFile)
+			want, err := contentOf(o)
+			if err != nil {
 				t.Fatal(err)
 			}
-			switch got, err := contentOf(o); {
-			case errors.Is(err, ErrDamaged):
-				found++
-			case err != nil:
-				t.Errorf("damage %d of page %d: got %v, want %v", i, page/4096, err, ErrDamaged)
-			case got != want:
-				t.Errorf("damage %d of page %d was not found: got %+v, want %+v", i, page/4096, got, want)
+			good, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
 			}
-		}
-		if found == 0 {
-			t.Error("no damage was found")
-		}
+			var found int
+			random := rand.New(rand.NewPCG(1, 1))
+			// Most pages are free, and which ones differs between runs.  So a small sample may need more tries.
+			for i := 0; i < tier.Samples(150) || found == 0 && i < 1000; i++ {
+				b := bytes.Clone(good)
+				page := random.IntN(len(b)/4096) * 4096
+				switch i % 6 {
+				case 0:
+					clear(b[page : page+4096])
+				case 1:
+					for j := range 64 {
+						b[page+j] = byte(random.Uint32())
+					}
+				default:
+					at := page + random.IntN(4096)
+					for b[at] == 0 && at%4096 != 0 { // what is in use is at both ends of a page
+						at--
+					}
+					b[at] ^= 1 << random.IntN(8)
+				}
+				if err := os.WriteFile(path, b, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				switch got, err := contentOf(o); {
+				case errors.Is(err, ErrDamaged):
+					found++
+				case err != nil:
+					t.Errorf("damage %d of page %d: got %v, want %v", i, page/4096, err, ErrDamaged)
+				case got != want:
+					t.Errorf("damage %d of page %d was not found: got %+v, want %+v", i, page/4096, got, want)
+				}
+			}
+			if found == 0 {
+				t.Error("no damage was found")
+			}
+		})
 	})
 }
 
@@ -217,33 +223,35 @@ func TestDamagedPages(t *testing.T) {
 func TestFlippedSnapshot(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
-	dir := filepath.Join(dataOf(t).DataDir, storage.SnapshotDir)
-	want, _, err := storage.CheckSnapshots(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"meta.json", "meta.sum", "state.bin"} {
-		path := filepath.Join(dir, want.ID, name)
-		good, err := os.ReadFile(path)
+	simulate(t, func(t *testing.T) {
+		dir := filepath.Join(dataOf(t).DataDir, storage.SnapshotDir)
+		want, _, err := storage.CheckSnapshots(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range min(len(good), 1000) {
-			bad := bytes.Clone(good)
-			bad[i] ^= 1 << (i % 8)
-			if err := os.WriteFile(path, bad, 0o600); err != nil {
+		for _, name := range []string{"meta.json", "meta.sum", "state.bin"} {
+			path := filepath.Join(dir, want.ID, name)
+			good, err := os.ReadFile(path)
+			if err != nil {
 				t.Fatal(err)
 			}
-			got, _, err := storage.CheckSnapshots(dir)
-			got.Peers = want.Peers // which raft does not read any more
-			if !errors.Is(err, ErrDamaged) && (err != nil || !reflect.DeepEqual(got, want)) {
-				t.Errorf("%s, bit %d of byte %d: got %+v, %v, want %+v", name, i%8, i, got, err, want)
+			for i := range min(len(good), 1000) {
+				bad := bytes.Clone(good)
+				bad[i] ^= 1 << (i % 8)
+				if err := os.WriteFile(path, bad, 0o600); err != nil {
+					t.Fatal(err)
+				}
+				got, _, err := storage.CheckSnapshots(dir)
+				got.Peers = want.Peers // which raft does not read any more
+				if !errors.Is(err, ErrDamaged) && (err != nil || !reflect.DeepEqual(got, want)) {
+					t.Errorf("%s, bit %d of byte %d: got %+v, %v, want %+v", name, i%8, i, got, err, want)
+				}
+			}
+			if err := os.WriteFile(path, good, 0o600); err != nil {
+				t.Fatal(err)
 			}
 		}
-		if err := os.WriteFile(path, good, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 }
 
 // content is what raft relies on.
@@ -275,46 +283,54 @@ func contentOf(o Options) (c content, err error) {
 
 func TestDiskAtStart(t *testing.T) {
 	t.Parallel()
-	options := func(dir string) Options {
+	options := func(t *testing.T, dir string) Options {
 		o := testOptions(t, "127.0.0.1:0", 1, nil)
 		o.DataDir = dir
 		return o
 	}
 	t.Run("full", func(t *testing.T) {
 		t.Parallel()
-		dir := t.TempDir()
-		if err := os.Symlink("/dev/full", filepath.Join(dir, storage.IdentityFile+".tmp")); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := Open(t.Context(), options(dir)); !errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrDamaged) {
-			t.Errorf("open on a full disk: got %v, want %v", err, syscall.ENOSPC)
-		}
+		simulate(t, func(t *testing.T) {
+			dir := t.TempDir()
+			if err := os.Symlink("/dev/full", filepath.Join(dir, storage.IdentityFile+".tmp")); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := Open(t.Context(), options(t, dir)); !errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrDamaged) {
+				t.Errorf("open on a full disk: got %v, want %v", err, syscall.ENOSPC)
+			}
+		})
 	})
 	t.Run("full at raft's first write", func(t *testing.T) {
 		t.Parallel()
-		o := options(t.TempDir())
-		o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{Backend: s, broken: alwaysBroken()} }
-		if _, err := Open(t.Context(), o); err == nil || !strings.Contains(err.Error(), "no space left") {
-			t.Errorf("open on a full disk: got %v, want %v", err, syscall.ENOSPC)
-		}
+		simulate(t, func(t *testing.T) {
+			o := options(t, t.TempDir())
+			o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{Backend: s, broken: alwaysBroken()} }
+			if _, err := Open(t.Context(), o); err == nil || !strings.Contains(err.Error(), "no space left") {
+				t.Errorf("open on a full disk: got %v, want %v", err, syscall.ENOSPC)
+			}
+		})
 	})
 	t.Run("not a directory", func(t *testing.T) {
 		t.Parallel()
-		file := filepath.Join(t.TempDir(), "file")
-		if err := os.WriteFile(file, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		for _, dir := range []string{file, filepath.Join(file, "below")} {
-			if _, err := Open(t.Context(), options(dir)); !errors.Is(err, syscall.ENOTDIR) || errors.Is(err, ErrDamaged) {
-				t.Errorf("open %s: got %v, want %v", dir, err, syscall.ENOTDIR)
+		simulate(t, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "file")
+			if err := os.WriteFile(file, nil, 0o600); err != nil {
+				t.Fatal(err)
 			}
-		}
+			for _, dir := range []string{file, filepath.Join(file, "below")} {
+				if _, err := Open(t.Context(), options(t, dir)); !errors.Is(err, syscall.ENOTDIR) || errors.Is(err, ErrDamaged) {
+					t.Errorf("open %s: got %v, want %v", dir, err, syscall.ENOTDIR)
+				}
+			}
+		})
 	})
 	t.Run("not writable", func(t *testing.T) {
 		t.Parallel()
-		if _, err := Open(t.Context(), options("/proc/self/pyro-cluster")); err == nil || errors.Is(err, ErrDamaged) {
-			t.Errorf("open below /proc: got %v, want a plain error", err)
-		}
+		simulate(t, func(t *testing.T) {
+			if _, err := Open(t.Context(), options(t, "/proc/self/pyro-cluster")); err == nil || errors.Is(err, ErrDamaged) {
+				t.Errorf("open below /proc: got %v, want a plain error", err)
+			}
+		})
 	})
 }
 
@@ -352,29 +368,31 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 		for _, leader := range []bool{true, false} {
 			t.Run(fmt.Sprintf("leader=%v", leader), func(t *testing.T) {
 				t.Parallel()
-				broken := make([]atomic.Bool, 3)
-				nodes := newCluster(t, 3, func(i int, o *Options) {
-					o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{s, &broken[i]} }
+				simulate(t, func(t *testing.T) {
+					broken := make([]atomic.Bool, 3)
+					nodes := newCluster(t, 3, func(i int, o *Options) {
+						o.disk = func(s storage.Backend) storage.Backend { return &faultyDisk{s, &broken[i]} }
+					})
+					victim := leaderOf(t, nodes...)
+					if !leader {
+						victim = others(nodes, victim)[0]
+					}
+					rest := others(nodes, victim)
+					for i, n := range nodes {
+						broken[i].Store(n == victim)
+					}
+					register(t, rest[0], "one")
+					register(t, rest[1], "two")
+					if err := ended(t, victim); !errors.Is(err, syscall.ENOSPC) {
+						t.Errorf("node with a full disk ended with %v, want %v", err, syscall.ENOSPC)
+					}
+					broken[0].Store(false)
+					broken[1].Store(false)
+					broken[2].Store(false)
+					again := reopen(t, victim)
+					waitServing(t, again)
+					mustSee(t, again, "two")
 				})
-				victim := leaderOf(t, nodes...)
-				if !leader {
-					victim = others(nodes, victim)[0]
-				}
-				rest := others(nodes, victim)
-				for i, n := range nodes {
-					broken[i].Store(n == victim)
-				}
-				register(t, rest[0], "one")
-				register(t, rest[1], "two")
-				if err := ended(t, victim); !errors.Is(err, syscall.ENOSPC) {
-					t.Errorf("node with a full disk ended with %v, want %v", err, syscall.ENOSPC)
-				}
-				broken[0].Store(false)
-				broken[1].Store(false)
-				broken[2].Store(false)
-				again := reopen(t, victim)
-				waitServing(t, again)
-				mustSee(t, again, "two")
 			})
 		}
 	})
@@ -384,50 +402,52 @@ func TestDiskFailsWhileRunning(t *testing.T) {
 // 697) takes part again.
 func TestDivergedFollowerRecovers(t *testing.T) {
 	t.Parallel()
-	nodes := newCluster(t, 3, func(_ int, o *Options) {
-		o.raftConfig = func(c *raft.Config) { c.TrailingLogs, c.SnapshotInterval = 1, time.Hour }
+	simulate(t, func(t *testing.T) {
+		nodes := newCluster(t, 3, func(_ int, o *Options) {
+			o.raftConfig = func(c *raft.Config) { c.TrailingLogs, c.SnapshotInterval = 1, time.Hour }
+		})
+		for i := range 10 {
+			register(t, nodes[i%3], fmt.Sprint("before", i))
+		}
+		closeAll := func(nodes []*Node) {
+			for _, n := range nodes {
+				n.Close()
+			}
+		}
+		closeAll(nodes)
+		const tail = 1000
+		end := addLostTail(t, nodes, tail)
+		rest := []*Node{reopen(t, nodes[1]), reopen(t, nodes[2])}
+		for i := range 10 {
+			register(t, rest[i%2], fmt.Sprint("after", i))
+		}
+		for _, n := range rest {
+			mustSee(t, n, "after9")
+			if err := n.raft.Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		// A leader may hold the next entries ready for the node that is away.  After a restart it has
+		// only the snapshot.
+		closeAll(rest)
+		rest = []*Node{reopen(t, rest[0]), reopen(t, rest[1])}
+		waitServing(t, rest...)
+		if now := rest[0].raft.LastIndex(); end <= now {
+			t.Fatalf("tail of the old leader ends at %d, the cluster is at %d: the test proves nothing", end, now)
+		}
+		old := reopen(t, nodes[0])
+		waitServing(t, old)
+		if old.disk.Snapshots.End().Index == 0 {
+			t.Error("caught up without a snapshot: the test proves nothing")
+		}
+		old.Close()
+		again := reopen(t, old)
+		waitServing(t, again)
+		for i := range 10 {
+			mustSee(t, again, fmt.Sprint("before", i))
+			mustSee(t, again, fmt.Sprint("after", i))
+		}
 	})
-	for i := range 10 {
-		register(t, nodes[i%3], fmt.Sprint("before", i))
-	}
-	closeAll := func(nodes []*Node) {
-		for _, n := range nodes {
-			n.Close()
-		}
-	}
-	closeAll(nodes)
-	const tail = 1000
-	end := addLostTail(t, nodes, tail)
-	rest := []*Node{reopen(t, nodes[1]), reopen(t, nodes[2])}
-	for i := range 10 {
-		register(t, rest[i%2], fmt.Sprint("after", i))
-	}
-	for _, n := range rest {
-		mustSee(t, n, "after9")
-		if err := n.raft.Snapshot().Error(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	// A leader may hold the next entries ready for the node that is away.  After a restart it has
-	// only the snapshot.
-	closeAll(rest)
-	rest = []*Node{reopen(t, rest[0]), reopen(t, rest[1])}
-	waitServing(t, rest...)
-	if now := rest[0].raft.LastIndex(); end <= now {
-		t.Fatalf("tail of the old leader ends at %d, the cluster is at %d: the test proves nothing", end, now)
-	}
-	old := reopen(t, nodes[0])
-	waitServing(t, old)
-	if old.disk.Snapshots.End().Index == 0 {
-		t.Error("caught up without a snapshot: the test proves nothing")
-	}
-	old.Close()
-	again := reopen(t, old)
-	waitServing(t, again)
-	for i := range 10 {
-		mustSee(t, again, fmt.Sprint("before", i))
-		mustSee(t, again, fmt.Sprint("after", i))
-	}
 }
 
 // addLostTail changes the logs of closed nodes as if all had elected the first one once more, and
@@ -492,7 +512,7 @@ func TestSnapshotsOfTwoLeaders(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
 				installed := make(chan struct{})
 				f := newFollower(t, func(o *Options) {
 					o.Observer.Snapshot = func(time.Duration, int64, error) { <-installed }
@@ -518,7 +538,7 @@ func TestSnapshotsOfTwoLeaders(t *testing.T) {
 // own wrong tail for it.
 func TestLostTailIsNotApplied(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	simulate(t, func(t *testing.T) {
 		f := newFollower(t)
 		f.mustAccept(f.append(0, 2, 2, 2, 2, 2, 2)) // "2 at 4" and "2 at 5" are never committed
 		f.mustAccept(f.append(3, 3))
@@ -536,24 +556,26 @@ func TestLostTailIsNotApplied(t *testing.T) {
 // the later one, since it votes there.
 func TestTermNeverFalls(t *testing.T) {
 	t.Parallel()
-	disk := slowDisk{writing: make(chan bool), done: make(chan bool)}
-	f := newFollower(t, func(o *Options) {
-		o.disk = func(s storage.Backend) storage.Backend { disk.Backend = s; return disk }
+	simulate(t, func(t *testing.T) {
+		disk := slowDisk{writing: make(chan bool), done: make(chan bool)}
+		f := newFollower(t, func(o *Options) {
+			o.disk = func(s storage.Backend) storage.Backend { disk.Backend = s; return disk }
+		})
+		vote := f.call("vote", &raft.RequestVoteRequest{RPCHeader: leaderHeader, Term: 3}, nil)
+		<-disk.writing
+		heartbeat := make(chan raft.RPCResponse, 1)
+		go f.transport.Heartbeat(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 2}, RespChan: heartbeat})
+		close(disk.done)
+		if r := (<-vote.answer).Response.(*raft.RequestVoteResponse); !r.Granted {
+			t.Errorf("vote: got %+v, want that it is granted", r)
+		}
+		if r := (<-heartbeat).Response.(*raft.AppendEntriesResponse); r.Success || r.Term != 3 {
+			t.Errorf("heartbeat of the earlier term: got %+v, want a refusal in term 3", r)
+		}
+		if got := f.raft.CurrentTerm(); got != 3 {
+			t.Errorf("term: got %d, want 3", got)
+		}
 	})
-	vote := f.call("vote", &raft.RequestVoteRequest{RPCHeader: leaderHeader, Term: 3}, nil)
-	<-disk.writing
-	heartbeat := make(chan raft.RPCResponse, 1)
-	go f.transport.Heartbeat(raft.RPC{Command: &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 2}, RespChan: heartbeat})
-	close(disk.done)
-	if r := (<-vote.answer).Response.(*raft.RequestVoteResponse); !r.Granted {
-		t.Errorf("vote: got %+v, want that it is granted", r)
-	}
-	if r := (<-heartbeat).Response.(*raft.AppendEntriesResponse); r.Success || r.Term != 3 {
-		t.Errorf("heartbeat of the earlier term: got %+v, want a refusal in term 3", r)
-	}
-	if got := f.raft.CurrentTerm(); got != 3 {
-		t.Errorf("term: got %d, want 3", got)
-	}
 }
 
 // slowDisk says when term 3 is to be written, and waits until it may be.

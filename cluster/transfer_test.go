@@ -64,8 +64,9 @@ func newFrozenCluster(t *testing.T, n int, change ...func(int, *Options)) ([]*No
 		if i == 0 { // no node runs yet
 			f.addresses = o.Join
 		}
+		dial := o.network.Dial
 		o.network.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			conn, err := dial(ctx, network, address)
 			if err != nil {
 				return nil, err
 			}
@@ -108,24 +109,26 @@ func TestTransferToSilentNode(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			nodes, f := newFrozenCluster(t, 3, patient)
-			leader := leaderOf(t, nodes...)
-			rest := others(nodes, leader)
-			test.silence(f, rest[0])
-			for i, asked := range []*Node{leader, rest[1]} {
-				var err error
-				for term := uint64(0); term != asked.raft.CurrentTerm(); { // again if a busy machine lost its leader meanwhile
-					term = asked.raft.CurrentTerm()
-					err = asked.TransferLeadership(t.Context(), rest[0].ID())
+			simulate(t, func(t *testing.T) {
+				nodes, f := newFrozenCluster(t, 3, patient)
+				leader := leaderOf(t, nodes...)
+				rest := others(nodes, leader)
+				test.silence(f, rest[0])
+				for i, asked := range []*Node{leader, rest[1]} {
+					var err error
+					for term := uint64(0); term != asked.raft.CurrentTerm(); { // again if a busy machine lost its leader meanwhile
+						term = asked.raft.CurrentTerm()
+						err = asked.TransferLeadership(t.Context(), rest[0].ID())
+					}
+					if err == nil || !strings.Contains(err.Error(), test.want) && !strings.Contains(err.Error(), "does not answer") {
+						t.Errorf("transfer by %s: got %v, want that the node %s", asked.ID(), err, test.want)
+					}
+					if errors.Is(err, ErrNoLeader) || errors.Is(err, ErrUnknownOutcome) {
+						t.Errorf("transfer by %s: got %v, want that this is final", asked.ID(), err)
+					}
+					register(t, asked, fmt.Sprint("after", i))
 				}
-				if err == nil || !strings.Contains(err.Error(), test.want) && !strings.Contains(err.Error(), "does not answer") {
-					t.Errorf("transfer by %s: got %v, want that the node %s", asked.ID(), err, test.want)
-				}
-				if errors.Is(err, ErrNoLeader) || errors.Is(err, ErrUnknownOutcome) {
-					t.Errorf("transfer by %s: got %v, want that this is final", asked.ID(), err)
-				}
-				register(t, asked, fmt.Sprint("after", i))
-			}
+			})
 		})
 	}
 }
@@ -133,85 +136,91 @@ func TestTransferToSilentNode(t *testing.T) {
 // The best candidate hangs just when leadership is handed to it: the next one gets it.
 func TestShutdownFindsLivingNode(t *testing.T) {
 	t.Parallel()
-	nodes, f := newFrozenCluster(t, 5)
-	leader := leaderOf(t, nodes...)
-	rest := others(nodes, leader)
-	var asked atomic.Pointer[Node]
-	f.at.Store(int32(requestLead))
-	go func() { // once one is frozen the others are not
-		eventually(t, "a node that hangs", func() error {
-			for _, n := range rest {
-				if f.frozen[slices.Index(f.addresses, n.Address())].Load() {
-					f.at.Store(0)
-					asked.Store(n)
-					return nil
+	simulate(t, func(t *testing.T) {
+		nodes, f := newFrozenCluster(t, 5)
+		leader := leaderOf(t, nodes...)
+		rest := others(nodes, leader)
+		var asked atomic.Pointer[Node]
+		f.at.Store(int32(requestLead))
+		go func() { // once one is frozen the others are not
+			eventually(t, "a node that hangs", func() error {
+				for _, n := range rest {
+					if f.frozen[slices.Index(f.addresses, n.Address())].Load() {
+						f.at.Store(0)
+						asked.Store(n)
+						return nil
+					}
 				}
-			}
-			return errors.New("none")
-		})
-	}()
-	if err := leader.leadership.current.Load().transfer(t.Context(), ""); err != nil && !errors.Is(err, errNotRun) { // that would be an election in between
-		t.Errorf("transfer to the best: %v", err)
-	}
-	if leader.IsLeader() || asked.Load() == nil {
-		t.Errorf("still leads: %t, some node hangs: %t; want another leader", leader.IsLeader(), asked.Load() != nil)
-	}
+				return errors.New("none")
+			})
+		}()
+		if err := leader.leadership.current.Load().transfer(t.Context(), ""); err != nil && !errors.Is(err, errNotRun) { // that would be an election in between
+			t.Errorf("transfer to the best: %v", err)
+		}
+		if leader.IsLeader() || asked.Load() == nil {
+			t.Errorf("still leads: %t, some node hangs: %t; want another leader", leader.IsLeader(), asked.Load() != nil)
+		}
+	})
 }
 
 func TestTransferToNodeThatLags(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newStuckCluster(t, 3)
-	leader := leaderOf(t, nodes...)
-	slow := others(nodes, leader)[0]
-	hang(slow)
-	for range 2 * promoteWithin {
-		if _, err := leader.Apply(t.Context(), fsm.Command{Kind: fsm.KindNoop}); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		nodes, hang := newStuckCluster(t, 3)
+		leader := leaderOf(t, nodes...)
+		slow := others(nodes, leader)[0]
+		hang(slow)
+		for range 2 * promoteWithin {
+			if _, err := leader.Apply(t.Context(), fsm.Command{Kind: fsm.KindNoop}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	// On a busy machine the writes take so long that the node itself says that it hangs.
-	if err := leader.TransferLeadership(t.Context(), slow.ID()); err == nil || !strings.Contains(err.Error(), "lacks") && !strings.Contains(err.Error(), "has hung") {
-		t.Errorf("transfer to a node that lacks much of the log: got %v, want a refusal", err)
-	}
-	register(t, nodes[0], "after")
+		// On a busy machine the writes take so long that the node itself says that it hangs.
+		if err := leader.TransferLeadership(t.Context(), slow.ID()); err == nil || !strings.Contains(err.Error(), "lacks") && !strings.Contains(err.Error(), "has hung") {
+			t.Errorf("transfer to a node that lacks much of the log: got %v, want a refusal", err)
+		}
+		register(t, nodes[0], "after")
+	})
 }
 
 // A node that was stopped when it was asked to lead finds the question later, when the others have
 // a leader that they are content with.
 func TestLateRequestToLead(t *testing.T) {
 	t.Parallel()
-	nodes := newQuietCluster(t, 3)
-	leader := leaderOf(t, nodes...)
-	follower := others(nodes, leader)[0]
-	from := &transport.Hello{ID: leader.ID()}
-	term := leader.raft.CurrentTerm()
-	ask := func(from *transport.Hello, term, until uint64) error {
-		return follower.successor.handleLead(t.Context(), from, binary.AppendUvarint(binary.AppendUvarint(nil, term), until))
-	}
-	in := uint64(limit.Milliseconds())
-	for _, test := range []struct {
-		name string
-		err  error
-	}{
-		{"late", ask(from, term, 0)},
-		{"of another term", ask(from, term-1, follower.successor.progress().clock+in)},
-		{"of another node", ask(&transport.Hello{ID: "n-other"}, term, follower.successor.progress().clock+in)},
-	} {
-		if test.err == nil {
-			t.Errorf("request to lead, %s: got nil, want a refusal", test.name)
+	simulate(t, func(t *testing.T) {
+		nodes := newQuietCluster(t, 3)
+		leader := leaderOf(t, nodes...)
+		follower := others(nodes, leader)[0]
+		from := &transport.Hello{ID: leader.ID()}
+		term := leader.raft.CurrentTerm()
+		ask := func(from *transport.Hello, term, until uint64) error {
+			return follower.successor.handleLead(t.Context(), from, binary.AppendUvarint(binary.AppendUvarint(nil, term), until))
 		}
-	}
-	if err := ask(from, term, follower.successor.progress().clock+in); err != nil {
-		t.Errorf("request to lead in time: %v", err)
-	}
-	if got := leaderOf(t, nodes...); got != follower {
-		eventually(t, "the one who was asked leads", func() error {
-			if !follower.IsLeader() {
-				return errors.New("it does not")
+		in := uint64(limit.Milliseconds())
+		for _, test := range []struct {
+			name string
+			err  error
+		}{
+			{"late", ask(from, term, 0)},
+			{"of another term", ask(from, term-1, follower.successor.progress().clock+in)},
+			{"of another node", ask(&transport.Hello{ID: "n-other"}, term, follower.successor.progress().clock+in)},
+		} {
+			if test.err == nil {
+				t.Errorf("request to lead, %s: got nil, want a refusal", test.name)
 			}
-			return nil
-		})
-	}
+		}
+		if err := ask(from, term, follower.successor.progress().clock+in); err != nil {
+			t.Errorf("request to lead in time: %v", err)
+		}
+		if got := leaderOf(t, nodes...); got != follower {
+			eventually(t, "the one who was asked leads", func() error {
+				if !follower.IsLeader() {
+					return errors.New("it does not")
+				}
+				return nil
+			})
+		}
+	})
 }
 
 // stuckDisk lets writes to the log wait while stuck is set.
@@ -259,18 +268,20 @@ func newStuckCluster(t *testing.T, n int, change ...func(int, *Options)) (nodes 
 func TestLeaderWithStuckDisk(t *testing.T) {
 	t.Parallel()
 	eachStore(t, func(t *testing.T) {
-		nodes, hang := newStuckCluster(t, 3)
-		old := leaderOf(t, nodes...)
-		rest := others(nodes, old)
-		free := hang(old)
-		register(t, rest[0], "meanwhile")
-		mustSee(t, rest[1], "meanwhile")
-		if err := old.Ready(t.Context()); err == nil {
-			t.Error("ready while its disk hangs and another node leads: got nil, want an error")
-		}
-		free()
-		waitServing(t, nodes...)
-		mustSee(t, old, "meanwhile")
+		simulate(t, func(t *testing.T) {
+			nodes, hang := newStuckCluster(t, 3)
+			old := leaderOf(t, nodes...)
+			rest := others(nodes, old)
+			free := hang(old)
+			register(t, rest[0], "meanwhile")
+			mustSee(t, rest[1], "meanwhile")
+			if err := old.Ready(t.Context()); err == nil {
+				t.Error("ready while its disk hangs and another node leads: got nil, want an error")
+			}
+			free()
+			waitServing(t, nodes...)
+			mustSee(t, old, "meanwhile")
+		})
 	})
 }
 
@@ -278,83 +289,87 @@ func TestLeaderWithStuckDisk(t *testing.T) {
 // until writes work again, with nobody to try one; the others answer reads.
 func TestReadyWithoutWrites(t *testing.T) {
 	t.Parallel()
-	nodes, hang := newStuckCluster(t, 3)
-	leader := leaderOf(t, nodes...)
-	rest := others(nodes, leader)
-	before := leader.raft.LastIndex()
-	for range 20 {
-		if err := leader.Ready(t.Context()); err != nil {
-			t.Errorf("ready while idle: got %v, want nil", err)
+	simulate(t, func(t *testing.T) {
+		nodes, hang := newStuckCluster(t, 3)
+		leader := leaderOf(t, nodes...)
+		rest := others(nodes, leader)
+		before := leader.raft.LastIndex()
+		for range 20 {
+			if err := leader.Ready(t.Context()); err != nil {
+				t.Errorf("ready while idle: got %v, want nil", err)
+			}
 		}
-	}
-	if got := leader.raft.LastIndex(); got != before {
-		t.Errorf("20 questions to an idle leader made %d entries, want none", got-before)
-	}
-	free := hang(rest...)
-	ctx, cancel := context.WithTimeout(t.Context(), leader.opts.timing.request)
-	defer cancel()
-	if _, err := leader.Apply(ctx, fsm.Command{Kind: fsm.KindNoop}); err == nil {
-		t.Error("a write while a majority cannot write: got nil, want an error")
-	}
-	eventually(t, "the leader is not ready", func() error {
-		if err := leader.Ready(t.Context()); !errors.Is(err, errNoWrites) {
-			return fmt.Errorf("got %v, want %w", err, errNoWrites)
+		if got := leader.raft.LastIndex(); got != before {
+			t.Errorf("20 questions to an idle leader made %d entries, want none", got-before)
 		}
-		return nil
+		free := hang(rest...)
+		ctx, cancel := context.WithTimeout(t.Context(), leader.opts.timing.request)
+		defer cancel()
+		if _, err := leader.Apply(ctx, fsm.Command{Kind: fsm.KindNoop}); err == nil {
+			t.Error("a write while a majority cannot write: got nil, want an error")
+		}
+		eventually(t, "the leader is not ready", func() error {
+			if err := leader.Ready(t.Context()); !errors.Is(err, errNoWrites) {
+				return fmt.Errorf("got %v, want %w", err, errNoWrites)
+			}
+			return nil
+		})
+		if leader.Stats().WritesWaiting == 0 {
+			t.Error("stats: got that no write waits, want for how long")
+		}
+		for _, n := range rest {
+			if err := n.Ready(t.Context()); err != nil {
+				t.Errorf("follower while no writes are taken: got %v, want that it is ready for reads", err)
+			}
+		}
+		free()
+		eventually(t, "the leader is ready again", func() error { return leader.Ready(t.Context()) })
 	})
-	if leader.Stats().WritesWaiting == 0 {
-		t.Error("stats: got that no write waits, want for how long")
-	}
-	for _, n := range rest {
-		if err := n.Ready(t.Context()); err != nil {
-			t.Errorf("follower while no writes are taken: got %v, want that it is ready for reads", err)
-		}
-	}
-	free()
-	eventually(t, "the leader is ready again", func() error { return leader.Ready(t.Context()) })
 }
 
 // A node that has got its vote a moment ago can lead, though one that was cut off meanwhile has not
 // heard of that.  Raft refuses to vote for a node that has no vote itself.
 func TestNewVoterIsElected(t *testing.T) {
 	t.Parallel()
-	var wires [3]wire
-	nodes := newQuietCluster(t, 3, func(i int, o *Options) { o.cut = wires[i].down.Load })
-	leader := leaderOf(t, nodes...)
-	at := slices.Index(nodes, leader)
-	fresh, behind := (at+1)%3, (at+2)%3
-	suffrageAt := func(n *Node) raft.ServerSuffrage {
-		s, _ := n.members.server(nodes[fresh].ID())
-		return s.Suffrage
-	}
-	if err := leader.raft.DemoteVoter(raft.ServerID(nodes[fresh].ID()), 0, time.Second).Error(); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the demotion", func() error {
+	simulate(t, func(t *testing.T) {
+		var wires [3]wire
+		nodes := newQuietCluster(t, 3, func(i int, o *Options) { o.cut = wires[i].down.Load })
+		leader := leaderOf(t, nodes...)
+		at := slices.Index(nodes, leader)
+		fresh, behind := (at+1)%3, (at+2)%3
+		suffrageAt := func(n *Node) raft.ServerSuffrage {
+			s, _ := n.members.server(nodes[fresh].ID())
+			return s.Suffrage
+		}
+		if err := leader.raft.DemoteVoter(raft.ServerID(nodes[fresh].ID()), 0, time.Second).Error(); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the demotion", func() error {
+			if suffrageAt(nodes[behind]) == raft.Voter {
+				return errors.New("not heard of")
+			}
+			return nil
+		})
+		wires[behind].cut(nodes[behind])
+		server, _ := leader.members.server(nodes[fresh].ID())
+		leading, err := leader.leadership.term()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := leading.promote(server); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "the new vote", func() error {
+			if suffrageAt(nodes[fresh]) != raft.Voter || nodes[fresh].raft.CommitIndex() < leader.raft.CommitIndex() {
+				return errors.New("not heard of")
+			}
+			return nil
+		})
 		if suffrageAt(nodes[behind]) == raft.Voter {
-			return errors.New("not heard of")
+			t.Fatal("the node that was cut off heard of the new vote")
 		}
-		return nil
+		wires[at].cut(leader)
+		wires[behind].down.Store(false)
+		register(t, nodes[fresh], "after that")
 	})
-	wires[behind].cut(nodes[behind])
-	server, _ := leader.members.server(nodes[fresh].ID())
-	leading, err := leader.leadership.term()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := leading.promote(server); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "the new vote", func() error {
-		if suffrageAt(nodes[fresh]) != raft.Voter || nodes[fresh].raft.CommitIndex() < leader.raft.CommitIndex() {
-			return errors.New("not heard of")
-		}
-		return nil
-	})
-	if suffrageAt(nodes[behind]) == raft.Voter {
-		t.Fatal("the node that was cut off heard of the new vote")
-	}
-	wires[at].cut(leader)
-	wires[behind].down.Store(false)
-	register(t, nodes[fresh], "after that")
 }

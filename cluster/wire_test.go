@@ -130,7 +130,7 @@ func TestErrorsOnTheWire(t *testing.T) {
 // dialRaw connects to a node without shaking hands.
 func dialRaw(t testing.TB, n *Node) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", n.Address())
+	c, err := n.opts.network.Dial(t.Context(), "tcp", n.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,37 +143,36 @@ func dialRaw(t testing.TB, n *Node) net.Conn {
 
 func TestPortRefusesStrangers(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, 1)[0]
-	cluster := n.LocalView().ClusterID()
-	hello := func(p transport.Hello) []byte {
-		var b bytes.Buffer
-		if err := transport.WriteHandshake(&b, p.Append(nil)); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T) {
+		n := newCluster(t, 1)[0]
+		cluster := n.LocalView().ClusterID()
+		hello := func(p transport.Hello) []byte {
+			var b bytes.Buffer
+			if err := transport.WriteHandshake(&b, p.Append(nil)); err != nil {
+				t.Fatal(err)
+			}
+			return b.Bytes()
 		}
-		return b.Bytes()
-	}
-	newer := hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup})
-	newer[4] = transport.ProtocolVersion + 1
-	for _, test := range []struct {
-		name   string
-		send   []byte
-		status transport.Status
-		closed bool // without an answer
-	}{
-		{"HTTP", []byte("GET / HTTP/1.1\r\n\r\n"), 0, true},
-		{"length too large", []byte("PCLN\x01\xff\xff"), 0, true},
-		{"other version", newer, transport.StatusVersion, false},
-		{"malformed", []byte("PCLN\x02\x00\x02\x01\xff"), transport.StatusRefused, false},
-		{"other cluster", hello(transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup, Cluster: "c-other"}), transport.StatusWrongCluster, false},
-		{"raft of another cluster", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup, Cluster: "c-other"}), transport.StatusWrongCluster, false},
-		{"raft without a cluster", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup}), transport.StatusRefused, false},
-		{"another node is meant", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup, Cluster: cluster, Target: "n-other"}), transport.StatusRefused, false},
-		{"other group", hello(transport.Hello{Kind: transport.KindRequest, Group: "other"}), transport.StatusRefused, false},
-		{"other kind", hello(transport.Hello{Kind: 9, Group: transport.RegistryGroup}), transport.StatusRefused, false},
-		{"fine", hello(transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup, Cluster: cluster, Target: n.ID()}), transport.StatusOK, false},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
+		newer := hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup})
+		newer[4] = transport.ProtocolVersion + 1
+		for _, test := range []struct {
+			name   string
+			send   []byte
+			status transport.Status
+			closed bool // without an answer
+		}{
+			{"HTTP", []byte("GET / HTTP/1.1\r\n\r\n"), 0, true},
+			{"length too large", []byte("PCLN\x01\xff\xff"), 0, true},
+			{"other version", newer, transport.StatusVersion, false},
+			{"malformed", []byte("PCLN\x02\x00\x02\x01\xff"), transport.StatusRefused, false},
+			{"other cluster", hello(transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup, Cluster: "c-other"}), transport.StatusWrongCluster, false},
+			{"raft of another cluster", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup, Cluster: "c-other"}), transport.StatusWrongCluster, false},
+			{"raft without a cluster", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup}), transport.StatusRefused, false},
+			{"another node is meant", hello(transport.Hello{Kind: transport.KindRaft, Group: transport.RegistryGroup, Cluster: cluster, Target: "n-other"}), transport.StatusRefused, false},
+			{"other group", hello(transport.Hello{Kind: transport.KindRequest, Group: "other"}), transport.StatusRefused, false},
+			{"other kind", hello(transport.Hello{Kind: 9, Group: transport.RegistryGroup}), transport.StatusRefused, false},
+			{"fine", hello(transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup, Cluster: cluster, Target: n.ID()}), transport.StatusOK, false},
+		} {
 			c := dialRaw(t, n)
 			if _, err := c.Write(test.send); err != nil {
 				t.Fatal(err)
@@ -181,56 +180,58 @@ func TestPortRefusesStrangers(t *testing.T) {
 			_, body, err := transport.ReadHandshake(c)
 			if test.closed {
 				if err == nil {
-					t.Errorf("got answer % x, want none", body)
+					t.Errorf("%s: got answer % x, want none", test.name, body)
 				}
-				return
+				continue
 			}
 			var r transport.Reply
 			if err := errors.Join(err, r.Parse(body)); err != nil || r.Status != test.status || r.ID != n.ID() && test.status != transport.StatusVersion && test.name != "malformed" {
-				t.Errorf("got %+v, %v, want status %d", r, err, test.status)
+				t.Errorf("%s: got %+v, %v, want status %d", test.name, r, err, test.status)
 			}
-		})
-	}
-	waitServing(t, n)
+		}
+		waitServing(t, n)
+	})
 }
 
 // A connection that sends nonsense after a good handshake is closed, and the node serves on.
 func TestPortRefusesBadFrames(t *testing.T) {
 	t.Parallel()
-	n := newCluster(t, 1)[0]
-	tooLong := string(binary.BigEndian.AppendUint32(nil, transport.MaxFrameBytes+1))
-	for _, frame := range []string{tooLong + "01234567890123", "\x00\x00\x00\x01012345678", "\x00\x00\x00\x0912345678\x01"} {
-		c := dialRaw(t, n)
-		p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
-		if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
-			t.Fatal(err)
-		}
-		if _, _, err := transport.ReadHandshake(c); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.WriteString(c, frame); err != nil {
-			t.Fatal(err)
-		}
-		if b, err := io.ReadAll(c); len(b) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("frame % x: got % x, %v, want the end", frame, b, err)
-		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	for kind := range 30 {
-		for _, body := range [][]byte{nil, {0xff}, bytes.Repeat([]byte{0x91}, 1000)} {
-			switch transport.RequestKind(kind) {
-			case requestTerm, requestStatus, requestReadIndex, requestTransfer, requestProgress:
-				continue // have no body, or one that may be empty
-			case requestHealth, requestReach, requestFormat, requestWanted, requestClock:
-				continue // nor have these
+	simulate(t, func(t *testing.T) {
+		n := newCluster(t, 1)[0]
+		tooLong := string(binary.BigEndian.AppendUint32(nil, transport.MaxFrameBytes+1))
+		for _, frame := range []string{tooLong + "01234567890123", "\x00\x00\x00\x01012345678", "\x00\x00\x00\x0912345678\x01"} {
+			c := dialRaw(t, n)
+			p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
+			if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
+				t.Fatal(err)
 			}
-			if _, err := n.links.Call(ctx, n.Address(), n.ID(), transport.RequestKind(kind), body, nil); err == nil {
-				t.Errorf("request %d with body % x: got nil, want an error", kind, body)
+			if _, _, err := transport.ReadHandshake(c); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := io.WriteString(c, frame); err != nil {
+				t.Fatal(err)
+			}
+			if b, err := io.ReadAll(c); len(b) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("frame % x: got % x, %v, want the end", frame, b, err)
 			}
 		}
-	}
-	register(t, n, "lives")
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		for kind := range 30 {
+			for _, body := range [][]byte{nil, {0xff}, bytes.Repeat([]byte{0x91}, 1000)} {
+				switch transport.RequestKind(kind) {
+				case requestTerm, requestStatus, requestReadIndex, requestTransfer, requestProgress:
+					continue // have no body, or one that may be empty
+				case requestHealth, requestReach, requestFormat, requestWanted, requestClock:
+					continue // nor have these
+				}
+				if _, err := n.links.Call(ctx, n.Address(), n.ID(), transport.RequestKind(kind), body, nil); err == nil {
+					t.Errorf("request %d with body % x: got nil, want an error", kind, body)
+				}
+			}
+		}
+		register(t, n, "lives")
+	})
 }
 
 func FuzzWire(f *testing.F) {
@@ -305,63 +306,67 @@ func (a *testAuthority) configUntil(t testing.TB, until time.Time, address strin
 
 func TestTLS(t *testing.T) {
 	t.Parallel()
-	ours := newAuthority(t)
-	nodes := newCluster(t, 3, func(_ int, o *Options) { o.TLS = ours.config(t, o.Listen) }, patient)
-	register(t, nodes[0], "secret")
-	mustSee(t, nodes[2], "secret")
+	simulate(t, func(t *testing.T) {
+		ours := newAuthority(t)
+		nodes := newCluster(t, 3, func(_ int, o *Options) { o.TLS = ours.config(t, o.Listen) }, patient)
+		register(t, nodes[0], "secret")
+		mustSee(t, nodes[2], "secret")
 
-	plain := dialRaw(t, nodes[0])
-	p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
-	if err := transport.WriteHandshake(plain, p.Append(nil)); err != nil {
-		t.Fatal(err)
-	}
-	if got := refusal(t, plain); got != transport.ErrNeedsTLS.Error() {
-		t.Errorf("plain connection: got %q, want %q", got, transport.ErrNeedsTLS)
-	}
-	for name, config := range map[string]*tls.Config{
-		"without a certificate":       {RootCAs: ours.pool},
-		"with one of somebody else's": {RootCAs: ours.pool, Certificates: newAuthority(t).config(t, nodes[0].Address()).Certificates},
-		"with one that has ended":     {RootCAs: ours.pool, Certificates: ours.configUntil(t, time.Now().Add(-time.Minute), nodes[0].Address(), DefaultNodeURI).Certificates},
-	} {
-		config.ServerName, _, _ = net.SplitHostPort(nodes[0].Address())
-		c := tls.Client(dialRaw(t, nodes[0]), config)
-		if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
-			continue
+		plain := dialRaw(t, nodes[0])
+		p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
+		if err := transport.WriteHandshake(plain, p.Append(nil)); err != nil {
+			t.Fatal(err)
 		}
-		if _, _, err := transport.ReadHandshake(c); err == nil {
-			t.Errorf("%s: got an answer, want none", name)
+		if got := refusal(t, plain); got != transport.ErrNeedsTLS.Error() {
+			t.Errorf("plain connection: got %q, want %q", got, transport.ErrNeedsTLS)
 		}
-	}
+		for name, config := range map[string]*tls.Config{
+			"without a certificate":       {RootCAs: ours.pool},
+			"with one of somebody else's": {RootCAs: ours.pool, Certificates: newAuthority(t).config(t, nodes[0].Address()).Certificates},
+			"with one that has ended":     {RootCAs: ours.pool, Certificates: ours.configUntil(t, time.Now().Add(-time.Minute), nodes[0].Address(), DefaultNodeURI).Certificates},
+		} {
+			config.ServerName, _, _ = net.SplitHostPort(nodes[0].Address())
+			c := tls.Client(dialRaw(t, nodes[0]), config)
+			if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
+				continue
+			}
+			if _, _, err := transport.ReadHandshake(c); err == nil {
+				t.Errorf("%s: got an answer, want none", name)
+			}
+		}
+	})
 }
 
 // TestTLSSource has a node whose certificates change: each handshake goes by those of its time, on
 // both sides.
 func TestTLSSource(t *testing.T) {
 	t.Parallel()
-	first, second := newAuthority(t), newAuthority(t)
-	var current atomic.Pointer[testAuthority]
-	current.Store(first)
-	nodes := newCluster(t, 1, func(_ int, o *Options) {
-		listen := o.Listen
-		configs := map[*testAuthority]*tls.Config{first: first.config(t, listen), second: second.config(t, listen)}
-		o.TLSSource = func() *tls.Config { return configs[current.Load()] }
-	})
-	lets := func(a *testAuthority) bool {
-		config := a.config(t, nodes[0].Address())
-		config.ServerName, _, _ = net.SplitHostPort(nodes[0].Address())
-		c := tls.Client(dialRaw(t, nodes[0]), config)
-		p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
-		if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
-			return false
+	simulate(t, func(t *testing.T) {
+		first, second := newAuthority(t), newAuthority(t)
+		var current atomic.Pointer[testAuthority]
+		current.Store(first)
+		nodes := newCluster(t, 1, func(_ int, o *Options) {
+			listen := o.Listen
+			configs := map[*testAuthority]*tls.Config{first: first.config(t, listen), second: second.config(t, listen)}
+			o.TLSSource = func() *tls.Config { return configs[current.Load()] }
+		})
+		lets := func(a *testAuthority) bool {
+			config := a.config(t, nodes[0].Address())
+			config.ServerName, _, _ = net.SplitHostPort(nodes[0].Address())
+			c := tls.Client(dialRaw(t, nodes[0]), config)
+			p := transport.Hello{Kind: transport.KindRequest, Group: transport.RegistryGroup}
+			if err := transport.WriteHandshake(c, p.Append(nil)); err != nil {
+				return false
+			}
+			_, _, err := transport.ReadHandshake(c)
+			return err == nil
 		}
-		_, _, err := transport.ReadHandshake(c)
-		return err == nil
-	}
-	if !lets(first) || lets(second) {
-		t.Errorf("before: the first authority's %v, the second's %v, want true, false", lets(first), lets(second))
-	}
-	current.Store(second)
-	if lets(first) || !lets(second) {
-		t.Errorf("after: the first authority's %v, the second's %v, want false, true", lets(first), lets(second))
-	}
+		if !lets(first) || lets(second) {
+			t.Errorf("before: the first authority's %v, the second's %v, want true, false", lets(first), lets(second))
+		}
+		current.Store(second)
+		if lets(first) || !lets(second) {
+			t.Errorf("after: the first authority's %v, the second's %v, want false, true", lets(first), lets(second))
+		}
+	})
 }
