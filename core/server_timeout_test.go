@@ -10,16 +10,22 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 
-// pipeListener is a network in memory, for tests in virtual time.
+// pipeListener listens on an unbuffered network of its own, for tests in simulated time.
 type pipeListener struct {
-	conns chan net.Conn
-	done  chan struct{}
+	net.Listener
+	process *simnet.Process
 }
 
 func newPipeListener() *pipeListener {
-	return &pipeListener{conns: make(chan net.Conn), done: make(chan struct{})}
+	p := simnet.NewUnbuffered().Start("memory")
+	ln, err := p.Listen(context.Background(), "memory:1")
+	if err != nil {
+		panic(err)
+	}
+	return &pipeListener{ln, p}
 }
 
 // serveInMemory is serveAccount for a synctest bubble.  dialRaw reaches the daemon too.
@@ -45,37 +51,8 @@ func proxyInMemory(t *testing.T, d *Daemon, uri python.URI, opts ProxyOptions) *
 	return proxyFor(t, uri, opts)
 }
 
-func (l *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case nc := <-l.conns:
-		return nc, nil
-	case <-l.done:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *pipeListener) Close() error {
-	close(l.done)
-	return nil
-}
-
-func (l *pipeListener) Addr() net.Addr { return pipeAddr{} }
-
-type pipeAddr struct{}
-
-func (pipeAddr) Network() string { return "tcp" }
-func (pipeAddr) String() string  { return "memory:1" }
-
 func (l *pipeListener) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	client, server := net.Pipe()
-	select {
-	case l.conns <- server:
-		return client, nil
-	case <-l.done:
-		return nil, net.ErrClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return l.process.Dial(ctx, "tcp", l.Addr().String())
 }
 
 // inBubble runs f with a daemon that serves an account, in virtual time.

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,65 +20,40 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 
 // network connects programs in memory, so that tests run in virtual time.
 type network struct {
-	mu        sync.Mutex // guards what follows
-	listeners map[string]*listener
+	sim  *simnet.Network
+	deaf sync.Map // addresses at which a dial hangs
+
+	mu sync.Mutex // guards what follows
 	// write is called before bytes go to an address; nil does nothing.
 	write func(address string)
 }
 
-type listener struct {
-	address string
-	conns   chan net.Conn
-	done    chan struct{}
-	close   sync.Once
-}
-
-func (n *network) listen(host string) *listener {
-	l := &listener{address: host + ":1", conns: make(chan net.Conn), done: make(chan struct{})}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.listeners[l.address] = l
+func (n *network) listen(host string) net.Listener {
+	l, err := n.sim.Start(host).Listen(context.Background(), host+":1")
+	if err != nil {
+		panic(err)
+	}
 	return l
 }
 
-func (l *listener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.done:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *listener) Close() error {
-	l.close.Do(func() { close(l.done) })
-	return nil
-}
-
-func (l *listener) Addr() net.Addr  { return l }
-func (l *listener) Network() string { return "tcp" }
-func (l *listener) String() string  { return l.address }
+// stopAccepting makes new connections to an address hang.  Those that exist go on.
+func (n *network) stopAccepting(address string) { n.deaf.Store(address, true) }
 
 func (n *network) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	n.mu.Lock()
-	l := n.listeners[address]
-	n.mu.Unlock()
-	if l == nil {
-		return nil, syscall.ECONNREFUSED
-	}
-	client, server := net.Pipe()
-	select {
-	case l.conns <- server:
-		return &wire{client, n, address}, nil
-	case <-l.done:
-		return nil, syscall.ECONNREFUSED
-	case <-ctx.Done():
+	if _, deaf := n.deaf.Load(address); deaf {
+		<-ctx.Done()
 		return nil, ctx.Err()
 	}
+	conn, err := n.sim.Start("client").Dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return &wire{conn, n, address}, nil
 }
 
 // wire is the client's end of a connection.
@@ -220,7 +194,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{
-			T: t, network: network{listeners: map[string]*listener{}}, members: map[string]*server{}, nodes: map[string]*node{},
+			T: t, network: network{sim: simnet.NewUnbuffered()}, members: map[string]*server{}, nodes: map[string]*node{},
 			state: fsm.New(), events: map[uint64][]fsm.Event{}, changed: make(chan struct{}),
 		}
 		w.state.Store(w.store)

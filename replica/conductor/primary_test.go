@@ -205,7 +205,7 @@ func TestPrimaryHangs(t *testing.T) {
 		hung.mu.Lock()
 		hung.frozen = frozen
 		hung.mu.Unlock()
-		w.listen(strings.TrimSuffix(strings.TrimPrefix(uri, "PYRO:till@"), ":1")) // nobody accepts there
+		w.stopAccepting(strings.TrimPrefix(uri, "PYRO:till@"))
 		w.expect(p, 2, "add", 1)
 		w.expect(p, 3, "add", 1)
 		close(frozen)

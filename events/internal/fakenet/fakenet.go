@@ -1,11 +1,9 @@
-// Package fakenet is an in-memory network on which the tests of the event client and of the broker
-// run in virtual time.
+// Package fakenet runs event servers on a simulated network, for the tests of the event client and
+// of the broker.
 package fakenet
 
 import (
 	"context"
-	"errors"
-	"io"
 	"net"
 	"sync"
 	"testing"
@@ -13,78 +11,51 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 
 // Net is a network of event servers. It is safe for concurrent use.
 type Net struct {
-	t      testing.TB
-	Daemon core.DaemonOptions // for later calls of Serve
+	t       testing.TB
+	network *simnet.Network
+	Daemon  core.DaemonOptions // for later calls of Serve
 
 	mu    sync.Mutex // guards nodes
 	nodes map[string]*Node
 }
 
 // New returns an empty network, whose servers stop when the test ends.
-func New(t testing.TB) *Net { return &Net{t: t, nodes: map[string]*Node{}} }
+func New(t testing.TB) *Net {
+	return &Net{t: t, network: simnet.NewUnbuffered(), nodes: map[string]*Node{}}
+}
 
 // Dial is for [core.ProxyOptions]. It refuses an address that nobody serves.
 func (f *Net) Dial(ctx context.Context, _, address string) (net.Conn, error) {
-	n := f.Node(address)
-	if n == nil {
-		return nil, errors.New("connection refused")
-	}
-	client, server := net.Pipe()
-	select {
-	case n.conns <- server:
-		return client, nil
-	case <-n.closed:
-		return nil, errors.New("connection refused")
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return f.network.Start("client").Dial(ctx, "tcp", address)
 }
 
-// Node is a server, and the [net.Listener] of its daemon.
+// Node is a server.
 type Node struct {
-	address string
-	conns   chan net.Conn
-	closed  chan struct{}
-	once    sync.Once
-	Daemon  *core.Daemon
-	Cut     func() // ends it and its connections; methods that run go on until they see that
+	Daemon *core.Daemon
+	Cut    func() // ends it and its connections; methods that run go on until they see that
 }
-
-func (n *Node) Accept() (net.Conn, error) {
-	select {
-	case conn := <-n.conns:
-		return conn, nil
-	case <-n.closed:
-		return nil, io.EOF
-	}
-}
-
-func (n *Node) Close() error {
-	n.once.Do(func() { close(n.closed) })
-	return nil
-}
-
-func (n *Node) Addr() net.Addr { return n }
-
-func (n *Node) Network() string { return "tcp" }
-
-func (n *Node) String() string { return n.address }
 
 // Serve starts a daemon at host:port, with s as its event service.
 func (f *Net) Serve(address string, s *expose.Servant) *Node {
 	f.t.Helper()
-	n := &Node{address: address, conns: make(chan net.Conn), closed: make(chan struct{})}
-	d, err := core.NewDaemon(n, f.Daemon)
+	host, _, _ := net.SplitHostPort(address)
+	ln, err := f.network.Start(host).Listen(f.t.Context(), address)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	d, err := core.NewDaemon(ln, f.Daemon)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	if _, err := d.Register(protocol.ObjectID, s, expose.Options{}); err != nil {
 		f.t.Fatal(err)
 	}
+	n := &Node{Daemon: d, Cut: func() { d.Close() }}
 	f.mu.Lock()
 	f.nodes[address] = n
 	f.mu.Unlock()
@@ -93,7 +64,6 @@ func (f *Net) Serve(address string, s *expose.Servant) *Node {
 		defer close(done)
 		d.Serve(context.WithoutCancel(f.t.Context()))
 	}()
-	n.Daemon, n.Cut = d, func() { d.Close() }
 	f.t.Cleanup(func() { d.Close(); <-done })
 	return n
 }
