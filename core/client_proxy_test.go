@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // fakeServer accepts connections and lets a script answer each.
@@ -333,12 +334,7 @@ func TestNothingWritten(t *testing.T) {
 	t.Parallel()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	refusing := python.URI{Protocol: "PYRO", Object: "o", Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port}
-	ln.Close()
+	refusing := python.URI{Protocol: "PYRO", Object: "o", Host: "127.0.0.1", Port: testport.Reserve(t)}
 	_, _, connected := serveAccount(t, DaemonOptions{}, ProxyOptions{})
 	if err := connected.Ping(t.Context()); err != nil {
 		t.Fatal(err)
@@ -399,7 +395,7 @@ func TestResolveAtEveryConnect(t *testing.T) {
 // starts another one at its address.
 func TestRestartIsInvisible(t *testing.T) {
 	t.Parallel()
-	uri := python.URI{Protocol: "PYRO", Object: "account", Host: "127.0.0.1"}
+	uri := python.URI{Protocol: "PYRO", Object: "account", Host: "127.0.0.1", Port: testport.Reserve(t)}
 	var p *Proxy
 	for round := range 5 {
 		ln, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", uri.Port))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // account is an ordinary Go value to be served.
@@ -98,7 +99,7 @@ func (a *account) Info(ctx context.Context) map[string]any {
 // serve runs a daemon for a test and stops it at its end.
 func serve(t testing.TB, opts DaemonOptions) *Daemon {
 	t.Helper()
-	d, err := Listen("127.0.0.1:0", opts)
+	d, err := Listen(testport.Address(t), opts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 func TestNumbers(t *testing.T) {
@@ -70,7 +71,7 @@ func (l *till) look(ctx context.Context, _ []any) (any, error) {
 // serve returns the address of a daemon that ends with the test.
 func (l *till) serve(t *testing.T, opts core.DaemonOptions) python.URI {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", opts)
+	d, err := core.Listen(testport.Address(t), opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +95,7 @@ func TestNumberedCallKeepsItsNumber(t *testing.T) {
 		members := Static(l.serve(t, core.DaemonOptions{}), l.serve(t, core.DaemonOptions{}))
 		var p core.Caller = New("till", members, Options{})
 		if routed {
-			d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{Forward: NewRouter(members, Options{}).Forward})
+			d, err := core.Listen(testport.Address(t), core.DaemonOptions{Forward: NewRouter(members, Options{}).Forward})
 			if err != nil {
 				t.Fatal(err)
 			}

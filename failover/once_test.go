@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
@@ -119,7 +120,7 @@ type member struct {
 
 func startMember(t *testing.T, dir, tells string) *member {
 	t.Helper()
-	m := &member{t: t, dir: dir, tells: tells, address: "127.0.0.1:0"}
+	m := &member{t: t, dir: dir, tells: tells, address: testport.Address(t)}
 	m.start()
 	t.Cleanup(m.kill)
 	return m
@@ -370,7 +371,7 @@ func (c cutConn) Write(b []byte) (int, error) {
 // it.
 func TestOnceByMemory(t *testing.T) {
 	t.Parallel()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // stockKinds are the ways in which stock programs speak.
@@ -32,7 +33,7 @@ var stockKinds = map[string]core.ProxyOptions{
 // serveOnce serves an object whose method "pay" must run once.
 func serveOnce(t *testing.T, opts expose.Options, pay func(context.Context, *core.Daemon) (any, error)) python.URI {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // route serves a router to the given members until the test ends, and returns the group's address
@@ -36,7 +37,7 @@ func routeBy(t *testing.T, r failover.Resolver) *core.Daemon {
 
 func serveRouter(t *testing.T, r *failover.Router) *core.Daemon {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{Forward: r.Forward})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{Forward: r.Forward})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -171,7 +172,7 @@ func TestRouterRefuses(t *testing.T) {
 	})
 	t.Run("credentials", func(t *testing.T) {
 		t.Parallel()
-		member, err := core.Listen("127.0.0.1:0", core.DaemonOptions{ValidateHandshake: func(ctx context.Context, handshake any) (any, error) {
+		member, err := core.Listen(testport.Address(t), core.DaemonOptions{ValidateHandshake: func(ctx context.Context, handshake any) (any, error) {
 			if info := core.CallInfoFrom(ctx); len(info.Annotations["PCFW"]) == 0 {
 				t.Errorf("a member does not hear of the client: annotations %q", info.Annotations)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // ledger counts how often each call ran, at all replicas together.
@@ -110,7 +111,7 @@ type server struct {
 // start serves a bank until the test ends.
 func start(t testing.TB, name string, l *ledger) *server {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +121,6 @@ func start(t testing.TB, name string, l *ledger) *server {
 	if s.Daemon, err = core.NewDaemon(s.listener, core.DaemonOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	// The id is random: the port of a killed server may go to a server of another test.
 	s.uri, err = s.Register("", s.bank, expose.Options{Contracts: map[string]expose.Contract{
 		"balance": expose.ReadOnly,
 		"wait":    expose.ReadOnly,
@@ -326,7 +326,7 @@ func TestUnregisteredObject(t *testing.T) {
 func TestReplicasThatCannotBeReached(t *testing.T) {
 	t.Parallel()
 	listen := func(t *testing.T) net.Listener {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		ln, err := net.Listen("tcp", testport.Address(t))
 		if err != nil {
 			t.Fatal(err)
 		}

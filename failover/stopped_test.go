@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // memberVariable has TestServeMember be the member of that name.
@@ -31,7 +32,7 @@ func TestServeMember(t *testing.T) {
 	if name == "" {
 		t.Skip("runs in processes that TestStoppedMember starts")
 	}
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +165,7 @@ func TestStoppedRoutedMember(t *testing.T) {
 	t.Parallel()
 	a, b := startMember(t, "a"), startMember(t, "b")
 	router := NewRouter(Static(a.uri, b.uri), Options{CallTimeout: time.Minute, ConnectTimeout: time.Minute, Pick: firstForTwo()})
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{Forward: router.Forward})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{Forward: router.Forward})
 	if err != nil {
 		t.Fatal(err)
 	}

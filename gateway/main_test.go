@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -166,7 +167,7 @@ func newWorld(t *testing.T, opts Options) *world {
 	t.Helper()
 	w := &world{names: new(names), shop: &shop{release: make(chan struct{}), ended: make(chan struct{}), Open: true}}
 	var err error
-	if w.daemon, err = core.Listen("127.0.0.1:0", core.DaemonOptions{}); err != nil {
+	if w.daemon, err = core.Listen(testport.Address(t), core.DaemonOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	uri, err := w.daemon.Register("shop", w.shop, expose.Options{

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
@@ -315,7 +316,7 @@ func TestNodeWithoutLeader(t *testing.T) {
 
 func TestNoNodeAnswers(t *testing.T) {
 	t.Parallel()
-	c := newClient(t, ClientOptions{Timeout: 50 * time.Millisecond}, startNode(t, downStore{}).address, namingtest.FreeAddress(t))
+	c := newClient(t, ClientOptions{Timeout: 50 * time.Millisecond}, startNode(t, downStore{}).address, testport.Address(t))
 	err := c.Ping(t.Context())
 	if e, ok := errors.AsType[*failover.CallError](err); !ok || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v (%v), want a CallError for the deadline", err, e)
@@ -439,7 +440,7 @@ func TestResolve(t *testing.T) {
 	here.Do(t, fsm.Command{Kind: fsm.KindJoin, Name: "g", Member: fsm.Member{ID: "2", URI: "PYRO:o@h:2"}})
 	here.Suspect(t, "g", "1")
 	// A URI that names one of the nodes is for all of them: here that one is dead.
-	dead := namingtest.FreeAddress(t)
+	dead := testport.Address(t)
 	both := newClient(t, ClientOptions{Timeout: 5 * time.Second}, dead, node.address)
 	if got, err := both.Resolve(t.Context(), uri("PYRONAME:a@"+dead)); err != nil || got.String() != uriA {
 		t.Errorf("at a dead node: got %v, %v, want %s", got, err, uriA)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
@@ -23,7 +24,7 @@ func TestDeprecatedServer(t *testing.T) {
 	}
 	namingtest.Serve(t, d, make(chan struct{}))
 
-	env := directly(t, namingtest.FreeAddress(t))
+	env := directly(t, testport.Address(t))
 	env.broadcast = []string{"127.0.0.1"}
 	env.broadcastPort = namingtest.StartResponder(t, Respond, d.URI(ObjectID), func() bool { return true }).Port
 	c, err := env.locate(t.Context(), ClientOptions{})

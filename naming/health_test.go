@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 
@@ -19,7 +20,7 @@ func TestViews(t *testing.T) {
 		all = append(all, NodeHealth{NodeInfo: NodeInfo{ID: a.Self, PyroAddress: startAdmin(t, a), Role: "voter"}, Alive: true, Applied: uint64(i)})
 	}
 	all[1].LogStore = "wal"
-	down := NodeHealth{NodeInfo: NodeInfo{ID: "4", PyroAddress: namingtest.FreeAddress(t), Role: "voter"}, Reason: "nobody listens there"}
+	down := NodeHealth{NodeInfo: NodeInfo{ID: "4", PyroAddress: testport.Address(t), Role: "voter"}, Reason: "nobody listens there"}
 	admins[0].HealthList = []NodeHealth{all[0], all[1], down}
 	admins[1].HealthList = []NodeHealth{all[1], all[2]}
 	admins[2].Err = python.ConnectionClosedError.New("no leader")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
@@ -46,7 +47,7 @@ func TestReadEnvironment(t *testing.T) {
 func TestLocateNodes(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, newFakeStore())
-	c, err := Locate(t.Context(), []string{namingtest.FreeAddress(t), n.address}, ClientOptions{})
+	c, err := Locate(t.Context(), []string{testport.Address(t), n.address}, ClientOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +58,7 @@ func TestLocateNodes(t *testing.T) {
 	if _, err := Locate(t.Context(), []string{"h:x"}, ClientOptions{}); err == nil || errors.Is(err, ErrNoNameServer) {
 		t.Errorf("bad address: got %v, want its error", err)
 	}
-	_, err = Locate(t.Context(), []string{namingtest.FreeAddress(t)}, ClientOptions{Timeout: 50 * time.Millisecond})
+	_, err = Locate(t.Context(), []string{testport.Address(t)}, ClientOptions{Timeout: 50 * time.Millisecond})
 	if !errors.Is(err, ErrNoNameServer) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("nobody there: got %v, want ErrNoNameServer for the deadline", err)
 	}
@@ -103,7 +104,7 @@ func TestLocateByBroadcast(t *testing.T) {
 	if _, err := first.Register(AdminID, nameserver.AdminServant(admin), expose.Options{}); err != nil {
 		t.Fatal(err)
 	}
-	env := directly(t, namingtest.FreeAddress(t))
+	env := directly(t, testport.Address(t))
 	env.broadcast = []string{"::1", "127.0.0.1"}
 	env.broadcastPort = namingtest.StartResponder(t, nameserver.Respond, first.URI(ObjectID), func() bool { return true }).Port
 	c, err := env.locate(t.Context(), ClientOptions{})
@@ -134,7 +135,7 @@ func (a busyAdmin) Nodes(ctx context.Context) ([]NodeInfo, error) {
 
 func TestLocateBusyNode(t *testing.T) {
 	t.Parallel()
-	first, second := startNode(t, newFakeStore()), namingtest.FreeAddress(t)
+	first, second := startNode(t, newFakeStore()), testport.Address(t)
 	admin := busyAdmin{&namingtest.Admin{NodeList: []NodeInfo{{ID: "1", PyroAddress: first.address}, {ID: "2", PyroAddress: second}}}}
 	if _, err := first.Register(AdminID, nameserver.AdminServant(admin), expose.Options{}); err != nil {
 		t.Fatal(err)
@@ -151,7 +152,7 @@ func TestLocateBusyNode(t *testing.T) {
 
 func TestLocateNothing(t *testing.T) {
 	t.Parallel()
-	_, err := directly(t, namingtest.FreeAddress(t)).locate(t.Context(), ClientOptions{Timeout: 50 * time.Millisecond})
+	_, err := directly(t, testport.Address(t)).locate(t.Context(), ClientOptions{Timeout: 50 * time.Millisecond})
 	if !errors.Is(err, ErrNoNameServer) {
 		t.Errorf("got %v, want ErrNoNameServer", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
@@ -74,7 +75,7 @@ const (
 
 func startLossyProxy(t *testing.T, to string) *lossyProxy {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}

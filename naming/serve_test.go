@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // greeting is an object.
@@ -59,7 +59,7 @@ func TestServe(t *testing.T) {
 	}{
 		"no object":      {map[string]any{"a": nil}, ServeOptions{Nodes: []string{n.address}}},
 		"no address":     {nil, ServeOptions{Address: "nowhere:x"}},
-		"no name server": {map[string]any{"a": &greeting{}}, ServeOptions{Nodes: []string{namingtest.FreeAddress(t)}, Client: ClientOptions{Timeout: 100 * time.Millisecond}}},
+		"no name server": {map[string]any{"a": &greeting{}}, ServeOptions{Nodes: []string{testport.Address(t)}, Client: ClientOptions{Timeout: 100 * time.Millisecond}}},
 	} {
 		if err := Serve(t.Context(), tc.objects, tc.opts); err == nil || errors.Is(err, context.Canceled) {
 			t.Errorf("%s: got %v, want an error", name, err)

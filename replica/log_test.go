@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // openLogs returns the logs of an object at an event server of the test.
@@ -19,7 +20,7 @@ func openLogs(t *testing.T) (log, snapshots topicLog) {
 	t.Helper()
 	b := broker.New(broker.Options{})
 	s := broker.NewStandalone(b.Changes)
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{DrainTimeout: time.Millisecond})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{DrainTimeout: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}

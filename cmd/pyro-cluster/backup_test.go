@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // startNode starts a cluster of one, and returns its address.
@@ -90,7 +92,7 @@ func TestBackupErrors(t *testing.T) {
 	if err := os.WriteFile(damaged, []byte("pyrobak"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	nobody := join("localhost", freePorts(t, 0))
+	nobody := join("localhost", testport.Reserve(t))
 	for _, tt := range []struct {
 		args []string
 		code int

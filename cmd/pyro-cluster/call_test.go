@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -185,7 +186,7 @@ func TestCallFindsTheNextMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	names := &desks{gone: "PYRO:desk@" + join("localhost", freePorts(t, 0)), next: uri.String()}
+	names := &desks{gone: "PYRO:desk@" + join("localhost", testport.Reserve(t)), next: uri.String()}
 	if _, err = d.Register(naming.ObjectID, names, expose.Options{}); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // awaitStatus waits for an exit code of cluster status and a text in its output.
@@ -36,13 +37,13 @@ func awaitPage(t *testing.T, port int, path, text string) {
 
 func TestStatusOfDeadReplicatedObject(t *testing.T) {
 	t.Parallel()
-	port := freePorts(t, 0)
+	port := testport.Reserve(t)
 	node := start(t, oneNode(t.TempDir(), "--http-port", fmt.Sprint(port))...)
 	uri := uriOf(t, node.line("URI = "))
 	node.line("ready")
 	ns := join(uri.Host, uri.Port)
 
-	d, err := core.Listen("localhost:0", core.DaemonOptions{})
+	d, err := core.Listen(join("localhost", testport.Reserve(t)), core.DaemonOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +79,7 @@ func TestStatusOfDeadReplicatedObject(t *testing.T) {
 // join another.
 func TestStatusOfSeparateClusters(t *testing.T) {
 	t.Parallel()
-	p := freePorts(t, 0, 1)
+	p := testport.Reserve(t, 1)
 	first := start(t, oneNode(t.TempDir(), "--raft-port", fmt.Sprint(p))...)
 	a := uriOf(t, first.line("URI = "))
 	first.line("ready")
@@ -97,7 +98,7 @@ func TestStatusOfSeparateClusters(t *testing.T) {
 
 func TestStatusWhileForming(t *testing.T) {
 	t.Parallel()
-	p := freePorts(t, 0, 1, 2)
+	p := testport.Reserve(t, 1, 2)
 	raft := fmt.Sprintf("localhost:%d,localhost:%d,localhost:%d", p, p+1, p+2)
 	node := func(i int) string {
 		uri := uriOf(t, start(t, oneNode(t.TempDir(), "--raft-port", fmt.Sprint(p+i), "--expect", "3", "--join", raft)...).line("URI = "))

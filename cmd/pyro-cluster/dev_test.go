@@ -15,6 +15,8 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/ports"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -25,7 +27,7 @@ const slowElection = "--timeout=1m"
 // startDev starts a cluster and returns its first port when it is ready.
 func startDev(t *testing.T, args ...string) (*command, int) {
 	t.Helper()
-	base := freePorts(t, devPorts...)
+	base := testport.Reserve(t, devPorts...)
 	c := start(t, append([]string{"dev", "--port", fmt.Sprint(base), slowElection}, args...)...)
 	t.Log(c.line("ready"))
 	return c, base
@@ -53,15 +55,17 @@ func TestDevLeavesNothing(t *testing.T) {
 	if left, err := os.ReadDir(temp); err != nil || len(left) != 0 {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
-	if !allFree(base, devPorts) {
-		t.Error("ports are still in use")
+	for _, offset := range devPorts {
+		if err := ports.CheckFree(nil, base+offset); err != nil {
+			t.Errorf("a port is still in use: %v", err)
+		}
 	}
 }
 
 // TestDevStopsEarly asks for the stop before the start is done.
 func TestDevStopsEarly(t *testing.T) {
 	t.Parallel()
-	c := start(t, "dev", "--port", fmt.Sprint(freePorts(t, devPorts...)), "--data-dir", t.TempDir())
+	c := start(t, "dev", "--port", fmt.Sprint(testport.Reserve(t, devPorts...)), "--data-dir", t.TempDir())
 	c.line("three nodes:")
 	if r := c.stop(); r.code != exitOK || r.stderr != "" {
 		t.Errorf("exit %d, stderr %q, want 0 and nothing", r.code, r.stderr)
@@ -108,7 +112,7 @@ func TestCommands(t *testing.T) {
 	addresses := devAddresses(base)
 	all := strings.Join(addresses, ",")
 	jokegen := "PYRONAME:jokegen@" + all
-	unused := join("localhost", freePorts(t, 0))
+	unused := join("localhost", testport.Reserve(t))
 	publishedNodes(t, all, 3)
 	var history []struct{ Revision json.Number } // each election takes a revision, so none is known in advance
 	if err := json.Unmarshal([]byte(must(t, "ns", "history", "jokegen", "-o", "json", "--ns", all, slowElection)), &history); err != nil || len(history) == 0 {

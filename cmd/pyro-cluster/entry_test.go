@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // TestWhyNotIn starts nodes that cannot get into a cluster.  Each says so in its own log, once and
@@ -30,7 +31,7 @@ func TestWhyNotIn(t *testing.T) {
 		t.Cleanup(func() { p.End(syscall.SIGKILL) })
 		return p
 	}
-	ports := func() int { return freePorts(t, 0, 1, 2, 3) }
+	ports := func() int { return testport.Reserve(t, 1, 2, 3) }
 	at := func(port int) string { return join("localhost", port) }
 
 	healthy := ports()
@@ -51,7 +52,7 @@ func TestWhyNotIn(t *testing.T) {
 	node("forming", forming, "--expect", "2", "--join", bothForming)
 	node("uneven", uneven, "--expect", "2", "--join", bothUneven)
 
-	unused := at(freePorts(t, 0))
+	unused := at(testport.Reserve(t))
 	tests := []struct {
 		name  string
 		port  int

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // TestWhoIsWell stops one node of three after the other: the list of nodes says who is gone, also
@@ -18,7 +19,7 @@ import (
 func TestWhoIsWell(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	p := freePorts(t, 0, 1, 2, 10, 11, 12)
+	p := testport.Reserve(t, 1, 2, 10, 11, 12)
 	var peers, addresses []string
 	for i := range 3 {
 		addresses, peers = append(addresses, join("localhost", p+i)), append(peers, join("localhost", p+10+i))
@@ -86,7 +87,7 @@ func TestCertificateMetrics(t *testing.T) {
 	a := testcert.New(t, "authority")
 	nodeCert, nodeKey := a.Issue(t, "n1", "localhost", cluster.DefaultNodeURI)
 	cert, key := a.Issue(t, "server", "localhost")
-	httpPort := freePorts(t, 0)
+	httpPort := testport.Reserve(t)
 	c := start(t, oneNode(t.TempDir(), "--http-port", fmt.Sprint(httpPort), "--node-cert", nodeCert, "--node-key", nodeKey, "--node-ca", a.File,
 		"--tls-cert", cert, "--tls-key", key, "--tls-client-ca", a.File)...)
 	c.line("ready")

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 func TestServeProbes(t *testing.T) {
@@ -16,7 +18,7 @@ func TestServeProbes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	ports := freePorts(t, 0, 1)
+	ports := testport.Reserve(t, 1)
 	serve := func(port int, ns string) *command {
 		return start(t, "loadtest", "serve", "--group", "probed", "--ns", ns, "--http-port", fmt.Sprint(port))
 	}

@@ -3,10 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
-	"fmt"
 	"io"
-	"math/rand/v2"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -145,49 +142,6 @@ func (c *command) wait() result {
 func (r result) lastLine() string {
 	lines := strings.Split(strings.TrimSuffix(r.stderr, "\n"), "\n")
 	return lines[len(lines)-1]
-}
-
-// handedOut are the ports of other tests, which may not have bound theirs yet.
-var handedOut = struct {
-	sync.Mutex
-	ports map[int]bool
-}{ports: map[int]bool{}}
-
-// freePorts returns a port P such that P+o is free for each offset o.  It is below the range from
-// which the system gives away ports, so that only another search like this one could take it.
-func freePorts(t *testing.T, offsets ...int) int {
-	t.Helper()
-	handedOut.Lock()
-	defer handedOut.Unlock()
-	for range 10000 {
-		base := 20000 + rand.IntN(12000)
-		if slices.ContainsFunc(offsets, func(o int) bool { return handedOut.ports[base+o] }) || !allFree(base, offsets) {
-			continue
-		}
-		for _, o := range offsets {
-			handedOut.ports[base+o] = true
-		}
-		return base
-	}
-	t.Fatal("no free ports")
-	return 0
-}
-
-func allFree(base int, offsets []int) bool {
-	for _, o := range offsets {
-		address := fmt.Sprintf("localhost:%d", base+o)
-		tcp, err := net.Listen("tcp", address)
-		if err != nil {
-			return false
-		}
-		defer tcp.Close()
-		udp, err := net.ListenPacket("udp", address)
-		if err != nil {
-			return false
-		}
-		defer udp.Close()
-	}
-	return true
 }
 
 // eventually waits until get returns want: on a busy machine nodes of the profile for fast networks

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // scrape returns the samples of a node, by name and labels.
@@ -41,7 +42,7 @@ func scrape(t *testing.T, port int) (samples map[string]float64, text string) {
 
 func TestServerMetrics(t *testing.T) {
 	t.Parallel()
-	httpPort := freePorts(t, 0)
+	httpPort := testport.Reserve(t)
 	c := start(t, oneNode(t.TempDir(), "--http-port", fmt.Sprint(httpPort))...)
 	uri := uriOf(t, c.line("URI = "))
 	c.line("ready")

@@ -22,6 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -66,7 +67,7 @@ func TestRecipe(t *testing.T) {
 		args := strings.Fields(strings.Replace(line, " pki", " "+pki, 1))
 		must(t, args[1:]...)
 	}
-	p := freePorts(t, 0, 1, 2)
+	p := testport.Reserve(t, 1, 2)
 	node := func(i int, name string, args ...string) []string {
 		return append([]string{"server", "--data-dir", filepath.Join(dir, fmt.Sprint("data", i)), "--port", "0", "--raft-port", fmt.Sprint(p + i), "--http-port", "0",
 			"--profile", "lan", "--node-cert", filepath.Join(pki, name+".pem"), "--node-key", filepath.Join(pki, name+".key"), "--node-ca", filepath.Join(pki, "ca.pem")}, args...)
@@ -243,7 +244,7 @@ func TestOptionalTLS(t *testing.T) {
 	t.Parallel()
 	ca := testcert.New(t, "ca")
 	cert, key := ca.Issue(t, "node", "localhost", "127.0.0.1", "::1")
-	httpPort := freePorts(t, 0)
+	httpPort := testport.Reserve(t)
 	node := start(t, oneNode(t.TempDir(), "--http-port", fmt.Sprint(httpPort), "--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca.File, "--tls", "optional", "--log-level", "info")...)
 	uri := uriOf(t, node.line("URI = "))
 	node.line("ready")

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -99,7 +100,7 @@ func TestPorts(t *testing.T) {
 func TestServerAlone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	ports := freePorts(t, 0, 1)
+	ports := testport.Reserve(t, 1)
 	c := start(t, oneNode(dir, "--udp-port", fmt.Sprint(ports), "--http-port", fmt.Sprint(ports+1))...)
 	uri := uriOf(t, c.line("URI = "))
 	c.line("ready")
@@ -155,7 +156,7 @@ func broadcast(t *testing.T, port int) string {
 // elsewhere.
 func TestServerWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	p := freePorts(t, 0, 1, 2, 3, 4)
+	p := testport.Reserve(t, 1, 2, 3, 4)
 	raft, other := join("localhost", p), join("localhost", p+4)
 	c := start(t, "server", "--data-dir", t.TempDir(), "--port", fmt.Sprint(p+1), "--raft-port", fmt.Sprint(p), "--http-port", fmt.Sprint(p+2),
 		"--udp-port", fmt.Sprint(p+3), "--expect", "2", "--join", raft+","+other, "--log-level", "error")
@@ -227,7 +228,7 @@ func TestServerDamaged(t *testing.T) {
 // TestServerWrongCluster lets a node with data of one cluster look for nodes of another.
 func TestServerWrongCluster(t *testing.T) {
 	t.Parallel()
-	p := freePorts(t, 0, 1, 2)
+	p := testport.Reserve(t, 1, 2)
 	first, second := t.TempDir(), t.TempDir()
 	// The second node needs a peer: one that can elect itself has a cluster, and goes on with it.
 	peers := join("localhost", p+1) + "," + join("localhost", p+2)
@@ -252,7 +253,7 @@ func TestServerWrongCluster(t *testing.T) {
 func TestServerRemoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	p := freePorts(t, 0, 1, 2)
+	p := testport.Reserve(t, 1, 2)
 	raft := fmt.Sprintf("localhost:%d,localhost:%d,localhost:%d", p, p+1, p+2)
 	node := func(i int) *command {
 		return start(t, "server", "--data-dir", filepath.Join(dir, fmt.Sprint(i)), "--port", "0", "--raft-port", fmt.Sprint(p+i), "--http-port", "0",
@@ -292,7 +293,7 @@ func TestNodeTLS(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	ours, theirs := testcert.New(t, "ours"), testcert.New(t, "theirs")
-	p := freePorts(t, 0, 1, 2)
+	p := testport.Reserve(t, 1, 2)
 	nodes := fmt.Sprintf("localhost:%d,localhost:%d", p, p+1)
 	node := func(i int, a *testcert.Authority, args ...string) []string {
 		cert, key := a.Issue(t, fmt.Sprintf("node%d", i), "localhost", cluster.DefaultNodeURI)
@@ -382,7 +383,7 @@ func TestLogOfHealthyNode(t *testing.T) {
 // have.
 func TestNodeName(t *testing.T) {
 	t.Parallel()
-	base := freePorts(t, 0, 1)
+	base := testport.Reserve(t, 1)
 	first := start(t, oneNode(t.TempDir(), "--name", "db1", "--raft-port", fmt.Sprint(base), "--port", fmt.Sprint(base+1), "--http-port", "0")...)
 	first.line("ready")
 	ns := join("localhost", base+1)

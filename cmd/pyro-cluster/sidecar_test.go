@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
@@ -18,7 +19,7 @@ type sidecarPod struct {
 }
 
 func startSidecar(t *testing.T, ns string, flags ...string) sidecarPod {
-	port := freePorts(t, 0, 1)
+	port := testport.Reserve(t, 1)
 	args := []string{"sidecar", "bank", "PYRO:bank@" + join("localhost", port), "--ns", ns, "--ttl=1h", "--http-port", strconv.Itoa(port + 1)}
 	return sidecarPod{start(t, append(args, flags...)...), port}
 }

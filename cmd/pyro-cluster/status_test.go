@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // TestNodesFail stops two of three nodes, one after the other.  The exit code of cluster status
 // tells how bad it is, and the last node answers lookups as its --consistency allows.
 func TestNodesFail(t *testing.T) {
 	t.Parallel()
-	p := freePorts(t, 0, 1, 2)
+	p := testport.Reserve(t, 1, 2)
 	raft := fmt.Sprintf("localhost:%d,localhost:%d,localhost:%d", p, p+1, p+2)
 	var nodes []*command
 	for i := range 3 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // TestStreams runs the program with standard streams that do not work.
@@ -30,7 +31,7 @@ func TestStreams(t *testing.T) {
 // ready.
 func service(t *testing.T, program, name string) (cmd *exec.Cmd, ready string) {
 	t.Helper()
-	port := freePorts(t, devPorts...)
+	port := testport.Reserve(t, devPorts...)
 	args := map[string][]string{
 		"server": {"server", "--data-dir", t.TempDir(), "--port", fmt.Sprint(port), "--raft-port", fmt.Sprint(port + 2),
 			"--http-port", fmt.Sprint(port + 3), "--expect", "1", "--profile", "lan", "--log-level", "debug"},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // cutShort is what a try to connect ends with when its time is over.
@@ -50,7 +51,7 @@ func TestErrors(t *testing.T) {
 	writeFile(t, filepath.Join(otherPort, "dev.json"), `{"port":1234}`)
 	damagedDev := filepath.Join(dir, "damaged")
 	writeFile(t, filepath.Join(damagedDev, "dev.json"), "{")
-	free := freePorts(t, devPorts...)
+	free := testport.Reserve(t, devPorts...)
 	nobody := fmt.Sprintf("localhost:%d", free)
 	noConnection := fmt.Sprintf(": dial tcp 127.0.0.1:%d: connect: connection refused: check that its servers run", free)
 	refused := fmt.Sprintf(": dial tcp 127.0.0.1:%d: connect: connection refused: check --ns, and that a quorum of the nodes runs", free)

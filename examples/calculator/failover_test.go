@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/examples/calculator"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
@@ -23,7 +24,7 @@ func TestFailover(t *testing.T) {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	for range 2 {
-		d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+		d, err := core.Listen(testport.Address(t), core.DaemonOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}

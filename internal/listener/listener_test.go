@@ -4,11 +4,14 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -69,12 +72,12 @@ func TestPortInUse(t *testing.T) {
 		t.Log("this machine has no ::1: localhost is one address")
 		return
 	}
-	other, err := net.Listen("tcp", "[::1]:0")
+	port := strconv.Itoa(testport.Reserve(t))
+	other, err := net.Listen("tcp", "[::1]:"+port)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	_, port, _ := net.SplitHostPort(other.Addr().String())
 	if l, err := TCP(t.Context(), "localhost:"+port); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("got %v, %v, want EADDRINUSE", l, err)
 	}

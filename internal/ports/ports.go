@@ -47,7 +47,7 @@ func reserveAt(hosts []string, port int, offsets []int) (io.Closer, error) {
 		lock, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port + o + count})
 		if err == nil {
 			held = append(held, lock)
-			err = checkFree(hosts, port+o)
+			err = CheckFree(hosts, port+o)
 		}
 		if err != nil {
 			return nil, errors.Join(err, held.Close())
@@ -65,8 +65,8 @@ func (l locks) Close() (err error) {
 	return err
 }
 
-// checkFree fails if a program uses the port without a reservation.
-func checkFree(hosts []string, port int) error {
+// CheckFree fails if a TCP or UDP socket has the port on localhost or on one of hosts.
+func CheckFree(hosts []string, port int) error {
 	// A child that is forked now would keep a probe's socket open until its exec.  On other systems
 	// package net may take this lock itself.
 	if runtime.GOOS == "linux" {

@@ -13,7 +13,7 @@ func TestReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range []int{port, port + 1, port + 100} {
-		if err := checkFree(nil, p); err != nil {
+		if err := CheckFree(nil, p); err != nil {
 			t.Errorf("the owner cannot listen: %v", err)
 		}
 		if _, err := reserveAt(nil, p, []int{0}); err == nil {
@@ -45,7 +45,7 @@ func TestPortOfAnotherProgram(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if checkFree(nil, port) == nil {
+		if CheckFree(nil, port) == nil {
 			t.Errorf("a port with a %s socket counts as free", network)
 		}
 		socket.Close()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -14,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/ports"
 )
 
 // Cluster is a cluster whose nodes are processes on loopback addresses of their own, 127.0.0.1 and
@@ -37,7 +38,7 @@ type Cluster struct {
 	Command func(machine string, args ...string) *exec.Cmd
 
 	port  int
-	claim net.Listener // see claimPorts; nil on Machines, and after Stop
+	claim io.Closer // reserves the ports; nil on Machines, and after Stop
 	hosts []string
 	front []front
 	nodes []*Process // nil while a node is down
@@ -55,7 +56,7 @@ func (c *Cluster) Start(ctx context.Context, size int) error {
 		for i := range size {
 			c.hosts = append(c.hosts, fmt.Sprintf("127.0.0.%d", i+1))
 		}
-		if c.port, c.claim, err = claimPorts(c.hosts, anyBlock); err != nil {
+		if c.port, c.claim, err = ports.Reserve(c.hosts, 1, 2, 3); err != nil {
 			return err
 		}
 	}
@@ -215,48 +216,8 @@ func (c *Cluster) PyroEnv() []string {
 	}
 }
 
-// A cluster has a block of ports: four for each node, and one that marks the block as taken.  They
-// are below those that the kernel gives to clients, and those that tests choose.
-const (
-	firstPort  = 10000
-	blockPorts = 5
-	portBlocks = 1400
-)
-
 // ClaimPort returns a port of 127.0.0.1 for a server that needs the same one after a restart.
-// Until claim is closed no cluster takes it, and it lies outside of the ephemeral range.
+// It and the next port are reserved until claim is closed.
 func ClaimPort() (port int, claim io.Closer, err error) {
-	return claimPorts([]string{"127.0.0.1"}, anyBlock)
-}
-
-func anyBlock() int { return rand.IntN(portBlocks) }
-
-// claimPorts finds a block whose ports are free on all hosts, and returns the first.  Nodes listen
-// only a while later, and not while they are down.  So claim listens on the last port meanwhile,
-// and other clusters, also of other processes, leave the block alone.
-func claimPorts(hosts []string, block func() int) (port int, claim net.Listener, err error) {
-	for range 100 {
-		port = firstPort + blockPorts*block()
-		if claim, err = net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port+blockPorts-1))); err != nil {
-			continue
-		}
-		if portsFree(hosts, port) {
-			return port, claim, nil
-		}
-		claim.Close()
-	}
-	return 0, nil, errors.New("found no five free ports in a row")
-}
-
-func portsFree(hosts []string, port int) bool {
-	for _, host := range hosts {
-		for p := port; p < port+4; p++ {
-			ln, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(p)))
-			if err != nil {
-				return false
-			}
-			ln.Close()
-		}
-	}
-	return true
+	return ports.Reserve(nil, 1)
 }

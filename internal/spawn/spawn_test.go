@@ -3,7 +3,6 @@ package spawn
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strings"
@@ -105,24 +104,5 @@ func TestSettingsOfOthers(t *testing.T) {
 	defer p.End(syscall.SIGKILL)
 	if line, err := p.Line(t.Context(), "cert="); err != nil || line != "other=y" {
 		t.Errorf("got %q, %v, want no certificate", line, err)
-	}
-}
-
-// A second cluster does not get the ports of the first, on which no node listens yet.
-func TestClaimPorts(t *testing.T) {
-	t.Parallel()
-	var ports [2]int
-	start := rand.IntN(portBlocks / 2)
-	for i := range ports {
-		block := start
-		port, claim, err := claimPorts([]string{"127.0.0.1"}, func() int { block++; return block })
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer claim.Close()
-		ports[i] = port
-	}
-	if ports[0] == ports[1] {
-		t.Errorf("both got port %d", ports[0])
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // testTimeout is how long a test waits for what has to happen, before it fails.
@@ -24,7 +25,7 @@ const testTimeout = 30 * time.Second
 // listen starts a proxy.
 func listen(t testing.TB, opts Options) *Proxy {
 	t.Helper()
-	opts.Listen = "127.0.0.1:0"
+	opts.Listen = testport.Address(t)
 	p, err := Listen(opts)
 	if err != nil {
 		t.Fatal(err)
@@ -43,7 +44,7 @@ func listen(t testing.TB, opts Options) *Proxy {
 // backend serves each connection with handle, which has it closed, and returns the address.
 func backend(t testing.TB, handle func(c *net.TCPConn)) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", testport.Address(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -239,7 +240,7 @@ func serve(t testing.TB) (*worker, python.URI, *Proxy) {
 
 func serveWith(t testing.TB, opts core.DaemonOptions) (*worker, python.URI, *Proxy) {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", opts)
+	d, err := core.Listen(testport.Address(t), opts)
 	if err != nil {
 		t.Fatal(err)
 	}

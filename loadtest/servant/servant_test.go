@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
@@ -509,7 +510,7 @@ func TestMembership(t *testing.T) {
 
 func TestServeAtAPort(t *testing.T) {
 	t.Parallel()
-	s := goServant(t, Options{Host: "127.0.0.1"})
+	s := goServant(t, Options{Host: "127.0.0.1", Port: testport.Reserve(t)})
 	opts := Options{Host: "127.0.0.1", Port: s.uri.Port, Advertise: "example.org:7"}
 	if err := Serve(t.Context(), opts, nil); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("Serve at a port that is taken: %v, want that it is in use", err)
@@ -550,17 +551,6 @@ func TestServeErrors(t *testing.T) {
 	}
 }
 
-// deadNode is an address at which nobody listens.
-func deadNode(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	return ln.Addr().String()
-}
-
 // A servant that waits for a name server can be told to stop, which is no error.
 func TestStopWhileJoining(t *testing.T) {
 	t.Parallel()
@@ -587,7 +577,7 @@ func TestStopWhileJoining(t *testing.T) {
 
 func TestJoinWithoutANameServer(t *testing.T) {
 	t.Parallel()
-	m, err := newMembership(Options{Nodes: []string{deadNode(t)}, Group: "works", Member: "m1"})
+	m, err := newMembership(Options{Nodes: []string{testport.Address(t)}, Group: "works", Member: "m1"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -602,7 +592,7 @@ func TestJoinWithoutANameServer(t *testing.T) {
 // pythonMember is a Python servant in the group.
 func pythonMember(t *testing.T, node string, args ...string) *exec.Cmd {
 	t.Helper()
-	deadHost, deadPort, _ := net.SplitHostPort(deadNode(t))
+	deadHost, deadPort, _ := net.SplitHostPort(testport.Address(t))
 	host, port, _ := net.SplitHostPort(node)
 	return pythonCommand(t, append([]string{"--member", "py1", "--group", "works",
 		"--ns-host", deadHost, "--ns-port", deadPort, "--ns-host", host, "--ns-port", port}, args...)...)

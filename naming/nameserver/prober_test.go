@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -651,7 +652,7 @@ func TestClassifyProbe(t *testing.T) {
 	}{
 		{"alive", good.URI("o"), probeAlive},
 		{"another object took the port", good.URI("other"), probeMissing},
-		{"nobody listens", at(namingtest.FreeAddress(t)), probeRefused},
+		{"nobody listens", at(testport.Address(t)), probeRefused},
 		{"accepts and says nothing", at(startRaw(t, func(net.Conn) {})), probeNoAnswer},
 		{"hangs up", at(startRaw(t, func(c net.Conn) { c.Close() })), probeNoAnswer},
 		{"speaks otherwise", at(startRaw(t, func(c net.Conn) { fmt.Fprint(c, "HTTP/1.1 400 Bad Request\r\n\r\n"+string(make([]byte, 100))) })), probeNoAnswer},

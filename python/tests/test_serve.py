@@ -271,18 +271,21 @@ class Forker:
         os.kill(child, 15)
         return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
-pc.serve(sys.argv[1], Forker())
+pc.serve(sys.argv[1], Forker(), port=int(sys.argv[2]))
 """
 
 
 @contextlib.contextmanager
-def forking_server(shared_cluster, name):
+def forking_server(shared_cluster, name, port=0):
     """Yield a server process, a stock proxy for it, and the id of a child that one of its methods has forked."""
     env = os.environ | {"PCLUSTER_NS": shared_cluster.address}
     with (
         pc.connect(shared_cluster.address, timeout=60) as cluster,
         subprocess.Popen(
-            [sys.executable, "-c", FORKING_SERVER, name], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+            [sys.executable, "-c", FORKING_SERVER, name, str(port)],
+            env=env,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
         ) as server,
     ):
         try:
@@ -297,8 +300,8 @@ def forking_server(shared_cluster, name):
 
 
 @pytest.mark.faults
-def test_forked_child_keeps_no_sockets_of_a_dead_server(shared_cluster):
-    with forking_server(shared_cluster, "serve.orphan") as (server, proxy, _):
+def test_forked_child_keeps_no_sockets_of_a_dead_server(shared_cluster, port):
+    with forking_server(shared_cluster, "serve.orphan", port) as (server, proxy, _):
         server.kill()
         server.wait()
         with pytest.raises(ConnectionRefusedError):

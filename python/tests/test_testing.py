@@ -2,7 +2,7 @@ import os
 import socket
 
 import pytest
-from pyro_cluster.testing import LocalCluster
+from pyro_cluster.testing import LocalCluster, _claim_ports
 
 
 @pytest.mark.faults
@@ -30,7 +30,10 @@ def test_a_paused_leader_is_replaced(local_cluster):
     assert local_cluster.leader() != former
 
 
-def test_close_frees_the_ports():
+def test_close_frees_the_ports(monkeypatch, request):
+    first, claim = _claim_ports()
+    request.addfinalizer(claim.dup().close)  # keeps other clusters off the ports after close
+    monkeypatch.setattr("pyro_cluster.testing._claim_ports", lambda: (first, claim))
     with LocalCluster(nodes=1) as cluster:
         host, port = cluster.address.split(":")
         socket.create_connection((host, port)).close()

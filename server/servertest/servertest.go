@@ -20,8 +20,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -30,9 +32,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
+
+const host = "127.0.0.1"
+
+func address(port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
 // timeout bounds each wait.  They take well under a second, except on an overloaded machine.
 const timeout = 2 * time.Minute
@@ -62,8 +69,8 @@ func Start(t testing.TB, n int, configure ...func(i int, cfg *server.Config)) *C
 		name := fmt.Sprintf("node%d", i+1)
 		configs[i] = server.Config{
 			DataDir: filepath.Join(dir, name), Name: name, Expect: n, Profile: cluster.ProfileLAN,
-			Host: host, Port: reservePort(t), RaftPort: reservePort(t),
-			HTTP:   &server.HTTPConfig{Port: reservePort(t), Gateway: &gateway.Options{}},
+			Host: host, Port: testport.Reserve(t), RaftPort: testport.Reserve(t),
+			HTTP:   &server.HTTPConfig{Port: testport.Reserve(t), Gateway: &gateway.Options{}},
 			Logger: slog.New(slog.NewTextHandler(log, nil)), Support: server.SupportInfo{Log: log.Bytes},
 		}
 		peers = append(peers, address(configs[i].RaftPort))

@@ -2,9 +2,7 @@ package raftext
 
 import (
 	"errors"
-	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -13,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/wal"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // downStream is a stream layer whose other side is down for a number of attempts, and then a raft
@@ -33,16 +32,7 @@ func (d *downStream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 // TestVoteAfterRestart: a candidate has an idle connection to a voter that was restarted since.
 func TestVoteAfterRestart(t *testing.T) {
 	t.Parallel()
-	// A host of its own, where all of 127/8 is loopback, so that nobody takes the port during the restart.
-	l, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.1:0", 1+rand.N(250), rand.N(250)))
-	if err != nil {
-		l, err = net.Listen("tcp", "127.0.0.1:0")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	l.Close()
+	address := testport.Address(t)
 	start := func() *raft.NetworkTransport {
 		voter, err := raft.NewTCPTransport(address, nil, 1, time.Second, io.Discard)
 		if err != nil {

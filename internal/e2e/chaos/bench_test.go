@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os/exec"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -19,7 +19,7 @@ import (
 // of its nodes.
 func BenchmarkDevReady(b *testing.B) {
 	program := e2e.Program(b)
-	port := 30_000 + rand.IntN(2000)
+	port := testport.Reserve(b, 1, 2, 3, 100, 101, 102, 103, 200, 201, 202, 203)
 	for b.Loop() {
 		p, err := spawn.Start("dev", exec.Command(program, "dev", "--port", fmt.Sprint(port)))
 		if err != nil {

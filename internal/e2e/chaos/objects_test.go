@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 )
 
@@ -82,7 +83,7 @@ func startObjects(t *testing.T) *objects {
 // serve starts a server behind a link, and returns its address there.
 func (o *objects) serve(t *testing.T) python.URI {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +96,7 @@ func (o *objects) serve(t *testing.T) python.URI {
 		t.Fatal(err)
 	}
 	_, address := uri.Address()
-	l, err := link.Listen(link.Options{Listen: "127.0.0.1:0", Backend: address})
+	l, err := link.Listen(link.Options{Listen: testport.Address(t), Backend: address})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,8 +2,6 @@ package interop
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // TestGreeter runs the programs that the README shows, against `pyro-cluster dev`: each server with
@@ -79,28 +78,8 @@ func beside(t *testing.T, name, up string, cmd *exec.Cmd) *spawn.Process {
 	return p
 }
 
-// devPort finds a port such that all that dev listens on is free.
+// devPort reserves all ports that dev listens on, and returns the first.
 func devPort(t *testing.T) int {
 	t.Helper()
-	for range 100 {
-		port := 21_000 + rand.IntN(10_000)
-		if devFree(port) {
-			return port
-		}
-	}
-	t.Fatal("no free ports for dev")
-	return 0
-}
-
-func devFree(port int) bool {
-	for node := range 3 {
-		for _, offset := range []int{0, 2, 3} {
-			ln, err := net.Listen("tcp", fmt.Sprintf("localhost:%d", port+100*node+offset))
-			if err != nil {
-				return false
-			}
-			ln.Close()
-		}
-	}
-	return true
+	return testport.Reserve(t, 1, 2, 3, 100, 101, 102, 103, 200, 201, 202, 203)
 }

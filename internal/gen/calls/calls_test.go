@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/gen/testdata/kinds"
 	"github.com/pyro-cluster/pyro-cluster/internal/gen/testdata/kinds/shapes"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -159,7 +160,7 @@ var _ kinds.Kinds = echo{}
 // serve returns the URI of an echo, which is served until the test ends.
 func serve(t *testing.T, e echo) python.URI {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -411,7 +412,7 @@ func TestDynamic(t *testing.T) {
 // A proxy says so when a server gives back what the interface does not.
 func TestWrongResults(t *testing.T) {
 	t.Parallel()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+	d, err := core.Listen(testport.Address(t), core.DaemonOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

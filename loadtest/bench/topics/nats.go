@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/ports"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
@@ -46,7 +46,7 @@ func (j *jetStream) start(ctx context.Context, dir string) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	ports, err := freePorts(6)
+	port, reservation, err := ports.Reserve(nil, 1, 2, 3, 4, 5)
 	if err != nil {
 		return nil, err
 	}
@@ -55,6 +55,7 @@ func (j *jetStream) start(ctx context.Context, dir string) (func(), error) {
 		for _, p := range nodes {
 			p.End(syscall.SIGKILL)
 		}
+		reservation.Close()
 	}
 	var urls []string
 	for i := range 3 {
@@ -63,8 +64,9 @@ func (j *jetStream) start(ctx context.Context, dir string) (func(), error) {
 listen: "127.0.0.1:%d"
 jetstream { store_dir: %q, sync_interval: always }
 cluster { name: c, listen: "127.0.0.1:%d", routes: ["nats://127.0.0.1:%d", "nats://127.0.0.1:%d", "nats://127.0.0.1:%d"] }
-`, i, ports[i], filepath.Join(dir, fmt.Sprint(i)), ports[3+i], ports[3], ports[4], ports[5])
+`, i, port+i, filepath.Join(dir, fmt.Sprint(i)), port+3+i, port+3, port+4, port+5)
 		if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+			stop()
 			return nil, err
 		}
 		p, err := spawn.Start(fmt.Sprint("nats", i), exec.Command(self, natsArgument, config))
@@ -73,7 +75,7 @@ cluster { name: c, listen: "127.0.0.1:%d", routes: ["nats://127.0.0.1:%d", "nats
 			return nil, err
 		}
 		nodes = append(nodes, p)
-		urls = append(urls, fmt.Sprintf("nats://127.0.0.1:%d", ports[i]))
+		urls = append(urls, fmt.Sprintf("nats://127.0.0.1:%d", port+i))
 	}
 	j.urls = strings.Join(urls, ",")
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
@@ -86,18 +88,6 @@ cluster { name: c, listen: "127.0.0.1:%d", routes: ["nats://127.0.0.1:%d", "nats
 			return nil, err
 		}
 	}
-}
-
-func freePorts(n int) (ports []int, err error) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
-	}
-	return ports, nil
 }
 
 func (j *jetStream) connect() (*nats.Conn, jetstream.JetStream, error) {

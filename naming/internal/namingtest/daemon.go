@@ -3,20 +3,19 @@ package namingtest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
 // Listen returns a daemon on a free loopback port.
 func Listen(t *testing.T, opts core.DaemonOptions) *core.Daemon {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", opts)
+	d, err := core.Listen(testport.Address(t), opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,26 +35,6 @@ func Serve(t *testing.T, d *core.Daemon, stopped chan struct{}) {
 		d.Close()
 		<-stopped
 	})
-}
-
-// FreeAddress returns an address that refuses connections.  The port is bound, so that no other
-// test gets it, but nothing listens on it.
-func FreeAddress(t *testing.T) string {
-	t.Helper()
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	syscall.CloseOnExec(fd)
-	t.Cleanup(func() { syscall.Close(fd) })
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	name, err := syscall.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprintf("127.0.0.1:%d", name.(*syscall.SockaddrInet4).Port)
 }
 
 // URI parses a URI, and panics if it is malformed.
