@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -31,14 +32,15 @@ var cell = porcupine.Model{
 
 // cellHistory is what clients did with the cell.
 type cellHistory struct {
-	start time.Time
+	clock atomic.Int64 // logical: in simulated time, successive operations would look concurrent
+
 	mu    sync.Mutex // guards what follows
 	ops   []porcupine.Operation
 	reads map[*Node]int
 }
 
-func (h *cellHistory) add(client, in, out int, call time.Duration, known bool) {
-	op := porcupine.Operation{ClientId: client, Input: in, Output: out, Call: int64(call), Return: int64(time.Since(h.start))}
+func (h *cellHistory) add(client, in, out int, call int64, known bool) {
+	op := porcupine.Operation{ClientId: client, Input: in, Output: out, Call: call, Return: h.clock.Add(1)}
 	if !known {
 		op.Return = math.MaxInt64
 	}
@@ -48,7 +50,7 @@ func (h *cellHistory) add(client, in, out int, call time.Duration, known bool) {
 }
 
 func (h *cellHistory) write(ctx context.Context, t *testing.T, client, value int, n *Node) {
-	call := time.Since(h.start)
+	call := h.clock.Add(1)
 	_, err := n.Apply(ctx, fsm.Command{Kind: fsm.KindRegister, Name: "cell", URI: fmt.Sprintf("PYRO:%d@h:1", value)})
 	if err != nil && !errors.Is(err, ErrUnknownOutcome) && !errors.Is(err, ErrNoLeader) {
 		t.Errorf("write at %s: %v", n.ID(), err)
@@ -59,7 +61,7 @@ func (h *cellHistory) write(ctx context.Context, t *testing.T, client, value int
 }
 
 func (h *cellHistory) read(ctx context.Context, t *testing.T, client int, n *Node) {
-	call := time.Since(h.start)
+	call := h.clock.Add(1)
 	v, err := n.LeaseView(ctx)
 	if err != nil {
 		return
@@ -80,15 +82,14 @@ func (h *cellHistory) read(ctx context.Context, t *testing.T, client int, n *Nod
 // hand over.  The others elect as early as they can, so that the leases alone keep the old
 // leader's reads from being stale.
 func TestLeaseHistory(t *testing.T) {
+	h := &cellHistory{reads: map[*Node]int{}}
 	simulate(t, func(t *testing.T) {
-		// Not parallel: its clients take all the CPU, and the elections of other tests would time out.
 		wires := make([]wire, 3)
 		nodes := newCluster(t, 3, func(i int, o *Options) {
 			o.cut = wires[i].down.Load
 			// Pledges last 0.4 s, which is longer than an election takes.
 			o.timing = &timing{election: 2 * time.Second, lease: 500 * time.Millisecond, request: time.Second, promiseTimeout: time.Second}
 		})
-		h := &cellHistory{start: time.Now(), reads: map[*Node]int{}}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		var clients sync.WaitGroup
@@ -134,8 +135,9 @@ func TestLeaseHistory(t *testing.T) {
 				t.Errorf("%d reads at %s: that judges nothing", h.reads[n], n.ID())
 			}
 		}
-		if result, _ := porcupine.CheckOperationsVerbose(cell, h.ops, time.Minute); result != porcupine.Ok {
-			t.Errorf("%d reads and writes: %s, want a linearizable history", len(h.ops), result)
-		}
 	})
+	// The timeout of the checker needs real time.
+	if result, _ := porcupine.CheckOperationsVerbose(cell, h.ops, time.Minute); result != porcupine.Ok {
+		t.Errorf("%d reads and writes: %s, want a linearizable history", len(h.ops), result)
+	}
 }
