@@ -673,7 +673,7 @@ func TestLateCallIsNotRun(t *testing.T) {
 // A call of a serial object may come in time, and have its turn too late.
 func TestLateCallOfSerialObject(t *testing.T) {
 	t.Parallel()
-	o := object{serial: new(sync.Mutex)}
+	o := object{serial: new(serialLock)}
 	call := servedCall{Context: t.Context(), deadline: time.Now().Add(-time.Millisecond)}
 	if err := o.enter(&call, nil); err != errLate {
 		t.Errorf("got %v, want %v", err, errLate)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"sync"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
@@ -165,48 +164,6 @@ func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request,
 		}
 	})
 	return true
-}
-
-// attributeLock returns the lock that a request needs, or nil.  Methods take the object's lock
-// themselves, so neither they nor batches need one, whatever method name a batch's message has.
-func (o *object) attributeLock(method string, flags uint16) sync.Locker {
-	switch {
-	case flags&wire.FlagBatch != 0:
-		return nil
-	case method == "__getattr__":
-		return o.reading
-	case method == "__setattr__":
-		return o.writing
-	}
-	return nil
-}
-
-// enter takes the object's serial lock, if it has one, and then attribute, unless that is nil.
-// After success the caller must call leave.
-func (o *object) enter(call *servedCall, attribute sync.Locker) error {
-	if o.serial == nil && attribute == nil {
-		return nil
-	}
-	if o.serial != nil {
-		o.serial.Lock()
-	}
-	if attribute != nil {
-		attribute.Lock()
-	}
-	if err := call.late(); err != nil {
-		o.leave(attribute)
-		return err
-	}
-	return nil
-}
-
-func (o *object) leave(attribute sync.Locker) {
-	if attribute != nil {
-		attribute.Unlock()
-	}
-	if o.serial != nil {
-		o.serial.Unlock()
-	}
 }
 
 // run executes a request, and turns a panic into an exception.

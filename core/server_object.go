@@ -29,7 +29,7 @@ type object struct {
 	contracts     []byte             // annotation PCCT
 	cachesReplies bool               // some method is Once
 	outcome       replycache.Outcome // see [expose.Options].Outcome; may be nil
-	serial        *sync.Mutex        // nil if calls may run at the same time
+	serial        *serialLock        // nil if calls may run at the same time
 	reading       sync.Locker        // held while an attribute is read; may be nil
 	writing       sync.Locker        // the same while one is set
 	observed      callKinds          // observers of all that is not a method
@@ -94,7 +94,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 	o.meta.Methods, o.meta.Attrs = slices.Sorted(maps.Keys(o.methods)), slices.Sorted(maps.Keys(o.attributes))
 	o.contracts = expose.AppendContracts(nil, o.meta.Contracts)
 	if opts.Serial {
-		o.serial = new(sync.Mutex)
+		o.serial = new(serialLock)
 	}
 	if rw, ok := opts.Lock.(interface{ RLocker() sync.Locker }); ok {
 		o.reading = rw.RLocker()

@@ -37,7 +37,7 @@ type streamOwner struct{ gone atomic.Bool }
 type streamSource struct {
 	call     context.Context // context of the method that returned the iterator
 	iterator any             // see package iterator
-	serial   *sync.Mutex     // the object's serial lock, or nil
+	serial   *serialLock     // the object's serial lock, or nil
 	onEnd    func()          // called once, when the stream has ended
 }
 

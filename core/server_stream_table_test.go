@@ -355,7 +355,7 @@ func TestItemStreamSerial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.lock = d.object("s").serial
+	o.lock = &d.object("s").serial.Mutex
 	p := proxyFor(t, uri, ProxyOptions{})
 	if items, err := read(t, rawStream(t, p, "items")); len(items) != 3 || err != nil {
 		t.Errorf("got %v, %v", items, err)

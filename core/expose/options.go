@@ -55,7 +55,8 @@ type Options struct {
 	Lock sync.Locker
 	// Serial runs one call of the object at a time, including the encoding of its result.  Reading
 	// or setting an attribute counts as a call.  So does producing each item of an iterator that a
-	// method returned, but the item is encoded afterwards.
+	// method returned, but the item is encoded afterwards.  Calls take turns in order, and one that
+	// cannot finish before its deadline is refused as not executed.
 	Serial bool
 	// Intercept, when not nil, wraps each method call and each access to an attribute (package
 	// tracing makes spans with it).  It calls run once, with ctx or a context derived from it, and

@@ -396,8 +396,12 @@ func ErrMessageType(got uint8, want string) error {
 // PingSerializer is what Pyro5 puts where PING has no use for a serializer.
 const PingSerializer = 42
 
-// Timeout returns what annotation PCDL says: how long the caller waits.
+// Timeout returns what annotation PCDL says: how long the caller waits.  A one-way call has no
+// timeout: nobody would learn that it was dropped.
 func (m *Message) Timeout() (time.Duration, bool) {
+	if m.Flags&FlagOneway != 0 {
+		return 0, false
+	}
 	if data, ok := FindAnnotation(m.Annotations, AnnotationDeadline); ok && len(data) == 4 {
 		return time.Duration(binary.BigEndian.Uint32(data)) * time.Millisecond, true
 	}

@@ -1,0 +1,89 @@
+package core
+
+import (
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+)
+
+// attributeLock returns the lock that a request needs, or nil.  Methods take the object's lock
+// themselves, so neither they nor batches need one, whatever method name a batch's message has.
+func (o *object) attributeLock(method string, flags uint16) sync.Locker {
+	switch {
+	case flags&wire.FlagBatch != 0:
+		return nil
+	case method == "__getattr__":
+		return o.reading
+	case method == "__setattr__":
+		return o.writing
+	}
+	return nil
+}
+
+// enter waits for the call's turn, if the object is serial, and then takes attribute, unless that is
+// nil.  It refuses a call that cannot finish in time.  After success the caller must call leave.
+func (o *object) enter(call *servedCall, attribute sync.Locker) error {
+	if o.serial == nil && attribute == nil {
+		return nil
+	}
+	if o.serial != nil {
+		if err := o.serial.enter(call); err != nil {
+			return err
+		}
+	}
+	if attribute != nil {
+		attribute.Lock()
+	}
+	if err := call.late(); err != nil {
+		if o.serial != nil {
+			o.serial.ticket.Done(admission.NotRun)
+		}
+		o.leave(attribute)
+		return err
+	}
+	return nil
+}
+
+func (o *object) leave(attribute sync.Locker) {
+	if attribute != nil {
+		attribute.Unlock()
+	}
+	if o.serial != nil {
+		o.serial.leave()
+	}
+}
+
+// serialLock runs the calls of a Serial object in turn, under admission control.
+type serialLock struct {
+	turns admission.Queue
+
+	sync.Mutex // guards what follows; iterators take it without a turn
+	ticket     *admission.Ticket
+	began      time.Time
+}
+
+func (s *serialLock) enter(call *servedCall) error {
+	ticket, err := s.turns.Admit(call.info.Method, call.deadline)
+	if err == nil {
+		err = ticket.Wait(call.Context)
+	}
+	if err != nil {
+		if ticket.Done(admission.NotRun); err == admission.ErrOverloaded {
+			return errcode.ErrOverloaded
+		}
+		return python.ConnectionClosedError.New(errcode.ReasonDraining)
+	}
+	s.Lock()
+	s.ticket, s.began = ticket, time.Now()
+	return nil
+}
+
+func (s *serialLock) leave() {
+	ticket, took := s.ticket, time.Since(s.began)
+	s.Unlock()
+	ticket.Done(took)
+}
