@@ -20,6 +20,8 @@ type call struct {
 	serializer uint8 // id of the caller's serializer, for the arguments and the result
 	from       Client
 	args       []byte // an encoded list
+
+	unintercepted bool // logged without the interceptor, see firstBatch
 }
 
 func (c *call) append(b []byte) []byte {
@@ -40,6 +42,25 @@ func (c *call) read(r *varint.Reader) {
 	c.from = Client{string(r.Bytes()), string(r.Bytes())}
 	c.args = r.Bytes()
 }
+
+// readCalls reads an event with calls, after its kind.
+func readCalls(r *varint.Reader) (head callsHead, calls []call, err error) {
+	head.read(r)
+	for r.More() && r.Err() == nil {
+		c := call{unintercepted: head.batch < firstBatch}
+		c.read(r)
+		calls = append(calls, c)
+	}
+	return head, calls, r.Err()
+}
+
+// callKey is the part of an idempotency key that identifies a call.
+type callKey struct {
+	session  [16]byte
+	sequence uint64
+}
+
+func (c *call) key() callKey { return callKey{c.session, c.sequence} }
 
 func (c *call) setNumber(n failover.Number) {
 	c.session, c.sequence, c.floor = n.Session, n.Sequence, n.Floor

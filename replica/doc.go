@@ -21,10 +21,10 @@
 //
 // # How it works
 //
-//	caller ─► front ─► queue ─► log ─► state.run ─► caller           changes: member.write, member.follow
+//	caller ─► front ─► gate ─► queue ─► log ─► state.run ─► caller     changes: member.write, member.follow
 //	caller ─► front ─► readIndexer ─► waitApplied ─► method ─► caller  reads: member.read
 //
 // Periodically the replicas compare checksums of their states (votes), and one of them saves a
-// snapshot in a second topic.  The log before it is then purged.  A new replica starts from the
-// snapshot.
+// snapshot in a second topic.  The log before it is then purged.  A new replica starts from a
+// fresh snapshot (transfer.go).
 package replica

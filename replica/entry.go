@@ -34,6 +34,32 @@ func readVote(r *varint.Reader) (v vote) {
 	return v
 }
 
+// The steps of a state transfer.  They are encoded as votes on marks that never exist, which
+// replicas of earlier releases ignore.
+const (
+	stepRequest uint64 = 1<<63 + iota // the member wants a snapshot
+	stepOffer                         // the member can save one
+	stepOrder                         // the member must save one at this event
+)
+
+// transferEvent returns a step of a state transfer.  An offer has the number of its member's join.
+func transferEvent(step uint64, m memberID, joined uint64) []byte {
+	return (&vote{step, m, checksums{object: joined}}).event()
+}
+
+func readOffer(e event) (m memberID, joined uint64, ok bool) {
+	r := newReader(e.data)
+	if r.Byte() != kindVote {
+		return m, 0, false
+	}
+	v := readVote(r)
+	return v.member, v.checksums.object, v.mark == stepOffer
+}
+
+// firstBatch is where the numbers of batches begin.  Lower ones are of releases that ran the
+// object's interceptor when they applied a call, and not before they logged it.
+const firstBatch = 1 << 48
+
 // callsHead begins an event with calls.
 type callsHead struct {
 	member memberID // the replica that wrote the event

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -142,7 +143,7 @@ func (l *fakeLog) set(f func(l *fakeLog)) {
 type bank struct {
 	Accounts   map[string]int
 	Calls      int
-	Odd        int // added to each deposit: a replica with another program
+	Odd        int `json:"-"` // added to each deposit: a replica with another program
 	Times      []int64
 	onSnapshot func()
 	random     bool // Snapshot is not deterministic
@@ -154,8 +155,15 @@ func (b *bank) Deposit(account string, amount int) (int, error) {
 	if amount < 0 {
 		return 0, python.ValueError.New("amount is %d", amount)
 	}
-	if account == "panic" {
+	switch account {
+	case "panic":
 		panic("no such bank")
+	case "exit":
+		runtime.Goexit()
+	case "lost":
+		return 0, python.ConnectionClosedError.New("of a nested call")
+	case "slow":
+		time.Sleep(time.Duration(amount) * time.Millisecond)
 	}
 	if b.Accounts == nil {
 		b.Accounts = make(map[string]int)
@@ -170,6 +178,9 @@ func (b *bank) Snapshot() ([]byte, error) {
 	if b.onSnapshot != nil {
 		b.onSnapshot()
 	}
+	if b.Accounts["unsavable"] != 0 {
+		return nil, errors.New("unsavable")
+	}
 	if b.random {
 		b.n++
 		return fmt.Appendf(nil, `{"n": %d}`, b.n), nil
@@ -178,7 +189,7 @@ func (b *bank) Snapshot() ([]byte, error) {
 }
 
 func (b *bank) Restore(state []byte) error {
-	*b = bank{Odd: b.Odd, onSnapshot: b.onSnapshot}
+	*b = bank{Odd: b.Odd, onSnapshot: b.onSnapshot, random: b.random, n: b.n}
 	return json.Unmarshal(state, b)
 }
 
@@ -216,10 +227,11 @@ type world struct {
 	log, snapshots *fakeLog
 	marks          snapshotThresholds
 	maxAge         time.Duration
+	options        expose.Options // of the replicas that start from now on
 }
 
 func newWorld(t *testing.T) *world {
-	return &world{t: t, log: newFakeLog(), snapshots: newFakeLog(), marks: snapshotThresholds{calls: 1 << 30, bytes: 1 << 30}}
+	return &world{t: t, options: bankOptions, log: newFakeLog(), snapshots: newFakeLog(), marks: snapshotThresholds{calls: 1 << 30, bytes: 1 << 30}}
 }
 
 func (w *world) start(b *bank) *site {
@@ -238,7 +250,7 @@ func (w *world) config(log eventLog) config {
 
 func (w *world) serve(b *bank, run func(*state) engine) *site {
 	w.t.Helper()
-	servant, err := describe(b, nil, bankOptions)
+	servant, err := describe(b, nil, w.options)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -275,7 +287,7 @@ func (s *site) numbered(ctx context.Context, n failover.Number, method string, a
 // accounts returns what the replica has when it has run the whole log.
 func (s *site) accounts(t *testing.T) (accounts map[string]int, calls int) {
 	t.Helper()
-	_, err := s.read(t.Context(), func() (any, error) {
+	_, err := s.read(t.Context(), "accounts", func() (any, error) {
 		accounts, calls = maps.Clone(s.bank.Accounts), s.bank.Calls
 		return nil, nil
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
@@ -27,6 +28,29 @@ type event struct {
 	number uint64 // from 1, without gaps
 	time   int64  // nanoseconds since 1970
 	data   []byte // nil if another program has published it, which replicas ignore
+}
+
+// scan passes the events from a number on to more, until that returns false.  It waits for new ones.
+func scan(ctx context.Context, log eventLog, from uint64, more func(event) bool) error {
+	for {
+		events, err := log.read(ctx, from)
+		if err != nil {
+			return err
+		}
+		for _, e := range events {
+			if from = e.number + 1; !more(e) {
+				return nil
+			}
+		}
+	}
+}
+
+// appendError is the failure of an append, as callers get it.  A node's own exception, such as the
+// ValueError for a full disk, would look like one of the method.
+type appendError struct{ error }
+
+func (e appendError) Unwrap() []error {
+	return []error{python.ConnectionClosedError.New("the call cannot be replicated: %v", e.error), e.error}
 }
 
 // errConflict is the error of a conditional append that another replica has preceded.

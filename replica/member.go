@@ -4,17 +4,17 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/notify"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"golang.org/x/sync/semaphore"
 )
 
 // ErrDisagrees means that this replica's state has diverged from that of the majority, although it
@@ -43,11 +43,12 @@ type snapshotThresholds struct{ calls, bytes int }
 type member struct {
 	config
 	id          memberID
+	gate        *gate
 	queue       queue
 	readIndexer readIndexer
 	saving      sync.WaitGroup // the goroutines that save snapshots
 
-	object sync.RWMutex // guards state; write-locked to run calls, read-locked by reads
+	object rwLock // guards state; write-locked to run calls, read-locked by reads
 	state  *state
 
 	progress
@@ -55,79 +56,31 @@ type member struct {
 	batches atomic.Uint64 // last batch number; the sequence has gaps
 	asked   atomic.Uint64 // 1 + the mark after which this replica has requested the next one
 
+	lacksMethod atomic.Bool // the replica cannot apply the next event
+
 	writing sync.Mutex            // guards what follows
 	written map[uint64][]*pending // calls that may be in the log, by batch
 
 	// Only the goroutine that applies the log uses these.
-	snapshot *snapshot // taken at the last mark; held until the vote decides who saves it
-	unstable bool      // Snapshot is not deterministic
+	snapshot *snapshot     // taken at the last mark; held until the vote decides who saves it
+	joined   uint64        // number of this replica's join; zero before it
+	worked   time.Duration // time in methods since the last call of this replica's callers
+	unstable bool          // Snapshot is not deterministic
 }
 
-// progress tracks how much of the log was applied.
-type progress struct {
-	mu      sync.Mutex
-	applied uint64           // number of the last event
-	grows   notify.Broadcast // woken when applied grows
-	stopped chan struct{}    // closed when applied will never grow again
-}
+// rwLock is a sync.RWMutex whose readers give up with their contexts.
+type rwLock struct{ readers *semaphore.Weighted }
 
-func (p *progress) advance(to uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.applied = to
-	p.grows.Wake()
-}
-
-// waitApplied waits until the event n was applied.
-func (p *progress) waitApplied(ctx context.Context, n uint64) error {
-	for {
-		p.mu.Lock()
-		if p.applied >= n {
-			p.mu.Unlock()
-			return nil
-		}
-		grows := p.grows.Channel()
-		p.mu.Unlock()
-		select {
-		case <-grows:
-		case <-p.stopped:
-			return errStopping
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
-// run starts the loops, which stop when ctx ends or one of them fails.  It then calls end, which
-// must fail the waiting callers.  The returned function waits for all that, and returns the cause.
-func (p *progress) run(ctx context.Context, a *readIndexer, end func(), loops ...func(context.Context) error) (wait func() error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	a.life = ctx
-	var running sync.WaitGroup
-	for _, loop := range loops {
-		running.Go(func() { cancel(loop(ctx)) })
-	}
-	ended := make(chan struct{})
-	go func() {
-		defer cancel(nil)
-		running.Wait()
-		close(p.stopped)
-		end()
-		a.wait()
-		close(ended)
-	}()
-	return func() error {
-		<-ended
-		return context.Cause(ctx)
-	}
-}
-
-// ended is closed when the replica has stopped.
-func (p *progress) ended() <-chan struct{} { return p.stopped }
+func (l rwLock) Lock()                           { _ = l.readers.Acquire(context.Background(), math.MaxInt32) }
+func (l rwLock) Unlock()                         { l.readers.Release(math.MaxInt32) }
+func (l rwLock) RLock(ctx context.Context) error { return l.readers.Acquire(ctx, 1) }
+func (l rwLock) RUnlock()                        { l.readers.Release(1) }
 
 func newMember(s *state, c config) *member {
-	m := &member{config: c, state: s, written: make(map[uint64][]*pending)}
+	m := &member{config: c, object: rwLock{semaphore.NewWeighted(math.MaxInt32)}, state: s, written: make(map[uint64][]*pending)}
 	rand.Read(m.id[:])
+	m.batches.Store(firstBatch)
+	m.gate = newGate(s, m.isLogged)
 	m.queue.wake = make(chan struct{}, 1)
 	m.readIndexer.log = c.log
 	m.stopped = make(chan struct{})
@@ -155,27 +108,66 @@ func (m *member) join(ctx context.Context) error {
 	return err
 }
 
-// leave tells the others that they need not wait for the votes of this replica.
+// drain does nothing: the other replicas run this one's calls anyway.
+func (m *member) drain(context.Context) (done func()) { return func() {} }
+
+// leave has a snapshot saved for the replica's successor, and tells the others that they need not
+// wait for its votes.
 func (m *member) leave(ctx context.Context) error {
+	if err := m.requestSnapshot(ctx); err != nil {
+		m.logger.Warn("no fresh snapshot for the next replica", slog.Any("error", err))
+	}
 	return m.log.append(ctx, 0, appendMember(kindLeave, m.id))
 }
 
 // change replicates a call, and returns its outcome on this replica.
 func (m *member) change(ctx context.Context, p *pending) (outcome, error) {
-	return m.queue.wait(ctx, p)
+	if m.lacksMethod.Load() {
+		p.turnAway(errLacksMethod)
+		return p.outcome, p.err
+	}
+	o, err := m.gate.submit(ctx, &m.queue, p)
+	if errors.Is(err, events.ErrDiskFull) && m.gate.isNew(ctx, p) {
+		err = &notrun.Error{Err: err}
+	}
+	return o, err
+}
+
+// isLogged searches the events that this replica has not yet applied for a call.
+func (m *member) isLogged(ctx context.Context, k callKey) (found bool, err error) {
+	last, err := m.readIndexer.last(ctx, 0)
+	next := m.lastApplied() + 1
+	if err != nil || next > last {
+		return false, err
+	}
+	err = scan(ctx, m.log, next, func(e event) bool {
+		found = e.number != next // it may be among purged ones
+		if r := newReader(e.data); !found && r.Byte() == kindCalls {
+			_, calls, _ := readCalls(r)
+			found = slices.ContainsFunc(calls, func(c call) bool { return c.key() == k })
+		}
+		next++
+		return !found && next <= last
+	})
+	return found, err
 }
 
 // read calls f, which reads the object, once this replica has applied all calls that were answered
 // more than maxAge ago.
-func (m *member) read(ctx context.Context, f func() (any, error)) (any, error) {
+func (m *member) read(ctx context.Context, _ string, f func() (any, error)) (any, error) {
+	if m.lacksMethod.Load() {
+		return nil, &notrun.Error{Err: errLacksMethod}
+	}
 	last, err := m.readIndexer.last(ctx, m.maxAge)
 	if err == nil {
 		err = m.waitApplied(ctx, last)
 	}
+	if err == nil {
+		err = m.object.RLock(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
-	m.object.RLock()
 	defer m.object.RUnlock()
 	return f()
 }
@@ -213,7 +205,7 @@ func (m *member) write(ctx context.Context) error {
 			m.asked.Store(0) // it may have been a mark
 		default:
 			for _, p := range m.takeWritten(batch) {
-				p.finish(outcome{}, err)
+				p.finish(outcome{}, appendError{err})
 			}
 		}
 	}
@@ -245,130 +237,4 @@ func (m *member) settle(known func(*pending) (*outcome, bool)) {
 			return ok
 		})
 	}
-}
-
-// errGap means that events were purged before the replica read them.
-var errGap = errors.New("replica: events were purged that no snapshot replaces")
-
-// follow applies the log, starting from the newest snapshot.  It restores a snapshot again if it
-// lags so far that the events it needs were purged.
-func (m *member) follow(ctx context.Context) error {
-	for first := true; ; first = false {
-		restored, err := m.restore(ctx)
-		switch {
-		case err != nil:
-			return err
-		case !restored && !first:
-			return errGap
-		}
-		if err = m.replay(ctx); err != errGap {
-			return err
-		}
-	}
-}
-
-// replay applies the events after m.applied, and returns errGap if some are missing.
-func (m *member) replay(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	arrived := make(chan []event, 1) // read-ahead while the previous events are applied
-	var reading sync.WaitGroup
-	defer reading.Wait()
-	defer cancel(nil)
-	next := m.applied + 1
-	// A read of an emptied log would wait for an event that no replica is left to write.  If bounds
-	// fails, the read below tells why.
-	if first, _, err := m.log.bounds(ctx); err == nil && first > next {
-		return errGap
-	}
-	reading.Go(func() {
-		for from := next; ; {
-			events, err := m.log.read(ctx, from)
-			if err != nil {
-				cancel(err)
-				return
-			}
-			from = events[len(events)-1].number + 1
-			select {
-			case arrived <- events:
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
-	for {
-		select {
-		case events := <-arrived:
-			for _, e := range events {
-				if e.number != next {
-					return errGap
-				}
-				if err := m.apply(e); err != nil {
-					return fmt.Errorf("event %d: %w", e.number, err)
-				}
-				m.advance(e.number)
-				next++
-			}
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
-// apply applies one event.
-func (m *member) apply(e event) error {
-	r := newReader(e.data)
-	kind := r.Take(1)
-	if kind == nil {
-		m.logger.Warn("the event of another program is ignored", slog.Uint64("event", e.number))
-		return nil
-	}
-	m.object.Lock()
-	defer m.object.Unlock()
-	m.state.tick(e.time)
-	m.state.votes.bytes += len(e.data)
-	switch kind[0] {
-	case kindCalls:
-		return m.runCalls(r)
-	case kindJoin:
-		m.state.votes.members[readMember(r)] = m.state.votes.mark
-	case kindLeave:
-		delete(m.state.votes.members, readMember(r))
-	case kindMark:
-		return m.takeSnapshot(e.number, r)
-	case kindVote:
-		return m.countVote(r)
-	case kindClaim, kindState:
-		return errors.New("replica: other replicas have the option Primary, and this one has not")
-	default:
-		return fmt.Errorf("replica: a record of kind %d was %w", kind[0], versions.ErrNewer)
-	}
-	return r.End()
-}
-
-// runCalls runs the calls of an event, and wakes their callers if this replica wrote it.
-func (m *member) runCalls(r *varint.Reader) error {
-	var head callsHead
-	head.read(r)
-	var waiting []*pending
-	if head.member == m.id {
-		waiting = m.takeWritten(head.batch)
-	}
-	for i := 0; r.More(); i++ {
-		var c call
-		if c.read(r); r.Err() != nil {
-			return r.Err()
-		}
-		o := m.state.run(&c, seedOf(head.seed, i))
-		if len(waiting) > 0 && waiting[0].session == c.session && waiting[0].sequence == c.sequence {
-			waiting[0].finish(o, nil)
-			waiting = waiting[1:]
-		}
-		m.state.votes.calls++
-	}
-	v := &m.state.votes
-	if head.member == m.id && (v.calls >= m.marks.calls || v.bytes >= m.marks.bytes) && m.asked.Load() <= v.mark {
-		m.asked.Store(v.mark + 1)
-		m.queue.post(appendMark(v.mark))
-	}
-	return nil
 }

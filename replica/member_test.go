@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -299,13 +301,14 @@ func TestNoMajority(t *testing.T) {
 		w := newWorld(t)
 		w.marks.calls = 5
 		a, b := w.start(&bank{}), w.start(&bank{Odd: 1})
+		before := w.snapshots.count(&w.snapshots.wrote)
 		for i := range 30 {
 			if _, err := []*site{a, b}[i%2].call(t.Context(), "deposit", "irmen", 1); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
-		if n := w.snapshots.count(nil); n != 0 {
+		if n := w.snapshots.count(&w.snapshots.wrote) - before; n != 0 {
 			t.Errorf("%d snapshots were saved, want none", n)
 		}
 	})
@@ -318,13 +321,14 @@ func TestSnapshotsThatCannotBeCompared(t *testing.T) {
 		w := newWorld(t)
 		w.marks.calls = 5
 		a, b, c := w.start(&bank{random: true, n: 10}), w.start(&bank{random: true, n: 20}), w.start(&bank{random: true, n: 30})
+		before := w.snapshots.count(&w.snapshots.wrote)
 		for i := range 30 {
 			if _, err := []*site{a, b, c}[i%3].call(t.Context(), "deposit", "irmen", 1); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
-		if w.snapshots.count(nil) == 0 {
+		if w.snapshots.count(&w.snapshots.wrote) == before {
 			t.Error("there is no snapshot")
 		}
 	})
@@ -399,8 +403,8 @@ func TestGivenUpCallsDoNotPileUp(t *testing.T) {
 		w.log.set(func(l *fakeLog) { l.delay = time.Hour })
 		for range 1000 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if _, err := a.call(ctx, "deposit", "irmen", 1); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("got %v, want the deadline", err)
+			if _, err := a.call(ctx, "deposit", "irmen", 1); !errors.Is(err, context.DeadlineExceeded) && err != errOverloaded {
+				t.Errorf("got %v, want the deadline or a refusal", err)
 			}
 			cancel()
 		}
@@ -415,10 +419,12 @@ func TestCallsThatDoNotRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		a := w.start(&bank{})
-		full := errors.New("disk full")
+		full := errors.Join(events.ErrDiskFull, python.ValueError.New("disk full"))
 		w.log.set(func(l *fakeLog) { l.refuse = full })
 		if _, err := a.call(t.Context(), "deposit", "irmen", 1); !errors.Is(err, full) {
 			t.Errorf("got %v, want %v", err, full)
+		} else if _, refused := err.(*notrun.Error); !refused || python.ExceptionOf(err).Is(python.ValueError) {
+			t.Errorf("%v looks like an exception of the method", err)
 		}
 		w.log.set(func(l *fakeLog) { l.refuse, l.delay = nil, time.Second })
 		for range writers {
@@ -427,8 +433,8 @@ func TestCallsThatDoNotRun(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if _, err := a.call(ctx, "deposit", "irmen", 100); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want the deadline", err)
+		if _, err := a.call(ctx, "deposit", "irmen", 100); err != errOverloaded {
+			t.Errorf("got %v, want a refusal", err)
 		}
 		if _, err := a.call(t.Context(), "deposit", "irmen", strings.Repeat("x", maxEventBytes)); !errors.Is(err, python.ValueError) {
 			t.Errorf("got %v, want that the arguments are too large", err)

@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -29,30 +31,37 @@ type primary struct {
 	isChosen func(context.Context) (bool, error)
 
 	id          memberID
+	gate        *gate
 	queue       queue
 	readIndexer readIndexer
 	progress
 	observed observed
+	draining atomic.Bool
+	restored atomic.Uint64 // the last epoch in which this replica has loaded the saved state
 
 	lock  chan struct{} // semaphore of size 1 that guards what follows; unlike a mutex, its wait can be canceled
 	state *state
 	epoch uint64 // number of this replica's claim; zero while it is a standby
 	dirty bool   // there are unsaved changes
 	bytes int    // bytes written since the last purge
+
+	unbatchedUntil time.Time
 }
 
 // observed is what a replica has read in the log.
 type observed struct {
 	sync.Mutex
-	epoch  uint64 // number of the last claim
-	state  []byte // the last complete state; nil if there is none
-	parts  []byte // the parts of the next state so far
-	unread uint64 // number of the next event
+	epoch   uint64 // number of the last claim
+	claimed uint64 // number at which this replica has last tried to append one
+	state   []byte // the last complete state; nil if there is none
+	parts   []byte // the parts of the next state so far
+	unread  uint64 // number of the next event
 }
 
 func newPrimary(s *state, c config) *primary {
 	p := &primary{config: c, state: s, lock: make(chan struct{}, 1)}
 	rand.Read(p.id[:])
+	p.gate = newGate(s, p.isLogged)
 	p.queue.wake = make(chan struct{}, 1)
 	p.readIndexer.log = c.log
 	p.stopped = make(chan struct{})
@@ -63,13 +72,23 @@ func (p *primary) start(ctx context.Context) (wait func() error) {
 	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work)
 }
 
-// join waits until the replica has read the log.
+// join waits until the replica has read the log.  It fails if the replica could not take over.
 func (p *primary) join(ctx context.Context) error {
 	_, last, err := p.log.bounds(ctx)
 	if err == nil {
 		err = p.waitApplied(ctx, last)
 	}
+	if state := p.savedState(); err == nil && state != nil {
+		err = p.state.check(state)
+	}
 	return err
+}
+
+// savedState returns the last complete state in the log, or nil.
+func (p *primary) savedState() []byte {
+	p.observed.Lock()
+	defer p.observed.Unlock()
+	return p.observed.state
 }
 
 // leave saves any unsaved changes.
@@ -141,7 +160,7 @@ func (p *primary) observe(number uint64, data []byte) error {
 			p.observed.state, p.observed.parts = p.observed.parts, nil
 		}
 	default:
-		return errors.New("replica: other replicas have not the option Primary, and this one has")
+		return errors.New("replica: other replicas do not set Options.Primary, and this one does")
 	}
 	return nil
 }
@@ -162,10 +181,13 @@ func (p *primary) takeOver(ctx context.Context) error {
 		}
 		p.epoch, p.dirty = 0, false
 		chosen, err := p.isChosen(ctx)
+		if err == nil && chosen {
+			err = p.awaitPredecessor(ctx)
+		}
 		switch {
 		case err != nil:
 			return python.ConnectionClosedError.New("it is not known which replica works: %v", err)
-		case !chosen:
+		case !chosen, p.draining.Load() && !p.isClaimant():
 			return errStandby
 		}
 		_, last, err := p.log.bounds(ctx)
@@ -175,18 +197,19 @@ func (p *primary) takeOver(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		p.observed.Lock()
+		p.observed.claimed = last + 1
+		p.observed.Unlock()
 		claim := appendMember(kindClaim, p.id)
 		if err := p.log.append(ctx, last+1, claim); err == errConflict {
 			continue
 		} else if err != nil {
-			return err
+			return appendError{err}
 		}
 		if err := p.observe(last+1, claim); err != nil {
 			return err
 		}
-		p.observed.Lock()
-		state := p.observed.state
-		p.observed.Unlock()
+		state := p.savedState()
 		p.epoch = last + 1
 		if state == nil { // save the initial state, to roll back to if the next cannot be saved
 			p.dirty = true
@@ -197,27 +220,31 @@ func (p *primary) takeOver(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		p.restored.Store(p.epoch)
 		p.logger.Info("this replica is now active", slog.Uint64("epoch", p.epoch))
 	}
 	return nil
 }
 
 // save appends the state to the log, if it has changed.  The error is errStandby if another replica
-// has taken over.  After any error the replica must take over again, which rolls back to the last
-// saved state.
+// has taken over.  An unsavable state is rolled back.  After other errors the replica must take over
+// again, which does the same.
 func (p *primary) save(ctx context.Context) (err error) {
 	if !p.dirty {
 		return nil
+	}
+	_, all, err := p.state.snapshot()
+	if err != nil {
+		if p.dirty = false; p.state.restore(p.savedState()) != nil {
+			p.epoch = 0
+		}
+		return unsavableError{err}
 	}
 	defer func() {
 		if err != nil {
 			p.epoch, p.dirty = 0, false
 		}
 	}()
-	_, all, err := p.state.snapshot()
-	if err != nil {
-		return err
-	}
 	p.observed.Lock()
 	first, isActive := p.observed.unread, p.epoch == p.observed.epoch
 	p.observed.Unlock()
@@ -232,7 +259,7 @@ func (p *primary) save(ctx context.Context) (err error) {
 		if err := p.log.append(ctx, next, event); err == errConflict {
 			return errStandby
 		} else if err != nil {
-			return err
+			return appendError{err}
 		}
 		if err := p.observe(next, event); err != nil {
 			return err
@@ -278,54 +305,49 @@ func (p *primary) work(ctx context.Context) error {
 	}
 }
 
-// runQueue runs the calls in the queue.  Their callers get the results once the state is saved, or
-// immediately if saveEvery is set.
-func (p *primary) runQueue(ctx context.Context) {
-	calls := p.queue.takeAll()
-	if len(calls) == 0 {
-		return
-	}
-	err := p.takeOver(ctx)
-	outcomes := make([]outcome, len(calls))
-	if err == nil {
-		var seed [16]byte
-		rand.Read(seed[:])
-		p.state.tick(time.Now().UnixNano())
-		for i, c := range calls {
-			outcomes[i] = p.state.run(&c.call, seedOf(seed, i))
-		}
-		if p.dirty = true; p.saveEvery == 0 {
-			err = p.save(ctx)
-		}
-	}
-	if err != nil && ctx.Err() != nil {
-		err = errStopping // the caller retries at another replica
-	}
-	for i, c := range calls {
-		c.finish(outcomes[i], err)
-	}
+func (p *primary) change(ctx context.Context, c *pending) (outcome, error) {
+	return p.gate.submit(ctx, &p.queue, c)
 }
 
-func (p *primary) change(ctx context.Context, c *pending) (outcome, error) {
-	return p.queue.wait(ctx, c)
+// isLogged reports whether another primary has saved a state since this one took over.  Any call may
+// be in there.
+func (p *primary) isLogged(ctx context.Context, _ callKey) (bool, error) {
+	if err := p.catchUp(ctx, 0); err != nil {
+		return false, err
+	}
+	p.observed.Lock()
+	defer p.observed.Unlock()
+	return p.observed.epoch != p.restored.Load(), nil
+}
+
+// catchUp waits until the replica has read the log, as it was at most maxAge ago.
+func (p *primary) catchUp(ctx context.Context, maxAge time.Duration) error {
+	last, err := p.readIndexer.last(ctx, maxAge)
+	if err != nil {
+		return err
+	}
+	return p.waitApplied(ctx, last)
 }
 
 // read calls f after confirming that this replica is the active one, and that no batch is being
 // saved.
-func (p *primary) read(ctx context.Context, f func() (any, error)) (any, error) {
-	last, err := p.readIndexer.last(ctx, p.maxAge)
-	if err == nil {
-		err = p.waitApplied(ctx, last)
+func (p *primary) read(ctx context.Context, name string, f func() (any, error)) (any, error) {
+	if err := p.catchUp(ctx, p.maxAge); err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = p.enter(ctx)
-	}
+	ticket, err := p.gate.enter(ctx, name)
 	if err != nil {
+		return nil, err
+	}
+	defer ticket.Done(admission.NotRun)
+	if err := p.enter(ctx); err != nil {
 		return nil, err
 	}
 	defer p.exit()
 	if err := p.takeOver(ctx); err != nil {
 		return nil, err
 	}
+	began := time.Now()
+	defer func() { ticket.Done(time.Since(began)) }()
 	return f()
 }

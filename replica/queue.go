@@ -6,6 +6,9 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
 )
 
 // pending is a call whose caller waits at this replica.
@@ -16,6 +19,10 @@ type pending struct {
 	done  chan struct{} // closed when there is a result
 	outcome
 	err error // in place of an outcome
+
+	admitted time.Time     // when it passed the gate
+	took     time.Duration // its service time, for the gate
+	release  func()        // gives up its place behind the gate; nil before it
 }
 
 func (p *pending) finish(o outcome, err error) {
@@ -23,7 +30,22 @@ func (p *pending) finish(o outcome, err error) {
 	if p.end != nil {
 		p.end()
 	}
+	if p.release != nil {
+		p.release()
+	}
 	close(p.done)
+}
+
+// hasCallersKey reports whether the call can be a retry.
+func (p *pending) hasCallersKey() bool { return p.end == nil }
+
+// turnAway fails a call that has not started here.  One with its caller's key may have run before,
+// so only the others are reported as not executed.
+func (p *pending) turnAway(err error) {
+	if !p.hasCallersKey() {
+		err = &notrun.Error{Err: err}
+	}
+	p.finish(outcome{}, err)
 }
 
 // queue holds calls until they go into the log together.
@@ -127,13 +149,24 @@ func (q *queue) take(member memberID, batch uint64) (event []byte, calls []*pend
 	return event, calls
 }
 
-// takeAll returns all calls.
-func (q *queue) takeAll() []*pending {
+// next takes the first call, or returns nil.
+func (q *queue) next() *pending {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	calls := slices.DeleteFunc(q.calls, func(p *pending) bool { return !p.taken.CompareAndSwap(false, true) })
-	q.calls = nil
-	return calls
+	for len(q.calls) > 0 {
+		p := q.calls[0]
+		q.calls[0], q.calls = nil, q.calls[1:]
+		if p.taken.CompareAndSwap(false, true) {
+			return p
+		}
+	}
+	return nil
+}
+
+func (q *queue) isEmpty() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.calls) == 0
 }
 
 // stop fails the queued calls, and all later ones, with err.

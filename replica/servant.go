@@ -24,10 +24,12 @@ type engine interface {
 	// join returns when the replica has caught up, and leave when the others no longer need it.
 	join(ctx context.Context) error
 	leave(ctx context.Context) error
+	// drain announces that the replica finishes its calls, until done is called.
+	drain(ctx context.Context) (done func())
 	// change runs a call that changes the object.
 	change(ctx context.Context, p *pending) (outcome, error)
-	// read calls f, which reads the object.
-	read(ctx context.Context, f func() (any, error)) (any, error)
+	// read calls f, which is a read-only method or an attribute.
+	read(ctx context.Context, name string, f func() (any, error)) (any, error)
 }
 
 // describe returns the servant of an object, from its exported methods or from generated code.
@@ -36,6 +38,7 @@ func describe(object Object, generated *expose.Servant, opts expose.Options) (*e
 		return nil, errors.New("replica: options Lock and Serial are not needed: calls that change the object run one after the other, and none while others read")
 	}
 	opts.Serial = len(opts.Readable)+len(opts.Writable) > 0 // Describe refuses attributes otherwise
+	opts.Intercept = nil                                    // it wraps the front, where calls have their callers
 	like := any(generated)
 	if generated == nil {
 		names := map[string]string{"Snapshot": "-", "Restore": "-"}
@@ -79,7 +82,7 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 		m.Direct, m.Together = nil, nil
 		if own.Contract.Repeat() == expose.ReadOnly {
 			m.Func = func(ctx context.Context, args []any) (any, error) {
-				return e.read(ctx, func() (any, error) {
+				return e.read(ctx, own.Name, func() (any, error) {
 					result, err := own.Run(ctx, args)
 					return detach(ctx, result, err)
 				})
@@ -92,7 +95,7 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 	for i := range f.Attributes {
 		read := s.Attributes[i].Read
 		f.Attributes[i].Read = func(ctx context.Context) (any, error) {
-			return e.read(ctx, func() (any, error) {
+			return e.read(ctx, s.Attributes[i].Name, func() (any, error) {
 				result, err := read(ctx)
 				return detach(ctx, result, err)
 			})

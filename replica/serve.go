@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode"
@@ -24,6 +25,7 @@ type Options struct {
 	// ServeOptions say where the object is served, and the contracts of its methods.  Declare
 	// methods that change nothing as [expose.ReadOnly] in Object.Contracts: they run concurrently,
 	// on one replica.  All others run sequentially on all replicas, exactly once for Go clients.
+	// Object.Intercept runs on the replica that was called, before a call is replicated.
 	naming.ServeOptions
 	// Servant is the generated description of the object (docs/gen.md), such as BankServant(bank).
 	// Nil exposes its exported methods.
@@ -33,8 +35,7 @@ type Options struct {
 	MaxAge time.Duration
 	// SnapshotCalls is the number of changing calls after which the replicas compare their states,
 	// and one of them saves a snapshot.  Zero means 100,000.  They also do so after 64 MiB of
-	// calls.  Calls wait while Snapshot runs.  A replica that starts replays the calls after the
-	// snapshot.
+	// calls.  Calls wait while Snapshot runs.  One is also saved when a replica starts or stops.
 	SnapshotCalls int
 	// Primary selects active/standby mode, for objects that are not deterministic or whose calls
 	// are expensive.  One replica runs the calls, and the others receive the state after each
@@ -52,7 +53,7 @@ type Options struct {
 const (
 	defaultSnapshotCalls = 100_000
 	snapshotBytes        = 64 << 20
-	leaveTimeout         = time.Second
+	leaveTimeout         = 3 * time.Second
 	keepaliveTimeout     = 300 * time.Millisecond // detects a hung node; another one is the leader by then
 )
 
@@ -95,6 +96,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		return err
 	}
 	state := newState(object, mutatingMethods(servant), logger)
+	state.intercept = opts.Object.Intercept
 	group := naming.JoinOptions{}
 	if opts.Group != nil {
 		group = *opts.Group
@@ -120,27 +122,35 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	running, stop := context.WithCancel(context.WithoutCancel(ctx)) // outlives ctx until the calls in flight have ended
 	defer stop()
 	wait := e.start(running)
-	serving, withdraw := context.WithCancel(ctx)
-	defer withdraw()
+	wanted, cancel := context.WithCancel(ctx)
+	defer cancel()
 	go func() {
 		<-e.ended()
-		withdraw()
+		cancel()
 	}()
-	err := e.join(serving)
+	err := e.join(wanted)
 	if err == nil {
-		opts.Object = expose.Options{} // the servant of front includes them
+		serving, withdraw := context.WithCancel(running)
+		drain := sync.OnceValue(func() (done func()) {
+			defer withdraw()
+			return e.drain(running)
+		})
+		context.AfterFunc(wanted, func() { drain() })
+		opts.Object = expose.Options{Intercept: opts.Object.Intercept} // the servant of front includes the others
 		err = naming.Serve(serving, map[string]any{name: front(servant, e)}, opts)
+		done := drain()
 		leaving, cancel := context.WithTimeout(running, leaveTimeout)
 		defer cancel()
 		if leaveErr := e.leave(leaving); leaveErr != nil {
 			logger.Warn("the other replicas do not know that this one has left", slog.Any("error", leaveErr))
 		}
+		done()
 	}
 	stop()
 	switch failed := wait(); {
 	case !errors.Is(failed, context.Canceled):
 		return failed
-	case ctx.Err() != nil && errors.Is(err, ctx.Err()):
+	case ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Canceled)):
 		return nil
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -11,10 +12,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// snapshot is the state right after a mark.
+// snapshot is the state right after an event: a mark, or one of a state transfer.
 type snapshot struct {
 	mark  uint64
-	after uint64 // the previous mark
+	after uint64 // the previous mark, up to which the log may be purged; or 0
 	state []byte
 }
 
@@ -60,10 +61,14 @@ func (m *member) isComparable() bool {
 
 // countVote counts a vote.  The replica saves its snapshot if it is the one chosen, and stops if
 // the majority has another state.
-func (m *member) countVote(r *varint.Reader) error {
+func (m *member) countVote(number uint64, r *varint.Reader) error {
 	cast := readVote(r)
 	if err := r.End(); err != nil {
 		return err
+	}
+	if cast.mark >= stepRequest {
+		m.applyTransfer(number, cast)
+		return nil
 	}
 	v := &m.state.votes
 	decided := v.count(cast)
@@ -88,32 +93,72 @@ func (m *member) save(s snapshot) {
 	m.saving.Go(func() {
 		ctx := m.readIndexer.life
 		err := writeSnapshot(ctx, m.snapshots, s.mark, s.state)
-		if err == nil {
+		if err == nil && s.after > 0 {
 			err = m.log.purge(ctx, s.after+1)
 		}
-		if err != nil && ctx.Err() == nil {
+		if err != nil && err != errSuperseded && ctx.Err() == nil {
 			m.logger.Warn("snapshot not saved", slog.Any("error", err))
 		}
 	})
 }
 
-// A snapshot is split into several events.  Each has the number of the mark, the index of the part,
-// the number of parts, and the part's bytes.
+// part is one of the events into which a snapshot is split.
+type part struct {
+	mark, place, parts uint64
+	data               []byte
+}
+
+func readPart(e event) (part, error) {
+	r := newReader(e.data)
+	p := part{r.Uint(), r.Uint(), r.Uint(), r.Rest()}
+	return p, r.Err()
+}
+
+func (p part) isLast() bool { return p.place+1 == p.parts }
+
+func (p part) event() []byte {
+	return append(varint.AppendUint(make([]byte, 0, len(p.data)+64), p.mark, p.place, p.parts), p.data...)
+}
+
+var errSuperseded = errors.New("replica: another replica has begun to save this snapshot, or a later one")
 
 // writeSnapshot appends a snapshot, and then purges the earlier ones.
 func writeSnapshot(ctx context.Context, log eventLog, mark uint64, state []byte) error {
-	_, last, err := log.bounds(ctx)
+	chunks := slices.Collect(slices.Chunk(state, maxEventBytes-64))
+	parts := uint64(len(chunks))
+	begin, err := beginSnapshot(ctx, log, part{mark, 0, parts, chunks[0]})
+	for i := uint64(1); i < parts && err == nil; i++ {
+		err = log.append(ctx, 0, part{mark, i, parts, chunks[i]}.event())
+	}
 	if err != nil {
 		return err
 	}
-	parts := slices.Collect(slices.Chunk(state, maxEventBytes-64))
-	for i, part := range parts {
-		event := append(varint.AppendUint(make([]byte, 0, len(part)+64), mark, uint64(i), uint64(len(parts))), part...)
-		if err := log.append(ctx, 0, event); err != nil {
-			return err
+	return log.purge(ctx, begin)
+}
+
+// beginSnapshot appends the first part of a snapshot, and returns its number.  Snapshots begin in
+// the order of their marks, so that a slow replica cannot purge a later one.
+func beginSnapshot(ctx context.Context, log eventLog, head part) (uint64, error) {
+	for checked := uint64(0); ; {
+		first, last, err := log.bounds(ctx)
+		superseded := false
+		if err == nil && first <= last && checked < last {
+			err = scan(ctx, log, checked+1, func(e event) bool {
+				p, _ := readPart(e)
+				checked, superseded = e.number, p.mark >= head.mark
+				return !superseded && checked < last
+			})
+		}
+		if superseded {
+			return 0, errSuperseded
+		}
+		if err == nil {
+			err = log.append(ctx, last+1, head.event())
+		}
+		if err != errConflict {
+			return last + 1, err
 		}
 	}
-	return log.purge(ctx, last+1)
 }
 
 // readSnapshot returns the newest complete snapshot, or a nil state if there is none.
@@ -145,19 +190,18 @@ func newestOf(ctx context.Context, log eventLog, first, last uint64) (mark uint6
 			if e.data == nil {
 				continue
 			}
-			r := newReader(e.data)
-			of, place, parts := r.Uint(), r.Uint(), r.Uint()
-			if r.Err() != nil {
-				return 0, nil, fmt.Errorf("replica: snapshot: event %d: %w", e.number, r.Err())
+			p, err := readPart(e)
+			if err != nil {
+				return 0, nil, fmt.Errorf("replica: snapshot: event %d: %w", e.number, err)
 			}
-			if place != places[of] { // the first parts are purged
+			if p.place != places[p.mark] { // the first parts are purged
 				continue
 			}
-			places[of]++
-			unfinished[of] = append(unfinished[of], r.Rest()...)
-			if places[of] == parts && of > mark {
-				mark, state = of, unfinished[of]
-				delete(unfinished, of)
+			places[p.mark]++
+			unfinished[p.mark] = append(unfinished[p.mark], p.data...)
+			if p.isLast() && p.mark > mark {
+				mark, state = p.mark, unfinished[p.mark]
+				delete(unfinished, p.mark)
 			}
 		}
 	}
@@ -176,6 +220,10 @@ func (m *member) restore(ctx context.Context) (restored bool, err error) {
 		return false, err
 	}
 	m.snapshot = nil
+	m.state.votes.calls = int(mark - m.state.votes.mark) // roughly, so that restarts do not put off the next mark
+	if _, ok := m.state.votes.members[m.id]; ok && m.joined == 0 {
+		m.joined = mark
+	}
 	m.settle(func(p *pending) (*outcome, bool) { return m.state.results.lookup(p.session, p.sequence) })
 	m.advance(mark)
 	return true, nil

@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"hash/crc32"
 	"log/slog"
+	"reflect"
 	"runtime/debug"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
@@ -35,7 +38,10 @@ type state struct {
 	object  Object
 	methods map[string]*expose.Method // the methods that change the object
 	logger  *slog.Logger
+	// intercept is the object's interceptor, or nil.  Only unintercepted calls pass it here.
+	intercept func(ctx context.Context, member string, run func(context.Context) error) error
 
+	caching sync.Mutex // held to change results, and by hasRun
 	results *results
 	time    int64  // time of the last event, in nanoseconds since 1970
 	sum     uint32 // checksum of the results of all calls
@@ -51,18 +57,48 @@ func (s *state) tick(now int64) { s.time = max(s.time, now) }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// run runs a call, unless it is a duplicate, and returns its outcome.
-func (s *state) run(c *call, seed [32]byte) outcome {
+// hasRun reports whether a call would be a duplicate.  It may be called while a method runs.
+func (s *state) hasRun(k callKey) bool {
+	s.caching.Lock()
+	defer s.caching.Unlock()
+	_, known := s.results.lookup(k.session, k.sequence)
+	return known
+}
+
+// run runs a call, unless it is a duplicate, and returns its outcome and its service time.  It must
+// be called within [despiteGoexit].
+func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 	if o, known := s.results.lookup(c.session, c.sequence); o != nil {
-		return *o
+		return *o, admission.NotRun
 	} else if known {
-		return c.outcome(nil, errcode.ErrKeyExpired)
+		return c.outcome(nil, errcode.ErrKeyExpired), admission.NotRun
 	}
 	ctx := &orderedCall{Context: context.Background(), now: time.Unix(0, s.time).UTC(), from: c.from, seed: seed}
-	o := c.outcome(s.call(ctx, c))
-	s.results.remember(c, o, s.time)
-	s.sum = crc32.Update(s.sum, castagnoli, o.payload)
-	return o
+	defer func() {
+		if o.payload == nil {
+			o = c.outcome(nil, python.RuntimeError.New("the method has called runtime.Goexit"))
+		}
+		s.caching.Lock()
+		defer s.caching.Unlock()
+		s.results.remember(c, o, s.time)
+		s.sum = crc32.Update(s.sum, castagnoli, o.payload)
+	}()
+	began := time.Now()
+	o = c.outcome(s.call(ctx, c))
+	return o, time.Since(began)
+}
+
+// despiteGoexit calls f in a goroutine, and again whenever a method ends that by [runtime.Goexit].
+// The call is then a duplicate, whose outcome is an exception.
+func despiteGoexit(f func()) {
+	for returned := false; !returned; {
+		var running sync.WaitGroup
+		running.Go(func() {
+			f()
+			returned = true
+		})
+		running.Wait()
+	}
 }
 
 // call runs the method of a call.
@@ -74,9 +110,6 @@ func (s *state) call(ctx context.Context, c *call) (result any, err error) {
 		}
 	}()
 	m := s.methods[c.method]
-	if m == nil {
-		return nil, python.AttributeError.New("no replicated method '%s'", c.method)
-	}
 	format := c.format()
 	if m.Ordered {
 		format = python.InOrder(format)
@@ -91,7 +124,15 @@ func (s *state) call(ctx context.Context, c *call) (result any, err error) {
 		named, _ := python.TextItems(args[len(args)-1])
 		args[len(args)-1] = python.Kwargs(named)
 	}
-	return m.Run(ctx, args)
+	if !c.unintercepted || s.intercept == nil {
+		return m.Run(ctx, args)
+	}
+	// The interceptor may have refused this call when it was first applied.
+	err = s.intercept(ctx, c.method, func(ctx context.Context) (err error) {
+		result, err = m.Run(ctx, args)
+		return err
+	})
+	return result, err
 }
 
 func (c *call) format() python.Serializer {
@@ -131,6 +172,9 @@ func (o outcome) value(s python.Serializer) (any, error) {
 		return v, err
 	}
 	if e, ok := v.(*python.Exception); ok {
+		if e.Is(python.CommunicationError) && !e.Is(python.ProtocolError) { // clients would retry it in vain
+			e = python.PyroError.New("the method has failed with %v", e)
+		}
 		return nil, e
 	}
 	return nil, fmt.Errorf("replica: exception is %s", python.TypeName(v))
@@ -175,8 +219,21 @@ func (s *state) restore(all []byte) (err error) {
 	if err := s.object.Restore(object); err != nil {
 		return fmt.Errorf("replica: restore: %w", err)
 	}
+	s.caching.Lock()
+	defer s.caching.Unlock()
 	s.time, s.sum, s.votes, s.results = now, sum, votes, results
 	return nil
+}
+
+// check returns an error if the object cannot restore a state.  It tries a zero value first, to
+// leave the object as it is: a Restore such as json.Unmarshal would keep deleted keys of a map.
+func (s *state) check(all []byte) error {
+	if t := reflect.TypeOf(s.object); t.Kind() == reflect.Pointer {
+		if newState(reflect.New(t.Elem()).Interface().(Object), nil, s.logger).restore(all) == nil {
+			return nil
+		}
+	}
+	return s.restore(all)
 }
 
 // isStable reports whether the object gives the same snapshot twice.

@@ -87,7 +87,7 @@ func (v *votes) saver() memberID {
 	return v.cast[i].member
 }
 
-// append encodes v.  It is valid only right after a mark, when no votes are cast.
+// append encodes v.  It leaves out the cast votes: a replica that restores it has missed the mark.
 func (v *votes) append(b []byte) []byte {
 	b = varint.AppendUint(b, v.mark, uint64(len(v.members)))
 	for _, m := range slices.SortedFunc(maps.Keys(v.members), func(a, b memberID) int { return bytes.Compare(a[:], b[:]) }) {

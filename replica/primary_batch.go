@@ -1,0 +1,90 @@
+package replica
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"time"
+)
+
+// unbatchedFor is how long each call is saved by itself after one has left an unsavable state.
+const unbatchedFor = time.Minute
+
+// unsavableError is a failure of the object's Snapshot, as opposed to one of the log.
+type unsavableError struct{ error }
+
+func (e unsavableError) Unwrap() error { return e.error }
+
+// runQueue runs a batch of the calls in the queue.
+func (p *primary) runQueue(ctx context.Context) {
+	if p.queue.isEmpty() {
+		return
+	}
+	defer p.queue.signal() // for the next batch
+	if err := p.takeOver(ctx); err != nil {
+		for c := p.queue.next(); c != nil; c = p.queue.next() {
+			c.turnAway(unlessStopping(ctx, err))
+		}
+		return
+	}
+	var batch []*pending
+	began := time.Now()
+	err := p.runAndSave(ctx, func() *pending {
+		if len(batch) > 0 && (time.Since(began) >= batchTime || began.Before(p.unbatchedUntil)) {
+			return nil
+		}
+		c := p.queue.next()
+		if c != nil {
+			batch = append(batch, c)
+		}
+		return c
+	})
+	_, unsavable := errors.AsType[unsavableError](err)
+	if unsavable {
+		p.unbatchedUntil = time.Now().Add(unbatchedFor)
+	}
+	for _, c := range batch {
+		if unsavable && len(batch) > 1 {
+			err = p.runAlone(ctx, c)
+		}
+		c.finish(c.outcome, unlessStopping(ctx, err))
+	}
+}
+
+// runAlone runs a call of a batch that was rolled back, so that only the culprit fails.
+func (p *primary) runAlone(ctx context.Context, c *pending) error {
+	if err := p.takeOver(ctx); err != nil {
+		return err
+	}
+	return p.runAndSave(ctx, func() (next *pending) {
+		next, c = c, nil
+		return next
+	})
+}
+
+// runAndSave runs calls until next returns nil, and sets their outcomes.  Then it saves the state,
+// unless saveEvery is set.
+func (p *primary) runAndSave(ctx context.Context, next func() *pending) error {
+	var seed [16]byte
+	rand.Read(seed[:])
+	p.state.tick(time.Now().UnixNano())
+	i, c := 0, next()
+	despiteGoexit(func() {
+		for ; c != nil; i, c = i+1, next() {
+			c.outcome, c.took = p.state.run(&c.call, seedOf(seed, i))
+			p.dirty = true
+		}
+	})
+	if p.saveEvery > 0 {
+		return nil
+	}
+	return p.save(ctx)
+}
+
+// unlessStopping replaces the error of a replica that stops, so that the caller retries at another.
+func unlessStopping(ctx context.Context, err error) error {
+	if err != nil && ctx.Err() != nil {
+		return errStopping
+	}
+	return err
+}

@@ -1,0 +1,152 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+// State transfer.  Another version of the program may not replay old calls as they ran.  So a
+// replica has a snapshot saved when it starts and stops, and when the log has a method that it lacks.
+//
+// It appends a request, which all serving replicas answer with an offer.  It then orders the
+// snapshot from the one that has served longest.  In a rolling upgrade that has the old version,
+// whose snapshots both versions can restore.  Nobody votes on such a snapshot, since the versions
+// may encode equal states differently, and so it does not allow a purge of the log.
+
+const (
+	firstOfferTimeout = time.Second
+	moreOffersTimeout = 200 * time.Millisecond
+	transferTimeout   = 10 * time.Second
+)
+
+var errNoOffer = errors.New("no replica offers a snapshot")
+
+// errLacksMethod is what callers get from a replica that waits for a snapshot.
+var errLacksMethod = python.ConnectionClosedError.New("the replica lacks a method that the log has, and waits for a snapshot")
+
+// missingMethodError stops the replay before an event that this version cannot apply.
+type missingMethodError struct{ method string }
+
+func (e *missingMethodError) Error() string { return "no replicated method " + e.method }
+
+// checkMethods returns a missingMethodError unless the object can run all these calls.
+func (m *member) checkMethods(calls []call) error {
+	for i := range calls {
+		if m.state.methods[calls[i].method] == nil {
+			return &missingMethodError{calls[i].method}
+		}
+	}
+	return nil
+}
+
+// requestSnapshot returns when a snapshot has all events that the log has now.
+func (m *member) requestSnapshot(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	first, last, err := m.log.bounds(ctx)
+	if err != nil || first > last {
+		return err
+	}
+	if active, err := m.isActiveMode(ctx, first, last); !active {
+		return err // a request would stop the replicas of primary mode
+	}
+	_, saved, err := m.snapshots.bounds(ctx)
+	if err != nil {
+		return err
+	}
+	if err := m.log.append(ctx, 0, transferEvent(stepRequest, m.id, 0)); err != nil {
+		return err
+	}
+	donor, ok := m.oldestOffer(ctx, last+1)
+	if !ok {
+		return errNoOffer
+	}
+	if err := m.log.append(ctx, 0, transferEvent(stepOrder, donor, 0)); err != nil {
+		return err
+	}
+	return scan(ctx, m.snapshots, saved+1, func(e event) bool {
+		p, err := readPart(e)
+		return err != nil || p.mark <= last || !p.isLast()
+	})
+}
+
+// isActiveMode reports whether replicas in active mode have written the events from first to last.
+func (m *member) isActiveMode(ctx context.Context, first, last uint64) (active bool, err error) {
+	err = scan(ctx, m.log, first, func(e event) bool {
+		if len(e.data) == 0 {
+			return e.number < last
+		}
+		active = e.data[0] < kindClaim
+		return false
+	})
+	return active, err
+}
+
+// oldestOffer returns the replica that joined first, of those that make an offer in time.
+func (m *member) oldestOffer(ctx context.Context, from uint64) (donor memberID, ok bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timeout := time.AfterFunc(firstOfferTimeout, cancel)
+	defer timeout.Stop()
+	var oldest uint64
+	_ = scan(ctx, m.log, from, func(e event) bool { // ends with the timeout
+		member, joined, isOffer := readOffer(e)
+		if isOffer && !ok {
+			timeout.Reset(moreOffersTimeout)
+		}
+		if isOffer && (!ok || joined < oldest) {
+			donor, oldest, ok = member, joined, true
+		}
+		return true
+	})
+	return donor, ok
+}
+
+// applyTransfer does this replica's part in a step of a state transfer.
+func (m *member) applyTransfer(number uint64, step vote) {
+	switch {
+	case m.joined == 0:
+	case step.mark == stepRequest:
+		m.queue.post(transferEvent(stepOffer, m.id, m.joined))
+	case step.mark == stepOrder && step.member == m.id:
+		m.saveUnvoted(number)
+	}
+}
+
+// saveUnvoted saves the state, which is that after the event with this number.
+func (m *member) saveUnvoted(number uint64) {
+	if _, all, err := m.state.snapshot(); err != nil {
+		m.logger.Error("no snapshot", slog.Any("error", err))
+	} else {
+		m.save(snapshot{mark: number, state: all})
+	}
+}
+
+// skipBySnapshot returns when a snapshot has taken the replica past the next event, which calls a
+// method that it lacks.
+func (m *member) skipBySnapshot(ctx context.Context, method string) error {
+	m.lacksMethod.Store(true)
+	defer m.lacksMethod.Store(false)
+	m.logger.Error("the log has a call of a method that this version lacks or declares read-only: "+
+		"the replica does not serve until one that has the method is running, and has saved a snapshot",
+		slog.String("method", method), slog.Uint64("event", m.applied+1))
+	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
+		if err := m.requestSnapshot(ctx); err == errNoOffer && m.joined != 0 {
+			// The others may be stuck at an earlier call, which this replica has run.
+			m.object.Lock()
+			m.saveUnvoted(m.applied)
+			m.object.Unlock()
+		}
+		if restored, err := m.restore(ctx); restored || err != nil {
+			return err
+		}
+		if !deadline.Sleep(ctx, pause) {
+			return context.Cause(ctx)
+		}
+	}
+}
