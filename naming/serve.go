@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
 // ServeOptions configure [Serve].  The zero value is useful.
@@ -46,7 +47,7 @@ type ServeOptions struct {
 // registered without Group stay registered.  Serve returns nil after a graceful shutdown, and
 // otherwise the error of the listener, an object, the name server or the daemon.
 func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err error) {
-	d, err := core.Listen(cmp.Or(opts.Address, "localhost:0"), opts.Daemon)
+	d, err := listen(ctx, cmp.Or(opts.Address, "localhost:0"), opts.Daemon)
 	if err != nil {
 		return err
 	}
@@ -76,6 +77,18 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	return errors.Join(err, withdraw(late), d.Shutdown(late), <-served)
+}
+
+func listen(ctx context.Context, address string, opts core.DaemonOptions) (*core.Daemon, error) {
+	simulated := host.From(ctx)
+	if simulated == nil {
+		return core.Listen(address, opts)
+	}
+	ln, err := simulated.Listen(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	return core.NewDaemon(ln, opts)
 }
 
 // publish registers the objects.  withdraw removes those that joined a group, and must be called

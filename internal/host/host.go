@@ -64,6 +64,19 @@ func Of(path string) *Simulated {
 	return nil
 }
 
+type contextKey struct{}
+
+// With puts a server, which has no data directory, on a simulated machine.
+func With(ctx context.Context, m *Simulated) context.Context {
+	return context.WithValue(ctx, contextKey{}, m)
+}
+
+// From returns the machine of [With], or nil.
+func From(ctx context.Context) *Simulated {
+	m, _ := ctx.Value(contextKey{}).(*Simulated)
+	return m
+}
+
 // WriteAt is f.WriteAt for a file in a data directory.
 func WriteAt(f *os.File, b []byte, offset int64) (int, error) {
 	if m := Of(f.Name()); m != nil {

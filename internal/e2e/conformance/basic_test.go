@@ -19,6 +19,22 @@ var _ = rows(
 			w.wantOnce(t, c.do("write", holdGIL(1500*time.Millisecond)).want(t, succeeded))
 		}
 	}},
+	row{rule: 2, name: "one-way calls outlast the deadline", servers: goSerial | goActive | goPrimary, clients: libraries | stockClient, members: 1, run: func(t *testing.T, w *world) {
+		hang, open := w.gate(t)
+		id, _ := w.clients[0].begin(generous, "write", hang)
+		w.awaitStart(t, id)
+		var sent []reply
+		for _, c := range w.clients {
+			c.do("notify", nothing) // connects
+			_, wait := c.begin(2*time.Second, "notify", nothing)
+			sent = append(sent, wait().want(t, succeeded))
+		}
+		time.Sleep(2500 * time.Millisecond)
+		open()
+		for _, r := range sent {
+			w.awaitStart(t, r.ID)
+		}
+	}},
 	row{rule: 3, name: "rolling restart of a group", servers: groups &^ stockServers, run: func(t *testing.T, w *world) {
 		writes := w.underWrites(sleep(100*time.Millisecond), func() { w.roll(t, 1) })
 		for _, r := range writes {
@@ -30,6 +46,9 @@ var _ = rows(
 		var writes []reply
 		for _, c := range w.clients {
 			writes = append(writes, c.do("write", nothing).want(t, succeeded))
+			if w.kind != stockActive { // the manual has another procedure for it
+				writes = append(writes, c.do("removed", nothing).want(t, succeeded))
+			}
 		}
 		w.roll(t, 2)
 		w.wantKept(t, writes...)

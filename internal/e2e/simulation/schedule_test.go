@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/replica"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -56,6 +57,8 @@ var workloads = []func(*world){
 	(*world).startGroups,
 	func(w *world) { w.startReplicated(conductor.ModeActive) },
 	func(w *world) { w.startReplicated(conductor.ModePrimary) },
+	func(w *world) { w.startGoReplicas("go-active", replica.Options{SnapshotCalls: 50}) },
+	func(w *world) { w.startGoReplicas("go-primary", replica.Options{Primary: true}) },
 }
 
 func runSchedule(t *testing.T, seed uint64, dir string) {
@@ -71,6 +74,9 @@ func runSchedule(t *testing.T, seed uint64, dir string) {
 	mix := some(d, 2, 8, faults)
 	if len(w.members) > 0 && d.oneIn(2) {
 		mix = append(mix, memberFaults...)
+	}
+	if len(w.replicas) > 0 && !d.oneIn(4) {
+		mix = append(mix, replicaFaults...)
 	}
 	for range rounds {
 		w.burst(d, mix)

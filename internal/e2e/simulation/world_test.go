@@ -37,6 +37,7 @@ type world struct {
 
 	machines   []*machine
 	members    []*member
+	replicas   []*goReplica
 	replicated []string // names of objects
 	config     workload.Config
 	clients    *workload.Clients
@@ -85,6 +86,9 @@ func (w *world) stop() {
 	}
 	for _, m := range w.members {
 		m.kill()
+	}
+	for _, r := range w.replicas {
+		r.stop(false)
 	}
 	w.running.Wait()
 	time.Sleep(10 * time.Minute) // synctest reports the goroutines that are left after all timeouts

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -39,6 +40,15 @@ func main() {
 }
 
 func serve(ctx context.Context) error {
+	ns, err := naming.NewClient(nodes, naming.ClientOptions{})
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	guard, err := acl.Follow(ctx, ns, acl.GuardOptions{})
+	if err != nil {
+		return err
+	}
 	opts := naming.ServeOptions{
 		Address: "127.0.0.1:" + *port,
 		Nodes:   nodes,
@@ -46,6 +56,7 @@ func serve(ctx context.Context) error {
 		Ready:   func(map[string]python.URI) { fmt.Println("ready") },
 		Object: expose.Options{
 			Serial:    *kind == "go-serial",
+			Intercept: guard.Intercept(*name),
 			Oneway:    []string{"notify"},
 			Contracts: map[string]expose.Contract{"read": expose.ReadOnly, "kept": expose.ReadOnly, "echo": expose.ReadOnly},
 		},
