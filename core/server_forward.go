@@ -104,6 +104,10 @@ func (v *Visitor) Describe(m Metadata) { v.meta, v.response = m, defaultHandshak
 // multiplex.  Call it before Connect.
 func (v *Visitor) Inspect() { v.shares = false }
 
+// IsNative reports whether the client knows this project's annotations.  Unlike stock Pyro, such a
+// client reconnects by itself, and learns when a call was not executed.
+func (v *Visitor) IsNative() bool { return v.conn.native }
+
 // Disconnect ends the client's connection.
 func (v *Visitor) Disconnect() { v.conn.cut() }
 
@@ -263,6 +267,9 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 		object = r.request.Object()
 	}
 	request := *r.request
+	if !r.visitor.answersPing && c.members.Contracts[r.Method()].Repeat() != expose.Numbered { // a Python server
+		request.Annotations = relay.EndToEnd(request.Annotations)
+	}
 	c.cacheSlot.Call = 0
 	if m := c.members.methods.find(r.Method()); m != nil && m.cached && c.cache.Kept && !r.IsBound() && request.Flags&(wire.FlagOneway|wire.FlagBatch) == 0 {
 		request.Annotations = append(wire.AppendCallID(nil, c.cache.Next(&c.cacheSlot)), request.Annotations...)

@@ -21,7 +21,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -38,9 +37,6 @@ type Conn struct {
 	object string
 	meta   core.Metadata
 	secure bool // by TLS
-	// keepsResults says that the server answers a repeated idempotency key from memory.  It gets no
-	// keys, since a call that is sent again after a reset of the object's state has to run again.
-	keepsResults bool
 
 	socket     syscall.RawConn // nil unless the connection is TCP
 	unanswered atomic.Int64    // requests sent whose replies have not been read
@@ -135,9 +131,6 @@ func (c *Conn) handshake(data any) error {
 	if contracts, ok := m.Annotation(wire.AnnotationContracts); ok {
 		c.meta.Contracts = expose.ParseContracts(contracts)
 	}
-	for _, contract := range c.meta.Contracts {
-		c.keepsResults = c.keepsResults || contract.Repeat() == expose.Once
-	}
 	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = dial.ParseMetadata(dict["meta"])
 	return err
 }
@@ -145,8 +138,8 @@ func (c *Conn) handshake(data any) error {
 // Metadata returns what the object offers.
 func (c *Conn) Metadata() core.Metadata { return c.meta }
 
-// Send sends requests.  After an error the server may have received some of them, and the
-// connection is unusable.
+// Send sends requests, without their idempotency keys: the sender deduplicates.  After an error the
+// server may have received some of them, and the connection is unusable.
 func (c *Conn) Send(requests ...*Request) error {
 	c.unanswered.Add(int64(len(requests)))
 	out := c.wire.Out[:0]
@@ -180,9 +173,7 @@ func (c *Conn) appendRequest(out []byte, r *Request) ([]byte, error) {
 	object := cmp.Or(r.object, c.object)
 	if r.argument == nil {
 		request := *r.relay
-		if c.keepsResults {
-			request.Annotations = without(request.Annotations, once.Annotation)
-		}
+		request.Annotations = relay.EndToEnd(request.Annotations)
 		return request.Append(out, object)
 	}
 	out, err := r.appendHead(out, object)

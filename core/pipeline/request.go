@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
@@ -67,28 +66,13 @@ func ParseRequest(message []byte) (*Request, error) {
 	m.Flags &^= wire.FlagOneway
 	// These belong to one attempt: the client's deadline, and the call's id on the client's
 	// connection.
-	m.Annotations = without(m.Annotations, wire.AnnotationDeadline, wire.AnnotationCallID)
+	m.Annotations = relay.Without(m.Annotations, wire.AnnotationDeadline, wire.AnnotationCallID)
 	m.Seq = 0
 	r, err := relay.Read(m, s, time.Time{})
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: request: %w", err)
 	}
 	return &Request{relay: r}, nil
-}
-
-// without returns a copy of annotations that has none with these ids.
-func without(annotations []byte, ids ...string) (others []byte) {
-	for len(annotations) > 0 {
-		id, _, rest, err := wire.NextAnnotation(annotations)
-		if err != nil {
-			break
-		}
-		if !slices.Contains(ids, string(id)) {
-			others = append(others, annotations[:len(annotations)-len(rest)]...)
-		}
-		annotations = rest
-	}
-	return others
 }
 
 // Method returns the name of the method; that of a batch is "<batch>".
