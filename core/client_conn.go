@@ -30,6 +30,7 @@ type clientConn struct {
 	serializer python.Serializer
 	members    *members
 	native     bool              // the server is of this project, and reports calls that it did not run
+	timed      bool              // the server heeds deadlines; a Python server would pass them on to its own calls
 	mux        bool              // the server multiplexes
 	packs      bool              // the server accepts packed messages
 	peerLimit  int               // largest message body that the server accepts
@@ -100,7 +101,7 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	if c.proxy.opts.IsolateCalls {
 		a.annotate(wire.AnnotationNoSession, nil)
 	}
-	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, func(dst []byte) ([]byte, error) {
+	if err := c.encode(wire.Header{Type: wire.MsgConnect, Seq: c.seq}, &a, time.Time{}, func(dst []byte) ([]byte, error) {
 		return c.serializer.AppendValue(dst, request)
 	}); err != nil {
 		return &LocalError{Err: fmt.Errorf("core: handshake: %w", err)}
@@ -157,8 +158,9 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	}
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
+	c.timed = m.HasAnnotation(wire.AnnotationMaxBytes)
 	if v := c.proxy.visitor; v != nil {
-		_, v.answersPing = m.Annotation(wire.AnnotationMaxBytes)
+		v.answersPing = c.timed
 	}
 	c.packs = c.mux && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)[0]&wire.AbilityPacked != 0
 	if c.members.isEmpty() {
@@ -178,7 +180,7 @@ func (c *clientConn) errNothingExposed() error {
 // ping sends PING and waits for its echo.
 func (c *clientConn) ping(ctx context.Context) error {
 	h := wire.Header{Type: wire.MsgPing, Serializer: wire.PingSerializer, Seq: c.seq}
-	err := c.encode(h, &noCallMeta, func(dst []byte) ([]byte, error) { return append(dst, "ping"...), nil })
+	err := c.encode(h, &noCallMeta, time.Time{}, func(dst []byte) ([]byte, error) { return append(dst, "ping"...), nil })
 	if err != nil {
 		return err
 	}
@@ -242,7 +244,11 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	}
 	c.seq++
 	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
-	err = c.encode(h, o, func(dst []byte) ([]byte, error) {
+	var deadline time.Time
+	if c.timed && !c.streaming && flags&wire.FlagOneway == 0 {
+		deadline, _ = ctx.Deadline()
+	}
+	err = c.encode(h, o, deadline, func(dst []byte) ([]byte, error) {
 		object := cmp.Or(v.object, c.object)
 		switch {
 		case blob != nil:
@@ -289,7 +295,7 @@ func (c *clientConn) checkReply(m wire.Message, s python.Serializer) error {
 
 // encode builds a message in c.Out.  After an error nothing is sent, and the connection remains
 // usable.
-func (c *clientConn) encode(h wire.Header, o *callMeta, payload func(dst []byte) ([]byte, error)) error {
+func (c *clientConn) encode(h wire.Header, o *callMeta, deadline time.Time, payload func(dst []byte) ([]byte, error)) error {
 	if h.Serializer == 0 {
 		h.Serializer = c.serializer.ID()
 	}
@@ -300,8 +306,12 @@ func (c *clientConn) encode(h wire.Header, o *callMeta, payload func(dst []byte)
 	if o.err != nil {
 		return o.err
 	}
-	h.AnnotationsLen = uint32(len(o.annotations))
-	out, err := payload(append(append(c.Out[:0], emptyHeader[:]...), o.annotations...))
+	out := append(append(c.Out[:0], emptyHeader[:]...), o.annotations...)
+	if !deadline.IsZero() {
+		out = wire.AppendDeadline(out, time.Until(deadline).Milliseconds()+1) // rounded up, so that the caller's expires first
+	}
+	h.AnnotationsLen = uint32(len(out) - wire.HeaderBytes)
+	out, err := payload(out)
 	if err != nil {
 		return err
 	}
@@ -466,6 +476,8 @@ func (c *clientConn) result(m wire.Message, s python.Serializer, v *Invocation) 
 	switch {
 	case m.Flags&wire.FlagItemStream != 0: // flagged as an exception, too, for clients without streams
 		return c.stream(m, v)
+	case m.Flags&wire.FlagException != 0 && c.timed && m.HasAnnotation(wire.AnnotationDeadline):
+		return c.badReply(context.DeadlineExceeded)
 	case m.Flags&wire.FlagException != 0:
 		return c.exception(m, s)
 	}
@@ -580,7 +592,7 @@ func (c *clientConn) readCacheSession(m wire.Message) {
 func (c *clientConn) confirmReplies() {
 	confirmation := noCallMeta.with(wire.AnnotationReplyCache, nil)
 	empty := func(dst []byte) ([]byte, error) { return dst, nil }
-	if c.cache.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, empty) == nil {
+	if c.cache.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, time.Time{}, empty) == nil {
 		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
 		c.Write(c.Out) // without it the server only keeps them longer
 	}

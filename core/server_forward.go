@@ -52,6 +52,7 @@ type Visitor struct {
 	pipe       atomic.Pointer[relay.Pipe]
 
 	answersPing bool
+	described   bool
 }
 
 // Connect returns a proxy that is connected to the server at uri with the client's serializer,
@@ -97,8 +98,9 @@ func (v *Visitor) Handshake() any { return v.handshake }
 // are meant for this daemon only.
 func (v *Visitor) SetHandshake(handshake any) { v.handshake = handshake }
 
-// Describe says what the object offers, for a [Forwarder] that connects to no server.
-func (v *Visitor) Describe(m Metadata) { v.meta, v.response = m, defaultHandshake }
+// Describe says what the object offers, for a [Forwarder] that connects to no server.  The context
+// of a slow call without a deadline then ends when the client disconnects.
+func (v *Visitor) Describe(m Metadata) { v.meta, v.response, v.described = m, defaultHandshake, true }
 
 // Inspect makes the daemon hand every request to the [Forwarder], even if the client could
 // multiplex.  Call it before Connect.
@@ -267,7 +269,7 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 		object = r.request.Object()
 	}
 	request := *r.request
-	if !r.visitor.answersPing && c.members.Contracts[r.Method()].Repeat() != expose.Numbered { // a Python server
+	if !c.timed && c.members.Contracts[r.Method()].Repeat() != expose.Numbered { // a Python server
 		request.Annotations = relay.EndToEnd(request.Annotations)
 	}
 	c.cacheSlot.Call = 0
@@ -349,7 +351,7 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 	call.info.Object, call.info.Method = request.Object(), request.Method()
 	r := &Forwarded{visitor: dp.conn.forwards, request: request, reply: dp.out}
 	ctx := context.Context(call)
-	if r.IsBound() && !r.IsOneway() { // the next item of a stream may never come
+	if (r.IsBound() || r.visitor.described && call.deadline.IsZero()) && !r.IsOneway() { // the reply may never come
 		request.Annotations, request.Payload = bytes.Clone(m.Annotations), bytes.Clone(m.Payload)
 		waiting, cancel := context.WithCancel(call)
 		defer cancel()

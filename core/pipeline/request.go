@@ -143,6 +143,15 @@ func ParseReply(message []byte) (*Reply, error) {
 	return &Reply{message, m.Flags, m.Serializer, m.Payload}, nil
 }
 
+// NewReply returns the reply of a method whose result is a value that marshal has encoded.
+func NewReply(value []byte) (*Reply, error) {
+	message, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgResult, Serializer: python.Marshal{}.ID()}, nil, value)
+	if err != nil {
+		return nil, fmt.Errorf("pipeline: reply: %w", err)
+	}
+	return ParseReply(message)
+}
+
 // Serializer returns the serializer in which the client has encoded the request.
 func (r *Request) Serializer() python.Serializer { return r.relay.Format }
 
