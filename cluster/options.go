@@ -118,6 +118,10 @@ type Options struct {
 	// no more.  It may keep the body.  Nil refuses messages.  Message may be called before Open has
 	// returned.
 	Message func(ctx context.Context, from string, body []byte) ([]byte, error)
+	// HandOver is called on the leader before a planned transfer of leadership, to finish work that the
+	// next leader would repeat.  resume is called after the attempt.  If ctx ends first, HandOver
+	// returns an error, and may be called again.  It may be nil.
+	HandOver func(ctx context.Context) (resume func(), err error)
 	// Changes is called with what each log entry changed, see [fsm.State.Observe].  It may be
 	// called before Open has returned.
 	Changes func(changes []fsm.Change)

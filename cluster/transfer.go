@@ -88,6 +88,13 @@ func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err err
 // is safe, since nodes only move to a later term, and the voter has to win an election.
 func (t *term) transferTo(ctx context.Context, p peer) error {
 	id := p.ID
+	if t.opts.HandOver != nil && t.stall() == nil { // a stalled leader can commit nothing
+		resume, err := t.opts.HandOver(ctx)
+		if err != nil {
+			return fmt.Errorf("%w: calls are still running: %w", errNotRun, err)
+		}
+		defer resume()
+	}
 	defer t.readIndexer.suspendLease()()
 	if !t.readIndexer.awaitLeaseExpiry(ctx) {
 		return fmt.Errorf("%w: %w", errNotRun, context.Cause(ctx))

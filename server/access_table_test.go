@@ -140,7 +140,8 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"save":      needs("register", "x"),
 			"skip":      needs("register", "x"),
 			"join":      needs("register", "x", "PYRO:x@localhost:1", "lease", "token"),
-			"member":    needs("lookup", "x", "PYRO:x@localhost:1"),
+			"load":      needs("register", "x", []byte{}),
+			"member":    needs("lookup register", "x", "PYRO:x@localhost:1"),
 			"leave":     needs("register", "x", "PYRO:x@localhost:1"),
 		},
 		"Pyro.EventService": {

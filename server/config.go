@@ -132,6 +132,9 @@ type Config struct {
 	// trades CPU time for latency, on Linux.  Zero disables polling; 50 µs is a good choice.
 	PollTime time.Duration
 
+	// PrimaryTimeout is how long the primary of a replicated Python object may answer nothing, as while
+	// a call holds the GIL, before it is replaced.  Zero means five seconds.  The leader's value applies.
+	PrimaryTimeout time.Duration
 	// RemoveDeadMembers is how long a group member without an id of its own may be dead before it is
 	// removed.  Zero means [DefaultRemoveDeadMembers], a negative value never.  The leader's value
 	// applies, so give all nodes the same.

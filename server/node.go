@@ -100,7 +100,10 @@ func New(cfg Config) (*Node, error) {
 	n.aclKnown.CatchUp = n.catchUp
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.auditDecision, Ready: n.aclKnown.Check, Logger: n.log})
 	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})
-	n.conductor = conductor.New(conductor.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})
+	n.conductor = conductor.New(conductor.Options{
+		Proxy: n.dial, Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady,
+		Transfer: func(ctx context.Context, node string) error { return n.raft.Load().TransferLeadership(ctx, node) },
+	})
 	if b := cfg.Backup; b != nil {
 		n.saver = &backups.Saver{Dir: b.Dir, Every: b.Interval, Keep: b.Keep, Logger: n.log}
 	}

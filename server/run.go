@@ -141,6 +141,7 @@ func (n *Node) clusterOptions() cluster.Options {
 		Logger:            n.log,
 		Observer:          n.metrics.node.Observer(),
 		Message:           n.messageKinds().dispatch,
+		HandOver:          n.conductor.HandOver,
 		Changes:           n.changed,
 	}
 	if n.cfg.RaftAdvertise != "" || n.cfg.Advertise != "" {
@@ -159,7 +160,13 @@ func (n *Node) shutdown(group *services) error {
 		group.cancel(nil)
 		return nil
 	}
-	n.drain()
+	draining, stop := context.WithTimeout(n.aborted, drainTimeout)
+	defer stop()
+	n.drain(draining)
+	// A leader also runs the calls that other nodes have accepted for replicated objects.
+	if resume, err := n.conductor.HandOver(draining); err == nil {
+		defer resume()
+	}
 	// The prober writes to the store, so it stops before Raft.
 	group.cancel(nil)
 
@@ -173,9 +180,7 @@ func (n *Node) shutdown(group *services) error {
 }
 
 // drain moves the clients to other nodes while the registry still works.
-func (n *Node) drain() {
-	ctx, cancel := context.WithTimeout(n.aborted, drainTimeout)
-	defer cancel()
+func (n *Node) drain(ctx context.Context) {
 	var graceEnds time.Time
 	if n.redirectLookups(ctx) {
 		// Clients that were sent here just before would get an error if nobody listened.

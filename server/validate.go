@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/gateway"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
 // The fields that several messages mention.
@@ -150,6 +151,8 @@ func (c *Config) checkServices() error {
 	switch {
 	case c.NoRouter && len(c.Route) > 0:
 		return invalid("Route", textf("%s with %s", field("Route"), field("NoRouter")), textf("leave out one of them"))
+	case c.PrimaryTimeout != 0 && c.PrimaryTimeout < conductor.MinPrimaryTimeout:
+		return badValue("PrimaryTimeout", c.PrimaryTimeout, "give a time of at least %v", conductor.MinPrimaryTimeout)
 	case c.Autoclean != 0 && c.Autoclean < nameserver.MinAutoclean:
 		return badValue("Autoclean", c.Autoclean, "give a time of at least %v, or 0 to keep all names", nameserver.MinAutoclean)
 	}

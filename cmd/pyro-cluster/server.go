@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/memory"
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/internal/sdnotify"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 
@@ -116,6 +117,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` under which clients reach this node, if not --host")
 	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` under which the other nodes reach this one, if not that of --advertise")
 	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "`how long` a group member without an id of its own may be dead before it is removed; 0 keeps it.  The leader's value applies, so give all nodes the same")
+	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "`how long` the primary of a replicated Python object may answer nothing, as while a call holds the GIL, before it is replaced.  The leader's value applies")
 	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules that replace the cluster's each time the node starts; give all nodes the same")
 	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log: who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
 	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; nodes may share one")

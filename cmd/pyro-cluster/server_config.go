@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/support"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )
 
@@ -62,6 +63,8 @@ const never time.Duration = -1
 // checkZeros refuses the values of flags that a [server.Config] would take for "default" or "never".
 func (f *serverFlags) checkZeros() error {
 	switch l := f.node.Limits; {
+	case f.node.PrimaryTimeout < conductor.MinPrimaryTimeout:
+		return usageError(fmt.Errorf("--primary-timeout is %v", f.node.PrimaryTimeout), fmt.Sprintf("give %v or more", conductor.MinPrimaryTimeout))
 	case f.node.RemoveDeadMembers < 0:
 		return usageError(fmt.Errorf("--remove-dead is %v", f.node.RemoveDeadMembers), "give a time such as 10m, or 0 to keep dead members")
 	case f.backup.Interval < time.Minute:

@@ -83,7 +83,7 @@ func (c *checker) checkReplicated() {
 			if len(o.Members) > 0 {
 				why = cmp.Or(o.Trouble, o.Members[0].Trouble)
 			}
-			do := "Start one of them, which gets the saved state"
+			do := "Start one of them, which gets the saved state, or check the network from the nodes to them"
 			if o.Suspended {
 				do = "Resume it when no other cluster uses its members"
 			}
@@ -97,12 +97,16 @@ func (c *checker) checkReplicated() {
 			}
 			c.reportAfter(errorGrace, 0, condition(diagnosis.ReplicatedError, do, "cannot save its state or read its log: %.300s", o.Trouble))
 		}
-		if o.Blocked != nil {
+		unanswered := condition(diagnosis.ReplicatedStalled,
+			"Check for a method that hangs, or servers that are paused", "has answered none of its waiting calls for over a minute")
+		stalled := !o.StalledSince.IsZero() && time.Since(o.StalledSince) > callGrace
+		if o.Blocked != nil && (!stalled || time.Since(o.Blocked.Since) > callGrace-conductor.BlockedAfter) {
 			c.reportAfter(callGrace-conductor.BlockedAfter, o.Answered, condition(diagnosis.ReplicatedStalled,
 				fmt.Sprintf(`"pyro-cluster replicate skip %s" drops that call`, o.Object), "has been blocked by a call of %.100s for over a minute", o.Blocked.Method))
+		} else if stalled {
+			c.report(unanswered)
 		} else if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {
-			c.reportAfter(callGrace, o.Answered, condition(diagnosis.ReplicatedStalled,
-				"Check for a method that hangs, or servers that are paused", "has answered none of its waiting calls for over a minute"))
+			c.reportAfter(callGrace, o.Answered, unanswered)
 		}
 	}
 }

@@ -25,6 +25,7 @@ type call struct {
 	reply    *pipeline.Reply // the first reply; nil before it arrives, and after its eviction
 	err      error           // the result, if there is no reply
 	by       *member         // the member that sent reply
+	took     time.Duration   // its service time
 	original *call           // an earlier call with the same key, whose reply this one shares
 	skipped  bool            // no member may run the call
 	verdict  *pipeline.Reply // reply to send once the call is skipped; while set, members stop before the call
@@ -125,7 +126,7 @@ func (c *conductor) settleLocked(to *call, reply *pipeline.Reply) {
 }
 
 // answeredBy records the member's reply to a call, and compares it with the first reply.
-func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply) {
+func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply, took time.Duration) {
 	s.mu.Lock()
 	if s.session.Err() != nil { // the member is about to be resynced
 		s.mu.Unlock()
@@ -134,7 +135,7 @@ func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply) {
 	s.done = max(s.done, to.number)
 	first := to.reply
 	if !to.settled {
-		to.by, s.answers = s.member, max(s.answers, to.number)
+		to.by, to.took, s.answers = s.member, took, max(s.answers, to.number)
 		s.settleLocked(to, reply)
 		signal(s.saver.wake)
 	}

@@ -29,6 +29,7 @@ type readRequest struct {
 	// The conductor's lock guards the rest.
 	at       []*member       // members that have the request and have not replied
 	reply    *pipeline.Reply // the first reply
+	took     time.Duration   // service time of the latest reply
 	failures int             // number of members that were lost while they ran the request
 }
 
@@ -52,6 +53,11 @@ func (m *member) isStalledLocked() bool {
 	return age >= stallAfter
 }
 
+// writesLocked reports whether the member is connected, and does not declare the methods read-only.
+func (m *member) writesLocked(methods []string) bool {
+	return m.conn != nil && !m.definition.reads(methods, m.meta.Contracts)
+}
+
 // pickLocked returns, round-robin, a member that has been sent all answered calls, or nil.  It
 // prefers members that are not stalled and have the methods, and returns only those if r is already
 // in flight.  r may be nil.
@@ -63,7 +69,7 @@ func (c *conductor) pickLocked(r *readRequest) (second *member) {
 	c.reads++
 	for i := range c.members {
 		m := c.members[(c.reads+i)%len(c.members)]
-		if !m.inSync || m.leaving || m.sent < c.answers || r != nil && slices.Contains(r.at, m) {
+		if !m.inSync || m.leaving || m.sent < c.answers || r != nil && slices.Contains(r.at, m) || m.writesLocked(methods) {
 			continue
 		}
 		_, lacks := m.lacksLocked(methods)
@@ -81,6 +87,10 @@ func (c *conductor) pickLocked(r *readRequest) (second *member) {
 func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, error) {
 	for start := time.Now(); time.Since(start) < memberTimeout; {
 		c.mu.Lock()
+		if r != nil && slices.ContainsFunc(c.members, func(m *member) bool { return m.writesLocked(r.Methods()) }) {
+			c.mu.Unlock()
+			return nil, errNotReadOnly
+		}
 		m := c.pickLocked(r)
 		if m != nil && r != nil {
 			m.queueReadLocked(r)
@@ -101,18 +111,13 @@ func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, e
 //
 // A slow member cannot be told from a hung one.  So a slow read is also sent to another member, and
 // the first reply wins (a hedged request).
-func (c *conductor) readBy(ctx context.Context, message []byte) ([]byte, error) {
-	parsed, err := pipeline.ParseRequest(message)
-	if err != nil {
-		return nil, err
-	}
-	r := &readRequest{Request: parsed, wake: make(chan struct{}, 1)}
+func (c *conductor) readBy(ctx context.Context, r *readRequest) ([]byte, error) {
 	defer c.withdraw(r)
 	hedge := time.NewTimer(stallAfter)
 	defer hedge.Stop()
 	for {
 		c.mu.Lock()
-		reply, idle, skipped, poison := r.reply, len(r.at) == 0, c.skipRead == r, r.failures > len(c.members)
+		reply, idle, skipped, poison := r.reply, len(r.at) == 0, c.skipRead == r, r.failures >= maxAttempts
 		sealed := c.isSealedLocked()
 		c.mu.Unlock()
 		switch {
@@ -121,7 +126,7 @@ func (c *conductor) readBy(ctx context.Context, message []byte) ([]byte, error) 
 		case skipped:
 			return nil, c.errSkipped()
 		case poison:
-			return nil, errPoison
+			return nil, errFailedTwice(c.object, r.Method(), "")
 		case idle && sealed: // the next engine answers
 			<-ctx.Done()
 			return nil, context.Cause(ctx)

@@ -42,11 +42,12 @@ func (s *memberSession) catchUp() error {
 		}
 		if slowest <= wait/2 || wait == maxSettle {
 			for _, a := range answers {
-				s.answeredBy(a.call, a.reply)
+				s.answeredBy(a.call, a.reply, a.took)
 			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.inSync, s.lastErr, s.since, s.done = true, nil, time.Now(), s.sent
+			s.syncChangedLocked()
 			s.saver.retryLocked()
 			return nil
 		}
@@ -58,6 +59,7 @@ func (s *memberSession) catchUp() error {
 type repeated struct {
 	call  *call
 	reply *pipeline.Reply
+	took  time.Duration
 }
 
 // replay sets the state and runs the calls after it.  It returns their replies and the duration of
@@ -85,7 +87,7 @@ func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err
 	for s.stepwise = true; ; {
 		s.mu.Lock()
 		work, err := s.claimLocked(last, room, func(c *call, r *pipeline.Reply, took time.Duration) {
-			answers, slowest = append(answers, repeated{c, r}), max(slowest, took)
+			answers, slowest = append(answers, repeated{c, r, took}), max(slowest, took)
 		})
 		s.mu.Unlock()
 		if err == nil && len(work) == 0 {
@@ -252,7 +254,7 @@ func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 		last = s.stateRequest.through
 	}
 	calls, err := s.claimLocked(last, max(s.conn.room(), 1), func(c *call, r *pipeline.Reply, took time.Duration) {
-		s.answeredBy(c, r)
+		s.answeredBy(c, r, took)
 		s.saver.spent.Add(int64(took))
 	})
 	if err == nil && s.stateRequest != nil && s.sent >= last {
@@ -265,11 +267,12 @@ func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 func (s *memberSession) readJob(r *readRequest) job {
 	return job{
 		request: r.Request,
-		done: func(reply *pipeline.Reply, _ time.Duration) {
+		done: func(reply *pipeline.Reply, took time.Duration) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.ackLocked() {
 				s.reading = slices.DeleteFunc(s.reading, func(other *readRequest) bool { return other == r })
+				r.took = took
 				r.endLocked(s.member, reply)
 			}
 		},

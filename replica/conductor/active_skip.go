@@ -51,6 +51,21 @@ func (c *conductor) undoLocked(to *call) {
 func (c *conductor) countCrash(to *call, request *pipeline.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.countCrashLocked(to, request)
+}
+
+// countLeaseLossLocked counts a crash if a joined member has left during a long call.  A call that
+// holds the GIL costs each server its lease, and would otherwise be replayed for ever.
+func (m *member) countLeaseLossLocked() {
+	if m.token == "" || m.conn == nil {
+		return
+	}
+	if j, age := m.conn.oldest(); j.call != nil && age >= stallAfter {
+		m.countCrashLocked(j.call, j.request)
+	}
+}
+
+func (c *conductor) countCrashLocked(to *call, request *pipeline.Request) {
 	if to.failures++; to.failures > len(c.members) && !to.settled {
 		c.refuseLocked(to, request, errPoison)
 	}

@@ -12,6 +12,7 @@ import (
 // appender appends the calls of one node to the log of one object.  Calls that arrive while a
 // command is in flight share the next one (group commit), and so one disk write and one round trip.
 type appender struct {
+	ctx     context.Context // bounds the commands
 	service *Service
 	object  string
 
@@ -72,7 +73,7 @@ func (a *appender) run() {
 		if c == nil {
 			return
 		}
-		c.last, c.err = a.service.appendAll(a.service.retryCtx, a.object, c.records)
+		c.last, c.err = a.service.appendAll(a.ctx, a.object, c.records)
 		close(c.done)
 	}
 }

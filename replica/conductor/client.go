@@ -2,17 +2,19 @@ package conductor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
 )
 
 // connectTimeout is shorter than a daemon's handshake timeout, so that the client learns why the
@@ -43,18 +45,16 @@ func (s *Service) Forward(others forwardFunc) forwardFunc {
 }
 
 func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, keys *keyPool) (core.Forwarder, error) {
-	c := &client{service: s, calls: s.appenderTo(v.Object), keys: keys, object: v.Object}
+	c := &client{service: s, visitor: v, calls: s.appenderTo(v.Object), keys: keys, object: v.Object}
 	if err := c.follow(t); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestMetadata, object: v.Object})
-	if err != nil {
-		return nil, fmt.Errorf("no member of %s can be reached: %w", v.Object, err)
+	var err error
+	if c.offered, err = s.interfaceOf(ctx, v.Object); err != nil {
+		return nil, err
 	}
-	if err := json.Unmarshal(answer, &c.offered); err != nil {
-		return nil, fmt.Errorf("conductor: what %s offers: %w", v.Object, err)
+	if v.IsNative() {
+		s.watchInterface(c)
 	}
 	v.Describe(c.definition.announce(c.offered, s.cluster.LocalView().Format()))
 	return c, nil
@@ -64,6 +64,7 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 // sequential.
 type client struct {
 	service    *Service
+	visitor    *core.Visitor
 	calls      *appender
 	keys       *keyPool
 	object     string
@@ -72,13 +73,23 @@ type client struct {
 	definition Definition
 	suspended  bool
 	offered    core.Metadata
+
+	mu          sync.Mutex // guards what follows; see [client.retire]
+	outdated    bool
+	busy, used  bool
+	sendsOneway bool
 }
 
 // Close implements core.Forwarder.
-func (c *client) Close() error { return nil }
+func (c *client) Close() error {
+	c.service.unwatchInterface(c)
+	return nil
+}
 
 // Forward implements core.Forwarder.
 func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
+	outdated := c.beginCall(r.IsOneway())
+	defer c.endCall()
 	if r.IsBound() {
 		return python.TypeError.New("%s is replicated, and has no item streams", c.object)
 	}
@@ -99,13 +110,12 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	if err != nil {
 		return err
 	}
-	var answer []byte
-	if c.definition.reads(methods, c.offered.Contracts) {
-		c.service.counted.reads.Add(1)
-		answer, err = c.callLeader(ctx, leaderRequest{kind: requestRead, request: message})
-	} else {
-		c.service.counted.changes.Add(1)
-		answer, err = c.change(ctx, message, r.IsOneway())
+	if outdated && !r.IsOneway() && isKeyed(message) { // only a client that retries sends keys
+		return c.errReconnect()
+	}
+	answer, err := c.run(ctx, methods, message, r.IsOneway())
+	if err == admission.ErrOverloaded {
+		return &notrun.Error{Err: errcode.ErrOverloaded}
 	}
 	if err != nil || r.IsOneway() {
 		return asException(err)
@@ -114,6 +124,22 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 		return err
 	}
 	return r.Answer(answer)
+}
+
+// run has a call run as a read or as a change.
+func (c *client) run(ctx context.Context, methods []string, message []byte, oneway bool) ([]byte, error) {
+	if c.definition.reads(methods, c.offered.Contracts) {
+		c.service.counted.reads.Add(1)
+		answer, err := c.callLeader(ctx, leaderRequest{kind: requestRead, request: message, oneway: oneway})
+		if err != errNotReadOnly {
+			return answer, err
+		}
+		if c.visitor.IsNative() && !oneway { // it would hedge and retry the call without a key
+			return nil, c.errReconnect()
+		}
+	}
+	c.service.counted.changes.Add(1)
+	return c.change(ctx, message, oneway)
 }
 
 // refresh reloads the object's definition if it has changed, as after a switch of modes.
@@ -147,7 +173,8 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 	if len(message) > maxRecordBytes {
 		return nil, errTooLarge(len(message))
 	}
-	if c.service.isExtended() {
+	extended := c.service.isExtended()
+	if extended {
 		request, err := pipeline.ParseRequest(message)
 		if err != nil {
 			return nil, notRun(python.ProtocolError.New("%v", err))
@@ -162,8 +189,11 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 			}
 		}
 	}
-	for began := time.Now(); ; {
-		answer, err := c.submit(ctx, message, oneway)
+	for began, again := time.Now(), false; ; again = true {
+		answer, err := c.submit(ctx, message, oneway, extended)
+		if again && err == admission.ErrOverloaded {
+			err = errRetryShed
+		}
 		if !errors.Is(err, errOtherMode) || time.Since(began) > switchTimeout || !deadline.Sleep(ctx, pollInterval) {
 			return answer, err
 		}
@@ -177,10 +207,15 @@ func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byt
 	}
 }
 
-// submit sends a call by the path of the mode that this node last saw.
-func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
-	if c.definition.mode() == ModePrimary { // wait for one-way calls too, to keep the client's calls in order
-		return c.callLeader(ctx, leaderRequest{kind: requestCall, request: message})
+// submit sends a call to the leader.  It also waits for one-way calls, which keeps the client's calls
+// in order and slows down a flood.  In active mode, a leader of an earlier release expects this node
+// to append the call.
+func (c *client) submit(ctx context.Context, message []byte, oneway, keyed bool) ([]byte, error) {
+	if keyed {
+		answer, err := c.callLeader(ctx, leaderRequest{kind: requestCall, request: message, oneway: oneway})
+		if !errors.Is(err, errOtherMode) || c.definition.mode() == ModePrimary {
+			return answer, err
+		}
 	}
 	record, err := callRecord(message, c.service.cluster.LocalView().Format())
 	if err != nil {
@@ -196,6 +231,9 @@ func (c *client) submit(ctx context.Context, message []byte, oneway bool) ([]byt
 // callLeader sends the leader a request about the object.  It fails if the object has ended.
 func (c *client) callLeader(ctx context.Context, q leaderRequest) ([]byte, error) {
 	q.object, q.created = c.object, c.created
+	if !q.oneway {
+		q.deadline, _ = ctx.Deadline()
+	}
 	return c.service.callLeader(ctx, &q)
 }
 

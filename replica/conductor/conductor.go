@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
@@ -26,12 +27,18 @@ type conductor struct {
 	drops chan struct{} // size 1; signaled when toDrop grows
 	wg    sync.WaitGroup
 
+	appender              appender
+	writeQueue, readQueue admission.Queue
+
 	mu      sync.Mutex      // guards what follows, and parts of calls and members
 	life    context.Context // context of the goroutines; nil unless conduct is running
 	members []*member
 	lost    time.Time        // when a member was last connected
 	err     error            // error that stopped the reading of the log
-	changed notify.Broadcast // woken when read or err change
+	changed notify.Broadcast // woken when read, err, paused or the members in sync change
+
+	paused    int // number of pauses in force
+	submitted int // calls that submit has let into the log, and that have no reply yet
 
 	read     uint64 // number of the last event that was read
 	writerID uint64 // id in the latest begin record; 0 if that was purged
@@ -64,6 +71,8 @@ func newConductor(a *assignment) *conductor {
 	c := &conductor{
 		assignment: a, id: rand.Uint64(), fence: newFence(a.Service, a.object, a.until), drops: make(chan struct{}, 1),
 		lost: time.Now(), sealed: math.MaxUint64, awaited: make(map[callKey]*call),
+		appender:   appender{ctx: a.ctx, service: a.Service, object: a.object},
+		writeQueue: admission.Queue{Window: logWindow}, readQueue: admission.Queue{Window: logWindow},
 	}
 	c.saver = saver{conductor: c, wake: make(chan struct{}, 1), checkpointLock: make(chan struct{}, 1)}
 	for _, e := range a.endpoints {
@@ -167,9 +176,9 @@ func (c *conductor) answer(ctx context.Context, q *leaderRequest) ([]byte, error
 	case requestReply:
 		return c.answerTo(ctx, q.number)
 	case requestCall:
-		return nil, errOtherMode
+		return c.submit(ctx, q)
 	case requestRead:
-		return c.readBy(ctx, q.request)
+		return c.admitRead(ctx, q)
 	case requestMetadata:
 		if _, err := c.awaitMember(ctx, nil); err != nil {
 			return nil, err
@@ -199,14 +208,15 @@ func (c *conductor) setMembers(ctx context.Context, endpoints []endpoint) {
 		}
 	}
 	rest = slices.DeleteFunc(rest, func(m *member) bool { return m.stop == nil }) // never started
+	c.members = append(c.members, rest...)
 	for _, m := range rest {
+		m.countLeaseLossLocked()
 		if !m.inSync {
 			m.stop()
 		}
 		m.leaving = true
 		signal(m.wake)
 	}
-	c.members = append(c.members, rest...)
 	c.mu.Unlock()
 	for _, m := range rest {
 		release := context.AfterFunc(ctx, m.stop)
@@ -216,7 +226,11 @@ func (c *conductor) setMembers(ctx context.Context, endpoints []endpoint) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.members = slices.DeleteFunc(c.members, func(m *member) bool { return slices.Contains(rest, m) })
+	c.syncChangedLocked()
 }
+
+// awaitLeavers implements [engine].  setMembers has waited already.
+func (c *conductor) awaitLeavers(context.Context) error { return nil }
 
 func (c *conductor) logger(m *member) *slog.Logger {
 	return c.log.With("object", c.object, "member", m.uri.String())

@@ -33,6 +33,9 @@ type Definition struct {
 	// From is the member whose state a new object starts with.  Without it, listed members must all
 	// have the same state, and a group starts with that of its first member.
 	From string `json:"from,omitempty" pyro:"from"`
+	// SeedSize is a sidecar's measure of the data that the object began with, or zero.  The nodes only
+	// store it.
+	SeedSize int `json:"seed_size,omitempty" pyro:"seed_size"`
 }
 
 // settings are stored, as JSON, in the settings of the object's topic.

@@ -3,6 +3,10 @@
 // durable topic, stored on a quorum of the nodes.  Every node accepts calls ([Service]), and the
 // Raft leader drives the servers, called members, in one of two modes.
 //
+// The leader sheds calls that cannot finish by their deadline, after deduplication and before they
+// start or enter the log.  It also decides which calls are reads, by the contracts of the member that
+// runs them.  Before a planned change of leader, [Service.HandOver] lets the running calls finish.
+//
 // # Primary mode
 //
 // One member, the primary, runs each call (primary-backup replication).  The client's node forwards
@@ -15,7 +19,7 @@
 //     and for a check of the leader's lease.
 //   - When the primary dies or hangs, or its state cannot be saved, it steps down. All members are
 //     resynced to the committed state, and one takes over. An uncommitted call is retried once, in
-//     a batch of its own.
+//     a batch of its own, if a caller still waits.
 //   - The leader writes by compare-and-append, so a deposed leader commits nothing after the first
 //     record of its successor. That also resolves appends whose outcome is unknown.
 //   - A stock server cannot refuse a deposed leader. So the log names a member before it gets a
@@ -28,7 +32,7 @@
 // Every member runs every call (state machine replication; Schneider, Implementing fault-tolerant
 // services using the state machine approach).
 //
-// Each node appends the calls that may change the object to the log, which orders them and holds
+// The leader appends the calls that may change the object to the log, which orders them and holds
 // each once, whatever happens to the nodes.  The leader's conductor reads the log, sends each call
 // to all members in that order, and caches the first reply for the client's node.  Requests stay as
 // the clients encoded them.

@@ -17,7 +17,7 @@ import (
 // one member keeps that state.
 func (v *supervisor) end(ctx context.Context) error {
 	if t, _ := v.cluster.LocalView().Topic(topicOf(v.object)); t.First <= t.Last {
-		if err := v.handOver(ctx); err != nil {
+		if err := v.leaveStates(ctx); err != nil {
 			return notEnded(v.object, err)
 		}
 	}
@@ -30,21 +30,18 @@ func (v *supervisor) end(ctx context.Context) error {
 }
 
 func notEnded(object string, why error) error {
+	if errors.Is(why, errMembersBusy) {
+		return python.PyroError.New("%s was not ended, since %v; try again with a longer --timeout, or stop them; --force ends it and saves the state to a file", object, why)
+	}
 	return python.PyroError.New("%s was not ended, since its state would be lost: %s; --force ends it and saves the state to a file", object, plainText(why))
 }
 
-func (v *supervisor) handOver(ctx context.Context) error {
-	switch {
-	case v.settings.Suspended:
-		return errors.New("it is suspended, so its members do not get the state")
-	case !v.hasMemberInSync(ctx):
-		return errors.New("no member is in sync")
-	}
-	data, _, err := v.seal(ctx)
+func (v *supervisor) leaveStates(ctx context.Context) error {
+	last, err := v.retire(ctx)
 	if err != nil {
 		return err
 	}
-	state, err := pipeline.ParseReply(data)
+	state, err := pipeline.ParseReply(last.data)
 	if err != nil {
 		return err
 	}

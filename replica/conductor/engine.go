@@ -23,9 +23,14 @@ type engine interface {
 	answer(ctx context.Context, q *leaderRequest) ([]byte, error)
 	status() *Status
 	// setMembers replaces the members.  Those that stay are not disturbed; the same URI with another
-	// token is another member.  It returns when the engine no longer uses those that left.  Calls
-	// that they are running may finish first, until ctx ends.
+	// token is another member.  Those that leave finish their calls: in active mode until ctx ends,
+	// and in primary mode in the background.
 	setMembers(ctx context.Context, members []endpoint)
+	// awaitLeavers waits until the engine no longer uses any member that has left.
+	awaitLeavers(ctx context.Context) error
+	// pause starts no more calls until ctx ends.  It returns nil when the next engine would not have
+	// to run any call again.
+	pause(ctx context.Context) error
 	// save makes sure that the log has a checkpoint that covers all answered calls, and returns it.
 	// On failure it returns the error together with the latest checkpoint, if there is one.
 	save(ctx context.Context) (*savedState, error)
@@ -40,6 +45,7 @@ type engine interface {
 
 var (
 	errNoCheckpoint  = errors.New("conductor: the log has no saved state")
+	errMembersBusy   = errors.New("members are still running calls")
 	errNothingToSkip = python.ValueError.New("no call is waiting")
 )
 

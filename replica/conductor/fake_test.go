@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -158,6 +159,9 @@ type world struct {
 	nodes   map[string]*node
 	guard   fakeGuard
 
+	cuts      sync.Map // paths without new connections, such as "a>x:1"
+	transfers atomic.Int64
+
 	mu      sync.Mutex // guards what follows
 	state   *fsm.State
 	index   uint64
@@ -203,7 +207,20 @@ func inWorld(t *testing.T, f func(w *world)) {
 		defer running.Wait()
 		defer cancel()
 		for _, id := range []string{"a", "b"} {
-			n := &node{world: w, id: id, service: New(Options{Guard: &w.guard, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("node", id), Proxy: core.ProxyOptions{Dial: w.dial}})}
+			n := &node{world: w, id: id, service: New(Options{
+				Guard: &w.guard, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("node", id),
+				Proxy: core.ProxyOptions{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+					if _, cut := w.cuts.Load(id + ">" + address); cut {
+						return nil, syscall.EHOSTUNREACH
+					}
+					return w.dial(ctx, network, address)
+				}},
+				Transfer: func(_ context.Context, to string) error {
+					w.transfers.Add(1)
+					w.elect(to)
+					return nil
+				},
+			})}
 			w.nodes[id] = n
 			for _, c := range []fsm.Command{{Kind: fsm.KindSetFormat, Format: fsm.Format}, {Kind: fsm.KindPutNode, Node: fsm.Node{ID: id, PyroAddress: id + ":1"}}} {
 				if _, err := n.Apply(ctx, c); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -169,7 +170,11 @@ type memberReport struct {
 
 func (s *Service) callMember(ctx context.Context, args []any) (any, error) {
 	uri, err := memberArg(args[1])
-	name, view, d, failed := s.objectFor(ctx, lookupAction, args[0])
+	action := lookupAction
+	if may, err := s.opts.Guard.Allowed(ctx, registerAction); err == nil && may(fmt.Sprint(args[0])) { // enough to join
+		action = registerAction
+	}
+	name, view, d, failed := s.objectFor(ctx, action, args[0])
 	var r memberReport
 	switch {
 	case failed != nil && !errors.Is(failed, python.NamingError):

@@ -27,6 +27,16 @@ func keyOf(r *pipeline.Request) (k once.Number, ok bool, err error) {
 	return k, err == nil, err
 }
 
+// isKeyed reports whether a request's message has an idempotency key.
+func isKeyed(message []byte) bool {
+	r, err := pipeline.ParseRequest(message)
+	if err != nil {
+		return false
+	}
+	_, keyed, _ := keyOf(r)
+	return keyed
+}
+
 // withKey returns a copy of a request's message, annotated with the key.
 func withKey(message []byte, k once.Number) ([]byte, error) {
 	data := binary.BigEndian.AppendUint64(k.Session[:], k.Sequence)

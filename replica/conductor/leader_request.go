@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
@@ -34,7 +35,21 @@ type leaderRequest struct {
 	request []byte // payload; a Pyro message for requestRead and requestCall
 	// created is [fsm.Topic].Created of the object that a client has called, or 0.  It is not sent.
 	created uint64
+
+	// requestCall and requestRead send the rest in place of number, where earlier releases send zero.
+	deadline time.Time // of the client; zero if the call must not be shed
+	oneway   bool
+	legacy   bool // the node knows no status above statusNotExecuted
 }
+
+// The number of a call has these flags, and above them the milliseconds until its deadline, or zero.
+const (
+	flagCurrent = 1 << iota
+	flagOneway
+	flagBits = 8
+)
+
+func (q *leaderRequest) isCall() bool { return q.kind == requestCall || q.kind == requestRead }
 
 type requestKind byte
 
@@ -44,7 +59,9 @@ const (
 	requestMetadata requestKind = 3 // return the object's core.Metadata as JSON
 	requestStatus   requestKind = 4 // return its Status as JSON
 	requestChunk    requestKind = 5 // return the next chunk of the reply whose id is the number
-	requestCall     requestKind = 6 // run and commit a request with an idempotency key, in primary mode
+	requestCall     requestKind = 6 // run and commit a request with an idempotency key
+	requestReach    requestKind = 7 // from the leader to a follower: connect to a member
+	requestUpload   requestKind = 8 // offset and bytes of a part of the state whose id is the number
 )
 
 // messagePrefix marks the messages of a [Service] among all messages between nodes.  It is as long
@@ -54,7 +71,16 @@ const messagePrefix = "pyro-conductor/1"
 func (q *leaderRequest) append(b []byte) []byte {
 	b = append(append(b, messagePrefix...), byte(q.kind))
 	b = varint.AppendBytes(b, q.object)
-	return append(varint.AppendUint(b, q.number), q.request...)
+	number := q.number
+	if q.isCall() {
+		if number = flagCurrent; q.oneway {
+			number |= flagOneway
+		}
+		if !q.deadline.IsZero() {
+			number |= uint64(max(time.Until(q.deadline).Milliseconds(), 1)) << flagBits
+		}
+	}
+	return append(varint.AppendUint(b, number), q.request...)
 }
 
 var errRequestTruncated = errors.New("conductor: question of another node is cut off")
@@ -64,6 +90,12 @@ func parseLeaderRequest(b []byte) (*leaderRequest, error) {
 	q := &leaderRequest{kind: requestKind(r.Byte()), object: string(r.Bytes()), number: r.Uint(), request: r.Rest()}
 	if err := r.Err(); err != nil {
 		return nil, err
+	}
+	if q.isCall() {
+		q.legacy, q.oneway = q.number&flagCurrent == 0, q.number&flagOneway != 0
+		if ms := q.number >> flagBits; ms > 0 {
+			q.deadline = time.Now().Add(time.Duration(ms) * time.Millisecond)
+		}
 	}
 	return q, nil
 }
@@ -77,19 +109,29 @@ const (
 	statusError       = 3 // followed by the text of a PyroError
 	statusOtherMode   = 4 // errOtherMode; only in a cluster of extendedFormat, as is the next
 	statusNotExecuted = 5 // followed by the text of a PyroError about a call that has not run
+	statusOverloaded  = 6 // admission.ErrOverloaded
+	statusNotReadOnly = 7 // errNotReadOnly
 )
 
-// errOtherMode answers requestCall in active mode and requestReply in primary mode.  The requesting
-// node resends the call with the same key.
+// errNotReadOnly answers requestRead if the member that would run it does not declare the method
+// read-only, as after an upgrade.  A node of an earlier release passes it on, which makes its client
+// reconnect.
+var errNotReadOnly error = python.ConnectionClosedError.New("the method is no longer read-only: connect again")
+
+// errOtherMode answers requestReply in primary mode.  A leader of an earlier release also answers
+// requestCall with it in active mode.  The requesting node resends the call with the same key.
 var errOtherMode = errors.New("conductor: the object is changing its mode")
 
 // answer serves a request locally, or returns errNotLeading.
 func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
+	if q.kind == requestReach {
+		return nil, s.answerReach(ctx, q.object)
+	}
 	s.mu.Lock()
 	c := s.conductors[q.object]
 	s.mu.Unlock()
 	if c == nil {
-		return nil, errNotLeading
+		return nil, errFollower
 	}
 	answer, err := c.answer(ctx, q)
 	if c.ctx.Err() != nil && err != nil {
@@ -98,11 +140,17 @@ func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 	return answer, err
 }
 
+// errRetryShed replaces [admission.ErrOverloaded] if an earlier attempt may have started.
+var errRetryShed = python.ConnectionClosedError.New("the call was interrupted, and its retry cannot finish before its deadline")
+
 // callLeader sends a request to the leader, and retries it if the leader changes.  All requests are
 // safe to retry.
 func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	contact, attempt := time.Now(), attemptTimeout
-	for {
+	if q.kind == requestRead && !q.deadline.IsZero() {
+		attempt = max(attempt, time.Until(q.deadline))
+	}
+	for mayHaveRun := false; ; mayHaveRun = true {
 		// If the object was recreated, the number would refer to another client's call.
 		if t, _ := s.cluster.LocalView().Topic(topicOf(q.object)); q.created != 0 && t.Created != q.created {
 			return nil, python.ConnectionClosedError.New("the replicated object %s has ended", q.object)
@@ -110,6 +158,7 @@ func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, err
 		began := time.Now()
 		answer, err := s.answer(ctx, q)
 		if errors.Is(err, errNotLeading) {
+			mayHaveRun = mayHaveRun || err != errFollower
 			answer, err = s.forwardToLeader(ctx, q, attempt)
 		}
 		if time.Since(began) > contactThreshold {
@@ -122,9 +171,11 @@ func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, err
 			return nil, context.Cause(ctx)
 		case errors.Is(err, context.DeadlineExceeded): // the method is slow: a hung leader is replaced sooner
 			attempt *= 2
+		case mayHaveRun && err == admission.ErrOverloaded:
+			return nil, errRetryShed
 		case !errors.Is(err, errNotLeading):
 			return nil, err
-		case time.Since(contact) > leaderTimeout, s.retryCtx.Err() != nil:
+		case time.Since(contact) > leaderTimeout && !q.oneway, s.retryCtx.Err() != nil:
 			return nil, python.ConnectionClosedError.New("no leader")
 		default:
 			if !deadline.Sleep(ctx, pollInterval) {
@@ -193,6 +244,10 @@ func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
 		return []byte{statusNotLeader}, nil
 	case errors.Is(err, errOtherMode):
 		return []byte{statusOtherMode}, nil
+	case err == admission.ErrOverloaded:
+		return []byte{statusOverloaded}, nil
+	case err == errNotReadOnly && !q.legacy:
+		return []byte{statusNotReadOnly}, nil
 	case core.OutcomeOf(err) == core.CallNotExecuted && s.isExtended():
 		return append([]byte{statusNotExecuted}, python.ExceptionOf(err).Text()...), nil
 	case errors.Is(err, python.ConnectionClosedError):
@@ -244,6 +299,10 @@ func (s *Service) send(ctx context.Context, node string, q *leaderRequest) ([]by
 		return nil, errNotLeading
 	case statusOtherMode:
 		return nil, errOtherMode
+	case statusOverloaded:
+		return nil, admission.ErrOverloaded
+	case statusNotReadOnly:
+		return nil, errNotReadOnly
 	case statusNotExecuted:
 		return nil, notRun(python.PyroError.New("%s", text))
 	case statusClosed:

@@ -83,6 +83,15 @@ func (m *member) lacksLocked(methods []string) (string, bool) {
 	return "", false
 }
 
+// lagLocked returns how many calls of the log the member has yet to answer.
+func (m *member) lagLocked() int {
+	next, _ := m.findLocked(m.done + 1)
+	for next < len(m.calls) && m.calls[next].skipped {
+		next++
+	}
+	return len(m.calls) - next
+}
+
 // keepInSync reconnects until ctx ends.
 func (m *member) keepInSync(ctx context.Context) {
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
@@ -110,6 +119,7 @@ func (m *member) leave(err error) (was, leaving bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	was, m.inSync, m.lastErr = m.inSync, false, err
+	m.syncChangedLocked()
 	if was {
 		m.since = time.Now()
 	}

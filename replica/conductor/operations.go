@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -24,12 +25,14 @@ const (
 	requestState   requestKind = 20 // the latest checkpoint: through, why it is stale, and its data
 	requestSave    requestKind = 21
 	requestSkip    requestKind = 22 // the reply is the method of the skipped call
+	requestLoad    requestKind = 23 // replace the state by an uploaded one
 )
 
 // operationArgs are the arguments of an operation.
 type operationArgs struct {
 	Timeout    time.Duration `json:"timeout"`
 	Definition *Definition   `json:"definition,omitempty"`
+	Upload     uint64        `json:"upload,omitempty"`
 }
 
 // operation is an administrative operation on an object.  It outlives the request that started it.
@@ -71,7 +74,12 @@ func (s *Service) awaitExtended(ctx context.Context, what string) error {
 
 // command has the leader run an operation on an object that the local view has.
 func (s *Service) command(ctx context.Context, kind requestKind, object string, d *Definition) ([]byte, error) {
-	request, err := json.Marshal(operationArgs{budget(ctx), d})
+	return s.commandWith(ctx, kind, object, operationArgs{Definition: d})
+}
+
+func (s *Service) commandWith(ctx context.Context, kind requestKind, object string, args operationArgs) ([]byte, error) {
+	args.Timeout = budget(ctx)
+	request, err := json.Marshal(args)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +132,7 @@ func (v *supervisor) perform(op *operation, id uint64, kind requestKind, o opera
 		}
 		return answer, err
 	}
-	if kind >= requestState { // these change no settings, and must work while another operation waits
+	if kind >= requestState && kind <= requestSkip { // these change no settings, and must work while another operation waits
 		op.answer, op.err = op.run()
 		close(op.done)
 	} else {
@@ -162,6 +170,8 @@ func (v *supervisor) do(ctx context.Context, kind requestKind, o operationArgs) 
 		return nil, v.suspend(ctx, kind == requestSuspend)
 	case requestEnd:
 		return nil, v.end(ctx)
+	case requestLoad:
+		return nil, v.load(ctx, o.Upload)
 	case requestState:
 		return v.latestState(ctx)
 	case requestSave:
@@ -269,7 +279,7 @@ func (v *supervisor) suspend(ctx context.Context, suspended bool) error {
 	if next.Suspended = suspended; suspended {
 		ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2)
 		defer cancel()
-		if _, _, err := v.seal(ctx); err != nil { // the log keeps what the checkpoint lacks
+		if _, err := v.seal(ctx); err != nil { // the log keeps what the checkpoint lacks
 			v.log.Warn("conductor: suspended without a fresh checkpoint", "object", v.object, "error", err)
 		}
 	}
@@ -277,14 +287,33 @@ func (v *supervisor) suspend(ctx context.Context, suspended bool) error {
 }
 
 // seal saves the state, and stops the engine even if that fails.
-func (v *supervisor) seal(ctx context.Context) (data []byte, through uint64, err error) {
+func (v *supervisor) seal(ctx context.Context) (state *savedState, err error) {
 	defer v.halt()
-	err = v.withEngine(ctx, func(e engine) error {
-		state, err := e.seal(ctx)
-		if err == nil {
-			data, through = state.data, state.through
-		}
+	err = v.withEngine(ctx, func(e engine) (err error) {
+		state, err = e.seal(ctx)
 		return err
 	})
-	return data, through, err
+	return state, err
+}
+
+// retire is seal for an operation that then sets the state of the members, which a late call would
+// change again.  So it first waits until all are idle, and leaves the engine running if they are not.
+func (v *supervisor) retire(ctx context.Context) (*savedState, error) {
+	switch {
+	case v.settings.Suspended:
+		return nil, errors.New("it is suspended, so its members do not get the state")
+	case !v.hasMemberInSync(ctx):
+		return nil, errors.New("no member is in sync")
+	}
+	ctx, resume := context.WithCancel(ctx)
+	defer resume()
+	for {
+		err := v.withEngine(ctx, func(e engine) error { return e.pause(ctx) })
+		if err == nil {
+			return v.seal(ctx)
+		}
+		if !errors.Is(err, errMembersBusy) || !deadline.Sleep(ctx, retryDelay) { // one that seems to hang may only be slow
+			return nil, err
+		}
+	}
 }

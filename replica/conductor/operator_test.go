@@ -160,7 +160,7 @@ func TestOnewayCallBehindSeal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.enqueueLocked(next)
+		p.enqueueLocked(next, time.Time{})
 		p.history.strays = []fsm.Event{{Data: stray}}
 		if p.takeOverLocked(); len(p.queue) != 2 || p.queue[1] != next {
 			t.Error("the later call does not wait behind the one from the log")

@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
@@ -20,6 +22,8 @@ import (
 //
 //	primary_queue.go    the calls that wait, and their idempotency keys
 //	primary_batch.go    running a batch on the primary, and what follows from its outcome
+//	primary_health.go   telling a slow primary from a hung one
+//	primary_pace.go     how long a batch may be
 //	primary_member.go   connections, resyncs, and the choice of the primary
 //	primary_log.go      reading and writing the log
 //	primary_history.go  the records, and the state that they add up to
@@ -30,6 +34,8 @@ type primary struct {
 	begun chan struct{} // closed when the engine's first record is in the log
 	work  chan struct{} // size 1; wakes the goroutine that runs batches
 	stale chan struct{} // size 1; signaled when a standby may lack the latest state
+
+	admission admission.Queue
 
 	// logLock, a semaphore of size 1, is held while the log is read or written.  It is acquired
 	// before mu, and guards the next two fields.
@@ -46,12 +52,15 @@ type primary struct {
 	started  bool // begun is closed
 	stopped  bool // no goroutine may be added to wg
 	sealed   bool // no more batches begin
+	paused   int  // number of pauses in force
 	closed   bool // the final checkpoint has begun; nothing more may be committed
 	outdated bool // see errOutdated
 	lastErr  error
 	changed  notify.Broadcast // woken when a member or the primary changes
 
 	members     []*standby
+	leavers     []*standby           // former members that are still in use
+	meta        core.Metadata        // of the latest primary
 	orphans     map[string]time.Time // by URI: since when a stock server may be running an orphaned request
 	current     *standby             // the primary; nil if there is none
 	lastPrimary *standby             // the previous primary
@@ -60,6 +69,10 @@ type primary struct {
 	queue   []*queuedCall
 	pending map[once.Number]*queuedCall // calls that are queued, running or being committed, by key without Floor
 	running *batch                      // the batch that the primary is running; nil if it is idle
+	pace    pace
+	// abandoned has the failed attempts of calls that were dropped for lack of a waiter, who may yet
+	// retry.
+	abandoned map[once.Number]int
 }
 
 // newPrimary returns the engine of [ModePrimary].
@@ -68,7 +81,7 @@ func newPrimary(a *assignment) *primary {
 		assignment: a, fence: newFence(a.Service, a.object, a.until),
 		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), logLock: make(chan struct{}, 1),
 		version: 1, vacantSince: time.Now(),
-		orphans: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall),
+		orphans: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall), abandoned: make(map[once.Number]int),
 	}
 	for _, e := range a.endpoints {
 		p.members = append(p.members, newStandby(p, e))
@@ -139,7 +152,7 @@ func (p *primary) takeOverLocked() {
 	p.queue = nil
 	for _, e := range p.history.strays {
 		if c, err := newQueuedCall(e.Data[1:], false); err == nil { // the node that appended it has parsed it
-			p.enqueueLocked(c)
+			p.enqueueLocked(c, time.Time{})
 		}
 	}
 	p.queue = append(p.queue, later...)
@@ -203,7 +216,7 @@ func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 		if err != nil {
 			return nil, err
 		}
-		return p.call(ctx, c)
+		return p.call(ctx, c, q)
 	case requestReply: // for a stray call; its key tells whether it has run
 		if err := p.await(ctx, func() bool { return !p.sealed }); err != nil {
 			return nil, err
@@ -221,17 +234,15 @@ func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 func (p *primary) offered(ctx context.Context) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, memberTimeout, python.ConnectionClosedError.New("no member of %s can be reached", p.object))
 	defer cancel()
-	var link *memberLink
+	var meta core.Metadata
 	err := p.await(ctx, func() bool {
-		if p.current != nil {
-			link = p.current.link
-		}
-		return link != nil
+		meta = p.meta
+		return p.current != nil || p.paused > 0 && p.lastPrimary != nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(link.conn.Metadata())
+	return json.Marshal(meta)
 }
 
 func (p *primary) status() *Status {
@@ -293,11 +304,45 @@ func (p *primary) seal(ctx context.Context) (*savedState, error) {
 		}
 		return committed, fmt.Errorf("a call of %s is still running: %w", p.object, err)
 	}
-	// A resync in progress could overwrite the state that the members get next, so wait for it.
-	// One that hangs does not fail the seal.
-	grace, cancel := context.WithTimeout(ctx, failoverGrace)
-	defer cancel()
-	p.await(grace, func() bool { return !p.anyLocked(func(m *standby) bool { return m.syncing }) })
+	p.awaitResyncs(ctx)
 	s, err := p.checkpoint(ctx, true)
 	return s, cmp.Or(err, context.Cause(p.ctx))
+}
+
+// awaitResyncs waits for resyncs in progress, which could overwrite the state that the members get
+// next.  It gives up on one that hangs.
+func (p *primary) awaitResyncs(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, failoverGrace)
+	defer cancel()
+	p.await(ctx, func() bool { return !p.anyLocked(func(m *standby) bool { return m.syncing }) })
+}
+
+// isHaltedLocked reports whether batches, resyncs and elections have to wait.
+func (p *primary) isHaltedLocked() bool { return p.sealed || p.paused > 0 }
+
+func (p *primary) pause(ctx context.Context) error {
+	add := func(n int) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.paused, p.vacantSince = p.paused+n, time.Now()
+		p.notifyLocked()
+	}
+	add(1)
+	context.AfterFunc(ctx, func() { add(-1) })
+	var busy *standby
+	if p.await(ctx, func() bool { busy = p.current; return busy == nil }) != nil {
+		return fmt.Errorf("%w: %s", errMembersBusy, busy.uri)
+	}
+	p.awaitResyncs(ctx)
+	// The next leader would suspect orphans on the members that the log names, and run a batch twice.
+	p.mu.Lock()
+	for _, m := range p.members {
+		m.inUse = m.inUse && (!m.inSync || m.syncing || m == p.current)
+	}
+	running := p.started && p.ctx.Err() == nil
+	p.mu.Unlock()
+	if !running {
+		return nil
+	}
+	return p.recordUse()
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
@@ -15,9 +14,11 @@ const (
 	// probeAfter is how long a request may be unanswered before the engine health-checks the
 	// primary, and the interval between checks.
 	probeAfter = 500 * time.Millisecond
-	// isolatedTimeout is how long the primary may fail health checks during a call's last attempt.
-	// A single-threaded server fails them during any slow call.
-	isolatedTimeout = 30 * time.Second
+	// lastAttemptTimeout is the least time for which the primary may fail health checks during a
+	// call's last attempt.  A single-threaded server fails them during any slow call.
+	lastAttemptTimeout = 30 * time.Second
+	// maxAttempts is how many members may be lost during a call before it fails.
+	maxAttempts = 2
 )
 
 var (
@@ -33,6 +34,8 @@ type batch struct {
 	calls   []*queuedCall
 	link    *memberLink
 	skipped *pipeline.Request // dropped by the operator; guarded by primary.mu
+	// afterReads is set if reads have run since the state was last saved.  One of them may have changed it.
+	afterReads bool
 }
 
 // outcome is the result of running a batch on the primary.
@@ -41,6 +44,7 @@ type outcome struct {
 	state   []byte            // state after the calls; nil if all are reads, or err is set
 	err     error             // an errUnsavable, or why the member is lost
 	took    time.Duration
+	times   []time.Duration // service times of the replies
 }
 
 // pendingCommit is a commit of a batch that is in flight.
@@ -63,13 +67,14 @@ func (c *pendingCommit) wait() bool {
 // runBatches returns.
 func (p *primary) runBatches(m *standby) {
 	var previous *pendingCommit
-	for {
+	for afterReads := false; ; {
 		b := p.nextBatch(m)
 		if b == nil {
 			previous.wait()
 			return
 		}
 		o := p.execute(m, b)
+		b.afterReads, afterReads = afterReads, o.state == nil
 		switch {
 		case !previous.wait(): // b has run on a state that is rolled back
 			p.requeue(b.calls)
@@ -84,9 +89,25 @@ func (p *primary) runBatches(m *standby) {
 		c := &pendingCommit{done: make(chan struct{})}
 		go func() {
 			defer close(c.done)
-			c.ok = p.commitBatch(b.calls, o.replies, o.state)
+			began := time.Now()
+			if c.ok = p.commitBatch(b.calls, o.replies, o.state); c.ok {
+				p.measure(&o, time.Since(began))
+			}
 		}()
 		previous = c
+	}
+}
+
+// measure records the durations of a committed batch.
+func (p *primary) measure(o *outcome, commit time.Duration) {
+	var tail time.Duration
+	for _, d := range o.times[1:] {
+		tail += d
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.pace.tail.add(tail); o.state != nil {
+		p.pace.overhead.add(o.took - o.times[0] - tail + commit)
 	}
 }
 
@@ -94,7 +115,7 @@ func (p *primary) runBatches(m *standby) {
 func (p *primary) nextBatch(m *standby) *batch {
 	for {
 		p.mu.Lock()
-		if p.sealed || p.outdated || m.leaving || !m.inSync || m.link.hasEnded() {
+		if p.isHaltedLocked() || p.outdated || m.leaving || !m.inSync || m.link.hasEnded() {
 			p.mu.Unlock()
 			return nil
 		}
@@ -118,7 +139,7 @@ func (p *primary) nextBatch(m *standby) *batch {
 func (p *primary) execute(m *standby, b *batch) (o outcome) {
 	result := make(chan outcome, 1)
 	task := func() error {
-		o := p.runOn(b.link.memberConn, b.calls)
+		o := p.runOn(m, b.link.memberConn, b.calls)
 		result <- o
 		if errors.Is(o.err, errUnsavable) {
 			return nil
@@ -133,6 +154,9 @@ func (p *primary) execute(m *standby, b *batch) (o outcome) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	for i, took := range o.times {
+		b.calls[i].ticket.Done(took)
+	}
 	if p.running = nil; b.skipped != nil {
 		o.err = errSkipped
 	}
@@ -140,10 +164,14 @@ func (p *primary) execute(m *standby, b *batch) (o outcome) {
 }
 
 // runOn sends the calls and the request for the state in one write, and reads the replies.
-func (p *primary) runOn(l *memberConn, calls []*queuedCall) (o outcome) {
+func (p *primary) runOn(m *standby, l *memberConn, calls []*queuedCall) (o outcome) {
 	began := time.Now()
-	replies := make(chan *pipeline.Reply, len(calls)+1) // buffered: the receiving goroutine must not block
-	keep := func(r *pipeline.Reply, _ time.Duration) { replies <- r }
+	type timed struct {
+		reply *pipeline.Reply
+		took  time.Duration
+	}
+	replies := make(chan timed, len(calls)+1) // buffered: the receiving goroutine must not block
+	keep := func(r *pipeline.Reply, took time.Duration) { replies <- timed{r, took} }
 	jobs := make([]job, 0, len(calls)+1)
 	for _, c := range calls {
 		jobs = append(jobs, job{request: c.request, done: keep})
@@ -158,16 +186,19 @@ func (p *primary) runOn(l *memberConn, calls []*queuedCall) (o outcome) {
 	o.err = l.finish(jobs)
 	o.took = time.Since(began)
 	for range len(replies) {
-		o.replies = append(o.replies, <-replies)
+		r := <-replies
+		o.replies, o.times = append(o.replies, r.reply), append(o.times, r.took)
 	}
 	switch n := len(o.replies); {
 	case n > len(calls):
 		state := o.replies[n-1]
-		o.replies = o.replies[:n-1]
-		if o.err = checkState(state, p.definition.Get, l.call); o.err == nil {
+		o.replies, o.times = o.replies[:n-1], o.times[:n-1]
+		if err := state.Err(); errors.Is(err, python.ConnectionClosedError) { // the server is shutting down
+			o.err = err
+		} else if o.err = checkState(state, p.definition.Get, l.call); o.err == nil {
 			o.state = state.Message
 		}
-	case n > 0 && endsConnection(o.replies[n-1]):
+	case n > 0 && m.token == "" && endsConnection(o.replies[n-1]): // the package keeps the connection
 		o.err = errClosedByCall
 	}
 	for _, r := range o.replies {
@@ -178,44 +209,6 @@ func (p *primary) runOn(l *memberConn, calls []*queuedCall) (o outcome) {
 		}
 	}
 	return o
-}
-
-// watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health
-// check: a live server accepts another connection.
-func (p *primary) watch(m *standby, b *batch, result <-chan outcome) outcome {
-	timer := time.NewTimer(probeAfter)
-	defer timer.Stop()
-	ctx, cancel := context.WithCancel(m.ctx)
-	defer cancel()
-	var silent chan bool // result of the health check in progress
-	heard := time.Now()
-	for {
-		select {
-		case o := <-result:
-			return o
-		case <-timer.C:
-			verdict := make(chan bool, 1)
-			silent = verdict
-			p.wg.Go(func() { verdict <- p.isUnresponsive(ctx, m) })
-		case isUnresponsive := <-silent:
-			timer.Reset(probeAfter)
-			if _, age := b.link.running(); !isUnresponsive || age < probeAfter {
-				heard = time.Now()
-			} else if (!b.calls[0].isolated || time.Since(heard) > isolatedTimeout) && p.evictHung(m) {
-				return outcome{err: errHung}
-			}
-		}
-	}
-}
-
-// isUnresponsive reports whether a new connection to a member times out.  A refused connection
-// counts as a response.
-func (p *primary) isUnresponsive(ctx context.Context, m *standby) bool {
-	l, err := p.fence.dial(ctx, m.uri, m.token, p.term)
-	if err == nil {
-		l.close()
-	}
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
 // commitBatch commits a batch and answers its calls.  If it reports false, the calls have failed or
@@ -308,39 +301,46 @@ func (p *primary) abort(m *standby, b *batch, o *outcome) {
 	}
 	var failed, again []*queuedCall
 	var replies []*pipeline.Reply
+	p.mu.Lock()
+	if errors.Is(o.err, errUnsavable) || o.err == errClosedByCall {
+		p.pace.noteBadCall(len(b.calls))
+	}
 	for i, c := range b.calls {
-		if reply := p.verdict(m, b, o, i); reply != nil {
+		if reply := p.verdictLocked(m, b, o, i); reply != nil {
 			failed, replies = append(failed, c), append(replies, reply)
 		} else {
 			again = append(again, c)
 		}
 	}
+	p.mu.Unlock()
 	p.requeue(again)
 	if len(failed) > 0 {
 		p.commitBatch(failed, replies, nil)
 	}
 }
 
-// verdict returns the reply with which call i of an aborted batch fails, or nil if it runs again.
-func (p *primary) verdict(m *standby, b *batch, o *outcome, i int) *pipeline.Reply {
+// verdictLocked returns the reply with which call i of an aborted batch fails, or nil if it runs again.
+func (p *primary) verdictLocked(m *standby, b *batch, o *outcome, i int) *pipeline.Reply {
 	c := b.calls[i]
 	var failure error
 	switch {
-	case o.err == errOutdated, m.ctx.Err() != nil: // no fault of the calls
+	case o.err == errOutdated, p.ctx.Err() != nil: // no fault of the calls
 	case o.err == errSkipped:
 		inState := !slices.ContainsFunc(b.calls, func(c *queuedCall) bool { return c.request == b.skipped })
 		if c.request == b.skipped || inState && !c.read {
 			failure = python.PyroError.New("the operator has skipped the call, because %s did not return; %s is unchanged", b.skipped.Method(), p.object)
 		}
 	case errors.Is(o.err, errUnsavable):
-		if !c.read {
+		if len(b.calls) == 1 && (c.isolated || !b.afterReads) {
 			failure = python.PyroError.New("the call was rolled back: %v", o.err)
 		}
+		c.isolated = true
 	case o.err == errClosedByCall:
 		if i == len(o.replies)-1 {
 			return o.replies[i]
 		}
-	case !c.isolated:
+	case c.failures < maxAttempts-1:
+		c.failures++
 		c.isolated = true
 	case len(o.replies) > 0 && o.replies[0].Err() != nil: // the server closes after any exception of a callback method
 		return o.replies[0]
@@ -350,7 +350,7 @@ func (p *primary) verdict(m *standby, b *batch, o *outcome, i int) *pipeline.Rep
 		if m.token == "" && c.request.Serializer().ID() == (python.Msgpack{}).ID() { // a stock server without it hangs up
 			hint = ". Check that the servers have the package msgpack, which this call uses"
 		}
-		failure = python.PyroError.New("the server failed in both attempts to run %s; %s is unchanged%s", c.request.Method(), p.object, hint)
+		failure = errFailedTwice(p.object, c.request.Method(), hint)
 	}
 	if failure == nil {
 		return nil
@@ -360,6 +360,11 @@ func (p *primary) verdict(m *standby, b *batch, o *outcome, i int) *pipeline.Rep
 		p.log.Error("conductor: encode an exception", "object", p.object, "error", err)
 	}
 	return reply
+}
+
+// errFailedTwice is no CommunicationError, since clients would retry that.
+func errFailedTwice(object, method, hint string) error {
+	return python.PyroError.New("the server failed in both attempts to run %s; %s is unchanged%s", method, object, hint)
 }
 
 func (p *primary) skip(context.Context) (method string, err error) {

@@ -69,7 +69,7 @@ func (e *loneEngine) message(method string, args ...any) *queuedCall {
 }
 
 func (e *loneEngine) result(c *queuedCall) (any, error) {
-	message, err := e.call(e.Context(), &queuedCall{request: c.request, read: c.read, key: c.key, done: make(chan struct{})})
+	message, err := e.call(e.Context(), &queuedCall{request: c.request, read: c.read, key: c.key, done: make(chan struct{})}, new(leaderRequest))
 	if err != nil {
 		return nil, err
 	}

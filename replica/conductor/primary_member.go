@@ -80,6 +80,10 @@ func (m *standby) run() {
 	defer close(m.gone)
 	defer m.cancel()
 	p := m.engine
+	// A server that has lost its lease in a call joins again, perhaps before that call is committed.
+	p.await(m.ctx, func() bool {
+		return !slices.ContainsFunc(p.leavers, func(old *standby) bool { return old.uri == m.uri })
+	})
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		l, err := p.fence.dial(m.ctx, m.uri, m.token, p.term)
 		abandoned := false
@@ -113,6 +117,7 @@ func (m *standby) disconnected(err error, abandoned bool) (wasInSync bool) {
 	wasInSync = m.inSync
 	m.link, m.version, m.syncing = nil, 0, false
 	m.failLocked(err)
+	m.failed = err != errClosedByCall // the server is healthy, and stays the primary
 	return wasInSync
 }
 
@@ -131,7 +136,7 @@ func (m *standby) serve(link *memberLink) error {
 		p.mu.Lock()
 		m.link = link
 		changed := p.changed.Channel()
-		needsState := m != p.current && !m.leaving && !p.sealed && m.version != p.version && (p.current == nil || !m.inSync || m.refresh)
+		needsState := m != p.current && !m.leaving && !p.isHaltedLocked() && m.version != p.version && (p.current == nil || !m.inSync || m.refresh)
 		var unsettled time.Duration
 		if since, ok := m.orphanLocked(); ok {
 			unsettled = m.settle - time.Since(since)
@@ -246,6 +251,7 @@ func (p *primary) elect() *standby {
 		m, changed := p.chooseLocked(inGrace), p.changed.Channel()
 		if m != nil {
 			p.current, p.outdated, m.inUse = m, false, true
+			p.meta = m.link.conn.Metadata()
 			p.notifyLocked()
 		}
 		p.mu.Unlock()
@@ -294,7 +300,7 @@ func (p *primary) chooseLocked(inGrace bool) *standby {
 			best = m
 		}
 	}
-	if best == nil || p.sealed || inGrace && p.anyLocked(func(m *standby) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
+	if best == nil || p.isHaltedLocked() || inGrace && p.anyLocked(func(m *standby) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
 		return nil
 	}
 	return best
@@ -371,7 +377,7 @@ func (p *primary) refreshStandbys() {
 	}
 }
 
-func (p *primary) setMembers(ctx context.Context, endpoints []endpoint) {
+func (p *primary) setMembers(_ context.Context, endpoints []endpoint) {
 	p.mu.Lock()
 	var members, leaving []*standby
 	for _, e := range endpoints {
@@ -392,14 +398,39 @@ func (p *primary) setMembers(ctx context.Context, endpoints []endpoint) {
 	}
 	p.members = members
 	running := p.started && !p.stopped
+	for _, m := range leaving {
+		if !running {
+			m.cancel()
+			continue
+		}
+		p.leavers = append(p.leavers, m)
+		p.wg.Go(m.dismiss)
+	}
 	p.notifyLocked()
 	p.mu.Unlock()
-	for _, m := range leaving {
-		p.await(ctx, func() bool { return p.current != m }) // if ctx ends first, its batch runs again elsewhere
-		if m.cancel(); running {
-			<-m.gone
-		}
+}
+
+// dismiss disconnects a member that has left.  A primary first finishes its batch, for as long as it
+// passes its health checks: the server decides how long it drains.
+func (m *standby) dismiss() {
+	p := m.engine
+	p.await(p.ctx, func() bool { return p.current != m })
+	grace, cancel := context.WithTimeout(p.ctx, failoverGrace)
+	defer cancel()
+	p.await(grace, func() bool { return !m.syncing })
+	m.cancel()
+	<-m.gone
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.leavers = slices.DeleteFunc(p.leavers, func(other *standby) bool { return other == m })
+	p.notifyLocked()
+}
+
+func (p *primary) awaitLeavers(ctx context.Context) error {
+	if err := p.await(ctx, func() bool { return len(p.leavers) == 0 }); p.ctx.Err() == nil {
+		return err
 	}
+	return nil
 }
 
 func (m *standby) statusLocked() MemberStatus {

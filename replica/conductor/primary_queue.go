@@ -8,6 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 )
 
 // A batch is bounded, so that it goes to the primary in one write and its first call does not wait
@@ -27,11 +28,16 @@ type queuedCall struct {
 	reply []byte
 	err   error
 
-	waiters int // guarded by primary.mu
-	// isolated marks a call whose batch failed with its member.  It gets one more attempt, in a
-	// batch of its own.  Only the goroutine that runs batches uses the field.
-	isolated bool
+	// primary.mu guards the rest.
+	ticket   *admission.Ticket
+	waiters  int
+	exempt   bool // the call is not shed, since it has started or is being retried
+	failures int  // attempts that have ended with the loss of the primary
+	isolated bool // the call runs in a batch of its own, since one with others has failed
 }
+
+// maxAbandoned bounds [primary].abandoned.
+const maxAbandoned = 4096
 
 func newQueuedCall(message []byte, read bool) (*queuedCall, error) {
 	request, err := pipeline.ParseRequest(message)
@@ -44,7 +50,7 @@ func newQueuedCall(message []byte, read bool) (*queuedCall, error) {
 	}
 	var keyed bool
 	if c.key, keyed, err = keyOf(request); err == nil && !keyed {
-		err = python.ProtocolError.New("a call in primary mode needs an idempotency key")
+		err = python.ProtocolError.New("a call of a replicated object needs an idempotency key")
 	}
 	return c, err
 }
@@ -55,9 +61,10 @@ func (c *queuedCall) id() once.Number {
 }
 
 // call queues a call and returns its reply.
-func (p *primary) call(ctx context.Context, c *queuedCall) ([]byte, error) {
+func (p *primary) call(ctx context.Context, c *queuedCall, q *leaderRequest) ([]byte, error) {
 	p.mu.Lock()
-	c = p.enqueueLocked(c)
+	c = p.enqueueLocked(c, q.deadline)
+	late := p.shedIfLateLocked(c)
 	p.mu.Unlock()
 	overdue := time.NewTimer(memberTimeout)
 	defer overdue.Stop()
@@ -70,14 +77,36 @@ func (p *primary) call(ctx context.Context, c *queuedCall) ([]byte, error) {
 		case <-ctx.Done():
 			p.leave(c)
 			return c.replyOr(context.Cause(ctx))
+		case <-late:
+			p.mu.Lock()
+			late = p.shedIfLateLocked(c)
+			p.mu.Unlock()
 		case <-overdue.C:
-			if err := p.checkVacancy(); err != nil {
+			if err := p.checkVacancy(); err != nil && !q.oneway {
 				p.leave(c)
 				return nil, err
 			}
 			overdue.Reset(memberTimeout / 5)
 		}
 	}
+}
+
+// shedIfLateLocked sheds a queued call that can no longer finish in time.  It returns when to check
+// again, or nil.
+func (p *primary) shedIfLateLocked(c *queuedCall) <-chan time.Time {
+	if c.exempt || c.ticket == nil {
+		return nil
+	}
+	if slack := c.ticket.Slack(p.pace.replyDelay()); slack > 0 {
+		return time.After(slack)
+	}
+	if p.current == nil { // an outage, which has an error of its own
+		return time.After(retryDelay)
+	}
+	if p.dequeueLocked(c) && !p.recallLocked(c) {
+		p.finishLocked(c, nil, admission.ErrOverloaded)
+	}
+	return nil
 }
 
 // replyOr returns the reply if the call has one by now, which saves a retry, and otherwise err.
@@ -97,7 +126,7 @@ func (p *primary) checkVacancy() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.current != nil || p.sealed || time.Since(p.vacantSince) < memberTimeout:
+	case p.current != nil || p.isHaltedLocked() || time.Since(p.vacantSince) < memberTimeout:
 		return nil
 	case !p.started && p.lastErr != nil:
 		return python.ConnectionClosedError.New("%s cannot start: %v", p.object, p.lastErr)
@@ -106,54 +135,100 @@ func (p *primary) checkVacancy() error {
 }
 
 // enqueueLocked adds a waiter to the pending call with the key of c, and returns that call.  If
-// there is none, it queues c.
-func (p *primary) enqueueLocked(c *queuedCall) *queuedCall {
+// there is none, it answers c from the reply cache, sheds it, or queues it.
+func (p *primary) enqueueLocked(c *queuedCall, deadline time.Time) *queuedCall {
 	if !c.read {
 		if first := p.pending[c.id()]; first != nil {
 			first.waiters++
+			first.exempt = true
 			return first
 		}
+		if p.started && p.recallLocked(c) {
+			return c
+		}
 		p.pending[c.id()] = c
+		if c.failures, c.exempt = p.abandoned[c.id()]; c.exempt {
+			c.isolated, deadline = true, time.Time{}
+			delete(p.abandoned, c.id())
+		}
 	}
-	c.waiters = 1
+	var err error
+	if c.ticket, err = p.admission.Admit(c.request.Method(), deadline); err != nil {
+		p.finishLocked(c, nil, err)
+		return c
+	}
+	c.waiters, c.exempt = 1, deadline.IsZero()
 	p.queue = append(p.queue, c)
 	signal(p.work)
 	return c
+}
+
+// recallLocked answers a duplicate of a committed call, and reports whether c is one.
+func (p *primary) recallLocked(c *queuedCall) bool {
+	if c.read {
+		return false
+	}
+	reply, seen := p.history.results.lookup(c.key)
+	switch {
+	case reply != nil:
+		p.finishLocked(c, reply, nil)
+	case seen:
+		p.finishLocked(c, nil, errKeyExpired)
+	}
+	return seen
+}
+
+// dequeueLocked removes a call from the queue, and reports whether it was there.
+func (p *primary) dequeueLocked(c *queuedCall) bool {
+	i := slices.Index(p.queue, c)
+	if i >= 0 {
+		p.queue = slices.Delete(p.queue, i, i+1)
+	}
+	return i >= 0
 }
 
 // leave removes a waiter.  A queued call without waiters is canceled.
 func (p *primary) leave(c *queuedCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.waiters--; c.waiters > 0 {
-		return
-	}
-	if i := slices.Index(p.queue, c); i >= 0 {
-		p.queue = slices.Delete(p.queue, i, i+1)
-		p.finishLocked(c, nil, context.Canceled)
+	if c.waiters--; c.waiters == 0 && p.dequeueLocked(c) {
+		p.abandonLocked(c)
 	}
 }
 
-// takeLocked removes the calls of the next batch from the queue.  It answers duplicates of
-// committed calls from the reply cache.
+func (p *primary) abandonLocked(c *queuedCall) {
+	if c.isolated && !c.read {
+		if len(p.abandoned) >= maxAbandoned {
+			clear(p.abandoned)
+		}
+		p.abandoned[c.id()] = c.failures
+	}
+	p.finishLocked(c, nil, context.Canceled)
+}
+
+// takeLocked removes the calls of the next batch from the queue, and answers those before them that
+// must not run.
 func (p *primary) takeLocked() (calls []*queuedCall) {
-	taken, size := 0, 0
+	var taken, size int
+	var work time.Duration
+	limit, unbatched := p.pace.batchTime(p.current.syncTook), p.pace.isUnbatched()
 	for _, c := range p.queue {
-		if len(calls) > 0 && (c.isolated || calls[0].isolated || len(calls) == maxBatchCalls || size > maxBatchBytes) {
+		cost := c.ticket.Cost(limit)
+		if len(calls) > 0 && (unbatched || c.isolated || calls[0].isolated || len(calls) == maxBatchCalls || size > maxBatchBytes || work+cost >= limit) {
 			break
 		}
-		taken++
-		if !c.read {
-			if reply, seen := p.history.results.lookup(c.key); seen {
-				var err error
-				if reply == nil {
-					err = errKeyExpired
-				}
-				p.finishLocked(c, reply, err)
-				continue
-			}
+		switch taken++; {
+		case p.recallLocked(c):
+		case c.waiters == 0:
+			p.abandonLocked(c)
+		case c.read && !p.definition.reads(c.request.Methods(), p.meta.Contracts):
+			p.finishLocked(c, nil, errNotReadOnly)
+		case !c.exempt && c.ticket.Slack(p.pace.replyDelay()) <= 0:
+			p.finishLocked(c, nil, admission.ErrOverloaded)
+		default:
+			c.exempt = true
+			calls, size, work = append(calls, c), size+c.request.Bytes(), work+cost
 		}
-		calls, size = append(calls, c), size+c.request.Bytes()
 	}
 	p.queue = slices.Delete(p.queue, 0, taken)
 	return calls
@@ -171,6 +246,7 @@ func (p *primary) finishLocked(c *queuedCall, reply []byte, err error) {
 	if !c.read {
 		delete(p.pending, c.id())
 	}
+	c.ticket.Done(admission.NotRun)
 	c.reply, c.err = reply, err
 	close(c.done)
 }

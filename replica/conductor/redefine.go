@@ -30,11 +30,11 @@ func (v *supervisor) checkChange(ctx context.Context, d *Definition) error {
 	// cannot save it, the new ones may be the remedy.
 	saving, cancel := context.WithTimeout(ctx, budget(ctx)/2)
 	defer cancel()
-	data, _, err := v.seal(saving)
+	state, err := v.seal(saving)
 	if err != nil {
 		return nil
 	}
-	if err := v.tryStateMethods(ctx, members[i], d, data); err != nil {
+	if err := v.tryStateMethods(ctx, members[i], d, state.data); err != nil {
 		return fmt.Errorf("%s is unchanged, since --state %s,%s fails at %s: %w", v.object, d.Get, d.Set, members[i].uri, err)
 	}
 	return nil

@@ -30,6 +30,7 @@ const BeginTimeout = 8 * time.Second
 //   - save(name) writes a checkpoint, and skip(name) drops the call that blocks and returns its method.
 //   - state(name) returns None or a dict: "state" in Python's marshal format and, if that is not up
 //     to date, why ("trouble") and the later "calls" as Pyro messages.
+//   - load(name, file, discard_calls=False) replaces the state by that in a file of "replicate state".
 //   - join(name, uri, lease, token), member(name, uri) and leave(name, uri) are for servers that join
 //     by themselves.
 func (s *Service) Servant() *expose.Servant {
@@ -45,6 +46,7 @@ func (s *Service) Servant() *expose.Servant {
 		{Name: "state", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callState},
 		{Name: "save", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callSave},
 		{Name: "skip", Params: []expose.Param{name}, Func: s.callSkip},
+		{Name: "load", Params: []expose.Param{name, {Name: "file"}, {Name: "discard_calls", Optional: true, Default: false}}, Func: s.callLoad},
 		{Name: "join", Params: []expose.Param{name, uri, {Name: "lease"}, {Name: "token"}}, Contract: expose.Idempotent, Func: s.callJoin},
 		{Name: "member", Params: []expose.Param{name, uri}, Contract: expose.ReadOnly, Func: s.callMember},
 		{Name: "leave", Params: []expose.Param{name, uri}, Contract: expose.Idempotent, Func: s.callLeave},

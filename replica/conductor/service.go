@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -39,7 +40,21 @@ type Options struct {
 	Guard Guard
 	// Logger receives events of the members; nil discards them.
 	Logger *slog.Logger
+	// PrimaryTimeout is how long a primary may answer neither its call nor a health check before it is
+	// replaced.  Zero means [DefaultPrimaryTimeout].
+	PrimaryTimeout time.Duration
+	// Transfer makes another node the leader.  It is called if only that node reaches the members of
+	// an object; nil disables the check.
+	Transfer func(ctx context.Context, node string) error
+	// Ready returns why this node should not be made the leader in that way.  It may be nil.
+	Ready func(ctx context.Context) error
 }
+
+// DefaultPrimaryTimeout leaves half of the clients' default timeout for the next primary.
+const DefaultPrimaryTimeout = 5 * time.Second
+
+// MinPrimaryTimeout is the duration of one failed health check.  A timeout is rounded up to a multiple.
+const MinPrimaryTimeout = probeAfter + dialTimeout
 
 // Guard checks permissions.  Package acl implements it, and explains the actions.
 type Guard interface {
@@ -68,13 +83,16 @@ type Service struct {
 	chunked chunkedReplies
 	late    sync.WaitGroup // goroutines that may outlive a term
 	counted counters
+	yielded time.Time // when yieldIfCutOff last transferred leadership; only it uses the field
 
 	retryCtx    context.Context // ends the retries while there is no leader: when this node stops, all may be stopping
 	stopRetries context.CancelFunc
 
-	mu         sync.Mutex             // guards what follows
-	conductors map[string]*supervisor // by object; empty unless this node leads
-	appenders  map[string]*appender   // by object
+	mu         sync.Mutex                 // guards what follows
+	conductors map[string]*supervisor     // by object; empty unless this node leads
+	appenders  map[string]*appender       // by object
+	watches    map[string]*interfaceWatch // by object
+	handover   *handover                  // nil unless the objects of this term are paused
 }
 
 // New returns a service that refuses calls until [Service.Run] is called.
@@ -83,10 +101,11 @@ func New(opts Options) *Service {
 	if opts.Guard == nil {
 		opts.Guard = openGuard{}
 	}
+	opts.PrimaryTimeout = cmp.Or(opts.PrimaryTimeout, DefaultPrimaryTimeout)
 	return &Service{
 		retryCtx: retryCtx, stopRetries: stopRetries,
 		opts: opts, log: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)), started: make(chan struct{}),
-		conductors: make(map[string]*supervisor), appenders: make(map[string]*appender),
+		conductors: make(map[string]*supervisor), appenders: make(map[string]*appender), watches: make(map[string]*interfaceWatch),
 	}
 }
 
@@ -115,6 +134,14 @@ func (s *Service) Run(ctx context.Context, c Cluster) error {
 func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Time, error)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.mu.Lock()
+	s.handover = nil
+	s.mu.Unlock()
+	if s.opts.Transfer != nil {
+		wg.Go(func() { s.yieldIfCutOff(ctx) })
+	}
 	type supervised struct {
 		*supervisor
 		text, group string // the topic's settings, and the group that they name
@@ -184,6 +211,9 @@ func (s *Service) register(object string, c *supervisor) {
 // errNotLeading means that the request must be retried, with another node or after a moment.
 var errNotLeading = errors.New("conductor: this node is not the leader")
 
+// errFollower is errNotLeading for a request that no engine has seen.
+var errFollower = fmt.Errorf("%w", errNotLeading)
+
 // drainTime is how long calls keep waiting for a leader during a graceful shutdown.
 const drainTime = time.Second
 
@@ -206,7 +236,7 @@ func (s *Service) appenderTo(object string) *appender {
 	defer s.mu.Unlock()
 	a := s.appenders[object]
 	if a == nil {
-		a = &appender{service: s, object: object}
+		a = &appender{ctx: s.retryCtx, service: s, object: object}
 		s.appenders[object] = a
 	}
 	return a

@@ -14,6 +14,9 @@ var errUnsavable = errors.New("the state cannot be saved")
 
 // unsavable returns an [errUnsavable] with its cause and the remedy.
 func unsavable(get, format string, args ...any) error {
+	if get == joinedGet { // the package's own method, whose error has the remedy
+		return fmt.Errorf("%w: %s", errUnsavable, fmt.Sprintf(format, args...))
+	}
 	return fmt.Errorf("%w: %s; let %s return plain data, or bytes that the class encodes itself", errUnsavable, fmt.Sprintf(format, args...), get)
 }
 

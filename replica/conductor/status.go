@@ -27,9 +27,12 @@ type Status struct {
 	Trouble   string   `json:"trouble"` // error in saving the state or reading the log; empty if none
 	// Blocked is the call that has blocked the others for longer than [BlockedAfter], or nil.
 	Blocked *BlockedCall `json:"blocked,omitempty"`
+	// StalledSince is set when calls have waited for longer than [BlockedAfter], and none was answered.
+	StalledSince time.Time `json:"stalled_since,omitzero"`
 
-	Mode  Mode   `json:"mode"`            // empty if the leader is of a version that has only active mode
-	Group string `json:"group,omitempty"` // see [Definition]
+	Mode     Mode   `json:"mode"`                // empty if the leader is of a version that has only active mode
+	Group    string `json:"group,omitempty"`     // see [Definition]
+	SeedSize int    `json:"seed_size,omitempty"` // see [Definition]
 	// Suspended reports that the object is suspended, as after a restore.  The nodes leave its
 	// members alone, and refuse its calls, until it is resumed.
 	Suspended bool `json:"suspended,omitempty"`
@@ -77,8 +80,7 @@ func (c *conductor) status() *Status {
 		s.Saved, s.StateBytes = c.state.through, len(c.state.data)
 	}
 	for _, m := range c.members {
-		next, _ := c.findLocked(m.done + 1)
-		s.Members = append(s.Members, MemberStatus{URI: m.uri.String(), InStep: m.inSync, Behind: len(c.calls) - next, Since: m.since, Trouble: textOf(m.lastErr)})
+		s.Members = append(s.Members, MemberStatus{URI: m.uri.String(), InStep: m.inSync, Behind: m.lagLocked(), Since: m.since, Trouble: textOf(m.lastErr)})
 	}
 	return s
 }

@@ -19,7 +19,7 @@ const (
 	// startTimeout is how long a request waits for an object to start.  It is below connectTimeout,
 	// so that the client learns the reason.
 	startTimeout = 4 * time.Second
-	// leaveGrace is how long a member that leaves may take to finish its calls.
+	// leaveGrace is how long a member that leaves may take to finish its calls in active mode.
 	leaveGrace = 5 * time.Second
 )
 
@@ -36,12 +36,14 @@ type supervisor struct {
 	logChanged chan struct{} // see [assignment]
 	queue      chan *operation
 	ended      chan struct{} // closed when no member is in use any more
+	stall      stallClock
 
 	mu         sync.Mutex // guards what follows, which only the goroutine of run replaces
 	settings   settings
 	endpoints  []endpoint
 	current    *engineRun
 	operations map[uint64]*operation // recent operations, by id
+	uploads    map[uint64][]byte     // states for requestLoad, by id
 }
 
 // engineRun is the lifetime of one engine, including the attempts to start it.
@@ -62,7 +64,7 @@ func newSupervisor(ctx context.Context, s *Service, t *fsm.Topic, until func(con
 	v := &supervisor{
 		Service: s, object: objectOf(t), created: t.Created, fence: newFence(s, objectOf(t), until),
 		changed: make(chan struct{}, 1), logChanged: make(chan struct{}, 1), queue: make(chan *operation),
-		ended: make(chan struct{}), operations: make(map[uint64]*operation),
+		ended: make(chan struct{}), operations: make(map[uint64]*operation), uploads: make(map[uint64][]byte),
 	}
 	v.ctx, v.stop = context.WithCancel(ctx)
 	v.reconcile()
@@ -278,8 +280,17 @@ func (v *supervisor) answer(ctx context.Context, q *leaderRequest) (answer []byt
 		return nil, errNotLeading
 	case q.kind == requestStatus:
 		return json.Marshal(v.status())
-	case q.kind >= requestDefine && q.kind <= requestSkip:
-		return v.operate(ctx, q)
+	case q.kind >= requestDefine && q.kind <= requestLoad:
+		answer, err = v.operate(ctx, q)
+		if e := v.engineNow(); q.kind == requestSettle && err == nil && e != nil {
+			err = e.awaitLeavers(ctx)
+		}
+		return answer, err
+	case q.kind == requestUpload:
+		return nil, v.upload(q)
+	case q.isCall() && !q.oneway:
+		v.stall.begin()
+		defer func() { v.stall.end(err == nil) }()
 	}
 	v.mu.Lock()
 	suspended := v.settings.Suspended
@@ -288,20 +299,17 @@ func (v *supervisor) answer(ctx context.Context, q *leaderRequest) (answer []byt
 		return nil, python.ConnectionClosedError.New("%s is %s", v.object, suspendedText(v.object))
 	}
 	err = v.withEngine(ctx, func(e engine) (err error) {
-		if q.kind == requestCall && v.modeNow() == ModeActive {
-			return errOtherMode
-		}
 		answer, err = e.answer(ctx, q)
 		return err
 	})
 	return answer, err
 }
 
-// modeNow returns the mode of the present engine.
-func (v *supervisor) modeNow() Mode {
+// engineNow returns the present engine, or nil while the object starts.
+func (v *supervisor) engineNow() engine {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.settings.mode()
+	return v.current.engine
 }
 
 // isOutdated reports whether the object has ended.  Another one may have its name already.
@@ -323,7 +331,8 @@ func (v *supervisor) status() *Status {
 	if e != nil {
 		s = e.status()
 	}
-	s.Mode, s.Group, s.Suspended = d.mode(), d.Group, d.Suspended
+	s.Mode, s.Group, s.SeedSize, s.Suspended = d.mode(), d.Group, d.SeedSize, d.Suspended
+	s.StalledSince = v.stall.stalledSince()
 	why := errNotConnected.Error()
 	if d.Suspended {
 		s.Trouble, why, members = suspendedText(v.object), "suspended", d.endpointsIn(v.cluster.LocalView(), v.object)

@@ -21,7 +21,7 @@ const (
 // switchMode carries out the switch that the settings request, or rolls it back.
 func (v *supervisor) switchMode(ctx context.Context) error {
 	s := v.settings
-	if _, _, err := v.seal(ctx); err != nil {
+	if _, err := v.seal(ctx); err != nil {
 		if done, failed := v.recoverSwitch(v.ctx, s); done || failed != nil {
 			return failed
 		}
@@ -31,6 +31,14 @@ func (v *supervisor) switchMode(ctx context.Context) error {
 		}
 		return fmt.Errorf("%s stays in %s mode, since its state could not be saved: %s", v.object, s.mode(), plainText(err))
 	}
+	if err := v.appendAsLeader(numbersRecord(recordSwitched, s.Switch)); err != nil {
+		return err
+	}
+	return v.store(s.switched())
+}
+
+// appendAsLeader appends a record, unless a later leader has written to the log.
+func (v *supervisor) appendAsLeader(record []byte) error {
 	for {
 		t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
 		if err := v.fence.pass(v.ctx); err != nil {
@@ -38,15 +46,15 @@ func (v *supervisor) switchMode(ctx context.Context) error {
 		}
 		r, err := v.cluster.Apply(v.ctx, fsm.Command{
 			Kind: fsm.KindAppend, Name: topicOf(v.object), Expect: t.Last + 1,
-			Events: []fsm.NewEvent{{Data: numbersRecord(recordSwitched, s.Switch)}},
+			Events: []fsm.NewEvent{{Data: record}},
 		})
 		switch {
 		case err != nil:
 			return err
 		case r.Code == fsm.OK:
-			return v.store(s.switched())
+			return nil
 		case r.Code != fsm.ConditionFailed: // ConditionFailed means that a node has appended a call meanwhile
-			return fmt.Errorf("conductor: switch the mode of %s: code %d", v.object, r.Code)
+			return fmt.Errorf("conductor: append to %s: code %d", v.object, r.Code)
 		}
 	}
 }

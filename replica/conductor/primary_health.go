@@ -1,0 +1,61 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
+	"time"
+)
+
+// watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health
+// check: a live server accepts another connection.
+func (p *primary) watch(m *standby, b *batch, result <-chan outcome) outcome {
+	timer := time.NewTimer(probeAfter)
+	defer timer.Stop()
+	ctx, cancel := context.WithCancel(m.ctx)
+	defer cancel()
+	limit := p.opts.PrimaryTimeout
+	if b.calls[0].failures == maxAttempts-1 {
+		limit = max(limit, lastAttemptTimeout)
+	}
+	checked := make(chan health, 1)
+	for heard := time.Now(); ; {
+		select {
+		case o := <-result:
+			return o
+		case <-timer.C:
+			p.wg.Go(func() { checked <- p.checkHealth(ctx, m) })
+		case h := <-checked:
+			timer.Reset(probeAfter)
+			_, age := b.link.running()
+			if h == responsive || age < probeAfter {
+				heard = time.Now()
+			} else if (min(time.Since(heard), age+probeAfter) >= limit || h == unreachable && b.calls[0].failures == 0) && p.evictHung(m) {
+				return outcome{err: errHung}
+			}
+		}
+	}
+}
+
+// health is the result of connecting to a member.
+type health int
+
+const (
+	responsive  health = iota // it has accepted or refused the connection
+	silent                    // its host answers and the process does not, as while a call holds the GIL
+	unreachable               // its host does not answer
+)
+
+func (p *primary) checkHealth(ctx context.Context, m *standby) health {
+	l, err := p.fence.dial(ctx, m.uri, m.token, p.term)
+	switch op, _ := errors.AsType[*net.OpError](err); {
+	case err == nil:
+		l.close()
+	case op != nil && op.Op == "dial" && op.Timeout(), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		return unreachable
+	case errors.Is(err, context.DeadlineExceeded):
+		return silent
+	}
+	return responsive
+}
