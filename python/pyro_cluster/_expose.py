@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import inspect
 import threading
@@ -12,10 +13,13 @@ from typing import Any, TypeAlias
 
 import Pyro5.errors
 import Pyro5.server
+from Pyro5.callcontext import current_context
 
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
 
+# Stock proxies would send these on with each call that a method makes.
+_HOP_BY_HOP = ("PCSQ", "PCDL", "PCID")
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
 
 
@@ -96,6 +100,8 @@ class Runner:
         self._loop: asyncio.AbstractEventLoop | None = None
 
     def run(self, operation: Operation, obj: object) -> Any:
+        for annotation in _HOP_BY_HOP:
+            current_context.annotations.pop(annotation, None)
         try:
             result = operation(obj)
             if inspect.isawaitable(result):
@@ -104,6 +110,8 @@ class Runner:
             # The method could not reach another service. A daemon takes that for a failure of its own
             # connection and hangs up, so the caller would believe that this server had died.
             raise Pyro5.errors.PyroError(f"{type(error).__name__} in the remote method: {error}") from error
+        except (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError) as error:
+            raise _as_exception(error) from error
         return self._iterate(result) if isinstance(result, AsyncIterator) else result
 
     def close(self) -> None:
@@ -114,7 +122,10 @@ class Runner:
 
     def _wait(self, awaitable: Awaitable[Any]) -> Any:
         async def wait() -> Any:
-            return await awaitable
+            try:
+                return await awaitable
+            except (SystemExit, KeyboardInterrupt) as error:
+                raise _as_exception(error) from error
 
         with self._lock:
             if self._loop is None:
@@ -129,8 +140,16 @@ class Runner:
             yield item
 
 
+def _as_exception(error: BaseException) -> Exception:
+    """Return what the caller gets for an exception that would end the connection's thread, or the event loop."""
+    return RuntimeError(f"the remote method raised {error!r}")
+
+
 def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
-    loop.run_forever()
+    while True:
+        with contextlib.suppress(SystemExit, KeyboardInterrupt):  # from a task that a method has started
+            loop.run_forever()
+            break
     tasks = asyncio.all_tasks(loop)
     for task in tasks:
         task.cancel()

@@ -35,13 +35,17 @@ class Replica:
         # Even the first member works on a copy, so that it behaves like one that has taken over.
         self._object = self._codec.load(self._codec.dump(initial))
         self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
-        self.new_token()
+        self._leader = _Leader(self.new_token(), 0)
 
     def new_token(self) -> str:
-        """Return the token to join with. It invalidates the one before, and its terms."""
+        """Return the token to join with. The one before admits no more connections.
+
+        The leader's connection stays valid until the new token is used, so that a call which has cost the server
+        its lease can still be committed.
+        """
         with self._leader_lock:
-            self._leader = _Leader(secrets.token_urlsafe(32), 0)
-            return self._leader.token
+            self._token = secrets.token_urlsafe(32)
+            return self._token
 
     def admit(self, handshake: Any) -> _Leader | None:
         """Check the handshake of a connection. Without a token it may connect, as health checks do, but not call."""
@@ -49,11 +53,11 @@ class Replica:
             return None
         token, term = handshake["token"], handshake.get("term")
         with self._leader_lock:
-            if not secrets.compare_digest(str(token).encode(), self._leader.token.encode()):
+            if not secrets.compare_digest(str(token).encode(), self._token.encode()):
                 raise Pyro5.errors.SecurityError("wrong token")
             if not isinstance(term, int):
                 raise Pyro5.errors.SecurityError(f"the term is {term!r}: want an integer")
-            if term < self._leader.term:
+            if token == self._leader.token and term < self._leader.term:
                 raise Pyro5.errors.SecurityError(f"the leader of term {term} was deposed in term {self._leader.term}")
             self._leader = _Leader(token, term)
             return self._leader

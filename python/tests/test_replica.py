@@ -1,6 +1,8 @@
 """A member of a replicated object, called as the nodes call it."""
 
+import asyncio
 import contextlib
+import sys
 
 import Pyro5.api
 import Pyro5.errors
@@ -85,10 +87,33 @@ def test_deposed_leader_is_refused(member, dial, token):
         dial(token=token, term=1)
     assert new.add() == count + 1
 
-    rejoined = dial(token=member[0].new_token(), term=1)
+    next_token = member[0].new_token()
+    assert new.pc_get_state()  # the call that cost the lease can be committed
+    rejoined = dial(token=next_token, term=1)
     with pytest.raises(Pyro5.errors.ConnectionClosedError):
         new.add()
     assert rejoined.add() == count + 2
+
+
+async def exit_async(_):
+    sys.exit(2)
+
+
+async def exit_in_task(_):
+    await asyncio.create_task(exit_async(None))
+
+
+@pytest.mark.parametrize("method", [lambda _: sys.exit(2), exit_async, exit_in_task])
+def test_exit_fails_only_its_call(method):
+    with contextlib.closing(Runner()) as runner:
+        with pytest.raises(RuntimeError, match=r"SystemExit\(2\)"):
+            runner.run(method, None)
+        assert runner.run(lambda _: asyncio.sleep(0, "alive"), None) == "alive"
+
+
+def test_method_sees_no_idempotency_key(monkeypatch):
+    monkeypatch.setattr(Pyro5.api.current_context, "annotations", {"PCSQ": bytes(32), "USER": b"ann"})
+    assert Runner().run(lambda _: list(Pyro5.api.current_context.annotations), None) == ["USER"]
 
 
 def test_iterator_is_refused(dial, token):
