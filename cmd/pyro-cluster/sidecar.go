@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -19,9 +20,11 @@ import (
 )
 
 type sidecarFlags struct {
-	state    []string
-	ttl      time.Duration
-	httpPort int
+	state        []string
+	ttl          time.Duration
+	httpPort     int
+	overwrite    bool
+	drainTimeout time.Duration
 }
 
 func newSidecar(g *globals) *cobra.Command {
@@ -33,7 +36,8 @@ func newSidecar(g *globals) *cobra.Command {
 takes it out when it is stopped.  Stop the sidecar before the server.
 
 With --state, NAME is a replicated object in primary mode, and the group is NAME.members.  The first sidecar creates the object with its server's
-state.  To change the object later, use "pyro-cluster replicate".
+state.  The others overwrite that of their server, but stay unready if it has more data than the first had.  A sidecar that is stopped waits for
+its server's running calls.  To change the object later, use "pyro-cluster replicate".
 
 /readyz returns 200 while the nodes reach the server and, with --state, it is in sync.  Otherwise it returns 503 with the reason, which is also logged.`,
 		Example: `  pyro-cluster sidecar greeter PYRO:greeter@10.0.0.7:7000 --http-port 8080
@@ -55,6 +59,8 @@ state.  To change the object later, use "pyro-cluster replicate".
 	cmd.Flags().StringSliceVar(&f.state, "state", nil, "`GET,SET`: the methods that return the state and set it, for a replicated object")
 	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "`time` after which the server is removed if the sidecar dies")
 	cmd.Flags().IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz, on the host of URI; 0 turns it off")
+	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "with --state: join even if the server has data of its own, which is lost")
+	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: `time` that the server's running calls get when the sidecar is stopped")
 	return without(cmd, "output")
 }
 
@@ -66,6 +72,10 @@ func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) er
 		return usageError(fmt.Errorf("URI is %s", uri), "give PYRO:object@host:port, with a host that the nodes can reach")
 	case cmd.Flags().Changed("state") && (len(f.state) != 2 || slices.Contains(f.state, "")):
 		return usageError(fmt.Errorf("--state is %q", strings.Join(f.state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
+	case len(f.state) == 0 && (f.overwrite || cmd.Flags().Changed("drain-timeout")):
+		return usageError(errors.New("--overwrite and --drain-timeout are for a replicated object"), "add --state, or leave them out")
+	case f.drainTimeout <= 0:
+		return usageError(fmt.Errorf("--drain-timeout is %v", f.drainTimeout), "give a time above zero, such as 20s")
 	case f.httpPort < 0 || f.httpPort > 65535:
 		return usageError(fmt.Errorf("--http-port is %d", f.httpPort), "give a port from 0 to 65535")
 	}
@@ -83,7 +93,8 @@ func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, nam
 		s.Group = name + ".members"
 		d := conductor.Definition{Get: f.state[0], Set: f.state[1], Mode: conductor.ModePrimary, Group: s.Group}
 		replicator := replicate.Program{Ask: g.withNodes, Usage: usageError}
-		s.InSync = func() error { return replicator.EnsureMember(cmd, name, d, uri) }
+		s.Object = replicator.Member(cmd, name, d, uri)
+		s.Get, s.Overwrite, s.DrainTimeout = d.Get, f.overwrite, f.drainTimeout
 	}
 	if f.httpPort != 0 {
 		ln, err := net.Listen("tcp", join(uri.Host, f.httpPort))

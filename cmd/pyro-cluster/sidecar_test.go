@@ -1,6 +1,7 @@
 package main
 
 import (
+	"net"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -107,6 +108,49 @@ func TestSidecarReplicated(t *testing.T) {
 	must(t, "replicate", "resume", "bank", "--ns", ns, "--timeout=1m")
 	second.await("200 ok")
 	deposit("3")
+}
+
+// An empty server has created the object.  One with data keeps it, and the advice works.
+func TestSidecarKeepsData(t *testing.T) {
+	t.Parallel()
+	tier.Long(t)
+	ns, dir := startAlone(t), t.TempDir()
+	empty := startSidecar(t, ns, "--state=get_state,set_state")
+	empty.startServer()
+	empty.await("200 ok")
+	must(t, "call", "PYRONAME:bank", "deposit", "joe", "1", "--ns", ns, "--timeout=1m")
+
+	full := startSidecar(t, ns)
+	full.stop()
+	full.startServer()
+	uri := "PYRO:bank@" + join("localhost", full.port)
+	eventually(t, "the server", "up", func() string {
+		conn, err := net.Dial("tcp", join("localhost", full.port))
+		if err != nil {
+			return err.Error()
+		}
+		conn.Close()
+		return "up"
+	})
+	must(t, "call", uri, "deposit", "joe", "1000", "--timeout=1m")
+	full.command = start(t, "sidecar", "bank", uri, "--ns", ns, "--state=get_state,set_state", "--http-port", strconv.Itoa(full.port+1))
+	full.await("joining would overwrite it")
+
+	wantBalance := func(want string) {
+		t.Helper()
+		if got := must(t, "call", "PYRONAME:bank", "deposit", "joe", "0", "--ns", ns, "--timeout=1m"); got != want {
+			t.Errorf("balance: got %s, want %s", got, want)
+		}
+	}
+	empty.stop()
+	ended, replaced := filepath.Join(dir, "ended"), filepath.Join(dir, "replaced")
+	must(t, "replicate", "end", "bank", "--force", "--file", ended, "--ns", ns, "--timeout=1m")
+	full.await("200 ok")
+	wantBalance("1000")
+	must(t, "replicate", "load", "bank", ended, "--backup", replaced, "--ns", ns, "--timeout=1m")
+	wantBalance("1")
+	must(t, "replicate", "load", "bank", replaced, "--backup", replaced+"2", "--ns", ns, "--timeout=1m")
+	wantBalance("1000")
 }
 
 // "pip install Pyro5" does not install msgpack, which the command line uses.

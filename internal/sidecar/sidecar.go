@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
@@ -25,7 +26,7 @@ var (
 	errStopping = errors.New("shutting down")
 )
 
-// Sidecar acts for one server.  All fields but InSync are required.
+// Sidecar acts for one server.  The fields up to Logger are required.
 type Sidecar struct {
 	Group   string
 	Server  python.URI
@@ -33,10 +34,14 @@ type Sidecar struct {
 	Names   *naming.Client
 	TTL     time.Duration // TTL of the member's lease
 	Timeout time.Duration // limit for each check, and for leaving
-	// InSync returns why the server is not in sync with its replicated object, or nil.
-	InSync func() error
-	Logger *slog.Logger
+	Logger  *slog.Logger
 
+	Object       Object        // nil for a plain group
+	Get          string        // method that returns the server's state
+	Overwrite    bool          // join even if the server has data of its own
+	DrainTimeout time.Duration // for the server's running calls, when it leaves
+
+	size    int // of the server's state when it joined; only Run uses it
 	problem atomic.Pointer[error]
 	leave   func(context.Context) error // nil until the server has joined; only Run uses it
 }
@@ -62,6 +67,13 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	if s.leave == nil {
 		return nil
 	}
+	if s.Object != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.DrainTimeout)
+		defer cancel()
+		if err := s.Object.Leave(ctx); err != nil {
+			s.Logger.Warn("the server may still be running calls, which run again elsewhere if it stops", "error", err)
+		}
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 	defer cancel()
 	return s.leave(ctx)
@@ -75,9 +87,8 @@ func (s *Sidecar) check(ctx context.Context) error {
 		if err := s.join(ctx); err != nil {
 			return err
 		}
-	}
-	if s.InSync != nil {
-		if err := s.InSync(); err != nil {
+	} else if s.Object != nil {
+		if err := s.Object.Ensure(s.size); err != nil {
 			return err
 		}
 	}
@@ -105,8 +116,15 @@ func (s *Sidecar) join(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("waiting for the server: %w", err)
 	}
+	if s.Object != nil {
+		return s.joinObject(ctx, meta)
+	}
+	return s.joinGroup(ctx, naming.ContractOf(meta))
+}
+
+func (s *Sidecar) joinGroup(ctx context.Context, contract map[string]expose.Contract) (err error) {
 	s.leave, err = s.Names.Keep(ctx, s.TTL, func(ctx context.Context, lease *naming.Lease) error {
-		_, err := s.Names.Join(ctx, s.Group, s.Server, naming.JoinOptions{Lease: lease, Contract: naming.ContractOf(meta)})
+		_, err := s.Names.Join(ctx, s.Group, s.Server, naming.JoinOptions{Lease: lease, Contract: contract})
 		return err
 	})
 	if err != nil {

@@ -2,13 +2,16 @@ package replicate
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -42,4 +45,49 @@ func (p Program) EnsureMember(cmd *cobra.Command, name string, d conductor.Defin
 		}
 	}
 	return fmt.Errorf("not in sync: %s", cmp.Or(reason, "waiting for the state"))
+}
+
+// Member returns the object name as the sidecar of the server at uri uses it.
+func (p Program) Member(cmd *cobra.Command, name string, d conductor.Definition, uri python.URI) sidecar.Object {
+	return member{p, cmd, name, d, uri}
+}
+
+type member struct {
+	program    Program
+	cmd        *cobra.Command
+	name       string
+	definition conductor.Definition
+	uri        python.URI
+}
+
+func (m member) Ensure(seedSize int) error {
+	m.definition.SeedSize = seedSize
+	return m.program.EnsureMember(m.cmd, m.name, m.definition, m.uri)
+}
+
+func (m member) SeedSize() (size int, exists bool, err error) {
+	var text string
+	var s conductor.Status
+	switch err = m.program.call(m.cmd, "status", &text, m.name); {
+	case errors.Is(err, ErrUnknownObject):
+		return 0, false, nil
+	case err == nil:
+		err = json.Unmarshal([]byte(text), &s)
+	}
+	return s.SeedSize, true, err
+}
+
+func (m member) State() (any, error) {
+	s, err := m.program.state(m.cmd, m.name)
+	if s == nil {
+		return nil, err
+	}
+	return python.Marshal{}.ParseValue(s.State)
+}
+
+func (m member) Leave(ctx context.Context) error {
+	// The command's own context has ended by now.
+	return m.program.Ask(m.cmd, func(_ context.Context, nodes []string, proxy core.ProxyOptions) error {
+		return m.program.callNodes(ctx, nodes, proxy, "leave", nil, m.name, m.uri.String())
+	})
 }

@@ -116,46 +116,50 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 				}
 			})
 		},
-	}, p.newEnd(), p.newState(), p.newSave(), p.newSkip(), p.newResume())
+	}, p.newEnd(), p.newState(), p.newLoad(), p.newSave(), p.newSkip(), p.newResume())
 	return cmd
 }
 
-// contracts mark the methods that may be retried at another node: all but skip.
+// contracts mark the methods that may be retried at another node: all but skip and load.
 var contracts = map[string]expose.Contract{
 	"replicate": expose.Idempotent, "define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
-	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent,
+	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent, "leave": expose.Idempotent,
 }
 
 // call calls a method of any node.
 func (p Program) call(cmd *cobra.Command, method string, out any, args ...any) error {
 	return p.Ask(cmd, func(ctx context.Context, nodes []string, proxy core.ProxyOptions) error {
-		uris := make([]python.URI, len(nodes))
-		for i, node := range nodes {
-			uri, err := python.ParseURI("PYRONAME:" + conductor.ObjectID + "@" + node) // the form with a default port
-			if err != nil {
-				return p.Usage(fmt.Errorf("node %q: %w", node, err), "name the nodes as host:port,host:port")
-			}
-			uri.Protocol = python.ProtocolObject
-			uris[i] = uri
-		}
-		options := failover.Options{Contracts: contracts, CallTimeout: -1, NoHedging: true, Proxy: proxy}
-		if method != "status" && method != "list" { // the others wait for members
-			options.AttemptTimeout = conductor.BeginTimeout + time.Second
-			if end, ok := ctx.Deadline(); ok {
-				options.AttemptTimeout = time.Until(end)
-			}
-		}
-		replicator := failover.New(conductor.ObjectID, failover.Static(uris...), options)
-		defer replicator.Close()
-		err := replicator.Call(ctx, method, out, args...)
-		if errors.Is(err, python.NamingError) {
-			return fmt.Errorf("%s %w", args[0], ErrUnknownObject)
-		}
-		if errors.Is(err, python.AttributeError) {
-			return fmt.Errorf("a node runs an earlier release: upgrade all nodes first (%v)", err)
-		}
-		return err
+		return p.callNodes(ctx, nodes, proxy, method, out, args...)
 	})
+}
+
+func (p Program) callNodes(ctx context.Context, nodes []string, proxy core.ProxyOptions, method string, out any, args ...any) error {
+	uris := make([]python.URI, len(nodes))
+	for i, node := range nodes {
+		uri, err := python.ParseURI("PYRONAME:" + conductor.ObjectID + "@" + node) // the form with a default port
+		if err != nil {
+			return p.Usage(fmt.Errorf("node %q: %w", node, err), "name the nodes as host:port,host:port")
+		}
+		uri.Protocol = python.ProtocolObject
+		uris[i] = uri
+	}
+	options := failover.Options{Contracts: contracts, CallTimeout: -1, NoHedging: true, Proxy: proxy}
+	if method != "status" && method != "list" { // the others wait for members
+		options.AttemptTimeout = conductor.BeginTimeout + time.Second
+		if end, ok := ctx.Deadline(); ok {
+			options.AttemptTimeout = time.Until(end)
+		}
+	}
+	replicator := failover.New(conductor.ObjectID, failover.Static(uris...), options)
+	defer replicator.Close()
+	err := replicator.Call(ctx, method, out, args...)
+	if errors.Is(err, python.NamingError) {
+		return fmt.Errorf("%s %w", args[0], ErrUnknownObject)
+	}
+	if errors.Is(err, python.AttributeError) {
+		return fmt.Errorf("a node runs an earlier release: upgrade all nodes first (%v)", err)
+	}
+	return err
 }
 
 // status calls a method that returns the status of an object, and prints that.
@@ -187,6 +191,7 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			say  bool
 			text string
 		}{
+			{!s.StalledSince.IsZero(), "no call has been answered since " + s.StalledSince.Format(time.RFC3339)},
 			{s.Group != "", "the members are those of the group " + s.Group},
 			{s.Trouble != "", s.Trouble},
 			{s.Repaired > 0, fmt.Sprintf("members had another state than the others, and got theirs: %d times", s.Repaired)},

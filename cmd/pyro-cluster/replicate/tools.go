@@ -101,8 +101,7 @@ has the instance mode "session".  The name then stands for what is registered un
 			}
 			result := map[string]string{"ended": name}
 			if force {
-				plain := strings.NewReplacer("/", "_", `\`, "_", ":", "_").Replace(name)
-				if file, err = p.rescue(cmd, name, cmp.Or(file, plain+time.Now().UTC().Format("-20060102T150405Z")+".state")); err != nil {
+				if file, err = p.rescue(cmd, name, cmp.Or(file, defaultFile(name))); err != nil {
 					return err
 				}
 				params, result["file"] = append(params, true), file
@@ -124,6 +123,46 @@ has the instance mode "session".  The name then stands for what is registered un
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "end it even if no member keeps the state, and save that to a file")
 	cmd.Flags().StringVar(&file, "file", "", "new `file` for --force (default NAME-TIME.state)")
+	return cmd
+}
+
+// defaultFile returns NAME-TIME.state.
+func defaultFile(name string) string {
+	return strings.NewReplacer("/", "_", `\`, "_", ":", "_").Replace(name) + time.Now().UTC().Format("-20060102T150405Z") + ".state"
+}
+
+func (p Program) newLoad() *cobra.Command {
+	var discard bool
+	var backup string
+	cmd := &cobra.Command{
+		Use:   "load NAME FILE",
+		Short: "Replace the state of a replicated object by that in a file",
+		Long: `load reads a file of "replicate state --file" or "replicate end --force".  The object must exist, and have a member in sync that accepts
+the state.  load first saves the present state to a file.  Stop the clients before: what they write during the load is in neither state.`,
+		Example: "  pyro-cluster replicate load bank bank.state",
+		Args:    p.Exactly("NAME", "FILE"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name := args[0]
+			data, err := os.ReadFile(args[1])
+			if err != nil {
+				return err
+			}
+			present, err := p.state(cmd, name)
+			if err != nil {
+				return err
+			}
+			if present != nil {
+				backup = cmp.Or(backup, defaultFile(name+"-replaced"))
+				if err := present.write(backup); err != nil {
+					return fmt.Errorf("save the present state: %w", err)
+				}
+				fmt.Fprintln(cmd.ErrOrStderr(), "saved the present state to", backup)
+			}
+			return p.status(cmd, "load", name, data, discard)
+		},
+	}
+	cmd.Flags().StringVar(&backup, "backup", "", "new `file` for the present state (default NAME-replaced-TIME.state)")
+	cmd.Flags().BoolVar(&discard, "discard-calls", false, "load the state even if the file also has calls that it lacks")
 	return cmd
 }
 
