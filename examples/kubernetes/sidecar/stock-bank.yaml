@@ -34,7 +34,7 @@ spec:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         lifecycle:
-          preStop: {sleep: {seconds: 5}} # the sidecar leaves meanwhile, and calls in flight finish
+          preStop: {sleep: {seconds: 5}} # the sidecar leaves meanwhile, and calls in flight finish: allow for the slowest
         resources:
           requests: {cpu: 50m, memory: 64Mi}
           limits: {memory: 256Mi}
