@@ -23,6 +23,10 @@ const (
 	leadershipPoll = 100 * time.Millisecond // delay until a node notices that it has lost the leadership
 	sweepPoll      = 10 * time.Second       // delay until it forgets removed subscriptions
 
+	// reclaimGrace is how long a new leader keeps unacknowledged events for the subscribers that
+	// got them from its predecessor.  It covers their keepalive timeout and their backoff.
+	reclaimGrace = 2 * time.Second
+
 	maxTries        = 1_000_000
 	deadLetterRetry = 10 * time.Second // between two attempts to write to a dead-letter topic
 )
@@ -38,6 +42,8 @@ type cursors struct {
 	all        map[cursorID]*cursor
 	members    map[string]*member // by id
 	leadership chan struct{}      // closed when this node steps down; nil on a follower
+	inherited  *fsm.View          // the state when the leadership began; nil after graceEnd
+	graceEnd   time.Time
 }
 
 type cursorID struct{ topic, name string }
@@ -47,6 +53,9 @@ type cursor struct {
 	*cursors
 	id      cursorID
 	deposed chan struct{} // cursors.leadership when the cursor was created
+	// Until reservedUntil, the events up to the offset reserved can only be reclaimed.
+	reserved      uint64
+	reservedUntil time.Time
 
 	mu      sync.Mutex // guards what follows
 	pending pendingSet
@@ -121,7 +130,7 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 		if !deadline.WaitTick(cs.ctx, period) {
 			return
 		}
-		if !cs.cluster.IsLeader() {
+		if !cs.leads() {
 			cs.stepDown()
 		}
 		if time.Since(reconciled) > pushPoll-leadershipPoll/2 {
@@ -136,12 +145,32 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 	}
 }
 
+// leads reports whether this node is the leader, and notes since when.
+func (cs *cursors) leads() bool {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.leadsLocked()
+}
+
+func (cs *cursors) leadsLocked() bool {
+	if !cs.isRunning() || !cs.cluster.IsLeader() {
+		return false
+	}
+	if cs.leadership == nil {
+		cs.leadership, cs.all, cs.members = make(chan struct{}), map[cursorID]*cursor{}, map[string]*member{}
+		cs.inherited, cs.graceEnd = cs.cluster.LocalView(), time.Now().Add(reclaimGrace)
+	} else if time.Now().After(cs.graceEnd) {
+		cs.inherited = nil
+	}
+	return true
+}
+
 func (cs *cursors) stepDown() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if cs.leadership != nil {
 		close(cs.leadership)
-		cs.leadership, cs.all, cs.members = nil, nil, nil
+		cs.leadership, cs.all, cs.members, cs.inherited = nil, nil, nil, nil
 		cs.problems.Store(nil)
 	}
 }
@@ -163,15 +192,18 @@ func (cs *cursors) sweep() {
 func (cs *cursors) get(id cursorID) (*cursor, error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	if !cs.isRunning() || !cs.cluster.IsLeader() {
+	if !cs.leadsLocked() {
 		return nil, errNotLeader
-	}
-	if cs.leadership == nil {
-		cs.leadership, cs.all, cs.members = make(chan struct{}), map[cursorID]*cursor{}, map[string]*member{}
 	}
 	c := cs.all[id]
 	if c == nil {
 		c = &cursor{cursors: cs, id: id, deposed: cs.leadership}
+		if cs.inherited != nil {
+			t, _ := cs.inherited.Topic(id.topic)
+			if _, existed := t.Cursor(id.name); existed {
+				c.reserved, c.reservedUntil = t.Last, cs.graceEnd
+			}
+		}
 		cs.all[id] = c
 	}
 	return c, nil
@@ -212,6 +244,7 @@ func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm
 			}
 		}
 	}
+	c.freed.Wake() // the events after these may have waited for them
 	return protocol.RangesOf(retained), nil
 }
 
@@ -275,6 +308,9 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 	c.mu.Lock()
 	known := c.syncLocked(v) && (m.ahead == nil || m.ahead.subscription == c.pending.cursor.Created)
 	from, later := c.pending.available(time.Now())
+	if from != 0 && from <= c.reserved && time.Now().Before(c.reservedUntil) {
+		from, later = 0, c.reservedUntil // later events wait too, to stay in order
+	}
 	size := c.pending.readSize(most)
 	if m.ahead != nil {
 		size = c.pending.readSize(pushReadAhead)

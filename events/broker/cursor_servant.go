@@ -131,7 +131,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 		return nil, errNotRunning()
 	}
 	elsewhere := map[string]any{"leader": cs.cluster.LeaderAddress()}
-	if !cs.cluster.IsLeader() {
+	if !cs.leads() {
 		return elsewhere, nil
 	}
 	if err := cs.ensure(ctx, id, want); err != nil {

@@ -371,3 +371,26 @@ func TestSubscriberOfRemovedTopic(t *testing.T) {
 		}
 	})
 }
+
+func TestRunningJobOutlastsLeader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster := broker.NewFakeCluster(t, "n1", "n2")
+		at1, _ := cluster.Node("n1").Serve()
+		cluster.Node("n2").Serve()
+		c := newTestClient(t, cluster.Net, at1)
+		mustCreate(t, c, "t", events.TopicOptions{})
+		opts := events.DurableOptions{AckWait: time.Hour}
+		busy, idle := mustSubscribeDurable(t, c, "x", opts), mustSubscribeDurable(t, c, "x", opts)
+		defer idle.Close()
+		appendSome(t, c, 1)
+		take(t, busy, 1)
+		for round := range 6 {
+			cluster.Lead([]string{"n1", "n2"}[round%2])
+			wantQuiet(t, idle, 5100*time.Millisecond)
+		}
+		cluster.Lead("n1")
+		busy.Close()
+		take(t, idle, 1)
+	})
+}
