@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodelist"
 )
 
 const (
@@ -55,10 +56,10 @@ type ClientOptions struct {
 	Logger *slog.Logger
 }
 
-// Client publishes and subscribes. It knows several nodes of one cluster, and fails over to another
+// Client publishes and subscribes. It learns all nodes of its cluster, and fails over to another
 // when its node is unreachable. Its methods are safe for concurrent use.
 type Client struct {
-	nodes     []python.URI // the event service of each node
+	nodes     *nodelist.List
 	opts      ClientOptions
 	publisher publisher
 	session   leaderwrite.Client     // gives writes their idempotency keys, and tracks the leader
@@ -93,20 +94,22 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	c := &Client{opts: opts}
 	c.shared.opts = opts.Proxy
 	c.shared.opts.SilenceTimeout = leaderKeepaliveTimeout
+	var uris []python.URI
 	for _, node := range nodes {
 		uri, err := python.ParseURI("PYRONAME:" + ObjectID + "@" + node) // the form with a default port
 		if err != nil {
 			return nil, fmt.Errorf("events: node %q: want host or host:port: %w", node, err)
 		}
 		uri.Protocol = "PYRO"
-		c.nodes = append(c.nodes, uri)
+		uris = append(uris, uri)
 	}
+	c.nodes = nodelist.New(uris, opts.Proxy)
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	writing := c.groupOptions(c.session.Pick, min(writeAttemptTimeout, opts.SilenceTimeout), -1)
-	c.writers = failover.New(ObjectID, failover.Static(c.nodes...), writing)
+	c.writers = failover.New(ObjectID, c.nodes, writing)
 	// A large append may be queued for seconds, and sending it again would add to the overload.
 	writing.AttemptTimeout = publishTimeout
-	c.bulk = failover.New(ObjectID, failover.Static(c.nodes...), writing)
+	c.bulk = failover.New(ObjectID, c.nodes, writing)
 	from := failover.PickFirst()
 	if opts.FromLeader {
 		from = c.session.Pick
@@ -157,14 +160,15 @@ func (c *Client) Topics(ctx context.Context) (list []TopicInfo, err error) {
 // group returns a failover proxy for the nodes. Attempt is the timeout of one retryable attempt,
 // and limit that of a whole call.
 func (c *Client) group(pick failover.Picker, attempt, limit time.Duration) *failover.Proxy {
-	return failover.New(ObjectID, failover.Static(c.nodes...), c.groupOptions(pick, attempt, limit))
+	return failover.New(ObjectID, c.nodes, c.groupOptions(pick, attempt, limit))
 }
 
 func (c *Client) groupOptions(pick failover.Picker, attempt, limit time.Duration) failover.Options {
 	return failover.Options{
 		Contracts: map[string]expose.Contract{"topics": expose.ReadOnly},
 		Pick:      pick, AttemptTimeout: attempt, ConnectTimeout: attempt, SilenceTimeout: c.opts.SilenceTimeout, CallTimeout: limit,
-		Proxy: c.opts.Proxy, Logger: c.opts.Logger,
+		Refresh: time.Minute, // a failure renews the list of nodes at once
+		Proxy:   c.opts.Proxy, Logger: c.opts.Logger,
 	}
 }
 
@@ -198,6 +202,7 @@ func (c *Client) Close() error {
 	c.mu.Unlock()
 	c.cancel(core.ErrClosed)
 	c.wg.Wait()
+	c.nodes.Close()
 	return errors.Join(c.writers.Close(), c.bulk.Close(), c.readers.Close())
 }
 

@@ -151,11 +151,13 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	for wait := newBackoff(); ; {
 		node := leader
 		if node == (python.URI{}) {
-			i := rand.IntN(len(s.c.nodes))
-			if s.c.nodes[i] == left {
-				i = (i + 1) % len(s.c.nodes)
+			s.c.nodes.Refresh()
+			nodes := s.c.nodes.URIs(ObjectID)
+			i := rand.IntN(len(nodes))
+			if nodes[i] == left {
+				i = (i + 1) % len(nodes)
 			}
-			node = s.c.nodes[i]
+			node = nodes[i]
 		}
 		conn, next, err := s.openAt(ctx, node, options)
 		left = node

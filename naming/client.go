@@ -5,16 +5,15 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodelist"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -54,7 +53,8 @@ func (o ClientOptions) withDefaults() ClientOptions {
 // Client is a client of the name server.  It is safe for concurrent use.
 //
 // When a node fails or cannot answer, the client retries at another one until the operation times
-// out.  Any node accepts writes, but the client prefers the leader, which saves a hop.
+// out.  Any node accepts writes, but the client prefers the leader, which saves a hop.  It learns
+// the other nodes of the cluster, and falls back to them when those that it was given fail.
 //
 // Each write carries an idempotency key.  A write that is retried after a lost reply is applied
 // once, so a successful Register with Safe reports success.  A stock Pyro5 name server does not
@@ -67,7 +67,7 @@ type Client struct {
 	Operator
 
 	opts          ClientOptions
-	addresses     map[string]bool    // the nodes, in the form of protocol.Location
+	nodes         *nodelist.List
 	names         *failover.Proxy    // Pyro.NameServer
 	admin         *failover.Proxy    // Pyro.Cluster
 	retriedAdmin  *failover.Proxy    // Pyro.Cluster, for calls whose arguments make them idempotent
@@ -113,30 +113,20 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 		return nil, err
 	}
 	opts = opts.withDefaults()
-	c := &Client{opts: opts, addresses: map[string]bool{}}
-	var names, admins []python.URI
-	for _, uri := range uris {
-		if c.addresses[protocol.Location(uri)] {
-			continue
-		}
-		c.addresses[protocol.Location(uri)] = true
-		names = append(names, uri)
-		uri.Object = AdminID
-		admins = append(admins, uri)
-	}
-	c.names = failover.New(ObjectID, failover.Static(names...), c.opts.proxyOptions(nameContracts))
-	c.admin = failover.New(AdminID, failover.Static(admins...), c.opts.proxyOptions(adminContracts))
-	c.retriedAdmin = failover.New(AdminID, failover.Static(admins...), c.opts.proxyOptions(retriedAdminContracts))
+	c := &Client{opts: opts, nodes: nodelist.New(uris, opts.Proxy)}
+	c.names = failover.New(ObjectID, c.nodes, c.opts.proxyOptions(nameContracts))
+	c.admin = failover.New(AdminID, c.nodes, c.opts.proxyOptions(adminContracts))
+	c.retriedAdmin = failover.New(AdminID, c.nodes, c.opts.proxyOptions(retriedAdminContracts))
 	toLeader := c.opts.proxyOptions(nameContracts)
 	toLeader.Pick, toLeader.AttemptTimeout = c.session.Pick, leaderTimeout
-	c.writes = failover.New(ObjectID, failover.Static(names...), toLeader)
+	c.writes = failover.New(ObjectID, c.nodes, toLeader)
 	c.Coordinator, c.Operator = Coordinator{client: c}, Operator{c}
 	c.leases = newRenewer(c.renewals())
 	waiting := c.opts.proxyOptions(map[string]expose.Contract{"changes": expose.ReadOnly, "members_after": expose.ReadOnly, "lock": expose.Idempotent})
 	waiting.AttemptTimeout, waiting.NoHedging = protocol.WatchWait+time.Second, true
-	c.watches = failover.New(ObjectID, failover.Static(names...), waiting)
+	c.watches = failover.New(ObjectID, c.nodes, waiting)
 	waiting.Pick = c.session.Pick
-	c.leaderWatches = failover.New(ObjectID, failover.Static(names...), waiting)
+	c.leaderWatches = failover.New(ObjectID, c.nodes, waiting)
 	return c, nil
 }
 
@@ -162,13 +152,20 @@ func (c *Client) renewals() func(ctx context.Context, ids []string) (gone []stri
 //	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
 //	...
 //	client, err := events.NewClient(names.Addresses(), events.ClientOptions{})
-func (c *Client) Addresses() []string { return slices.Sorted(maps.Keys(c.addresses)) }
+func (c *Client) Addresses() []string {
+	var addresses []string
+	for _, uri := range c.nodes.URIs(ObjectID) {
+		addresses = append(addresses, protocol.Location(uri))
+	}
+	slices.Sort(addresses)
+	return slices.Compact(addresses)
+}
 
 func (o *ClientOptions) proxyOptions(contracts map[string]expose.Contract) failover.Options {
 	return failover.Options{
 		Contracts:   contracts,
-		CallTimeout: -1,        // Client.call bounds the call
-		Refresh:     time.Hour, // the list is static
+		CallTimeout: -1,          // Client.call bounds the call
+		Refresh:     time.Minute, // a failure renews the list at once
 		Proxy:       o.Proxy,
 		Logger:      o.Logger,
 	}
@@ -178,6 +175,7 @@ func (o *ClientOptions) proxyOptions(contracts map[string]expose.Contract) failo
 // client's leases are lost, and expire after their TTL.  To end them at once, revoke them first.
 func (c *Client) Close() error {
 	c.leases.close()
+	c.nodes.Close()
 	return errors.Join(c.names.Close(), c.admin.Close(), c.retriedAdmin.Close(), c.watches.Close(), c.leaderWatches.Close(), c.writes.Close())
 }
 

@@ -26,7 +26,7 @@ type NodeView struct {
 func (o *Operator) Views(ctx context.Context) ([]NodeView, error) {
 	c := o.client
 	a := viewCollector{client: c, asked: map[string]bool{}, views: map[string]NodeView{}}
-	for address := range c.addresses {
+	for _, address := range c.Addresses() {
 		a.ask(ctx, address)
 	}
 	a.wg.Wait()

@@ -46,7 +46,8 @@ type Lease struct {
 	life   context.Context // canceled when the lease is lost; not used for calls
 	end    context.CancelCauseFunc
 
-	rejoins bool // it was granted by [Coordinator.Keep]
+	rejoins     bool     // it was granted by [Coordinator.Keep]
+	withdrawals sync.Map // name of a lock → chan struct{}, see Lock.withdraw
 
 	// Guarded by renewer.mu.
 	until  time.Time   // when the lease counts as lost
@@ -118,8 +119,10 @@ func (l *Lease) Context(parent context.Context) (ctx context.Context, cancel con
 	return ctx, func() { stop(); end(nil) }
 }
 
-// Revoke ends the lease and removes everything attached to it.
+// Revoke ends the lease and removes everything attached to it, also if ctx has already ended.
 func (l *Lease) Revoke(ctx context.Context) error {
+	ctx, cancel := forCleanup(ctx)
+	defer cancel()
 	l.client.leases.remove(l)
 	if l.rejoins {
 		l.client.memberships.forget(func(_ memberKey, m membership) bool { return m.lease == l })

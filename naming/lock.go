@@ -7,6 +7,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
@@ -21,7 +23,7 @@ type LockOptions struct {
 	// Lease is the lease to attach the lock to.  If nil, the lock gets its own, with TTL.
 	Lease *Lease
 	// Wait is how long to wait for a held lock before returning [ErrLocked].  Zero means forever,
-	// negative not at all.
+	// negative not at all.  If the nodes do not answer, Lock fails at most two seconds later.
 	Wait time.Duration
 }
 
@@ -37,40 +39,93 @@ type Lock struct {
 	owned bool // the lease is for this lock alone
 }
 
-// unlockTimeout bounds the withdrawal of a claim after its caller has given up.
-const unlockTimeout = time.Second
+// lockGrace is the time that the nodes have for a reply that its caller no longer waits for: after
+// [LockOptions].Wait, or after a context has ended.
+const lockGrace = time.Second
 
 // Lock acquires the lock of that name, or returns ctx's cause when ctx ends.  Waiters get the lock
-// in the order of their requests.  Locks have a namespace of their own.
+// in the order of their requests, and outlast an outage once a node has answered.  Locks have a
+// namespace of their own.
 func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
-	for {
+	until := time.Now().Add(opts.Wait)
+	if opts.Wait != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, time.Now().Add(max(opts.Wait, lockGrace)).Add(lockGrace), errLockUnanswered)
+		defer cancel()
+	}
+	for again := false; ; again = true {
 		l := &Lock{name: name, lease: opts.Lease, owned: opts.Lease == nil}
+		var err error
 		if l.owned {
-			var err error
-			if l.lease, err = c.grant(ctx, opts.TTL, fsm.OneLockPrefix+rand.Text()); err != nil {
-				return nil, err
+			granting, cancel := ctx, context.CancelFunc(func() {})
+			if again || opts.Wait != 0 {
+				granting, cancel = context.WithTimeout(ctx, c.client.opts.Timeout)
 			}
+			l.lease, err = c.grant(granting, opts.TTL, fsm.OneLockPrefix+rand.Text())
+			cancel()
+		} else {
+			err = l.awaitWithdrawal(ctx)
 		}
-		err := c.claim(ctx, l, opts)
-		if err == nil {
+		if again && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if err = c.claim(ctx, l, opts, until); err == nil {
 			return l, nil
 		}
-		// Withdraw the claim, or it might get the lock later.  If that fails, it ends with its
-		// lease.
-		giving, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
-		_ = l.Unlock(giving)
-		cancel()
+		if withdrawn := l.withdraw(ctx); err != errLockUnanswered {
+			select {
+			case <-withdrawn:
+			case <-time.After(lockGrace):
+			}
+		}
 		if !l.owned || !errors.Is(err, ErrLeaseEnded) || ctx.Err() != nil {
 			return nil, err
 		}
 	}
 }
 
+var errLockUnanswered = &failover.CallError{Group: ObjectID, Method: "lock", Outcome: core.CallUnknown, Attempts: 1, Err: context.DeadlineExceeded}
+
+// withdraw takes a claim back in the background, or it might get the lock later.  It tries for as
+// long as the claim's lease can last.
+func (l *Lock) withdraw(ctx context.Context) <-chan struct{} {
+	done := make(chan struct{})
+	l.lease.withdrawals.Store(l.name, done)
+	go func() {
+		defer close(done)
+		defer l.lease.withdrawals.CompareAndDelete(l.name, done)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.lease.ttl)
+		defer cancel()
+		_ = l.Unlock(ctx)
+	}()
+	return done
+}
+
+// awaitWithdrawal keeps the withdrawal of an earlier claim from releasing this one.
+func (l *Lock) awaitWithdrawal(ctx context.Context) error {
+	if done, ok := l.lease.withdrawals.Load(l.name); ok {
+		select {
+		case <-done.(chan struct{}):
+		case <-ctx.Done():
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// forCleanup returns ctx, or a short replacement if it has ended.
+func forCleanup(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() == nil {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), lockGrace)
+}
+
 // claim waits until l is held.
-func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions) error {
+func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, deadline time.Time) error {
 	ctx, cancel := l.lease.Context(ctx)
 	defer cancel()
-	deadline := time.Now().Add(opts.Wait)
 	for {
 		poll := protocol.WatchWait
 		if opts.Wait != 0 {
@@ -107,11 +162,13 @@ func (l *Lock) Context(parent context.Context) (ctx context.Context, cancel cont
 	return l.lease.Context(parent)
 }
 
-// Unlock releases the lock.
+// Unlock releases the lock, also if ctx has already ended.
 func (l *Lock) Unlock(ctx context.Context) error {
 	if l.owned {
 		return l.lease.Revoke(ctx)
 	}
+	ctx, cancel := forCleanup(ctx)
+	defer cancel()
 	return l.lease.client.write(ctx, "unlock", nil, l.name, l.lease.id)
 }
 

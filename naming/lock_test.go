@@ -3,9 +3,12 @@ package naming
 import (
 	"context"
 	"errors"
+	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
@@ -169,5 +172,41 @@ func TestLockOutlivesNode(t *testing.T) {
 	store.Do(t, fsm.Command{Kind: fsm.KindUnlock, Name: "x", Lease: fsm.Lease{ID: "l"}})
 	if got := <-done; got.err != nil {
 		t.Error(got.err)
+	}
+}
+
+func TestLockWaitHoldsInOutage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		hang := func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		c := newClient(t, ClientOptions{Proxy: core.ProxyOptions{Dial: hang}}, "node")
+		for wait, want := range map[time.Duration]time.Duration{-1: 2 * time.Second, 3 * time.Second: 4 * time.Second} {
+			began := time.Now()
+			if _, err := c.Lock(t.Context(), "x", LockOptions{Wait: wait}); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != want {
+				t.Errorf("Wait %v: %v after %v", wait, err, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestUnlockWithCanceledContext(t *testing.T) {
+	t.Parallel()
+	c := newClient(t, ClientOptions{}, startNode(t, newFakeStore().Latest(t)).address)
+	shared, err := c.Grant(t.Context(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, lease := range []*Lease{nil, shared} {
+		ctx, cancel := context.WithCancel(t.Context())
+		l, err := c.Lock(ctx, "x", LockOptions{Lease: lease})
+		if cancel(); err == nil {
+			err = l.Unlock(ctx)
+		}
+		if _, held, _ := c.Holder(t.Context(), "x"); held || err != nil {
+			t.Fatalf("held: %t, %v", held, err)
+		}
 	}
 }

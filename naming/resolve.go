@@ -105,7 +105,7 @@ func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error
 	if uri.Protocol == "PYRO" {
 		return uri, nil
 	}
-	if elsewhere := uri.Host != "" || uri.Socket != ""; elsewhere && !c.addresses[protocol.Location(uri)] {
+	if elsewhere := uri.Host != "" || uri.Socket != ""; elsewhere && !slices.Contains(c.Addresses(), protocol.Location(uri)) {
 		return c.resolveAt(ctx, uri)
 	}
 	switch uri.Protocol {

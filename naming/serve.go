@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -76,8 +77,29 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	}
 	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
-	return errors.Join(err, withdraw(late), d.Shutdown(late), <-served)
+	leaving, giveUp := context.WithCancel(late)
+	defer giveUp()
+	var left error
+	withdrawn := make(chan struct{})
+	go func() {
+		left = withdraw(leaving)
+		close(withdrawn)
+	}()
+	select {
+	case <-withdrawn:
+	case <-time.After(min(leaveTimeout, timeout/2)):
+	}
+	err = errors.Join(err, d.Shutdown(late), <-served)
+	giveUp()
+	if <-withdrawn; errors.Is(left, context.Canceled) {
+		opts.Client.withDefaults().Logger.Warn("no node answers: the members stay listed until they expire", slog.Any("error", left))
+		return err
+	}
+	return errors.Join(err, left)
 }
+
+// leaveTimeout is how long a server that stops waits for the nodes before it drains.
+const leaveTimeout = 3 * time.Second
 
 func listen(ctx context.Context, address string, opts core.DaemonOptions) (*core.Daemon, error) {
 	simulated := host.From(ctx)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -92,7 +93,11 @@ func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, nam
 		// Under the object's own name, clients would call the server directly until the object exists.
 		s.Group = name + ".members"
 		d := conductor.Definition{Get: f.state[0], Set: f.state[1], Mode: conductor.ModePrimary, Group: s.Group}
-		replicator := replicate.Program{Ask: g.withNodes, Usage: usageError}
+		replicator := replicate.Program{Usage: usageError, Ask: func(cmd *cobra.Command, ask func(context.Context, []string, core.ProxyOptions) error) error {
+			return g.withNodes(cmd, func(ctx context.Context, _ []string, proxy core.ProxyOptions) error {
+				return ask(ctx, s.Names.Addresses(), proxy) // the configured nodes may have been replaced
+			})
+		}}
 		s.Object = replicator.Member(cmd, name, d, uri)
 		s.Get, s.Overwrite, s.DrainTimeout = d.Get, f.overwrite, f.drainTimeout
 	}

@@ -1,0 +1,201 @@
+// Package nodelist keeps a long-lived client's list of nodes up to date, so that it survives their
+// replacement.
+//
+// The configured addresses always stay, and are preferred: behind NAT or a port forward they are the
+// only ones that work.  There an advertised address may even lead to another cluster, so it is used
+// only after it has named a known node.
+package nodelist
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+)
+
+const (
+	clusterID = "Pyro.Cluster"
+
+	pollPeriod = 5 * time.Second
+	// firstPause precedes the first poll.  A program that makes one call thus never polls.
+	firstPause = 250 * time.Millisecond
+	askTimeout = 2 * time.Second
+	// retryPeriod is the longest pause for what keeps failing: a stock name server, wrong
+	// credentials, an unreachable address.
+	retryPeriod = time.Minute
+)
+
+// List is a [failover.Resolver] of the nodes' objects.  It polls the cluster from its first use
+// until Close, and is safe for concurrent use.
+type List struct {
+	configured []python.URI
+	learned    atomic.Pointer[[]python.URI]
+	opts       core.ProxyOptions
+
+	life    context.Context
+	cancel  context.CancelFunc
+	start   sync.Once
+	polling sync.WaitGroup
+	soon    chan struct{} // size 1; asks for an early poll
+
+	// Only the polling goroutine uses these.
+	source     *core.Proxy // the node that answered last, or nil
+	unverified map[python.URI]*candidate
+}
+
+// candidate is an advertised address that has not answered yet.
+type candidate struct {
+	due   time.Time
+	pause backoff.Backoff
+}
+
+type node struct {
+	ID      string `pyro:"id"`
+	Address string `pyro:"pyro"`
+}
+
+// New returns a list that begins with the locations of these URIs.  It does no I/O.
+func New(configured []python.URI, opts core.ProxyOptions) *List {
+	opts.Observer, opts.Intercept = nil, nil // polls are not the program's calls
+	l := &List{opts: opts, soon: make(chan struct{}, 1)}
+	for _, uri := range configured {
+		if uri.Object = clusterID; !slices.Contains(l.configured, uri) {
+			l.configured = append(l.configured, uri)
+		}
+	}
+	l.learned.Store(new([]python.URI))
+	l.life, l.cancel = context.WithCancel(context.Background())
+	return l
+}
+
+// URIs returns an object at each node, the configured ones first.
+func (l *List) URIs(object string) []python.URI {
+	uris := slices.Concat(l.configured, *l.learned.Load())
+	for i := range uris {
+		uris[i].Object = object
+	}
+	return uris
+}
+
+// Refresh makes the list poll soon.
+func (l *List) Refresh() {
+	l.start.Do(func() { l.polling.Go(l.follow) })
+	select {
+	case l.soon <- struct{}{}:
+	default:
+	}
+}
+
+// Group returns the object with that name at each node.  It also refreshes the list, since a proxy
+// asks at its first call and after failures.
+func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
+	l.Refresh()
+	g := failover.Group{Name: name}
+	for i, uri := range l.URIs(name) {
+		g.Members = append(g.Members, failover.Member{ID: uri.String(), URI: uri, Alive: i < len(l.configured)})
+	}
+	return g, nil
+}
+
+// Close stops the polling.
+func (l *List) Close() {
+	l.start.Do(func() {})
+	l.cancel()
+	l.polling.Wait()
+}
+
+func (l *List) follow() {
+	defer l.dropSource()
+	for pause := firstPause; deadline.Sleep(l.life, pause); {
+		select {
+		case <-l.soon: // this poll serves it
+		default:
+		}
+		nodes, err := l.poll()
+		if err == nil {
+			l.learn(nodes)
+		}
+		pause = time.Second
+		if code, _ := errcode.OfRefusal(err); code == errcode.UnknownObject || errors.Is(err, core.ErrNotAdmitted) {
+			pause = retryPeriod
+		}
+		select {
+		case <-l.soon:
+		case <-time.After(pollPeriod - time.Second):
+		case <-l.life.Done():
+		}
+	}
+}
+
+// poll asks the node that answered last, and then the others.
+func (l *List) poll() (nodes []node, err error) {
+	if l.source != nil {
+		if nodes, err = l.ask(l.source); err == nil {
+			return nodes, nil
+		}
+	}
+	uris := l.URIs(clusterID)
+	for _, i := range rand.Perm(len(uris)) {
+		l.dropSource()
+		l.source = core.NewProxy(uris[i], l.opts)
+		if nodes, err = l.ask(l.source); err == nil {
+			return nodes, nil
+		}
+	}
+	l.dropSource()
+	return nil, err
+}
+
+func (l *List) dropSource() {
+	if l.source != nil {
+		l.source.Close()
+		l.source = nil
+	}
+}
+
+func (l *List) ask(p *core.Proxy) (nodes []node, err error) {
+	ctx, cancel := context.WithTimeout(l.life, askTimeout)
+	defer cancel()
+	err = p.Call(ctx, "nodes", &nodes)
+	return nodes, err
+}
+
+// learn replaces the learned addresses with the verified ones of these nodes.
+func (l *List) learn(nodes []node) {
+	var learned []python.URI
+	unverified := make(map[python.URI]*candidate)
+	for _, n := range nodes {
+		uri, err := python.ParseURI("PYRO:" + clusterID + "@" + n.Address)
+		if err != nil || slices.Contains(l.configured, uri) { // a node that has just joined has no address yet
+			continue
+		}
+		c := cmp.Or(l.unverified[uri], &candidate{pause: backoff.New(time.Second, retryPeriod)})
+		due := !time.Now().Before(c.due)
+		if slices.Contains(*l.learned.Load(), uri) || due && l.verify(uri, n) {
+			learned = append(learned, uri)
+		} else if unverified[uri] = c; due {
+			c.due = time.Now().Add(c.pause.Next())
+		}
+	}
+	l.learned.Store(&learned)
+	l.unverified = unverified
+}
+
+// verify reports whether an address leads to the cluster that has this node.
+func (l *List) verify(uri python.URI, n node) bool {
+	p := core.NewProxy(uri, l.opts)
+	defer p.Close()
+	nodes, err := l.ask(p)
+	return err == nil && slices.Contains(nodes, n)
+}
