@@ -19,6 +19,8 @@ import (
 
 const (
 	defaultTimeout = 10 * time.Second
+	// attemptTimeout makes a read leave a node that answers pings, but is cut off from the quorum.
+	attemptTimeout = 750 * time.Millisecond
 	// leaderTimeout is how long a write waits for the leader before it is also sent to another
 	// node.  A leader that hangs is replaced after about this time.
 	leaderTimeout = 300 * time.Millisecond
@@ -163,11 +165,12 @@ func (c *Client) Addresses() []string {
 
 func (o *ClientOptions) proxyOptions(contracts map[string]expose.Contract) failover.Options {
 	return failover.Options{
-		Contracts:   contracts,
-		CallTimeout: -1,          // Client.call bounds the call
-		Refresh:     time.Minute, // a failure renews the list at once
-		Proxy:       o.Proxy,
-		Logger:      o.Logger,
+		Contracts:      contracts,
+		AttemptTimeout: attemptTimeout,
+		CallTimeout:    -1,          // Client.call bounds the call
+		Refresh:        time.Minute, // a failure renews the list at once
+		Proxy:          o.Proxy,
+		Logger:         o.Logger,
 	}
 }
 
