@@ -42,7 +42,7 @@ var _ = rows(
 		}
 		w.wantOnce(t, writes...)
 	}},
-	row{rule: 4, name: "upgrade keeps the state", servers: replicated &^ stockPrimary, run: func(t *testing.T, w *world) {
+	row{rule: 4, name: "upgrade keeps the state", servers: replicated, run: func(t *testing.T, w *world) {
 		var writes []reply
 		for _, c := range w.clients {
 			writes = append(writes, c.do("write", nothing).want(t, succeeded))
@@ -64,7 +64,7 @@ var _ = rows(
 			}
 		})
 	}},
-	row{rule: 6, name: "nested calls", servers: groups | goPrimary, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 6, name: "nested calls", servers: groups | primaryMode, members: 1, run: func(t *testing.T, w *world) {
 		inner := newWorld(t, w.nodes, pythonReplicated, 1, 0)
 		w.each(t, func(t *testing.T, c *client) {
 			id := c.do("write", callTwice(inner)).want(t, succeeded).ID
