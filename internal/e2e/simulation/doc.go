@@ -12,7 +12,10 @@
 // of faults, but not the interleaving of goroutines or raft's random timeouts.  So a failure may take
 // several runs to show again: -simulate.repeat stays with one seed.
 //
-// A schedule has several rounds.  Each is a burst of overlapping faults, and then liveness checks:
+// A schedule begins with planned changes, during which no call in primary mode may start twice.
+// Replicated objects have slow methods, and their callers short deadlines.
+//
+// Several rounds follow.  Each is a burst of overlapping faults, and then liveness checks:
 // every client must succeed again while one node stays faulty, and every node must become ready once
 // that has ended too.  The safety checks come last.  A node that stops without a cause, a panic, and a
 // goroutine that outlives its node are failures as well.  A failure keeps the clients' histories, and

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"sync"
 	"time"
@@ -19,8 +20,10 @@ import (
 
 // object stands in for the object of a stock Pyro server, which runs each connection in a thread.
 type object struct {
-	mu     sync.Mutex
-	shared *workload.Shared
+	mu      sync.Mutex
+	shared  *workload.Shared
+	resyncs int
+	member  *member
 }
 
 func (o *object) lock() (unlock func()) {
@@ -28,7 +31,34 @@ func (o *object) lock() (unlock func()) {
 	return o.mu.Unlock
 }
 
-func (o *object) Add(id string, n int) int     { defer o.lock()(); return o.shared.Add(id, n) }
+// Add is slow at times, in every other schedule.  A slow call that outlasts a resync would corrupt a stock
+// server, which docs/state.md names as a limit.  Here it ends its connection, as in the Python package.
+func (o *object) Add(id string, n int) (int, error) {
+	w := o.member.w
+	if o.member.object == string(conductor.ModePrimary) {
+		if _, again := w.started.LoadOrStore(id, true); again {
+			w.repeated.Store(&id)
+		}
+	}
+	defer o.lock()()
+	if resyncs := o.resyncs; w.config.Seed%2 == 0 {
+		o.mu.Unlock()
+		time.Sleep(serviceTime(id, 2))
+		if o.mu.Lock(); o.resyncs != resyncs {
+			return 0, python.ConnectionClosedError.New("the caller is no longer the leader")
+		}
+	}
+	return o.shared.Add(id, n), nil
+}
+
+// serviceTime is up to 1.5 s for one in so many calls, and otherwise zero.
+func serviceTime(id string, oneIn uint32) time.Duration {
+	if sum := crc32.ChecksumIEEE([]byte(id)); sum%oneIn == 0 {
+		return time.Duration(sum%1500) * time.Millisecond
+	}
+	return 0
+}
+
 func (o *object) Swap(id, value string) string { defer o.lock()(); return o.shared.Swap(id, value) }
 func (o *object) Count() int                   { defer o.lock()(); return o.shared.Count() }
 func (o *object) Read() string                 { defer o.lock()(); return o.shared.Read() }
@@ -42,13 +72,15 @@ func (o *object) Move(id string, from, to, amount int) error {
 
 func (o *object) SetState(state string) error {
 	defer o.lock()()
+	o.resyncs++
 	return o.shared.Restore([]byte(state))
 }
 
 // member is the server of an object.  It restarts with the initial state.
 type member struct {
-	w   *world
-	uri python.URI
+	w      *world
+	uri    python.URI
+	object string // name of its replicated object, if any
 
 	// world.control guards what follows.
 	stop  func() // nil while it is down
@@ -56,9 +88,9 @@ type member struct {
 }
 
 // startMembers starts three servers.
-func (w *world) startMembers() []*member {
+func (w *world) startMembers(object string) []*member {
 	for range 3 {
-		m := &member{w: w, uri: python.URI{Protocol: "PYRO", Object: "object", Host: fmt.Sprint("127.0.3.", len(w.members)+1), Port: pyroPort}}
+		m := &member{w: w, object: object, uri: python.URI{Protocol: "PYRO", Object: "object", Host: fmt.Sprint("127.0.3.", len(w.members)+1), Port: pyroPort}}
 		w.members = append(w.members, m)
 		m.kill()()
 	}
@@ -77,7 +109,7 @@ func (m *member) startLocked() error {
 		return err
 	}
 	m.stop = func() { sockets.Kill(); daemon.Close() }
-	_, err = daemon.Register(m.uri.Object, &object{shared: workload.NewShared()}, expose.Options{})
+	_, err = daemon.Register(m.uri.Object, &object{shared: workload.NewShared(), member: m}, expose.Options{})
 	m.w.running.Go(func() { daemon.Serve(context.Background()) })
 	return err
 }
@@ -102,7 +134,7 @@ func (m *member) kill() (restart func()) {
 }
 
 func (w *world) startGroups() {
-	for _, m := range w.startMembers() {
+	for _, m := range w.startMembers("") {
 		_, err := w.admin.Join(w.t.Context(), "service", m.uri, naming.JoinOptions{})
 		w.must("join", err)
 	}
@@ -112,13 +144,23 @@ func (w *world) startGroups() {
 
 // startReplicated starts a replicated object that is named after its first mode, and its callers.
 func (w *world) startReplicated(mode conductor.Mode) {
-	d := conductor.Definition{Mode: mode, Get: "state", Set: "set_state", Read: []string{"count", "read", "balances"}}
-	for _, m := range w.startMembers() {
-		d.Members = append(d.Members, m.uri.String())
-	}
+	w.startMembers(string(mode))
+	d := w.definition(string(mode), nil)
+	d.Mode = mode
 	w.must("replicate", w.replicate(w.t.Context(), w.machines[0], string(mode), d))
 	w.clients.StartCalls(string(mode), 3)
 	w.replicated = append(w.replicated, string(mode))
+}
+
+// definition lists the members of an object, except one that may be nil.
+func (w *world) definition(object string, without *member) conductor.Definition {
+	d := conductor.Definition{Get: "state", Set: "set_state", Read: []string{"count", "read", "balances"}}
+	for _, m := range w.members {
+		if m.object == object && m != without {
+			d.Members = append(d.Members, m.uri.String())
+		}
+	}
+	return d
 }
 
 // replicate creates or changes a replicated object through a node.

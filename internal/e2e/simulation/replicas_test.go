@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"reflect"
 	"strings"
 	"sync/atomic"
@@ -23,9 +22,7 @@ import (
 type slowShared struct{ *workload.Shared }
 
 func (s slowShared) Add(id string, n int) int {
-	if sum := crc32.ChecksumIEEE([]byte(id)); sum%8 == 0 {
-		time.Sleep(time.Duration(sum%1500) * time.Millisecond)
-	}
+	time.Sleep(serviceTime(id, 8))
 	return s.Shared.Add(id, n)
 }
 

@@ -78,6 +78,7 @@ func runSchedule(t *testing.T, seed uint64, dir string) {
 	if len(w.replicas) > 0 && !d.oneIn(4) {
 		mix = append(mix, replicaFaults...)
 	}
+	w.checkPlannedChanges(newDice(w.config.Seed))
 	for range rounds {
 		w.burst(d, mix)
 		if len(w.machines) > 1 {

@@ -47,6 +47,10 @@ type world struct {
 	running   sync.WaitGroup
 	replacing atomic.Bool // a node is being replaced
 	filled    atomic.Bool // a disk was full in this round
+
+	redefining atomic.Bool            // a member is out of its object
+	started    sync.Map               // ids of the calls of Add at the object "primary"
+	repeated   atomic.Pointer[string] // one of them that has started twice
 }
 
 // startWorld returns a cluster that is ready, and stops with the test.
@@ -63,7 +67,7 @@ func startWorld(t *testing.T, d dice, dir string) *world {
 	}
 	w.config = workload.Config{
 		Proxy: core.ProxyOptions{Dial: w.net.Start(clientHost).Dial},
-		Seed:  d.Uint64(), Think: d.between(100*time.Millisecond, 500*time.Millisecond), Artifacts: dir,
+		Seed:  d.Uint64(), Think: d.between(100*time.Millisecond, 500*time.Millisecond), Deadlines: true, Artifacts: dir,
 	}
 	for i := range pick(d, 1, 1, 3, 3, 3, 3, 3, 5) {
 		m := newMachine(w, i+1, d.split())

@@ -155,7 +155,12 @@ func (h *Calls) run(ctx context.Context, t *testing.T, c *client) {
 			args = nil
 		}
 		call := time.Since(h.history.start)
-		out, err := askShared(context.WithoutCancel(ctx), p, in, args)
+		calling, cancel := context.WithoutCancel(ctx), func() {}
+		if c.Deadlines && c.random.IntN(4) == 0 {
+			calling, cancel = context.WithTimeout(calling, time.Duration(c.random.Int64N(int64(2*time.Second))))
+		}
+		out, err := askShared(calling, p, in, args)
+		cancel()
 		out.unknown = !c.note(err)
 		h.history.record(c.id, call, in, out, out.unknown)
 		h.mu.Lock()

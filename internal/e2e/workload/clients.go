@@ -33,6 +33,8 @@ type Config struct {
 	Seed  uint64
 	// Think is the mean time that a client waits between two operations, beyond its own pace.
 	Think time.Duration
+	// Deadlines gives a quarter of the calls of replicated objects a deadline of under two seconds.
+	Deadlines bool
 	// Artifacts is the directory that gets the histories of a failed test.  Empty means the test's own.
 	Artifacts string
 }
