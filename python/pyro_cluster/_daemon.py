@@ -130,7 +130,7 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
 
     def validateHandshake(self, conn: Connection, data: Any) -> str:
         conn.credentials = self._validate(data)
-        current_context.response_annotations = {"PCCT": self._contracts}
+        current_context.response_annotations = {"PCCT": self._contracts, "PCNS": b""}
         return "hello"
 
     def _stop_accepting(self) -> None:

@@ -23,6 +23,7 @@ log = logging.getLogger("pyro_cluster.serve")
 _JOINING = "joining"
 _REPLICATOR = "Pyro.Replicator"
 _CHECK_TIMEOUT = 3.0
+_SHUTDOWN_WAIT = 1.0  # for steps that the expiry of the lease makes up for
 _FIRST_PAUSE = 0.05  # between checks while the server is not ready; doubles
 
 
@@ -98,6 +99,8 @@ class ReplicaMember:
         )
 
     def leave(self, timeout: float) -> None:
+        # Leaving lasts as long as the call in progress, so its timeout is too long to detect an outage.
+        run(self.client.read("ping", timeout=min(timeout, _CHECK_TIMEOUT)))
         run(self.client.read("leave", self.name, self.uri, obj=_REPLICATOR, timeout=timeout, attempt=timeout / 2))
 
 
@@ -135,7 +138,8 @@ class Membership:
         if self._lease is None:
             return
         if self._keeper.is_alive():
-            self._keeper.join(max(deadline - time.monotonic(), 0) / 4)  # or a join in progress would undo the leave
+            # A join in progress would undo the leave.
+            self._keeper.join(min(max(deadline - time.monotonic(), 0) / 4, _SHUTDOWN_WAIT))
         try:
             self._role.leave(max(deadline - time.monotonic(), 1))
         except Pyro5.errors.PyroError as error:
@@ -146,7 +150,7 @@ class Membership:
         lease, self._lease = self._lease, None
         if lease is not None:
             with contextlib.suppress(Pyro5.errors.PyroError):
-                lease.close()
+                run(lease._close(_SHUTDOWN_WAIT if self._closing.is_set() else None))
 
     def _join(self) -> None:
         self.release()
@@ -157,6 +161,8 @@ class Membership:
         except BaseException:
             self.release()
             raise
+        if self._closing.is_set():
+            self.release()
 
     def _keep(self) -> None:
         pause = _FIRST_PAUSE
