@@ -73,6 +73,9 @@ class GroupMember:
                 return Standing(
                     True, None if member["alive"] else f"the nodes cannot reach {self.uri}: {member['reason']}"
                 )
+        with contextlib.suppress(Pyro5.errors.PyroError):
+            if self.name in run(self.client.read("list", obj=_REPLICATOR, timeout=_CHECK_TIMEOUT)):
+                return Standing(False, f"{self.name} is a replicated object: serve it with replicated=True")
         return Standing(member=False)
 
     def leave(self, timeout: float) -> None:
@@ -185,7 +188,7 @@ class Membership:
             except Pyro5.errors.PyroError as error:
                 log.debug("%s: cannot check the membership: %s", self._name, error)
                 return  # the last answer stands for as long as the lease does
-            self._report(standing.problem if standing.member else "no longer a member")
+            self._report(standing.problem if standing.member else standing.problem or "no longer a member")
             if standing.member:
                 return
         if not self._closing.is_set():

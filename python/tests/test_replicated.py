@@ -12,6 +12,8 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import Pyro5.api
+import Pyro5.errors
 import pyro_cluster as pc
 import pytest
 from pyro_cluster import _config, _keys
@@ -62,6 +64,43 @@ def start_server():
 
     with contextlib.ExitStack() as stack:
         yield start
+
+
+def test_undecodable_argument_deposes_no_primary(local_cluster, start_server):
+    start_server()
+    start_server()
+    with Pyro5.api.Proxy(f"PYRO:ledger@{os.environ['PCLUSTER_NS'].split(',')[0]}") as ledger:
+        primary = ledger.pid()
+        with pytest.raises(Pyro5.errors.SerializeError):
+            ledger.pid(Ledger())
+        assert ledger.pid() == primary
+
+
+def test_plain_server_of_a_replicated_object_names_the_remedy(local_cluster, start_server, caplog):
+    start_server()
+    deadline = time.monotonic() + BOUND
+    with pc.Server("ledger", Ledger(), ttl=3):
+        while "serve it with replicated=True" not in caplog.text:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+
+
+def test_router_forwards_no_hop_by_hop_annotation(local_cluster, monkeypatch):
+    @Pyro5.api.expose
+    class Mirror:
+        def annotations(self):
+            return list(Pyro5.api.current_context.annotations)
+
+    node = os.environ["PCLUSTER_NS"].split(",")[0]
+    with Pyro5.api.Daemon("127.0.0.1") as daemon, Pyro5.api.Proxy(f"PYRO:Pyro.NameServer@{node}") as names:
+        threading.Thread(target=daemon.requestLoop, daemon=True).start()
+        names.register("mirror", daemon.register(Mirror()), metadata={"group:mirror"})
+        sent = {"PCSQ": bytes(32), "PCDL": (1000 * BOUND).to_bytes(4, "big"), "USER": b"ann"}
+        monkeypatch.setattr(Pyro5.api.current_context, "annotations", sent)
+        with Pyro5.api.Proxy(f"PYRO:mirror@{node}") as mirror:
+            seen = mirror.annotations()
+        daemon.shutdown()
+    assert seen == ["USER"]
 
 
 @pytest.mark.faults
