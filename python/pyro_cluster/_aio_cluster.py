@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import ssl
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
@@ -131,8 +132,11 @@ class Cluster:
 
     async def close(self) -> None:
         """Close all connections. Calls in flight fail. Open leases and locks are lost, and expire after their TTL."""
-        await self._client.close()
-        self._renewer.close()
+        try:
+            await self._renewer.flush()
+        finally:
+            with contextlib.closing(self._renewer):
+                await self._client.close()
 
     async def __aenter__(self) -> Self:
         return self

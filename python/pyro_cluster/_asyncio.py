@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextlib
+import ipaddress
 import math
 import socket
-import ssl
 import time
 from collections.abc import Callable, Coroutine
 from typing import Any, cast
 
+from ._dns import addresses_of
 from ._errors import Closed
-from ._runtime import Address, poller, report, reset_after_fork
+from ._runtime import Address, T, poller, report, reset_after_fork
 
 
 class AsyncioRuntime:
@@ -42,26 +42,43 @@ class AsyncioRuntime:
             raise RuntimeError("this cluster connection belongs to another event loop: connect again in this one")
         return loop
 
-    async def open(self, address: Address, tls: ssl.SSLContext | None, deadline: float) -> _Stream:
+    async def resolve(self, host: str, deadline: float) -> list[str]:
+        with contextlib.suppress(ValueError):
+            return [str(ipaddress.ip_address(host))]
+        return addresses_of(await self._until(deadline, self.loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)))
+
+    async def open(self, address: Address, deadline: float) -> _Stream:
         if self.closed:
             raise Closed
         loop, stream = self.loop(), _Stream(self)
-        if isinstance(address, str):
-            connecting = loop.create_task(loop.create_unix_connection(lambda: stream, address))
-        else:
-            connecting = loop.create_task(loop.create_connection(lambda: stream, *address, ssl=tls))
-        # Before Python 3.12, asyncio.wait_for can swallow a cancellation.
-        done = self.event()
-        connecting.add_done_callback(lambda _: done.set())
         try:
-            if not await done.wait(deadline - time.monotonic()):
-                raise TimeoutError("timed out")
-            connecting.result()
+            if isinstance(address, str):
+                await self._until(deadline, loop.create_unix_connection(lambda: stream, address))
+            else:
+                await self._until(deadline, loop.create_connection(lambda: stream, *address))
         except BaseException:
-            connecting.cancel()
             stream.close()
             raise
         return stream
+
+    async def _until(self, deadline: float, work: Coroutine[Any, Any, T]) -> T:
+        """Like asyncio.wait_for, which can swallow a cancellation before Python 3.12."""
+
+        def finished(task: asyncio.Task[T]) -> None:
+            self._tasks.discard(task)
+            done.set()
+            if not task.cancelled():
+                task.exception()  # the caller may have left
+
+        task, done = self.loop().create_task(work), self.event()
+        task.add_done_callback(finished)
+        self._tasks.add(task)
+        try:
+            if not await done.wait(deadline - time.monotonic()):
+                raise TimeoutError("timed out")
+            return task.result()
+        finally:
+            task.cancel()
 
     async def sleep(self, seconds: float) -> None:
         await self.event().wait(seconds)
@@ -69,16 +86,17 @@ class AsyncioRuntime:
     def event(self) -> _Event:
         return _Event(self)
 
-    def semaphore(self, permits: int) -> _Semaphore:
-        return _Semaphore(self, permits)
-
     def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
         def finished(task: asyncio.Task[object]) -> None:
             self._tasks.discard(task)
             if not task.cancelled() and (error := task.exception()):
                 report(self, name, error)
 
-        task = self.loop().create_task(work, name=f"pyro_cluster: {name}")
+        try:
+            task = self.loop().create_task(work, name=f"pyro_cluster: {name}")
+        except RuntimeError:
+            work.close()
+            raise
         task.add_done_callback(finished)
         self._tasks.add(task)
 
@@ -166,9 +184,12 @@ class _Stream(asyncio.BufferedProtocol):
             raise TimeoutError("timed out")
 
     async def send(self, data: bytes, deadline: float) -> None:
+        self._runtime.loop()  # refuse another loop before anything is sent
         self.send_nowait(data)
         while not self._writable:
             await self._progress(deadline)
+        if self.transport is not None and self.transport.is_closing() and not self._received:
+            raise ConnectionResetError("the connection was closed")  # write() drops the data silently
 
     def send_nowait(self, data: bytes) -> None:
         self._open_transport().write(data)
@@ -219,34 +240,3 @@ class _Event:
         if self._runtime.closed:
             raise Closed
         return woken or self._flag
-
-
-class _Semaphore:
-    """First come, first served, with a deadline and without a task for each waiter."""
-
-    def __init__(self, runtime: AsyncioRuntime, permits: int) -> None:
-        self._runtime = runtime
-        self._permits = permits
-        self._waiters: collections.deque[asyncio.Future[bool]] = collections.deque()
-
-    async def acquire(self, deadline: float) -> bool:
-        loop = self._runtime.loop()
-        if self._permits:
-            self._permits -= 1
-            return True
-        waiter = loop.create_future()
-        self._waiters.append(waiter)
-        try:
-            return await _wait(waiter, deadline - time.monotonic())
-        except asyncio.CancelledError:
-            if not waiter.cancelled() and waiter.result():
-                self.release()  # the permit came together with the cancellation
-            raise
-
-    def release(self) -> None:
-        while self._waiters:
-            waiter = self._waiters.popleft()
-            if not waiter.done():
-                waiter.set_result(True)
-                return
-        self._permits += 1

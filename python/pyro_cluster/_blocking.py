@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-import queue
 import socket
-import ssl
 import threading
 import time
 from collections.abc import Coroutine
@@ -15,7 +13,7 @@ from ._dns import HostResolver
 from ._errors import Closed
 from ._runtime import Address, poller, report, reset_after_fork, run, time_left
 
-_JOIN_TIMEOUT = 1.0  # a thread that is connecting cannot be woken
+_JOIN_TIMEOUT = 0.25  # a thread that is connecting cannot be woken
 _MAX_POLL = 86400.0  # poll() takes its milliseconds as a C int
 
 
@@ -37,10 +35,13 @@ class BlockingRuntime:
         self._threads.clear()
         self._waiters.clear()
 
-    async def open(self, address: Address, tls: ssl.SSLContext | None, deadline: float) -> _Stream:
+    async def resolve(self, host: str, deadline: float) -> list[str]:
+        return self._resolver.resolve(host, deadline)
+
+    async def open(self, address: Address, deadline: float) -> _Stream:
         if self.closed:
             raise Closed
-        stream = _Stream(_connect(self._resolver, address, tls, deadline), self._streams)
+        stream = _Stream(_connect(address, deadline), self._streams)
         if self.closed:
             stream.close()
             raise Closed
@@ -51,9 +52,6 @@ class BlockingRuntime:
 
     def event(self) -> _Event:
         return _Event(self)
-
-    def semaphore(self, permits: int) -> _Semaphore:
-        return _Semaphore(permits)
 
     def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
         def main() -> None:
@@ -83,28 +81,16 @@ class BlockingRuntime:
             thread.join(time_left(deadline))
 
 
-def _connect_any(hosts: list[str], port: int, deadline: float) -> socket.socket:
-    """Try the hosts in order. Each gets an equal share of the remaining time."""
-    for i, host in enumerate(hosts[:-1]):
-        now = time.monotonic()
-        with contextlib.suppress(OSError):
-            return socket.create_connection((host, port), time_left(now + (deadline - now) / (len(hosts) - i)))
-    return socket.create_connection((hosts[-1], port), time_left(deadline))
-
-
-def _connect(resolver: HostResolver, address: Address, tls: ssl.SSLContext | None, deadline: float) -> socket.socket:
+def _connect(address: Address, deadline: float) -> socket.socket:
     with contextlib.ExitStack() as on_error:
         if isinstance(address, str):
             sock = on_error.enter_context(socket.socket(socket.AF_UNIX))
             sock.settimeout(time_left(deadline))
             sock.connect(address)
         else:
-            sock = on_error.enter_context(_connect_any(resolver.resolve(address[0], deadline), address[1], deadline))
+            sock = on_error.enter_context(socket.create_connection(address, time_left(deadline)))
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-            if tls is not None:
-                sock.settimeout(time_left(deadline) or 0.001)  # zero would mean non-blocking
-                sock = tls.wrap_socket(sock, server_hostname=address[0])
         on_error.pop_all()
     return sock
 
@@ -124,7 +110,7 @@ class _Stream:
     async def send(self, data: bytes, deadline: float) -> None:
         try:
             sent = self.socket.send(data)
-        except (BlockingIOError, ssl.SSLWantWriteError):
+        except BlockingIOError:
             sent = 0
         if sent < len(data):
             self._waiting = True
@@ -148,8 +134,8 @@ class _Stream:
                         raise TimeoutError("timed out")
                     continue
                 try:
-                    data = self.socket.recv(65536)  # more than a TLS record, so none stays buffered in OpenSSL
-                except (BlockingIOError, ssl.SSLWantReadError):
+                    data = self.socket.recv(65536)
+                except BlockingIOError:
                     continue
                 if not data:
                     break
@@ -164,7 +150,7 @@ class _Stream:
     def close(self) -> None:
         self._closed = True
         with contextlib.suppress(OSError):
-            socket.socket.shutdown(self.socket, socket.SHUT_RDWR)  # SSLSocket.shutdown would drop TLS under a reader
+            self.socket.shutdown(socket.SHUT_RDWR)
         # A thread that waits wakes up and calls close() itself. Until then its descriptor must not be reused.
         if not self._waiting:
             self._registry.discard(self)
@@ -200,22 +186,3 @@ class _Event:
         if self._runtime.closed:
             raise Closed
         return woken
-
-
-class _Semaphore:
-    """A queue of permits, which is several times faster than threading.Semaphore."""
-
-    def __init__(self, permits: int) -> None:
-        self._permits: queue.SimpleQueue[None] = queue.SimpleQueue()
-        for _ in range(permits):
-            self.release()
-
-    async def acquire(self, deadline: float) -> bool:
-        try:
-            self._permits.get(timeout=time_left(deadline))
-        except queue.Empty:
-            return False
-        return True
-
-    def release(self) -> None:
-        self._permits.put(None)

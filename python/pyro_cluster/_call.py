@@ -9,10 +9,12 @@ from typing import Any
 
 from Pyro5.callcontext import current_context
 
+from ._attempt import Attempt
 from ._connection import Connection, Metadata
 from ._contract import Contract
 from ._errors import NotExecuted, OutcomeUnknown
 from ._keys import Key
+from ._session import Session
 from ._values import dump_call
 
 GET_ATTRIBUTE = "__getattr__"
@@ -39,23 +41,37 @@ class Call:
     deadline = math.inf
     key: Key | None = None
     maybe_ran = False
+    failed_at = 0.0
     rounds = 0
     """How often all members have failed."""
 
     def __init__(
-        self, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], timeout: float, contract: Contract
+        self,
+        method: str,
+        args: tuple[Any, ...],
+        kwargs: Mapping[str, Any],
+        timeout: float,
+        contract: Contract,
+        session: Session | None = None,
     ) -> None:
         self.method = method
         self.args = args
         self.kwargs = kwargs
         self.timeout = timeout
         self.declared = contract
+        self.session = session
+        self.attempts: list[Attempt] = []  # those that wait for a reply
         self.name: str = args[0] if method in (GET_ATTRIBUTE, SET_ATTRIBUTE, DESCRIBE) else method
         self.correlation_id = current_context.correlation_id
         annotations = current_context.annotations
         self.annotations = end_to_end(annotations) if annotations else {}
         self.errors: dict[str, BaseException] = {}  # the last one of each member
         self._payloads: dict[str, bytes] = {}
+
+    @property
+    def timeout_factor(self) -> int:
+        """When all members were too slow, each gets twice the time."""
+        return 1 << min(self.rounds, 5)
 
     def contract(self, metadata: Metadata) -> Contract:
         """Return the more permissive of what the caller and the server declare."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import time
 from collections.abc import Callable
 from typing import Any
 
@@ -14,18 +13,25 @@ from Pyro5.core import NAMESERVER_NAME, URI
 from ._call import Call
 from ._config import Config
 from ._contract import Contract
-from ._errors import Closed, NotExecuted
+from ._direct_group import URIGroup
 from ._group import Group
-from ._link import Link
-from ._member import TRANSPORT_ERRORS, Dialer, Member
-from ._named_group import NamedGroup
+from ._member import Dialer
+from ._named_group import Directory, NamedGroup
+from ._nodes import Nodes
+from ._pool import Pool
 from ._runtime import Runtime
 
-DEFAULT_TIMEOUT = 10.0
+
+class _Default(float):
+    """An argument that the caller has left out, so that a variable or a context may set it."""
+
+
+DEFAULT_TIMEOUT: float = _Default(10.0)
 DEFAULT_MAX_CONNECTIONS = 16  # a stock Pyro5 server has 80 threads for all its clients, one for each connection
 
 _ATTEMPT_TIMEOUT = 1.0  # for one node
 _POLL_WAIT = 2.0
+_MAX_GROUPS = 4096  # kept for future proxies
 _PYRO_HANDSHAKE = "hello"
 
 
@@ -33,10 +39,6 @@ def check_timeout(timeout: float) -> float:
     if not timeout > 0:
         raise ValueError(f"timeout must be positive (math.inf for none), got {timeout!r}")
     return math.inf if timeout > 1e9 else timeout  # locks and sockets overflow on larger ones
-
-
-def _location(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 class Client:
@@ -54,12 +56,12 @@ class Client:
             raise ValueError(f"max_connections must be at least 1, got {max_connections!r}")
         self.config = config
         self.runtime = runtime
-        self.timeout = check_timeout(timeout)
+        self.timeout = check_timeout((config.timeout or float(timeout)) if timeout is DEFAULT_TIMEOUT else timeout)
         self._max_connections = max_connections
-        self._locations = [_location(*node) for node in config.nodes]
-        self._advertised: frozenset[str] = frozenset()  # the locations of all nodes, as they name themselves
-        self._checked: dict[str, set[str]] = {}  # by group: the locations of its members when that was last read
-        self._services: dict[tuple[str, str], Group] = {}
+        self._pool = Pool(runtime, max(max_connections, DEFAULT_MAX_CONNECTIONS))
+        self.nodes = Nodes(runtime, config.nodes, lambda serializer: self._dialer(serializer, self._node_handshake))
+        self._directory = Directory(self._members)
+        self._checked: dict[str, set[str]] = {}  # by group: the locations of its members when the nodes were last read
         self._groups: dict[tuple[str, str, str], Group] = {}
 
     async def read(
@@ -97,16 +99,6 @@ class Client:
         contract = Contract.NUMBERED if repeat else Contract.PLAIN
         return await self._ask(contract, obj, method, args, timeout, wait, attempt, serializer)
 
-    async def dial(self, node: tuple[str, int], obj: str, timeout: float, serializer: str = "serpent") -> Link:
-        """Open a connection to one node that is not pooled. Raises NotExecuted."""
-        member = Member(URI(f"PYRO:{obj}@{_location(*node)}"), self._dialer(serializer, self._node_handshake))
-        try:
-            return Link(member, await member.verify(None, time.monotonic() + timeout))
-        except Closed:
-            raise
-        except TRANSPORT_ERRORS as error:
-            raise NotExecuted(f"cannot connect to {member.uri}: {error}") from error
-
     def _node_handshake(self, uri: URI) -> object:
         return self.config.secret() or _PYRO_HANDSHAKE
 
@@ -121,50 +113,46 @@ class Client:
         attempt: float | None,
         serializer: str | None,
     ) -> Any:
-        key = (obj, serializer or "serpent")
-        nodes = self._services.get(key)
-        if nodes is None:
-            uris = [URI(f"PYRO:{obj}@{location}") for location in self._locations]
-            dialer = self._dialer(key[1], self._node_handshake)
-            nodes = self._services.setdefault(key, Group(obj, dialer, uris, sticky=True))
         call = Call(method, args, {}, (self.timeout if timeout is None else timeout) + wait, contract)
         call.wait, call.attempt_timeout = wait, attempt or _ATTEMPT_TIMEOUT
         call.queued = not wait and attempt is None
-        return await nodes.call(call)
+        return await self.nodes.service(obj, serializer or "serpent").call(call)
 
     def group(self, name: str | URI, serializer: str | None = None, handshake: object = None) -> Group:
         """Return the group for a name or a PYRO URI. Proxies with the same arguments share it."""
         if not isinstance(name, (str, URI)):
             raise TypeError(f"want the name or the URI of an object, got {name!r}")
         key = (str(name), serializer or Pyro5.config.SERIALIZER, repr(handshake))
-        if key in self._groups:
-            return self._groups[key]
+        if known := self._groups.get(key):
+            return known
 
         def handshake_for(uri: URI) -> object:
             if handshake is not None:
                 return handshake
             # The nodes take the calls of replicated objects. No other server may learn their secret.
-            is_node = uri.location in self._locations or uri.location in self._advertised
-            return self._node_handshake(uri) if is_node else _PYRO_HANDSHAKE
+            return self._node_handshake(uri) if uri.location in self.nodes else _PYRO_HANDSHAKE
 
         dialer = self._dialer(key[1], handshake_for)
         uri = URI(name) if key[0].upper().startswith(("PYRO:", "PYRONAME:", "PYROMETA:")) else None
         group: Group
         if uri is None:
-            group = NamedGroup(key[0], dialer, self._members)
+            group = NamedGroup(key[0], dialer, self._directory)
         elif uri.protocol == "PYRO":
-            group = Group(uri.object, dialer, [uri])
+            group = URIGroup(uri, dialer)
         elif uri.protocol == "PYRONAME" and uri.location is None:
-            group = NamedGroup(uri.object, dialer, self._members)
+            group = NamedGroup(uri.object, dialer, self._directory)
         else:
             raise ValueError(f"want a name in this cluster or a PYRO URI, got {key[0]!r}")
+        if len(self._groups) >= _MAX_GROUPS:
+            by_use = sorted(self._groups.copy().items(), key=lambda item: item[1].used)
+            self._groups, self._checked = dict(by_use[_MAX_GROUPS // 2 :]), {}
         return self._groups.setdefault(key, group)
 
     def _dialer(self, serializer: str, handshake: Callable[[URI], object]) -> Dialer:
         if serializer not in serializers.serializers:
             raise ValueError(f"unknown serializer {serializer!r}: want one of {', '.join(serializers.serializers)}")
         codec = serializers.serializers[serializer]
-        return Dialer(self.runtime, codec, self.config.client_tls, handshake, self._max_connections)
+        return Dialer(self.runtime, self._pool, codec, self.config.client_tls, handshake, self._max_connections)
 
     async def _members(self, name: str, version: int | None, timeout: float | None) -> dict[str, Any]:
         if version is None:
@@ -174,8 +162,7 @@ class Client:
         group: dict[str, Any] = await request
         locations = {member["uri"].rpartition("@")[2] for member in group["members"]}
         if locations != self._checked.get(name) and self.config.secret():
-            nodes = await self.read("nodes", obj="Pyro.Cluster", timeout=timeout)
-            self._advertised = frozenset(node["pyro"] for node in nodes)
+            await self.nodes.fetch(self.timeout if timeout is None else timeout)
             self._checked[name] = locations
         return group
 

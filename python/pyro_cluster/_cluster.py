@@ -35,7 +35,7 @@ def connect(
 ) -> Cluster:
     """Connect to a cluster, and raise a CommunicationError if no node answers within the timeout.
 
-    ``address`` lists nodes, as in ``"n1:9090,n2:9090"``. It, ``tls`` and ``secret`` default to the
+    ``address`` lists nodes, as in ``"n1:9090,n2:9090"``. It, ``tls``, ``secret`` and ``timeout`` default to the
     variables and the context that the command line uses. ``timeout`` is the default for each call in
     seconds, retries included. ``max_connections`` bounds the calls in flight to each object; others wait.
     """
@@ -179,8 +179,11 @@ class Cluster:
 
     def close(self) -> None:
         """Close all connections. Calls in flight fail. Open leases and locks are lost, and expire after their TTL."""
-        run(self._client.close())
-        self._renewer.close()
+        try:
+            run(self._renewer.flush())
+        finally:
+            run(self._client.close())
+            self._renewer.close()
 
     def __enter__(self) -> Self:
         return self

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import os
 import re
@@ -15,11 +16,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from ._credentials import SYSTEM_CA, Reloading, TLSFiles, read_secret, trim
+from ._duration import parse_duration
 
 DEFAULT_PORT = 9090
 
-_SETTINGS = ("ns", "tls-ca", "tls-cert", "tls-key", "tls-common-name", "secret-file")
-_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s:;/@]+))(?::(?P<port>[0-9]+))?")
+_SETTINGS = ("ns", "timeout", "tls-ca", "tls-cert", "tls-key", "tls-common-name", "secret-file")
+_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s:;/@\"]+))(?::(?P<port>[0-9]+))?")
 _BOOLEANS = dict.fromkeys(("true", "t", "yes", "y", "on", "1"), True) | dict.fromkeys(
     ("false", "f", "no", "n", "off", "0"), False
 )
@@ -39,6 +41,8 @@ class Config:
     """The context for connections to nodes and to servers of objects."""
     server_tls: Callable[[], ssl.SSLContext | None] = lambda: None
     """The context for a server of objects. It requires client certificates."""
+    timeout: float | None = None
+    """Seconds for a call, if a variable or a context sets them."""
 
 
 def load(
@@ -75,7 +79,8 @@ def load(
     files = None if tls is not None else _tls_files(settings)
     secret_file = None if secret is not None else _path(settings["secret-file"])
     config = Config(
-        nodes=tuple(dict.fromkeys(map(parse_address, settings["ns"].split(",")))),
+        nodes=tuple(dict.fromkeys(map(parse_address, _split(settings["ns"])))),
+        timeout=_timeout(settings["timeout"]),
         secret=Reloading(lambda: read_secret(secret_file), lambda: [secret_file]) if secret_file else lambda: secret,
         client_tls=Reloading(files.client, files.paths) if files else lambda: tls,
         server_tls=Reloading(files.server, files.paths) if files else lambda: None,
@@ -95,6 +100,23 @@ def parse_address(address: str) -> tuple[str, int]:
     if match is None or not 0 < (port := int(match["port"] or DEFAULT_PORT)) < 65536:
         raise ValueError(f"{address!r} is not the address of a node: want host:port, and commas between addresses")
     return match["ipv6"] or match["host"], port
+
+
+def _split(text: str) -> list[str]:
+    """Split at commas. Items, or several together, may be in double quotes."""
+    if '"' in text:
+        try:
+            text = ",".join(next(csv.reader([trim(text)], strict=True, skipinitialspace=True)))
+        except csv.Error as error:
+            raise ValueError(f"{text!r} is not a list of nodes: {error}") from None
+    return text.split(",")
+
+
+def _timeout(setting: str) -> float | None:
+    seconds = parse_duration(trim(setting))
+    if setting and not seconds:
+        raise ValueError(f"PCLUSTER_TIMEOUT is {setting!r}: want a positive duration with a unit, such as 500ms or 30s")
+    return seconds
 
 
 def _variable(name: str) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 import uuid
 import zlib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from Pyro5 import errors, protocol, serializers
@@ -35,6 +35,8 @@ class Metadata:
         self.oneway = frozenset[str](meta["oneway"])
         self.attributes = frozenset[str](meta["attrs"])
         self.contracts, self.time_limits = _contract.parse(bytes(annotations.get("PCCT", b"")))
+        self.sessionless = "PCNS" in annotations
+        """Whether the server says that it keeps no instance per connection."""
         self.max_request = int.from_bytes(annotations.get("PCMX", b""), "big")
         """The size of the largest request that the server takes. Only servers in Go have one, and heed deadlines."""
 
@@ -44,17 +46,23 @@ class Connection:
 
     metadata: Metadata
 
-    def __init__(self, stream: Stream, serializer: Serializer) -> None:
+    def __init__(self, stream: Stream, serializer: Serializer, owner: Callable[[], object]) -> None:
         self.stream = stream
         self.serializer = serializer
+        self.owner = owner
+        """A weak reference to the member that made it."""
         self.trusted_until = 0.0
+        self.idle_since = 0.0
+        self.backlog_until = 0.0
+        """Until when one-way calls can explain a late reply."""
         self._sequence = 0
         self._buffer = bytearray()
 
     async def handshake(self, object_id: str, value: object, deadline: float) -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
         # PCAB asks for the annotations of core/DESIGN.md, on a plain connection.
-        await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, {"PCAB": b"\0"}, None), deadline)
+        annotations = {"PCAB": b"\0", "PCNS": b""}
+        await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, annotations, None), deadline)
         reply = await self._read(deadline)
         try:
             answer = serializers.serializers_by_id[reply.serializer_id].loads(reply.data)
@@ -67,9 +75,8 @@ class Connection:
         setattr(refused, _codes.ATTRIBUTE, bytes(reply.annotations.get("PCER", b"")).decode(errors="replace"))
         raise refused
 
-    async def ping(self, deadline: float) -> None:
+    async def send_ping(self, deadline: float) -> None:
         await self.stream.send(self._encode(protocol.MSG_PING, 0, b"ping", None, None), deadline)
-        await self.receive(deadline, protocol.MSG_PING)
 
     def request(
         self,
@@ -84,7 +91,8 @@ class Connection:
             if size > limit:
                 raise errors.MessageTooLargeError(f"the request has {size} bytes, and the server takes {limit}")
         if oneway:
-            self.trusted_until = min(self.trusted_until, time.monotonic() + _TRUST_ONEWAY)
+            now = time.monotonic()
+            self.trusted_until, self.backlog_until = min(self.trusted_until, now + _TRUST_ONEWAY), now + _TRUST_IDLE
         flags = protocol.FLAGS_ONEWAY if oneway else 0
         return self._encode(protocol.MSG_INVOKE, flags, payload, annotations, correlation_id)
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import codecs
+import contextlib
 import os
 import re
 import ssl
-from collections.abc import Callable, Sequence
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, NoReturn, TypeVar
@@ -20,7 +22,8 @@ SYSTEM_CA = "system"
 
 # White space, and the invisible characters that come along with copied text.
 _PADDING = re.compile(r"^[\s\u200b\u2060\ufeff]+|[\s\u200b\u2060\ufeff]+$")
-_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
+_PEM_BLOCK = re.compile(r"^-----BEGIN ([A-Z0-9 ]+)-----\n((?:(?!-----).*\n)*)-----END \1-----$", re.MULTILINE)
+_JOINED_BLOCKS = re.compile(r"(?<=-----)[ \t\ufeff]*(?=-----BEGIN )")
 
 
 def trim(text: str) -> str:
@@ -34,6 +37,36 @@ def _read_lines(path: Path) -> list[str]:
     wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     text = data.decode("utf-16" if wide else "utf-8", errors="replace")
     return [trim(line) for line in re.split(r"\r\n?|\n", text)]
+
+
+def _read_pem(path: Path) -> list[str]:
+    """Return the PEM blocks of a file in the strict form that OpenSSL needs."""
+    text = _JOINED_BLOCKS.sub("\n", "\n".join(filter(None, _read_lines(path))))
+    blocks = []
+    for label, body in _PEM_BLOCK.findall(text):
+        headers = "".join(f"{line}\n" for line in body.splitlines() if ":" in line)
+        lines = re.findall(".{1,64}", "".join(body[len(headers) :].split()))
+        blocks.append(
+            "\n".join([f"-----BEGIN {label}-----", *filter(None, [headers]), *lines, f"-----END {label}-----\n"])
+        )
+    return blocks
+
+
+@contextlib.contextmanager
+def _strict_pem(path: Path) -> Iterator[Path]:
+    """Return the file, or a private copy in strict form: the ssl module takes keys from files only."""
+    data = "".join(_read_pem(path)).encode()
+    if data.rstrip() == path.read_bytes().replace(b"\r\n", b"\n").rstrip():
+        yield path
+    elif hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):  # keeps the key off the disk
+        with open(os.memfd_create("pem"), "wb", buffering=0) as file:
+            file.write(data)
+            yield Path(f"/proc/self/fd/{file.fileno()}")
+    else:
+        with tempfile.TemporaryDirectory() as directory:
+            copy = Path(directory, "pem")
+            copy.write_bytes(data)
+            yield copy
 
 
 def read_secret(path: Path) -> str:
@@ -86,19 +119,26 @@ class TLSFiles:
         if self.ca is None:
             context.load_default_certs(purpose)
         else:
-            text = "\n".join(line for path in self._ca_files() for line in _read_lines(path))
-            try:
-                context.load_verify_locations(cadata="\n".join(_CERTIFICATE.findall(text)))
-            except (ssl.SSLError, TypeError, ValueError) as error:
-                raise ValueError(f"{self.ca} does not hold CA certificates in PEM format") from error
+            self._load_cas(context)
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # an intermediate CA can be the trust anchor
         if self.cert is not None:
             try:
-                context.load_cert_chain(self.cert, self.key, refuse_passphrase)
+                with _strict_pem(self.cert) as cert, _strict_pem(self.key or self.cert) as key:
+                    context.load_cert_chain(cert, key, refuse_passphrase)
             except ssl.SSLError as error:
-                raise ValueError(
-                    f"{self.cert} and {self.key} are not a certificate and its key, as PEM in UTF-8"
-                ) from error
+                raise ValueError(f"{self.cert} and {self.key} are not a certificate and its key, as PEM") from error
         return context
+
+    def _load_cas(self, context: ssl.SSLContext) -> None:
+        for path in self._ca_files():
+            for block in _read_pem(path):
+                if block.startswith("-----BEGIN CERTIFICATE-----"):
+                    try:
+                        context.load_verify_locations(cadata=block)
+                    except (ssl.SSLError, TypeError):
+                        log.warning("skipping a damaged CA certificate in %s", path)
+        if not context.cert_store_stats()["x509"]:
+            raise ValueError(f"{self.ca} does not hold CA certificates in PEM format")
 
 
 class Reloading(Generic[T]):

@@ -8,10 +8,17 @@ import math
 import socket
 import threading
 import time
+from collections.abc import Iterable
+from typing import Any
 
 from ._runtime import reset_after_fork, time_left
 
 _KEEP_LATE_ANSWER = 5.0  # seconds
+
+
+def addresses_of(found: Iterable[tuple[Any, ...]]) -> list[str]:
+    """Return the IP addresses in a result of getaddrinfo(), with their IPv6 zones."""
+    return [f"{ip}%{rest[2]}" if any(rest[2:]) and "%" not in ip else ip for *_, (ip, *rest) in found]
 
 
 class _Lookup(threading.Thread):
@@ -24,9 +31,7 @@ class _Lookup(threading.Thread):
     def run(self) -> None:
         try:
             found = socket.getaddrinfo(self._host, None, type=socket.SOCK_STREAM)
-            self.answer = [
-                socket.getnameinfo(entry[4], socket.NI_NUMERICHOST | socket.NI_NUMERICSERV)[0] for entry in found
-            ]
+            self.answer = addresses_of(found)
         except Exception as error:  # noqa: BLE001 (resolve raises it)
             self.answer = error
         self.expires = time.monotonic() + _KEEP_LATE_ANSWER

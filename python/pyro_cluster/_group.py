@@ -2,27 +2,31 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 import time
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from typing import Any
 
 from Pyro5 import errors, protocol
 from Pyro5.callcontext import current_context
-from Pyro5.core import URI
 
+from ._attempt import Attempt, first_ended, needs_another
+from ._balancer import pick
 from ._call import DESCRIBE, Call, end_to_end
 from ._codes import Code, code_of
-from ._connection import Connection, Message, Metadata
+from ._connection import Connection, Metadata
 from ._contract import Contract
 from ._errors import Closed, is_unavailable
 from ._iterator import AsyncRemoteIterator
 from ._keys import Keys
 from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Dialer, Member, is_denial
-from ._runtime import reset_after_fork
+from ._runtime import log, reset_after_fork
+from ._semaphore import Semaphore
 
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
-_PROBE_AFTER = 0.25  # seconds without a reply
+_ROUND = 1.0  # seconds after which members are tried again while an attempt is open
+_MAX_PING_WAIT = 30.0
 _FREE_RESETS = 3  # a request that has ended more connections may be what crashes the servers
 
 
@@ -38,80 +42,113 @@ class Group:
 
     A call that surely did not run goes to the next member. One that may have run does so only if its
     contract allows it. When all members have failed, the next round begins after a pause, until the
-    deadline. A sticky group stays with one member for as long as that answers.
+    deadline. An attempt at a silent member stays open beside the next one, and the first reply wins.
     """
 
-    def __init__(self, name: str, dialer: Dialer, uris: Iterable[URI] = (), *, sticky: bool = False) -> None:
+    _sticky = False
+
+    def __init__(self, name: str, dialer: Dialer) -> None:
         self.name = name
         self.metadata: Metadata | None = None  # of the member that was called last
         self._dialer = dialer
         self._runtime = dialer.runtime
-        self._members = [Member(uri, dialer) for uri in uris]  # replaced, never changed
-        self._sticky = sticky
+        self._members: list[Member] = []  # replaced, never changed
         self._preferred: str | None = None  # a location
         self._stale = False
-        self._used = 0.0
+        self.used = 0.0
         self.after_fork()
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._slots = self._runtime.semaphore(self._dialer.max_connections)
+        self._slots = Semaphore(self._runtime, self._dialer.max_connections)
         self._keys = Keys()
         self._random = random.Random()  # not the module's, which the application may have seeded
         for member in self._members:
             member.after_fork()
 
     async def _refresh(self, call: Call) -> None:
-        """Renew a list of members that is stale. A fixed list never is."""
+        """Renew a list of members that is stale."""
+
+    def _suspect_list(self) -> None:
+        """Note that a member has failed, perhaps because the list is out of date."""
 
     async def call(self, call: Call) -> Any:
         """Return the result of the call, or raise the method's exception, NotExecuted or OutcomeUnknown."""
-        self._used = started = time.monotonic()
+        self.used = started = time.monotonic()
         call.deadline = started + call.timeout
-        slots = self._slots
-        if call.queued and not await slots.acquire(call.deadline):
-            busy = self._dialer.max_connections
-            raise call.failure(self.name, f"all {busy} connections (max_connections) were busy for {call.timeout:g} s")
         try:
-            if self._stale:
+            if call.queued and not await self._slots.acquire(call, call.deadline):
+                busy = f"all {self._dialer.max_connections} connections (max_connections) were busy"
+                raise call.failure(self.name, f"{busy} for {call.timeout:g} s")
+            result = await self._retry(call, started)
+            self._finish(call)  # not in a finally clause, where Ctrl-C could skip it
+        except BaseException:
+            self._finish(call)
+            raise
+        return result
+
+    def _finish(self, call: Call) -> None:
+        for attempt in call.attempts:
+            attempt.connection.close()  # its reply must not reach the next call
+            attempt.member.calls.discard(call)
+        self._slots.release(call)
+        if call.key is not None:
+            call.key.finish()
+
+    async def _retry(self, call: Call, started: float) -> Any:
+        if self._stale:
+            await self._refresh(call)
+        tried: list[Member] = []
+        attempts, resets = call.attempts, 0
+        while not self._runtime.closed:
+            ended = None
+            if attempts:
+                ended = await first_ended(attempts)
+                member = ended.member if ended else self._pick_another(call, tried)
+            elif time.monotonic() >= call.deadline:
+                raise call.failure(self.name, f"no reply within {call.deadline - started:.3g} s")
+            elif (member := self._pick(call, tried)) is None:
+                await self._next_round(call, tried)
+            if member is None:
+                continue
+            try:
+                if ended:
+                    return self._conclude(call, ended)
+                if metadata := await self._send(call, member, started):
+                    return metadata if call.method == DESCRIBE else None
+                continue
+            except _Failed as failed:
+                error, sent, repeatable = failed.error, failed.sent, failed.repeatable
+            tried.append(member)
+            call.failed_at = time.monotonic()
+            if not _is_overload(error):
+                member.eject(error)
+                self._suspect_list()
+                if ended and sent:
+                    self._count_failure(ended)
+            if sent or call.failed_at < call.deadline or member.location not in call.errors:
+                call.errors[member.location] = error  # unless the deadline cut the attempt short
+            call.maybe_ran |= sent
+            if not repeatable:
+                raise call.failure(self.name, "it got no result, and is not declared read-only or idempotent")
+            if sent and isinstance(error, ConnectionError) and (resets := resets + 1) >= _FREE_RESETS:
+                await self._pause(call, _MAX_PAUSE * 2 ** min(resets - _FREE_RESETS + 1, 7))
+        call.maybe_ran |= bool(attempts)
+        if call.maybe_ran and call.declared is not Contract.READ_ONLY:
+            raise call.failure(self.name, str(Closed()))
+        raise Closed
+
+    async def _next_round(self, call: Call, tried: list[Member]) -> None:
+        if tried and all(is_denial(call.errors[each.location]) for each in tried):
+            raise call.failure(self.name, "no server admits this client")
+        if not call.maybe_ran and any(_is_overload(call.errors[each.location]) for each in tried):
+            raise call.failure(self.name, "the object is overloaded")
+        tried.clear()
+        call.rounds += 1
+        await self._pause(call, min(_MIN_PAUSE * 2 ** min(call.rounds, 10), _MAX_PAUSE))
+        if self._stale:
+            with contextlib.suppress(Closed):  # the retry loop reports it
                 await self._refresh(call)
-            tried: list[Member] = []
-            resets = 0
-            while not self._runtime.closed:
-                if time.monotonic() >= call.deadline:
-                    raise call.failure(self.name, f"no reply within {call.deadline - started:.3g} s")
-                member = self._pick(tried)
-                if member is None:
-                    if tried and all(is_denial(call.errors[each.location]) for each in tried):
-                        raise call.failure(self.name, "no server admits this client")
-                    if not call.maybe_ran and any(_is_overload(call.errors[each.location]) for each in tried):
-                        raise call.failure(self.name, "the object is overloaded")
-                    tried.clear()
-                    call.rounds += 1
-                    await self._pause(call, min(_MIN_PAUSE * 2 ** min(call.rounds, 10), _MAX_PAUSE))
-                    continue
-                try:
-                    return await self._attempt(call, member, started)
-                except _Failed as failed:
-                    error, sent, repeatable = failed.error, failed.sent, failed.repeatable
-                tried.append(member)
-                if not _is_overload(error):
-                    member.eject(error)
-                if sent or time.monotonic() < call.deadline or member.location not in call.errors:
-                    call.errors[member.location] = error  # unless the deadline cut the attempt short
-                call.maybe_ran |= sent
-                if not repeatable:
-                    raise call.failure(self.name, "it got no result, and is not declared read-only or idempotent")
-                if sent and isinstance(error, ConnectionError) and (resets := resets + 1) >= _FREE_RESETS:
-                    await self._pause(call, _MAX_PAUSE * 2 ** min(resets - _FREE_RESETS + 1, 7))
-            if call.maybe_ran and call.declared is not Contract.READ_ONLY:
-                raise call.failure(self.name, str(Closed()))
-            raise Closed
-        finally:
-            if call.queued:
-                slots.release()
-            if call.key is not None:
-                call.key.finish()
 
     async def _pause(self, call: Call, seconds: float) -> None:
         try:
@@ -119,43 +156,78 @@ class Group:
         except Closed:
             return  # the retry loop reports it, with the outcome so far
 
-    def _pick(self, tried: Collection[Member]) -> Member | None:
-        """Choose among the healthiest members that were not tried: the less busy of two, drawn by weight."""
+    def _pick(self, call: Call, tried: Collection[Member]) -> Member | None:
         members = self._members
         if len(members) == 1:
             return None if members[0] in tried else members[0]
-        untried = [member for member in members if member not in tried]
-        candidates = [member for member in untried if not member.ejected]
-        if candidates and len(candidates) < len(untried):
-            for member in untried:
-                if member.ejected:
-                    member.probe()
-        candidates = [member for member in candidates if member.alive] or candidates or untried
-        if not candidates:
-            return None
-        for member in candidates:
-            if member.location == self._preferred and not member.ejected:
-                return member
-        one, other = self._random.choices(candidates, [member.weight for member in candidates], k=2)
-        return one if len(one.calls) * other.weight <= len(other.calls) * one.weight else other
+        untried = [member for member in members if member not in tried] if tried else members
+        return pick(
+            untried, call.session.location if call.session else None, self._preferred, self._sticky, self._random
+        )
 
-    async def _attempt(self, call: Call, member: Member, started: float) -> Any:
-        patience = 2 ** min(call.rounds, 5)  # when all members were too slow, each gets twice the time
-        connection = member.take()
-        reusable = True
-        member.calls.add(call)
+    def _pick_another(self, call: Call, tried: list[Member]) -> Member | None:
+        """Return a member that should get the call too, because those that have it are silent."""
+        if call.attempt_timeout is not None or not needs_another(call.attempts, self._members):
+            return None
+        if tried and time.monotonic() - call.failed_at >= _ROUND:
+            tried.clear()
+            call.rounds += 1
+        silent = [member for member in self._members if member.ejected]
+        for member in silent:
+            member.probe()
+        call.maybe_ran = True
+        return self._pick(call, [*tried, *silent, *(attempt.member for attempt in call.attempts)])
+
+    async def _connect(self, call: Call, member: Member, idle: Connection | None) -> Connection:
+        """Return the idle connection after a check, or a new one."""
+        now = time.monotonic()
+        limit = min(now + CONNECT_TIMEOUT * call.timeout_factor, call.deadline)
+        if idle is None:
+            return await member.connect(limit)
+        if member.ejected or now > idle.trusted_until:
+            if_alive = limit
+            if now < idle.backlog_until or (call.session is not None and not idle.metadata.sessionless):
+                # A new connection would escape the backpressure on one-way calls, or lose the session.
+                if_alive = now + min((call.deadline - now) / 2, _MAX_PING_WAIT)
+            await member.ping(idle, max(limit, if_alive) if len(self._members) == 1 else limit, if_alive)
+        if call.is_offered(idle.metadata) or (call.method == DESCRIBE and call.name.startswith("__")):
+            return idle
+        try:  # the object may have gained the method since the handshake
+            fresh = await member.connect(min(time.monotonic() + limit - now, call.deadline))
+        except BaseException:
+            member.release(idle, call.session)
+            raise
+        if call.session is None and call.is_offered(fresh.metadata):
+            idle.close()
+            member.close_idle()
+            return fresh
+        fresh.close()
+        idle.metadata = fresh.metadata
+        return idle
+
+    async def _send(self, call: Call, member: Member, started: float) -> Metadata | None:
+        """Add an attempt to the call. If the call needs no reply, return the member's metadata instead."""
+        connection = member.take(call.session)
+        attempt, reusable = None, True
         try:
-            if connection is None or member.ejected or time.monotonic() > connection.trusted_until:
-                doubted, connection = connection, None
+            member.calls.add(call)
+            now = time.monotonic()
+            if (
+                connection is None
+                or member.ejected
+                or now > connection.trusted_until
+                or not call.is_offered(connection.metadata)
+            ):
+                idle, connection = connection, None
                 try:
-                    limit = min(time.monotonic() + CONNECT_TIMEOUT * patience, call.deadline)
-                    connection = await member.verify(doubted, limit)
+                    connection = await self._connect(call, member, idle)
                 except TRANSPORT_ERRORS as error:
                     raise _Failed(error) from None
+                now, self.metadata = time.monotonic(), connection.metadata
+                if not call.is_offered(connection.metadata):
+                    missing = f"remote object '{self.name}' has no exposed attribute or method '{call.name}'"
+                    raise self._rejection(call, member, AttributeError(missing))
             metadata = self.metadata = connection.metadata
-            if not call.is_offered(metadata):
-                missing = f"remote object '{self.name}' has no exposed attribute or method '{call.name}'"
-                raise self._rejection(call, member, AttributeError(missing))
             if call.method == DESCRIBE:
                 return metadata
 
@@ -170,7 +242,7 @@ class Group:
                 call.deadline = min(call.deadline, started + metadata.time_limits[call.name])
             limit = call.deadline
             if call.attempt_timeout is not None:
-                limit = min(limit, time.monotonic() + call.wait + call.attempt_timeout * patience)
+                limit = min(limit, now + call.wait + call.attempt_timeout * call.timeout_factor)
             try:
                 request = call.request(connection, member.object_id, oneway, limit)
             except errors.ProtocolError as error:
@@ -180,57 +252,44 @@ class Group:
             reusable = False
             try:
                 await connection.stream.send(request, limit)
-                if oneway:
-                    reusable = True
-                    return None
-                if call.attempt_timeout is not None:
-                    reply = await connection.receive(limit)
-                else:
-                    reply = await self._await_reply(member, connection, limit, patience if repeatable else None)
             except TRANSPORT_ERRORS as error:
                 raise _Failed(error, sent=True, repeatable=repeatable) from None
-
-            if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT and reply.annotations.get("STRM"):
-                items = AsyncRemoteIterator(member, connection, bytes(reply.annotations["STRM"]).decode(), call.timeout)
-                connection = None
-                member.readmit()
-                return items
-            reusable = True
-            return self._result(call, member, connection, reply, repeatable)
+            if oneway:
+                reusable = True
+                return metadata
+            attempt = Attempt(member, connection, repeatable, now, limit)
+            call.attempts.append(attempt)
+            return None
         finally:
-            member.calls.discard(call)
-            if connection is not None:
-                if reusable:
-                    member.release(connection)
-                else:
-                    connection.close()  # also after Ctrl-C or a cancellation: the reply must not reach the next call
+            if attempt is None:
+                member.calls.discard(call)
+                if connection is not None and reusable:
+                    member.release(connection, call.session)
+                elif connection is not None:
+                    connection.close()
 
-    async def _await_reply(
-        self, member: Member, connection: Connection, deadline: float, patience: int | None
-    ) -> Message:
-        """Wait for a reply, and meanwhile tell a slow method from a server that hangs by probing it.
+    def _conclude(self, call: Call, attempt: Attempt) -> Any:
+        """Return the result of an attempt that has ended, and give up its connection."""
+        member, connection, reply = attempt.member, attempt.connection, attempt.reply
+        member.calls.discard(call)
+        call.attempts.remove(attempt)
+        if attempt.error is not None:
+            connection.close()
+            raise _Failed(attempt.error, sent=True, repeatable=attempt.repeatable)
+        if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT and (stream := reply.annotations.get("STRM")):
+            self._answered(call, attempt, raised=False)
+            return AsyncRemoteIterator(member, connection, call.session, bytes(stream).decode(), call.timeout)
+        try:
+            return self._result(call, attempt)
+        finally:
+            member.release(connection, call.session)
 
-        New calls avoid a server that fails its probe. This call gives up on it too, unless patience is
-        None or there is no other member.
-        """
-        sent = now = time.monotonic()
-        while True:
-            try:
-                return await connection.receive(min(now + _PROBE_AFTER, deadline))
-            except TimeoutError as error:
-                now = time.monotonic()
-                if now >= deadline or error.errno:  # with an errno, TCP has given up the connection
-                    raise
-                if any(other is not member for other in self._members):
-                    if member.ejected and patience is not None and now - sent >= CONNECT_TIMEOUT * patience:
-                        raise
-                    member.probe()
-
-    def _result(self, call: Call, member: Member, connection: Connection, reply: Message, repeatable: bool) -> Any:
+    def _result(self, call: Call, attempt: Attempt) -> Any:
+        member, reply = attempt.member, attempt.reply
         annotations = reply.annotations
         if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT:
             raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
-        value = connection.decode(reply)
+        value = attempt.connection.decode(reply)
         raised = reply.flags & protocol.FLAGS_EXCEPTION
         if raised:
             if code_of(value) == Code.KEY_EXPIRED:
@@ -242,19 +301,42 @@ class Group:
                     raise _Failed(value)
                 raise self._rejection(call, member, value)
             if lost or "PCDL" in annotations:
-                raise _Failed(value, sent=True, repeatable=repeatable)
-        member.readmit()
+                raise _Failed(value, sent=True, repeatable=attempt.repeatable)
+        self._answered(call, attempt, raised)
         if "PCLD" in annotations:
-            self._preferred = bytes(annotations["PCLD"]).decode(errors="replace")
-        elif self._sticky:
-            self._preferred = member.location
+            leader = bytes(annotations["PCLD"]).decode(errors="replace")
+            if not self._sticky or any(each.location == leader and not each.fallback for each in self._members):
+                self._preferred = leader
         current_context.response_annotations = end_to_end(annotations) if annotations else {}
         if raised:
             raise value
         return value
 
+    def _answered(self, call: Call, attempt: Attempt, raised: bool) -> None:
+        attempt.member.readmit()
+        if self._sticky:
+            self._preferred = attempt.member.location
+        elif raised:
+            self._count_failure(attempt)
+        else:
+            attempt.member.failures.succeed(attempt.sent)
+        for other in call.attempts:
+            if other.sent < attempt.sent:
+                self._count_failure(other)
+
+    def _count_failure(self, attempt: Attempt) -> None:
+        if self._sticky:
+            return
+        failures = attempt.member.failures
+        was_outlier = failures.outlier
+        failures.fail(attempt.sent, (member.failures for member in self._members))
+        if failures.outlier and not was_outlier:
+            log.warning("%s fails far more often than the other members, and gets few calls", attempt.member.uri)
+
     def _rejection(self, call: Call, member: Member, error: Exception) -> Exception:
         """Return the exception for a request that no member would take. An earlier attempt may have run, though."""
+        if call.attempts:
+            return _Failed(error)
         if not call.maybe_ran:
             return error
         call.errors[member.location] = error

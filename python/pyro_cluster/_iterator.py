@@ -12,16 +12,20 @@ from ._connection import Connection
 from ._errors import NotExecuted, OutcomeUnknown
 from ._member import TRANSPORT_ERRORS, Member
 from ._runtime import RemoteStopIteration, run
+from ._session import Session
 
 
 class AsyncRemoteIterator:
     """Fetches one item at a time. It keeps its connection until it ends or is closed, and cannot fail over."""
 
-    def __init__(self, member: Member, connection: Connection, stream_id: str, timeout: float) -> None:
+    def __init__(
+        self, member: Member, connection: Connection, session: Session | None, stream_id: str, timeout: float
+    ) -> None:
         self.timeout = timeout
         """Seconds to wait for each item."""
         self._member = member
         self._connection = connection
+        self._session = session
         self._id = stream_id
         self._free = [connection]  # popping it takes the connection atomically, also in __del__
         self._ended = False
@@ -54,7 +58,7 @@ class AsyncRemoteIterator:
         try:
             exception = connection.decode(reply)
         finally:
-            self._member.release(connection)
+            self._member.release(connection, self._session)
         raise StopAsyncIteration if isinstance(exception, RemoteStopIteration) else exception
 
     def _request(self, method: str, oneway: bool = False) -> bytes:
@@ -72,7 +76,7 @@ class AsyncRemoteIterator:
         except (IndexError, OSError):
             self._connection.close()
         else:
-            self._member.release(connection)
+            self._member.release(connection, self._session)
 
     async def aclose(self) -> None:
         self.close()

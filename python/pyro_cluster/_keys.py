@@ -32,7 +32,7 @@ class Key:
     def finish(self) -> None:
         """Declare that the call will not be sent again, so that servers may forget its result."""
         with self._lock:
-            del self._session.unfinished[self._number]
+            self._session.unfinished.pop(self._number, None)
 
 
 class Keys:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import math
 import secrets
 import threading
 import time
@@ -13,12 +15,13 @@ from Pyro5.errors import CommunicationError
 
 from ._client import Client
 from ._errors import Closed
-from ._runtime import log, reset_after_fork, run
+from ._runtime import Event, log, reset_after_fork, run, time_left
 
 E = TypeVar("E", threading.Event, asyncio.Event)
 
 DEFAULT_TTL = 15.0
 
+_FLUSH_TIMEOUT = 0.5
 _TRUSTED = 0.9  # of the TTL, so that the owner notices a loss before the nodes end the lease
 
 
@@ -49,6 +52,7 @@ class Renewer:
         self._mutex = threading.Lock()  # guards the next two; never held across an await
         self._grants: dict[str, Grant] = {}
         self._running: set[str] = set()
+        self._revoking: set[Event] = set()
         self._replan_renewal = self.client.runtime.event()
         self._replan_expiry = self.client.runtime.event()
 
@@ -56,13 +60,49 @@ class Renewer:
         return grant.id in self._grants
 
     def add(self, grant: Grant) -> None:
-        with self._mutex:
-            self._grants[grant.id] = grant
-            for name, task in (("lease renewal", self._renew), ("lease expiry", self._expire)):
-                if name not in self._running:
-                    self.client.runtime.spawn(task(name), name)
-                    self._running.add(name)
+        for name, task in (("lease renewal", self._renew), ("lease expiry", self._expire)):
+            with self._mutex:
+                self._grants[grant.id] = grant
+                if name in self._running:
+                    continue
+                self._running.add(name)
+            try:
+                self.client.runtime.spawn(task(name), name)  # under gevent this yields, so the mutex must be free
+            except BaseException:
+                self._running.discard(name)
+                raise
         self._replan()
+
+    async def revoke(self, grant: Grant, timeout: float) -> bool:
+        try:
+            await self.client.write("revoke", grant.id, timeout=timeout)
+        except CommunicationError as error:
+            log.info("lease %s was not revoked: %s", grant.id, error)
+            return False
+        return True
+
+    def revoke_later(self, grant: Grant) -> None:
+        """Revoke a lease in the background, where the caller's timeout and cancellation do not reach."""
+
+        async def revoke() -> None:
+            try:
+                await self.revoke(grant, grant.ttl)
+            finally:
+                self._revoking.discard(done)
+                done.set()
+
+        if not self.client.runtime.closed:
+            done = self.client.runtime.event()
+            self._revoking.add(done)
+            with contextlib.suppress(RuntimeError):  # the program is ending, and the lease will expire
+                self.client.runtime.spawn(revoke(), "lease revocation")
+
+    async def flush(self) -> None:
+        """Give the revocations in the background a moment to finish."""
+        deadline = time.monotonic() + _FLUSH_TIMEOUT
+        with contextlib.suppress(Closed):
+            for done in self._revoking.copy():
+                await done.wait(time_left(deadline))
 
     def remove(self, grant: Grant) -> bool:
         """Stop renewing a lease, and report whether it was being renewed."""
@@ -160,13 +200,16 @@ class BaseLease(Generic[E]):
         """Return for how many seconds the lease surely lasts without a renewal; 0 if it is lost or closed."""
         return self._grant.time_left() if self._grant in self._grant.renewer else 0.0
 
-    async def _open(self, timeout: float | None = None) -> None:
+    async def _open(self, deadline: float = math.inf) -> None:
+        def timeout() -> float:
+            return min(self._grant.renewer.client.timeout, max(deadline - time.monotonic(), 0))
+
         grant = self._grant
-        await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout)
+        await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
         if time.monotonic() - grant.renewed > self.ttl / 3:  # an election took much of its time
             grant.renewed = time.monotonic()
-            await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout)
-            await grant.renewer.client.read("renew", [self.id], timeout=timeout)
+            await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
+            await grant.renewer.client.read("renew", [self.id], timeout=timeout())
         self._owned = True
         grant.renewer.add(grant)
 
@@ -176,10 +219,14 @@ class BaseLease(Generic[E]):
         self._owned = False
         renewer = self._grant.renewer
         renewer.remove(self._grant)
+        if timeout is None:
+            timeout = min(self.ttl, renewer.client.timeout)
+        revoked = False
         try:
-            await renewer.client.write("revoke", self.id, timeout=timeout or min(self.ttl, renewer.client.timeout))
-        except CommunicationError as error:
-            log.info("lease %s was not revoked, and will expire: %s", self.id, error)
+            revoked = timeout > 0 and await renewer.revoke(self._grant, timeout)
+        finally:
+            if not revoked:
+                renewer.revoke_later(self._grant)
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.id}, {self.time_left():.1f} s left>"

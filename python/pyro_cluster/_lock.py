@@ -13,13 +13,20 @@ from Pyro5.errors import CommunicationError, NamingError
 
 from ._client import Client
 from ._codes import Code, code_of
-from ._errors import Closed
+from ._errors import Closed, NotExecuted
 from ._lease import BaseLease, E, Renewer
 from ._runtime import deadline_after, log, reset_after_fork, run
+from ._semaphore import Semaphore
 
 _ONE_LOCK = "one-lock-"  # tells the nodes that a lease keeps one lock only, which can then survive a restore
 _POLL_WAIT = 2.0
 _WITHDRAW_TIMEOUT = 1.0  # short, since Ctrl-C or a cancellation waits for it
+_REPLY_GRACE = 0.5  # beyond the timeout, for the reply to the last poll
+_MIN_TIME = 1.5  # for the nodes to answer, however short the timeout is
+
+
+class _Unanswered(TimeoutError, NotExecuted):
+    """The timeout of a lock has passed while no node answered."""
 
 
 @dataclass(frozen=True)
@@ -50,12 +57,12 @@ class BaseLock(Generic[E]):
         self._new_event: Callable[[], E] = new_event
         self._value, self._ttl, self._timeout = value, ttl, timeout
         self._latest: tuple[BaseLease[E], int] | None = None
-        self._acquired = False
-        self._turn = self._client.runtime.semaphore(1)  # among those who share this object
+        self._ticket: object = None  # of the acquisition that is not released yet
+        self._turn = Semaphore(self._client.runtime, 1)  # among those who share this object
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._turn = self._client.runtime.semaphore(1)
+        self._turn = Semaphore(self._client.runtime, 1)
 
     @property
     def fence(self) -> int:
@@ -78,55 +85,71 @@ class BaseLock(Generic[E]):
         return self._latest
 
     async def _enter(self) -> None:
-        if not await self._acquire(True, None):
+        if not await self._take(self._timeout):
             raise TimeoutError(f"lock {self.name!r} was not free within {self._timeout:g} s")
 
     async def _acquire(self, blocking: bool, timeout: float | None) -> bool:
-        if not blocking and timeout is not None:
+        if not blocking and timeout not in (None, -1):
             raise ValueError("a non-blocking call takes no timeout")
-        deadline = deadline_after(0 if not blocking else self._timeout if timeout is None else timeout)
-        if not await self._turn.acquire(deadline):
-            return False
-        won = None
         try:
-            won = await self._contend(deadline)
+            return await self._take(0 if not blocking else self._timeout if timeout is None else timeout)
+        except _Unanswered as error:
+            log.warning("%s", error)
+            return False
+
+    async def _take(self, timeout: float | None) -> bool:
+        deadline = deadline_after(None if timeout == -1 else timeout)
+        limit = max(deadline + _REPLY_GRACE, time.monotonic() + _MIN_TIME)
+        ticket, won = object(), None
+        try:
+            if await self._turn.acquire(ticket, deadline):
+                won = await self._contend(deadline, limit)
         finally:
             if won is None:
-                self._turn.release()
+                self._turn.release(ticket)
             else:
-                self._latest, self._acquired = won, True
+                self._latest, self._ticket = won, ticket
         return won is not None
 
-    async def _contend(self, deadline: float) -> tuple[BaseLease[E], int] | None:
-        """Wait for the lock. Once a node has answered, an outage only costs the place in the queue."""
+    async def _contend(self, deadline: float, limit: float) -> tuple[BaseLease[E], int] | None:
+        """Wait for the lock until the deadline, and for replies until the limit.
+
+        Once a node has answered, an outage only costs the place in the queue.
+        """
         reached = False
         while True:
             lease: BaseLease[E] = BaseLease(self._renewer, self._ttl, self._new_event, _ONE_LOCK)
             fence = None
             try:
-                await lease._open()
+                await lease._open(limit)
                 reached = True
-                fence = await self._claim(lease, deadline)
+                fence = await self._claim(lease, deadline, limit)
+            except Closed:
+                raise
             except CommunicationError as error:
-                if isinstance(error, Closed) or not reached or time.monotonic() >= deadline:
+                if time.monotonic() >= (deadline if reached else limit):
+                    raise _Unanswered(f"lock {self.name!r} was not acquired in time: {error}") from error
+                if not reached:
                     raise
                 log.warning("still waiting for lock %r: %s", self.name, error)
                 await self._client.runtime.sleep(0.2)
             finally:
-                if fence is None:
-                    await lease._close(_WITHDRAW_TIMEOUT)  # or the claim would get the lock later
+                if fence is None:  # the claim must not get the lock later
+                    await lease._close(min(_WITHDRAW_TIMEOUT, limit - time.monotonic()))
             if fence is not None:
                 return lease, fence
             if time.monotonic() >= deadline:
                 return None
 
-    async def _claim(self, lease: BaseLease[E], deadline: float) -> int | None:
+    async def _claim(self, lease: BaseLease[E], deadline: float, limit: float) -> int | None:
         """Return the fencing token, or None at the deadline and when the lease is lost."""
         while lease.time_left():
-            wait = max(min(_POLL_WAIT, deadline - time.monotonic()), 0.0)
+            now = time.monotonic()
+            wait = max(min(_POLL_WAIT, deadline - now), 0.0)
+            timeout = max(min(self._client.timeout, limit - now - wait), 0.0)
             try:
                 fence: int | None = await self._client.write(
-                    "lock", self.name, lease.id, self._value, wait, True, wait=wait
+                    "lock", self.name, lease.id, self._value, wait, True, wait=wait, timeout=timeout
                 )
             except NamingError as error:
                 if code_of(error) == Code.LEASE_EXPIRED:
@@ -139,15 +162,15 @@ class BaseLock(Generic[E]):
         return None
 
     async def _release(self) -> None:
-        if not self._acquired:
+        ticket, self._ticket = self._ticket, None
+        if ticket is None:
             raise RuntimeError(f"lock {self.name!r} is not acquired")
-        self._acquired = False
         lease = self._acquisition()[0]
         if lease._owned:  # a forked child leaves its parent's lock alone
             try:
                 await lease._close()
             finally:
-                self._turn.release()
+                self._turn.release(ticket)
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name!r}, {'held' if self.held else 'not held'}>"

@@ -1,26 +1,34 @@
-"""One server of a group: its pool of connections, and its health."""
+"""One server of a group: its connections, and its health."""
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import ssl
 import time
+import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from Pyro5 import protocol
 from Pyro5.core import URI
 from Pyro5.errors import CommunicationError
 
 from ._codes import Code, code_of
 from ._connection import Connection, Refused
-from ._runtime import Address, Runtime, log
+from ._endpoint import Endpoint, join_location
+from ._outlier import FailureRate
+from ._pool import Pool
+from ._runtime import Runtime, is_deadline, log
+from ._session import Session
 from ._values import Serializer
 
 TRANSPORT_ERRORS = (OSError, CommunicationError)
 
 CONNECT_TIMEOUT = 0.5
 """Seconds for a connection and its handshake. It doubles with each failure, since the server may only be slow."""
+
+PROBE_AFTER = 0.25
+"""Seconds without a reply after which a server is probed."""
 
 _PROBE_INTERVAL = 1.0
 
@@ -30,6 +38,7 @@ class Dialer:
     """How to connect. The functions are called for each connection, because credentials rotate."""
 
     runtime: Runtime
+    pool: Pool
     serializer: Serializer
     tls: Callable[[], ssl.SSLContext | None]
     handshake: Callable[[URI], object]
@@ -44,73 +53,95 @@ def is_denial(error: BaseException) -> bool:
 
 
 class Member:
-    """A server. Threads share it without a lock: each step is one atomic operation on a deque or a set."""
+    """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
-    def __init__(self, uri: URI, dialer: Dialer) -> None:
+    def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
         self.uri = uri
         self.object_id: str = uri.object
-        self.location: str = uri.location
+        self.endpoint = None if uri.sockname else Endpoint(uri.host, uri.port, ip)
+        self.location: str = join_location(ip, uri.port) if ip else uri.location
         self.weight = 1
-        self.alive = True  # as the name server sees it
-        self.ejected = False  # as this client sees it
+        self.fallback = False  # the name server suspects it, or it is a node that was not configured
+        self.ejected = False  # it does not answer this client
+        self.failures = FailureRate()
         self.calls: set[object] = set()  # in flight
         self._dialer = dialer
-        self._idle: collections.deque[Connection] = collections.deque()
-        self._max_idle = dialer.max_connections
+        self._pool = dialer.pool
+        self._ref = weakref.ref(self)
+        self._retired = False
         self._failed_probes = 0
         self._next_probe = 0.0
 
+    @classmethod
+    def at(cls, object_id: str, endpoint: Endpoint, dialer: Dialer) -> Member:
+        uri = URI(f"PYRO:{object_id}@localhost:{endpoint.port}")
+        uri.host = endpoint.host  # Pyro5 does not parse all IPv6 addresses
+        return cls(uri, dialer, endpoint.ip)
+
     def after_fork(self) -> None:
-        self._idle.clear()
         self.calls.clear()
         self._next_probe = 0.0
 
-    def take(self) -> Connection | None:
-        """Return the idle connection that was used last, unless the server has closed them all."""
-        while True:
-            try:
-                connection = self._idle.pop()
-            except IndexError:
-                return None
-            if connection.stream.is_quiet():
-                return connection
-            connection.close()
+    def take(self, session: Session | None) -> Connection | None:
+        """Return an idle connection that the session may use."""
+        if session is not None and (connection := session.idle.take(self._ref)):
+            return connection
+        idle = self._pool.servers.get(self.location)
+        return idle.take(self._ref, session is not None) if idle else None
 
-    async def verify(self, connection: Connection | None, deadline: float) -> Connection:
-        """Return this connection after a ping, or a new one if there is none."""
+    def release(self, connection: Connection, session: Session | None) -> None:
+        """Take back a connection that has no call in flight."""
+        if session is not None and not connection.metadata.sessionless:
+            session.put(self.location, connection)
+        else:
+            if session is not None:
+                session.location = None
+            self._pool.put(self.location, connection)
+            if self._retired:
+                self.close_idle()
+
+    async def connect(self, deadline: float) -> Connection:
         dialer = self._dialer
-        is_new = connection is None
-        if connection is None:
-            address: Address = self.uri.sockname or (self.uri.host, self.uri.port)
-            connection = Connection(await dialer.runtime.open(address, dialer.tls(), deadline), dialer.serializer)
+        self._pool.expiry.start()
+        if self.endpoint is None:
+            stream = await dialer.runtime.open(self.uri.sockname, deadline)
+        else:
+            stream = await self.endpoint.open(dialer.runtime, dialer.tls(), deadline)
+        connection = Connection(stream, dialer.serializer, self._ref)
         try:
-            if is_new:
-                await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline)
-            else:
-                await connection.ping(deadline)
+            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline)
         except BaseException:
             connection.close()
-            if not is_new:
-                self.trim(0)  # the others have been idle for even longer
             raise
         return connection
 
-    def release(self, connection: Connection) -> None:
-        """Take back a connection that has no call in flight."""
-        self._idle.append(connection)
-        if len(self._idle) > self._max_idle:
-            self.trim(self._max_idle)
+    async def ping(self, connection: Connection, deadline: float, if_alive: float) -> None:
+        """Check a connection, and close it if that fails. A server that passes its probes has until ``if_alive``."""
+        last = max(deadline, if_alive)
+        try:
+            await connection.send_ping(last)
+            while True:
+                try:
+                    await connection.receive(min(time.monotonic() + PROBE_AFTER, last), protocol.MSG_PING)
+                    return
+                except TimeoutError as error:
+                    if not is_deadline(error) or time.monotonic() >= (deadline if self.ejected else last):
+                        raise
+                if last > deadline:
+                    self.probe()
+        except BaseException:
+            connection.close()
+            self.close_idle()  # the others have been idle for even longer
+            raise
 
-    def trim(self, keep: int) -> None:
-        """Close the oldest idle connections. Each holds a thread of a Python server."""
-        with contextlib.suppress(IndexError):
-            while len(self._idle) > keep:
-                self._idle.popleft().close()
+    def close_idle(self) -> None:
+        if idle := self._pool.servers.get(self.location):
+            idle.close([connection for connection in idle[:] if connection.owner is self._ref])
 
     def retire(self) -> None:
         """Close idle connections now, and the others when their calls end."""
-        self._max_idle = 0
-        self.trim(0)
+        self._retired = True
+        self.close_idle()
 
     def eject(self, error: BaseException) -> None:
         """Prefer other members until this one answers a call or a probe."""
@@ -135,7 +166,7 @@ class Member:
 
     async def _probe(self, deadline: float) -> None:
         try:
-            (await self.verify(None, deadline)).close()  # not pooled, so that a caller stays in its session
+            (await self.connect(deadline)).close()  # not pooled, so that a caller stays in its session
         except TRANSPORT_ERRORS as error:
             self._failed_probes += 1
             self.eject(error)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 import time
 from collections.abc import Awaitable, Callable
@@ -14,34 +15,75 @@ from ._call import Call
 from ._errors import Closed
 from ._group import Group
 from ._member import Dialer, Member
-from ._runtime import log
+from ._runtime import log, reset_after_fork
 
 Resolver = Callable[[str, int | None, float | None], Awaitable[dict[str, Any]]]
 """Takes a name, the version after which to wait for a change, and a timeout. Returns the result of ``members``."""
 
 _FOLLOW_FOR = 30.0  # seconds after the last call
 _REFRESH_TIMEOUT = 0.3  # how long a call waits for a new list if it has an old one
+_MAX_POLLS = 8  # each takes a connection to a node, and a thread or task
+_MAX_AGE = 1.0  # of a list that no poll follows
+_OUTAGE_PAUSE = 3.0  # between such waits while no node answers
 _STALE_LIMIT = 30.0  # a lower version that lasts this long is that of a restored backup, not of a lagging node
 
 
-class NamedGroup(Group):
-    """Follows its members by a long poll while it is in use, and keeps the last list while the nodes are down."""
+class Directory:
+    """What the named groups of a client share."""
 
-    def __init__(self, name: str, dialer: Dialer, resolve: Resolver) -> None:
+    def __init__(self, resolve: Resolver) -> None:
+        self.resolve = resolve
+        self.down_until = -math.inf
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self.lock = threading.Lock()  # guards the set; never held across an await
+        self.polling: set[NamedGroup] = set()
+
+
+class NamedGroup(Group):
+    """Follows its members while it is in use, and keeps the last list while the nodes are down.
+
+    A few groups get a long poll. In the others, a call renews a list that is too old.
+    """
+
+    def __init__(self, name: str, dialer: Dialer, directory: Directory) -> None:
         super().__init__(name, dialer)
-        self._resolve = resolve
+        self._directory = directory
+        self._resolve = directory.resolve
+        self._checked = -math.inf
         self._version = 0
         self._installed = 0.0
 
     def after_fork(self) -> None:
         super().after_fork()
         self._stale = True
-        self._lock = threading.Lock()  # guards _stale and changes of the list; never held across an await
+        self._lock = threading.Lock()  # guards changes of the list; never held across an await
 
     async def _refresh(self, call: Call) -> None:
+        directory, now = self._directory, time.monotonic()
+        if not self._members or now >= max(self._checked + _MAX_AGE, directory.down_until):
+            self._checked = now
+            await self._look_up(call)
+        with directory.lock:
+            if self in directory.polling or len(directory.polling) >= _MAX_POLLS:
+                return
+            directory.polling.add(self)
+            self._stale = False
+        try:
+            self._runtime.spawn(self._follow(), f"members of {self.name}")
+        except RuntimeError:  # no thread can start, as in an atexit handler
+            self._unfollow()
+
+    def _unfollow(self) -> None:
+        self._stale = True
+        self._directory.polling.discard(self)
+
+    async def _look_up(self, call: Call) -> None:
         timeout = call.deadline - time.monotonic()
         if self._members:
-            timeout = min(timeout / 2, _REFRESH_TIMEOUT)
+            timeout = min(timeout / 2, _REFRESH_TIMEOUT * call.timeout_factor)
         try:
             self._install(await self._resolve(self.name, None, timeout))
         except Closed:
@@ -51,27 +93,20 @@ class NamedGroup(Group):
                 if not isinstance(error, errors.CommunicationError):
                     raise
                 raise call.failure(self.name, f"the name could not be resolved ({error})") from error
-        with self._lock:
-            was_stale, self._stale = self._stale, False
-        if was_stale:
-            try:
-                self._runtime.spawn(self._follow(), f"members of {self.name}")
-            except RuntimeError:  # no thread can start, as in an atexit handler
-                self._stale = True
+            if isinstance(error, errors.CommunicationError):
+                self._directory.down_until = time.monotonic() + _OUTAGE_PAUSE
 
     async def _follow(self) -> None:
         try:
-            while time.monotonic() - self._used < _FOLLOW_FOR or any(member.calls for member in self._members):
+            while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self._members):
                 try:
                     self._install(await self._resolve(self.name, self._version, None))
                 except errors.PyroError as error:
                     log.debug("the members of %s were not renewed: %s", self.name, error)
                     await self._runtime.sleep(0.2)
                 await self._runtime.sleep(0.05)  # bounds the rate of polls for a group that changes all the time
-            for member in self._members:
-                member.trim(1)
         finally:
-            self._stale = True
+            self._unfollow()
 
     def _install(self, group: dict[str, Any]) -> None:
         listed = {str(uri): (uri, entry) for entry in group["members"] if (uri := _callable_uri(entry))}
@@ -86,7 +121,7 @@ class NamedGroup(Group):
             members = []
             for key, (uri, entry) in listed.items():
                 member = known.pop(key, None) or Member(uri, self._dialer)
-                member.weight, member.alive = max(entry["weight"], 1), entry["alive"]
+                member.weight, member.fallback = max(entry["weight"], 1), not entry["alive"]
                 members.append(member)
             self._members, self._version, self._installed = members, group["version"], now
         for member in known.values():

@@ -5,9 +5,12 @@ A proxy has no public names of its own, since they would hide those of the remot
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import inspect
 import itertools
+import sys
+import threading
 from collections.abc import Callable, Coroutine, Generator, Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -19,6 +22,7 @@ from ._contract import Contract, declared
 from ._group import Group
 from ._iterator import AsyncRemoteIterator, RemoteIterator
 from ._runtime import run
+from ._session import Blocks
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -28,6 +32,7 @@ _declared: Callable[[type], dict[str, Contract]] = functools.lru_cache(maxsize=1
 
 class _Base:
     _group: Group
+    _blocks: Blocks
     _timeout: float
     _methods: dict[str, Contract]  # of the class, if the caller gave one
 
@@ -44,9 +49,21 @@ class _Base:
             raise TypeError(f"want the class of the remote object, got {cls!r}")
         vars(self).update(
             _group=client.group(name, serializer, handshake),
+            _blocks=Blocks(self._caller),
             _timeout=client.timeout if timeout is None else check_timeout(timeout),
             _methods={} if cls is None else _declared(cls),
         )
+
+    @staticmethod
+    def _caller() -> object:
+        return threading.get_ident()
+
+    def _enter(self) -> Self:
+        """Begin a session, and return a proxy that uses it from any thread or task."""
+        bound = object.__new__(type(self))
+        blocks = Blocks(self._caller, self._blocks.enter(sys._getframe(2)))
+        vars(bound).update(_group=self._group, _blocks=blocks, _timeout=self._timeout, _methods=self._methods)
+        return bound
 
     def __repr__(self) -> str:
         return f"<pyro_cluster.{type(self).__name__} for {self._group.name!r}>"
@@ -66,7 +83,8 @@ class _Base:
         raise TypeError(f"{self!r} cannot be pickled or sent: pass the name of the object instead")
 
     def _call(self, method: str, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
-        return self._group.call(Call(method, args, kwargs, self._timeout, self._methods.get(method, Contract.PLAIN)))
+        contract = self._methods.get(method, Contract.PLAIN)
+        return self._group.call(Call(method, args, kwargs, self._timeout, contract, self._blocks.session()))
 
 
 def _check_public(name: str) -> None:
@@ -96,9 +114,10 @@ class Proxy(_Base):
     def _method(self, name: str) -> Callable[..., Any]:
         # The function does not refer to the proxy, which would then be part of a reference cycle.
         group, timeout, contract = self._group, self._timeout, self._methods.get(name, Contract.PLAIN)
+        session = self._blocks.session
 
         def method(*args: Any, **kwargs: Any) -> Any:
-            return _run(group.call(Call(name, args, kwargs, timeout, contract)))
+            return _run(group.call(Call(name, args, kwargs, timeout, contract, session())))
 
         method.__name__ = method.__qualname__ = name
         vars(self)[name] = method  # the next access does not reach __getattr__
@@ -112,10 +131,10 @@ class Proxy(_Base):
         self._invoke(SET_ATTRIBUTE, name, value)
 
     def __enter__(self) -> Self:
-        return self
+        return self._enter()
 
     def __exit__(self, *exc_info: object) -> None:
-        """Do nothing: the connections belong to the cluster. Code written for Pyro5 uses proxies this way."""
+        self._blocks.exit(sys._getframe(1))
 
     def __bool__(self) -> bool:
         return True
@@ -157,6 +176,19 @@ class Proxy(_Base):
 
 class AsyncProxy(_Base):
     """Calls a remote object and fails over between its servers: ``await proxy.method()``, ``await proxy.attribute``."""
+
+    @staticmethod
+    def _caller() -> object:
+        try:
+            return asyncio.current_task()
+        except RuntimeError:  # a thread prepares a call for run_coroutine_threadsafe
+            return None
+
+    async def __aenter__(self) -> Self:
+        return self._enter()
+
+    async def __aexit__(self, *exc_info: object) -> None:
+        self._blocks.exit(sys._getframe(1))
 
     def __getattr__(self, name: str) -> _AsyncMember:
         _check_public(name)

@@ -14,6 +14,7 @@ from ._client import Client
 from ._errors import NotExecuted, OutcomeUnknown
 from ._event_wire import EVENT_SERVICE, SERIALIZER, sized
 from ._runtime import log, reset_after_fork
+from ._semaphore import Semaphore
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
@@ -58,8 +59,8 @@ class Publisher:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._slots = self._client.runtime.semaphore(_MAX_IN_FLIGHT)
-        self._bulk_slots = self._client.runtime.semaphore(_MAX_IN_FLIGHT)
+        self._slots = Semaphore(self._client.runtime, _MAX_IN_FLIGHT)
+        self._bulk_slots = Semaphore(self._client.runtime, _MAX_IN_FLIGHT)
         self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
 
     async def publish(self, topic: str, data: object, id: str, key: str) -> None:
@@ -84,18 +85,21 @@ class Publisher:
                 await create_on_first_use(self._client, topic)
                 await self._append(topic, event)
             return
-        if not await self._slots.acquire(time.monotonic() + self._client.timeout):
-            raise _no_slot(topic)
+        with self._slots.ticket() as ticket:
+            if not await self._slots.acquire(ticket, time.monotonic() + self._client.timeout):
+                raise _no_slot(topic)
+            await self._number_and_submit(sized(topic.encode()) + codec + sized(message))
+
+    async def _number_and_submit(self, event: bytes) -> None:
         try:
             publisher, number = self._idle.pop()
         except IndexError:
             publisher, number = os.urandom(16), 0
         try:
             # The node fills in the publisher, the number and the time.
-            await self._submit(publisher, number + 1, bytes(18) + sized(topic.encode()) + codec + sized(message))
+            await self._submit(publisher, number + 1, bytes(18) + event)
         finally:
             self._idle.append((publisher, number + 1))
-            self._slots.release()
 
     async def _append(self, topic: str, event: bytes) -> None:
         write = partial(self._client.write, "append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
@@ -105,12 +109,10 @@ class Publisher:
         # To send a large event again while it is queued would add to the overload. It also has slots of its own,
         # so that acknowledgements and small events do not wait for it.
         deadline = time.monotonic() + self._client.timeout
-        if not await self._bulk_slots.acquire(deadline):
-            raise _no_slot(topic)
-        try:
+        with self._bulk_slots.ticket() as ticket:
+            if not await self._bulk_slots.acquire(ticket, deadline):
+                raise _no_slot(topic)
             await write(attempt=_ATTEMPT_TIMEOUT, timeout=max(deadline - time.monotonic(), 0))
-        finally:
-            self._bulk_slots.release()
 
     async def _submit(self, *args: object) -> None:
         """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""

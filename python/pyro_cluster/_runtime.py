@@ -13,7 +13,6 @@ import logging
 import math
 import os
 import select
-import ssl
 import time
 import weakref
 from collections.abc import Callable, Coroutine
@@ -24,7 +23,7 @@ from Pyro5.errors import CommunicationError
 T = TypeVar("T")
 
 Address = tuple[str, int] | str
-"""Host and port, or the path of a Unix socket."""
+"""IP address and port, or the path of a Unix socket."""
 
 log = logging.getLogger("pyro_cluster")
 
@@ -61,29 +60,21 @@ class Event(Protocol):
         """Wait until the flag is set, and report whether it is. Raises Closed when the runtime closes."""
 
 
-class Semaphore(Protocol):
-    """Bounds how many callers do something at once."""
-
-    async def acquire(self, deadline: float) -> bool:
-        """Take a permit, and report whether there was one before the deadline."""
-
-    def release(self) -> None: ...
-
-
 class Runtime(Protocol):
     """Sockets, waiting and background work for one client."""
 
     closed: bool
 
-    async def open(self, address: Address, tls: ssl.SSLContext | None, deadline: float) -> Stream:
+    async def resolve(self, host: str, deadline: float) -> list[str]:
+        """Return the IP addresses of a host. Raises OSError."""
+
+    async def open(self, address: Address, deadline: float) -> Stream:
         """Connect. Raises OSError, or Closed."""
 
     async def sleep(self, seconds: float) -> None:
         """Wait. Raises Closed when the runtime closes."""
 
     def event(self) -> Event: ...
-
-    def semaphore(self, permits: int) -> Semaphore: ...
 
     def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
         """Run work in the background. It keeps no program from exiting, and does not run in a forked child."""
@@ -129,6 +120,11 @@ def deadline_after(timeout: float | None) -> float:
 def time_left(deadline: float) -> float | None:
     """Convert a deadline to a timeout."""
     return None if deadline == math.inf else max(deadline - time.monotonic(), 0.0)
+
+
+def is_deadline(error: BaseException) -> bool:
+    """Report whether a stream has only reached its deadline. With an errno, TCP has given up the connection."""
+    return isinstance(error, TimeoutError) and not error.errno
 
 
 def poller(fd: int) -> Callable[[float | None], object]:

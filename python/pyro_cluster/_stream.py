@@ -15,6 +15,7 @@ from Pyro5.errors import CommunicationError
 from ._client import Client
 from ._errors import Closed
 from ._runtime import deadline_after, log, reset_after_fork, run
+from ._semaphore import Semaphore
 
 T = TypeVar("T")
 
@@ -32,12 +33,12 @@ class Source(ABC, Generic[T]):
         self.opened = False
         self.closed = False
         self._failing = False
-        self._turn = client.runtime.semaphore(1)
+        self._turn = Semaphore(client.runtime, 1)
         reset_after_fork(self)
 
     def after_fork(self) -> None:
         self.items.clear()  # they are the parent's
-        self._turn = self.client.runtime.semaphore(1)
+        self._turn = Semaphore(self.client.runtime, 1)
 
     @abstractmethod
     async def _open(self) -> None:
@@ -61,16 +62,14 @@ class Source(ABC, Generic[T]):
 
     async def fill(self, deadline: float) -> None:
         """Open the source, or else poll once. After it was opened, an outage is no error."""
-        if not await self._turn.acquire(deadline):
-            return
-        try:
+        with self._turn.ticket() as ticket:
+            if not await self._turn.acquire(ticket, deadline):
+                return
             if not self.opened:
                 await self._open()
                 self.opened = True
             elif not self.items and not self.closed:
                 await self._poll_once(max(deadline - time.monotonic(), 0.0))
-        finally:
-            self._turn.release()
 
     async def _poll_once(self, left: float) -> None:
         try:

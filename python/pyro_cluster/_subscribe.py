@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import random
 import time
 from abc import abstractmethod
 from collections.abc import Sequence
@@ -16,10 +15,11 @@ from Pyro5.errors import CommunicationError
 
 from . import _values
 from ._client import Client
-from ._config import parse_address
+from ._endpoint import Endpoint
 from ._errors import Closed, NotExecuted
 from ._event_wire import EVENT_SERVICE, SERIALIZER, Reader, ranges
-from ._link import Link
+from ._link import GiveUp, Link
+from ._periodic import Periodic
 from ._publish import create_on_first_use, is_unknown_topic
 from ._runtime import log, run
 from ._stream import Source
@@ -27,6 +27,9 @@ from ._stream import Source
 Start = Literal["first", "new"] | int
 
 _REPLY_TIMEOUT = 2.0
+_CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 2 s
+_CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
+_LEADER_TIMEOUT = 0.6
 _MAX_PUBLISHERS = 16384
 
 
@@ -112,7 +115,8 @@ class _Subscription(Source[V]):
     def __init__(self, client: Client, kind: type[V], name: str) -> None:
         super().__init__(client, f"the subscription to {name}")
         self._kind = kind
-        self._node = ("", 0)
+        self._node: Endpoint | None = None
+        self._redirect: str | None = None  # the location to try first
         self._key = ""  # by which that node knows the subscriber
 
     def after_fork(self) -> None:
@@ -136,13 +140,14 @@ class _Subscription(Source[V]):
     async def _connect(self, timeout: float) -> None:
         client, deadline = self.client, time.monotonic() + timeout
         failure: object = "no leader"
-        redirect: str | None = None
+        redirect, self._redirect = self._redirect, None
+        tried = {self._node}
         while (left := deadline - time.monotonic()) > 0:
-            others = [node for node in client.config.nodes if node != self._node] or client.config.nodes
-            redirected = bool(redirect)
-            self._node = parse_address(redirect) if redirect else random.SystemRandom().choice(others)
+            redirected, left = bool(redirect), min(left, _REPLY_TIMEOUT)
             try:
-                self._connection = await client.dial(self._node, EVENT_SERVICE, min(left, _REPLY_TIMEOUT), SERIALIZER)
+                self._node = await client.nodes.find(redirect, left) if redirect else client.nodes.choose(tried)
+                tried.add(self._node)
+                self._connection = await client.nodes.dial(self._node, EVENT_SERVICE, left, SERIALIZER)
                 redirect = await self._join()
             except BaseException as error:
                 self._disconnect()
@@ -163,28 +168,26 @@ class _Subscription(Source[V]):
         if connection is not None:
             connection.close()
 
-    async def _call(self, method: str, *args: object, wait: float = 0.0) -> Any:
+    async def _call(self, method: str, *args: object, wait: float = 0.0, give_up: GiveUp | None = None) -> Any:
         """Call the node. Any failure, Ctrl-C included, ends the connection."""
         connection = self._connection
         if connection is None:
             raise NotExecuted("the connection was closed")
         try:
-            return await connection.call(method, *args, timeout=wait + _REPLY_TIMEOUT)
+            return await connection.call(method, *args, timeout=wait + _REPLY_TIMEOUT, give_up=give_up)
         except BaseException:
             self._disconnect()
             raise
 
     async def close(self) -> None:
         self.closed = True
-        idle = await self._turn.acquire(0)
-        try:
-            if idle:  # otherwise the end of the connection wakes the poll
-                with contextlib.suppress(CommunicationError):
-                    await self._leave()
-        finally:
-            self._disconnect()
-            if idle:
-                self._turn.release()
+        with self._turn.ticket() as ticket:
+            try:
+                if await self._turn.acquire(ticket, 0):  # otherwise the end of the connection wakes the poll
+                    with contextlib.suppress(CommunicationError):
+                        await self._leave()
+            finally:
+                self._disconnect()
 
 
 class Live(_Subscription[V]):
@@ -235,17 +238,55 @@ class Durable(_Subscription[V]):
         self._held: dict[int, float] = {}  # offsets that the program has, and when others may have them
         self._received: set[int] = set()  # those of which the node does not know that yet
         self._takes_receipts = False  # nodes of earlier releases do not
+        self._buffered: set[int] = set()  # offsets that the program does not have yet
+        self._leader: str | None = None  # the location that the node advertises
+        self._claimer = Periodic(client.runtime, self.name, _CLAIM_INTERVAL, self._claim)
+        self._claiming = False
 
     def after_fork(self) -> None:
         super().after_fork()
-        self._held, self._received = {}, set()
+        self._held, self._received, self._buffered, self._claiming = {}, set(), set(), False
 
     def take(self) -> V | None:
         event = super().take()
         if event is not None and event.offset is not None:
             self._held[event.offset] = time.monotonic() + self._options["ack_wait"]
             self._received.add(event.offset)
+            self._buffered.discard(event.offset)
+            self._claimer.start()
         return event
+
+    async def fill(self, deadline: float) -> None:
+        # get(timeout=0) must not come back empty only because a claim has the connection.
+        await super().fill(max(deadline, time.monotonic() + _CLAIM_INTERVAL) if self._claiming else deadline)
+
+    async def _claim(self) -> bool:
+        """Follow the leader while the program works on events, so that no other worker gets them."""
+        if self.closed or not (self._buffered or self._prune_held()):
+            return False
+        self._claiming = True
+        try:
+            with self._turn.ticket() as ticket:
+                if await self._turn.acquire(ticket, 0):  # otherwise a poll does the same
+                    with contextlib.suppress(CommunicationError):
+                        await self._next(0, 0.0, _CLAIM_TIMEOUT)
+                    if self._connection is None and not self.closed:
+                        await self._connect(_REPLY_TIMEOUT)
+        except Exception as error:  # noqa: BLE001 (the next poll raises it to the program)
+            log.debug("%s cannot claim its events: %s", self.name, error)
+            return isinstance(error, CommunicationError)
+        finally:
+            self._claiming = False
+        return True
+
+    async def _is_deposed(self) -> bool:
+        """Report whether this worker has events, and the cluster another leader. One that hangs cannot say so."""
+        if self._held and self._leader:
+            leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
+            if leader and leader != self._leader:
+                self._redirect = leader
+                return True
+        return False
 
     async def ack(self, offset: int) -> None:
         args = (self._topic, self._group, ranges([offset]))
@@ -259,10 +300,10 @@ class Durable(_Subscription[V]):
         return set(self._held)
 
     async def _join(self) -> str | None:
-        held = self._prune_held()
+        buffered, held = self._buffered.copy(), self._prune_held()
         options = {**self._options, "again": self.opened, "left": self._key, "receipts": True}
         try:
-            answer = await self._call("open_subscription", self._topic, self._group, options, ranges(held))
+            answer = await self._call("open_subscription", self._topic, self._group, options, ranges(held | buffered))
         except ValueError as error:
             if self.opened or not is_unknown_topic(error):  # a running worker must not undo the removal of its topic
                 raise
@@ -270,7 +311,9 @@ class Durable(_Subscription[V]):
             return ""
         if not answer.get("key"):
             return str(answer.get("leader") or "")
-        self._key, self._takes_receipts, self._received = answer["key"], answer.get("receipts", False), held
+        self._key, self._takes_receipts = answer["key"], answer.get("receipts", False)
+        self._received |= held
+        self._leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
         return None
 
     async def _confirm(self, offsets: set[int]) -> None:
@@ -281,15 +324,24 @@ class Durable(_Subscription[V]):
         await self._confirm(self._received.copy())
         await self._call("leave_subscription", self._key)
 
+    async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
+        """Send receipts and ask for events. Return None if another node leads."""
+        buffered, received = self._buffered.copy(), self._received.copy()  # in this order, take() loses none
+        self._received -= received
+        receipts = [ranges(received)] if self._takes_receipts else []
+        args = (self._key, most, ranges(buffered - received), float(wait), *receipts)
+        answer = Reader(await self._call("next_events", *args, wait=timeout, give_up=self._is_deposed))
+        if answer.fixed(1):
+            self._disconnect()
+            return None
+        return answer
+
     async def _poll(self, wait: float, timeout: float) -> None:
         if self._connection is None:
             await self._connect(timeout)
         self._prune_held()
-        received, self._received = self._received, set()
-        receipts = [ranges(received)] if self._takes_receipts else []
-        answer = Reader(await self._call("next_events", self._key, 1, b"", float(wait), *receipts, wait=wait))
-        if answer.fixed(1):
-            self._disconnect()  # another node leads
+        answer = await self._next(1, wait, wait)
+        if answer is None:
             return
         lost = suspect = 0
         if self._takes_receipts:
@@ -305,6 +357,8 @@ class Durable(_Subscription[V]):
             await self._confirm({offset})
         if lost:
             log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
+        self._buffered.add(offset)
+        self._claimer.start()
         self.items.append(
             self._kind(self._topic, nanoseconds / 1e9, lost, record.fixed(1), record.rest(), offset, id, key, self)
         )

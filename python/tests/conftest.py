@@ -1,7 +1,9 @@
 import os
 from pathlib import Path
 
+import pyro_cluster as pc
 import pytest
+import runtimes
 from pyro_cluster._pytest_plugin import local_cluster  # noqa: F401 (the package is not installed)
 from pyro_cluster.testing import LocalCluster
 
@@ -15,4 +17,20 @@ os.environ["PYTHONPATH"] = str(ROOT / "python")  # for the programs that tests s
 def shared_cluster():
     """One cluster for all tests that kill no node. Each uses names of its own."""
     with LocalCluster() as cluster:
+        yield cluster
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+def connect(request):
+    """``pc.connect``, and then ``pc.aio.connect`` behind the same interface."""
+    if request.param == "blocking":
+        yield pc.connect
+    else:
+        with runtimes.asyncio_connect() as connect:
+            yield connect
+
+
+@pytest.fixture
+def cluster(connect, shared_cluster):
+    with connect(shared_cluster.address, timeout=60) as cluster:
         yield cluster

@@ -1,12 +1,18 @@
+import json
 import os
 import random
+import socket
 import ssl
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 
+import Pyro5.api
 import pyro_cluster as pc
 import pytest
 from pyro_cluster import _config
+from pyro_cluster._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
+from things import until
 
 
 @pytest.fixture(autouse=True)
@@ -29,6 +35,7 @@ def run(*args):
         (None, [("localhost", 9090)]),
         ("n1, n2:7000,n1:9090", [("n1", 9090), ("n2", 7000)]),
         (["[::1]:7000", "::1"], [("::1", 7000), ("::1", 9090)]),
+        ('"n1:7000,n2"', [("n1", 7000), ("n2", 9090)]),
         ("PYRO:Pyro.NameServer@n1:7000", [("n1", 7000)]),
     ],
 )
@@ -145,7 +152,7 @@ def test_tls_files(monkeypatch, tmp_path):
 
 
 @pytest.mark.faults
-def test_a_cluster_with_tls_and_a_secret(monkeypatch, tmp_path):
+def test_a_cluster_with_tls_and_a_secret(connect, monkeypatch, tmp_path):
     run("tls", "init", "pki")
     run("tls", "issue", "pki", "--for", "node", "n1", "--host", "127.0.0.1")
     run("tls", "issue", "pki", "joe")
@@ -155,8 +162,84 @@ def test_a_cluster_with_tls_and_a_secret(monkeypatch, tmp_path):
         monkeypatch.setenv("PCLUSTER_" + name, value)
     with LocalCluster(1, args) as local:
         with pytest.raises(pc.NotExecuted, match="access denied"):
-            pc.connect(local.address, timeout=60)
+            connect(local.address, timeout=60)
         monkeypatch.setenv("PCLUSTER_SECRET_FILE", "secret")
-        with pc.connect(local.address, timeout=60) as cluster, cluster.subscribe("news") as news:
+        with connect(local.address, timeout=60) as cluster, cluster.subscribe("news") as news:
             cluster.publish("news", "hello")
             assert news.get(60).data == "hello"
+
+
+def use_certificate(monkeypatch):
+    run("tls", "init", "pki")
+    run("tls", "issue", "pki", "--for", "node", "n1", "--host", "127.0.0.1")
+    for name, value in {"CA": "pki/ca.pem", "CERT": "pki/n1.pem", "KEY": "pki/n1.key"}.items():
+        monkeypatch.setenv("PCLUSTER_TLS_" + name, value)
+
+
+def assert_mtls_works():
+    config, (near, far) = _config.load(), socket.socketpair()
+    with ThreadPoolExecutor(1) as pool, near, far:
+        accepted = pool.submit(config.server_tls().wrap_socket, far, server_side=True)
+        with config.client_tls().wrap_socket(near, server_hostname="127.0.0.1") as client, accepted.result() as server:
+            assert client.getpeercert(True) == server.getpeercert(True)
+
+
+@pytest.mark.parametrize("in_memory", [True, False])
+@pytest.mark.parametrize(("encoding", "newline"), [("utf-16", "\r\n"), ("utf-8", "\r"), ("utf-8-sig", " \n\n\t")])
+def test_pem_as_editors_save_it(monkeypatch, tmp_path, encoding, newline, in_memory):
+    use_certificate(monkeypatch)
+    if not in_memory:
+        monkeypatch.delattr(os, "memfd_create", raising=False)
+    for name in ("ca.pem", "n1.pem", "n1.key"):
+        file = tmp_path / "pki" / name
+        file.write_bytes(file.read_text().replace("\n", newline).encode(encoding))
+    assert_mtls_works()
+
+
+def test_the_trust_anchor_need_not_be_a_root(monkeypatch, tmp_path):
+    use_certificate(monkeypatch)
+    damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"
+    (tmp_path / "pki/ca.pem").write_text(damaged + (tmp_path / "pki/n1.pem").read_text())
+    assert_mtls_works()
+
+
+def test_timeout_from_the_variable(connect, shared_cluster, monkeypatch):
+    monkeypatch.setenv("PCLUSTER_TIMEOUT", "1 min 30s")
+    with connect(shared_cluster.address) as usual, connect(shared_cluster.address, timeout=10.0) as explicit:
+        assert (usual._client.timeout, explicit._client.timeout) == (90, 10)
+    monkeypatch.setenv("PCLUSTER_TIMEOUT", "30")
+    with pytest.raises(ValueError, match="with a unit"):
+        connect(shared_cluster.address)
+
+
+def test_durations_are_those_of_the_command_line():
+    rng, accepted = random.Random(1), 0
+    numbers, units = ["2", "1.5", ".5", "10 ", "3.", "1,5"], ["ms", "S", "m", "M", "min ", "Days", "w", ""]
+    for _ in range(30):
+        text = "".join(rng.choice(numbers) + rng.choice(units) for _ in range(rng.randint(1, 2))).strip()
+        command = [_config.find_program(), "config", "show", "--output=json", "ns", "list", f"--timeout={text}"]
+        shown = subprocess.run(command, capture_output=True, check=False)
+        if shown.returncode:
+            assert parse_duration(text) is None, text
+        else:
+            [want] = [setting["value"] for setting in json.loads(shown.stdout) if setting["flag"] == "timeout"]
+            assert parse_duration(text) == pytest.approx(parse_duration(want)), text
+            accepted += 1
+    assert accepted > 5
+
+
+@pytest.mark.faults
+def test_oneway_call_over_tls_survives_close(connect, monkeypatch):
+    sizes = []
+
+    class Sink:
+        @Pyro5.api.oneway
+        def put(self, data):
+            sizes.append(len(data))
+
+    use_certificate(monkeypatch)
+    args = ["--tls-cert=pki/n1.pem", "--tls-key=pki/n1.key", "--tls-ca=pki/ca.pem"]
+    with LocalCluster(1, args) as local, pc.Server("sink", Sink(), cluster=local.address, drain_timeout=0):
+        with connect(local.address, timeout=60) as cluster:
+            cluster.proxy("sink", serializer="msgpack").put(bytes(16_000_000))
+        until(lambda: sizes == [16_000_000])

@@ -8,14 +8,23 @@ import pyro_cluster as pc
 import pytest
 from Pyro5.errors import NamingError
 from pyro_cluster import _lock, _publish
+from pyro_cluster.testing import LocalCluster
+from runtimes import blocking_only
 
 URI = "PYRO:thing@127.0.0.1:1"
 LONG = 60
 
 
+@pytest.fixture(scope="module")
+def second_cluster():
+    with LocalCluster(1) as nodes:
+        yield nodes
+
+
 @pytest.fixture
-def cluster(shared_cluster):
-    with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
+def cluster(connect, second_cluster, shared_cluster):
+    """The runtimes use the same topics, and so have a cluster each."""
+    with connect((shared_cluster if connect is pc.connect else second_cluster).address, timeout=LONG) as cluster:
         yield cluster
 
 
@@ -23,6 +32,7 @@ def cluster(shared_cluster):
 def withdrawals_finish(monkeypatch):
     """A waiter that gives up has left the queue when it returns, however long that commit takes."""
     monkeypatch.setattr(_lock, "_WITHDRAW_TIMEOUT", LONG)
+    monkeypatch.setattr(_lock, "_MIN_TIME", LONG)
 
 
 def test_names_and_watch(cluster):
@@ -56,6 +66,7 @@ def test_threads_exclude_each_other(cluster):
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+@blocking_only
 def test_a_forked_child_leaves_the_lock_alone(cluster):
     with cluster.elect("office", "parent") as lock:
         if (pid := os.fork()) == 0:
@@ -134,8 +145,8 @@ def test_cancellation_loses_nothing(shared_cluster):
 
 
 @pytest.mark.faults
-def test_everything_survives_the_leader(local_cluster):
-    with pc.connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=LONG) as lock:
+def test_everything_survives_the_leader(connect, local_cluster):
+    with connect(local_cluster.address, timeout=LONG) as cluster, cluster.lock("job", ttl=LONG) as lock:
         cluster.create_topic("jobs")
         watch, jobs = cluster.watch("name"), cluster.subscribe("jobs", durable="workers")
         for i in range(3):
@@ -168,7 +179,7 @@ def test_publish_gives_up_on_a_node_that_hangs(local_cluster, monkeypatch):
     with pc.connect(local_cluster.address, timeout=math.inf) as cluster, ThreadPoolExecutor(1) as pool:
         cluster.create_topic("jobs")
         cluster.publish("jobs", "first")
-        events = cluster._client._services["Pyro.EventService", "msgpack"]
+        events = cluster._client.nodes.service("Pyro.EventService", "msgpack")
         node = local_cluster.addresses.index(events._preferred)
         local_cluster.pause(node)
         try:

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 from pyro_cluster._blocking import BlockingRuntime
+from pyro_cluster._endpoint import Endpoint
 from pyro_cluster._runtime import run
 
 
@@ -21,11 +22,11 @@ def test_a_slow_lookup_ends_at_the_deadline_and_serves_the_retry(monkeypatch: py
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
     runtime = BlockingRuntime()
     with socket.create_server(("127.0.0.1", 0)) as server:
-        address = ("node.test", server.getsockname()[1])
+        address = Endpoint("node.test", server.getsockname()[1])
         for _ in range(2):
             with pytest.raises(TimeoutError, match="DNS lookup of node.test"):
-                run(runtime.open(address, None, time.monotonic() + 0.01))
+                run(address.open(runtime, None, time.monotonic() + 0.01))
         answer.set()
         for want in 1, 2:  # an answer is used once, since a pod may return with another address
-            run(runtime.open(address, None, time.monotonic() + 60)).close()
+            run(address.open(runtime, None, time.monotonic() + 60)).close()
             assert len(lookups) == want

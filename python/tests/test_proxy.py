@@ -1,6 +1,4 @@
 import asyncio
-import contextlib
-import dataclasses
 import os
 import signal
 import socket
@@ -15,113 +13,8 @@ import pyro_cluster as pc
 import pytest
 from pyro_cluster._keys import Keys
 from pyro_cluster.testing import LocalCluster
-
-BOUND = 60
-
-
-class Overdrawn(Exception):
-    def __init__(self, account, *, by):
-        super().__init__(account)
-        self.by = by
-
-
-@dataclasses.dataclass
-class Point:
-    x: int
-
-
-@Pyro5.api.expose
-class Thing:
-    def __init__(self):
-        self.runs = []
-        self.drops = []
-        self.entered, self.proceed = threading.Event(), threading.Event()
-        self._size = 1
-
-    def echo(self, value):
-        return value
-
-    def describe(self, value):
-        return repr(value)
-
-    def point(self):
-        return Point(1)
-
-    def __contains__(self, item):
-        return item == "joe"
-
-    def peer(self):
-        return Pyro5.api.current_context.client_sock_addr[1]
-
-    def fail(self, kind):
-        class Local(Exception):
-            pass
-
-        raise {"key": KeyError("k"), "own": Overdrawn("joe", by=3), "local": Local(1), "stop": StopIteration(2)}[kind]
-
-    def count(self, n):
-        yield from range(n)
-
-    def hold(self):
-        self.entered.set()
-        self.proceed.wait(BOUND)
-        return "held"
-
-    @Pyro5.api.oneway
-    def notify(self):
-        self.hold()
-
-    def change(self):
-        """Run, and lose the reply if the test says so."""
-        context = Pyro5.api.current_context
-        self.runs.append(bytes(context.annotations.get("PCSQ", b"")))
-        if self.drops and self.drops.pop():
-            context.client.sock.shutdown(socket.SHUT_RDWR)
-        return len(self.runs)
-
-    @property
-    def size(self):
-        return self._size
-
-    @size.setter
-    def size(self, value):
-        self._size = value
-
-
-class Repeatable:
-    @pc.idempotent
-    def change(self): ...
-
-
-@contextlib.contextmanager
-def daemon_of(thing, contracts=b""):
-    with Pyro5.api.Daemon("127.0.0.1") as daemon:
-        daemon.annotations = lambda: {"PCCT": contracts}
-        uri = daemon.register(thing, uuid.uuid4().hex, force=True)
-        threading.Thread(target=daemon.requestLoop, daemon=True).start()
-        try:
-            yield str(uri)
-        finally:
-            thing.proceed.set()
-            daemon.shutdown()
-
-
-def names(nodes):
-    return Pyro5.api.Proxy(f"PYRO:Pyro.NameServer@{nodes.addresses[0]}")
-
-
-def group_of(nodes, *uris):
-    name = uuid.uuid4().hex
-    with names(nodes) as server:
-        for uri in uris:
-            server.join(name, uri)
-    return name
-
-
-@pytest.fixture
-def cluster(shared_cluster):
-    with pc.connect(shared_cluster.address, timeout=BOUND) as cluster:
-        yield cluster
+from runtimes import blocking_only
+from things import BOUND, Overdrawn, Point, Repeatable, Thing, daemon_of, group_of, names
 
 
 @pytest.fixture
@@ -146,15 +39,10 @@ def silent():
 def test_works_like_a_stock_proxy(cluster, thing, uri, serializer):
     proxy = cluster.proxy(uri, serializer=serializer)
     assert proxy.echo(value="x" * 300_000) == "x" * 300_000
-    proxy.size = 7
-    assert proxy.size == 7
-    assert not hasattr(proxy, "typo")
     assert list(proxy.count(3)) == [0, 1, 2]
     with pytest.raises(KeyError) as raised:
         proxy.fail("key")
     assert "in fail" in "".join(raised.value._pyroTraceback)
-    with pytest.raises(StopIteration):
-        proxy.fail("stop")
     with pytest.raises(Overdrawn) as raised:
         proxy.fail("own")
     assert (raised.value.args, raised.value.by) == (("joe",), 3)
@@ -164,12 +52,24 @@ def test_works_like_a_stock_proxy(cluster, thing, uri, serializer):
     assert thing.entered.wait(BOUND)
 
 
+@blocking_only
+def test_attributes_and_stop_iteration(cluster, uri):
+    proxy = cluster.proxy(uri)
+    proxy.size = 7
+    assert proxy.size == 7
+    assert not hasattr(proxy, "typo")
+    with pytest.raises(StopIteration):
+        proxy.fail("stop")
+
+
+@blocking_only
 def test_in_asks_the_server(cluster, uri):
     proxy = cluster.proxy(uri)
     assert "joe" in proxy
     assert "ann" not in proxy
 
 
+@blocking_only
 def test_in_falls_back_to_iteration(cluster):
     @Pyro5.api.expose
     class Squares:
@@ -207,6 +107,7 @@ def test_calls_go_servers_and_reports_unknown_names(cluster):
         cluster.proxy("nobody has this name").echo(1)
 
 
+@blocking_only
 def test_iterator_keeps_its_connection_until_it_is_dropped(cluster, uri):
     proxy = cluster.proxy(uri)
     first, items = proxy.peer(), proxy.count(5)
@@ -273,6 +174,7 @@ def test_close_ends_calls(cluster, thing, uri):
         proxy.echo(1)
 
 
+@blocking_only
 def test_interrupted_call_leaves_no_reply_behind(cluster, thing, uri):
     proxy, main = cluster.proxy(uri), threading.get_ident()
     previous = signal.signal(signal.SIGUSR1, signal.default_int_handler)
@@ -284,6 +186,7 @@ def test_interrupted_call_leaves_no_reply_behind(cluster, thing, uri):
     assert proxy.echo(1) == 1
 
 
+@blocking_only
 def test_forked_child_has_its_own_connections_and_keys(shared_cluster, cluster, thing):
     with daemon_of(thing, b"change=4\n") as uri:
         proxy = cluster.proxy(group_of(shared_cluster, uri))
@@ -331,8 +234,8 @@ def test_avoids_a_member_that_hangs(shared_cluster, cluster, uri, silent):
 
 
 @pytest.mark.faults
-def test_follows_the_group_and_outlives_the_nodes(local_cluster, thing, uri):
-    with daemon_of(Thing()) as old, pc.connect(local_cluster.address, timeout=BOUND) as cluster:
+def test_follows_the_group_and_outlives_the_nodes(connect, local_cluster, thing, uri):
+    with daemon_of(Thing()) as old, connect(local_cluster.address, timeout=BOUND) as cluster:
         name = group_of(local_cluster, old)
         proxy = cluster.proxy(name)
         proxy.change()
@@ -373,7 +276,7 @@ def test_repeats_a_call_whose_server_hangs_but_not_a_slow_one(shared_cluster, cl
 
 
 @pytest.mark.faults
-def test_secret_goes_to_nodes_only(tmp_path, thing, uri):
+def test_secret_goes_to_nodes_only(connect, tmp_path, thing, uri):
     secret = uuid.uuid4().hex
     file = tmp_path / "secret"
     file.write_text(secret)
@@ -381,9 +284,9 @@ def test_secret_goes_to_nodes_only(tmp_path, thing, uri):
     thing._pyroDaemon.validateHandshake = lambda _, value: handshakes.append(value)
     with LocalCluster(1, env={"PCLUSTER_SECRET_FILE": str(file)}) as nodes:
         with pytest.raises(pc.NotExecuted, match="no server admits"):
-            pc.connect(nodes.address, secret="wrong", timeout=BOUND)
+            connect(nodes.address, secret="wrong", timeout=BOUND)
         alias = nodes.address.replace("127.0.0.1", "localhost")  # the nodes advertise another name
-        with pc.connect(alias, secret=secret, timeout=BOUND) as cluster:
+        with connect(alias, secret=secret, timeout=BOUND) as cluster:
             cluster.proxy("Pyro.NameServer").register("thing", uri)
             assert cluster.proxy("thing").echo(1) == 1
     assert set(handshakes) == {"hello"}

@@ -1,0 +1,44 @@
+"""Load balancing between the members of a group."""
+
+from __future__ import annotations
+
+import random
+import time
+
+from ._member import Member
+
+
+def pick(
+    members: list[Member], session: str | None, preferred: str | None, sticky: bool, rng: random.Random
+) -> Member | None:
+    """Choose among the healthiest members: the less busy of two, drawn by weight.
+
+    The location of the caller's ``session`` comes first, whatever other calls have seen of it. The ``preferred``
+    one is next while it answers; as a fallback only if the group is ``sticky``.
+    """
+    if session:
+        for member in members:
+            if member.location == session:
+                return member
+    candidates = [member for member in members if not (member.ejected or member.fallback or member.failures.outlier)]
+    if len(candidates) < len(members):
+        answering = [member for member in members if not member.ejected]
+        for member in members:
+            if member.ejected and answering:
+                member.probe()
+        regular = [member for member in answering if not member.fallback] or answering
+        for member in answering if sticky else regular:
+            if member.location == preferred:
+                return member
+        for member in regular:
+            if member.failures.outlier and member.failures.begin_trial(time.monotonic()):
+                return member
+        candidates = candidates or regular or members
+    elif preferred:
+        for member in members:
+            if member.location == preferred:
+                return member
+    if not candidates:
+        return None
+    one, other = rng.choices(candidates, [member.weight for member in candidates], k=2)
+    return one if len(one.calls) * other.weight <= len(other.calls) * one.weight else other

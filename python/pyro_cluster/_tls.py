@@ -1,0 +1,64 @@
+"""TLS on top of a runtime's stream.
+
+asyncio's own TLS transport does not tell when data has left the process, and an SSLSocket blocks all
+greenlets if its context predates gevent's patching.
+"""
+
+from __future__ import annotations
+
+import ssl
+
+from ._runtime import Stream
+
+_RECORD_SIZE = 16384
+_WRITE_SIZE = 16 * _RECORD_SIZE
+
+
+class TLSStream:
+    """Implements :class:`Stream`, after :meth:`handshake`."""
+
+    def __init__(self, stream: Stream, context: ssl.SSLContext, hostname: str) -> None:
+        self._stream = stream
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=hostname)
+
+    async def handshake(self, deadline: float) -> None:
+        while True:
+            try:
+                return self._tls.do_handshake()
+            except ssl.SSLWantReadError:
+                pass
+            finally:
+                if self._outgoing.pending:  # after a failure, the alert
+                    await self._stream.send(self._outgoing.read(), deadline)
+            self._incoming.write(await self._stream.receive(deadline))
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._tls.write(rest[:_WRITE_SIZE]) :]
+            await self._stream.send(self._outgoing.read(), deadline)
+
+    def send_nowait(self, data: bytes) -> None:
+        self._tls.write(data)
+        self._stream.send_nowait(self._outgoing.read())
+
+    async def receive(self, deadline: float) -> bytes:
+        while True:
+            if not self._incoming.pending:
+                self._incoming.write(await self._stream.receive(deadline))
+            try:
+                data = self._tls.read(_RECORD_SIZE)  # a whole record, so none stays buffered in OpenSSL
+            except ssl.SSLWantReadError:
+                if self._outgoing.pending:  # the server renegotiates
+                    self._stream.send_nowait(self._outgoing.read())
+                continue
+            if not data:
+                raise ConnectionResetError("the connection was closed")
+            return data
+
+    def is_quiet(self) -> bool:
+        return not self._incoming.pending and self._stream.is_quiet()
+
+    def close(self) -> None:
+        self._stream.close()

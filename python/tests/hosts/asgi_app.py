@@ -1,0 +1,38 @@
+"""A FastAPI application that uses both APIs, and is cancelled while it holds a lock."""
+
+import contextlib
+import os
+from typing import Annotated, Any
+
+import anyio
+import pyro_cluster as pc
+from fastapi import Depends, FastAPI
+from fastapi.responses import PlainTextResponse
+
+NAME = os.environ["SERVICE"]
+blocking = pc.connect(timeout=60, max_connections=4).proxy(NAME)
+
+
+@contextlib.asynccontextmanager
+async def lifespan(app):
+    async with await pc.aio.connect(timeout=60, max_connections=4) as app.state.cluster:
+        yield
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+def echoed(user: str):
+    with blocking as own:
+        yield own.echo(user)
+
+
+@app.get("/{user}", response_class=PlainTextResponse)
+async def visit(name: Annotated[Any, Depends(echoed)]):
+    cluster = app.state.cluster
+    with anyio.CancelScope() as scope:
+        async with cluster.lock(NAME, ttl=600):
+            await cluster.publish(NAME, name)
+            scope.cancel()
+    async with cluster.proxy(NAME) as own:
+        return await own.echo(name)

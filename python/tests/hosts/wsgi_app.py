@@ -1,0 +1,20 @@
+"""A WSGI application that connects at import: with --preload, before gunicorn forks and gevent patches."""
+
+import os
+
+import pyro_cluster as pc
+
+cluster = pc.connect(timeout=60, max_connections=4)
+service = cluster.proxy(os.environ["SERVICE"])
+lock = cluster.lock(os.environ["SERVICE"])
+service.echo("")
+
+
+def app(environ, start_response):
+    user = environ["PATH_INFO"][1:]
+    with cluster.lease(), service as own:
+        answer = own.echo(user)
+    with lock:
+        cluster.publish(os.environ["SERVICE"], user)
+    start_response("200 OK", [])
+    return [answer.encode()]

@@ -1,0 +1,80 @@
+"""The package inside real web servers, with more requests than connections."""
+
+import contextlib
+import http.client
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pyro_cluster as pc
+import pytest
+from things import BOUND
+
+pytestmark = pytest.mark.faults
+
+GUNICORN = "-m gunicorn wsgi_app:app --bind fd://{} --preload"
+HOSTS = {
+    "threads": GUNICORN + " --workers 2 --threads 16",
+    "gevent": GUNICORN + " --worker-class gevent",
+    "gevent-patched-early": "-m gevent.monkey --module" + GUNICORN[2:] + " --worker-class gevent",
+    "fastapi": "-m uvicorn asgi_app:app --fd {}",
+}
+
+
+class Service:
+    def echo(self, value):
+        time.sleep(0.02)
+        return value
+
+
+@pytest.fixture
+def env(shared_cluster, tmp_path):
+    with pc.Server(uuid.uuid4().hex, Service(), cluster=shared_cluster.address, drain_timeout=0) as server:
+        yield os.environ | {"SERVICE": server.name, "PCLUSTER_NS": shared_cluster.address, "HOME": str(tmp_path)}
+
+
+@contextlib.contextmanager
+def web_server(command, env):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        fd, address = listener.fileno(), listener.getsockname()
+        args = [sys.executable, *command.format(fd).split()]
+        process = subprocess.Popen(
+            args, cwd=Path(__file__).with_name("hosts"), env=env, pass_fds=[fd], start_new_session=True
+        )
+    try:
+        yield address
+    finally:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+@pytest.mark.parametrize("host", HOSTS)
+def test_calls_locks_and_events(shared_cluster, env, host):
+    def get(user):
+        with contextlib.closing(http.client.HTTPConnection(*address, timeout=BOUND)) as connection:
+            connection.request("GET", f"/{user}")
+            return connection.getresponse().read().decode()
+
+    users = [f"user{i}" for i in range(32)]
+    with pc.connect(shared_cluster.address, timeout=BOUND) as cluster:
+        visits = cluster.subscribe(env["SERVICE"], durable="test", ack_wait=600)
+        with ThreadPoolExecutor(len(users)) as pool, web_server(HOSTS[host], env) as address:
+            assert list(pool.map(get, users)) == users
+        assert {visits.get(BOUND).data for _ in users} == set(users)
+
+
+def test_eventlet(env):
+    program = """
+import eventlet
+eventlet.monkey_patch()
+import os, pyro_cluster as pc
+with pc.connect(timeout=60) as cluster:
+    print(sum(eventlet.GreenPool().imap(cluster.proxy(os.environ["SERVICE"]).echo, range(32))))
+"""
+    assert int(subprocess.check_output([sys.executable, "-c", program], env=env, timeout=BOUND)) == sum(range(32))
