@@ -43,7 +43,7 @@ var _ = rows(
 		}
 		w.wantOnce(t, writes...)
 	}},
-	row{rule: 4, name: "running clients of a replicated object", servers: pythonReplicated | stockActive | stockPrimary, members: 2, run: clientsFollowUpgrade},
+	row{rule: 4, name: "running clients of a replicated object", servers: replicated, members: 2, run: clientsFollowUpgrade},
 	row{rule: 5, name: "unsavable value", servers: primaryMode, clients: libraries | stockClient, members: 1, run: unsavableFailsAlone},
 	row{rule: 5, name: "method exits", servers: pythonGroup | replicated&^stockServers, clients: libraries, members: 1, run: func(t *testing.T, w *world) {
 		w.each(t, func(t *testing.T, c *client) {
