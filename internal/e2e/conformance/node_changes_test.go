@@ -17,7 +17,7 @@ import (
 
 var _ = rows(
 	// The other clients know only the addresses that they are given.
-	row{rule: 3, name: "all nodes are replaced", servers: goGroup | stockGroup | goActive | goPrimary | stockPrimary, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "all nodes are replaced", servers: goGroup | stockGroup | goActive | goPrimary | stockPrimary | pythonGroup | pythonReplicated, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
 		ns := w.nodes.client(t)
 		lock, err := ns.Lock(bounded(t), "lock", naming.LockOptions{})
 		must(t, err)
@@ -35,7 +35,7 @@ var _ = rows(
 			t.Errorf("the membership is lost: %v", err)
 		}
 	}},
-	row{rule: 3, name: "a server stops while the nodes hang", servers: goGroup, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "a server stops while the nodes hang", servers: goGroup | pythonGroup, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
 		hang, open := w.gate(t)
 		var replies []func() reply
 		for _, c := range w.clients {

@@ -31,10 +31,19 @@ cluster, aio_cluster = pc.connect(), on_loop(pc.aio.connect)
 
 
 def call_blocking(call):
+    if call["method"] == "sign_in":
+        with cluster.proxy(NAME, timeout=call["timeout"]) as proxy:
+            return proxy.sign_in(*call["args"])
     return getattr(cluster.proxy(NAME, timeout=call["timeout"]), call["method"])(*call["args"])
 
 
 def call_asyncio(call):
+    async def sign_in():
+        async with aio_cluster.proxy(NAME, timeout=call["timeout"]) as proxy:
+            return await proxy.sign_in(*call["args"])
+
+    if call["method"] == "sign_in":
+        return on_loop(sign_in)
     return on_loop(lambda: getattr(aio_cluster.proxy(NAME, timeout=call["timeout"]), call["method"])(*call["args"]))
 
 

@@ -104,6 +104,13 @@ class Service:
 
 @Pyro5.api.expose
 class StockService(Service):
+    def sign_in(self, user):
+        """Return the first user of this connection, as a session instance would."""
+        return vars(Pyro5.api.current_context.client).setdefault("user", user)
+
+    def connections(self):
+        return len(self._pyroDaemon.transportServer.pool.busy)
+
     def get_state(self):
         return self.ids
 
