@@ -21,7 +21,7 @@ from ._duration import parse_duration
 DEFAULT_PORT = 9090
 
 _SETTINGS = ("ns", "timeout", "tls-ca", "tls-cert", "tls-key", "tls-common-name", "secret-file")
-_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s:;/@\"]+))(?::(?P<port>[0-9]+))?")
+_ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s:;/@\"]+))(?::(?P<port>[0-9]*))?")
 _BOOLEANS = dict.fromkeys(("true", "t", "yes", "y", "on", "1"), True) | dict.fromkeys(
     ("false", "f", "no", "n", "off", "0"), False
 )
