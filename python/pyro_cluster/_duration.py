@@ -18,7 +18,7 @@ _UNITS = {
     }.items()
     for name in names.split()
 }
-_PART = re.compile(r"((?:[0-9]+(?:_[0-9]+)*(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][+-]?[0-9]{1,2})?)\s*([^\W\d_]+)\s*")
+_PART = re.compile(r"((?:[0-9]+(?:_[0-9]+)*(?:\.[0-9]*)?|\.[0-9]+)(?:e[+-]?[0-9]{1,2})?)\s*([^\W\d_]+)\s*")
 
 
 def parse_duration(text: str) -> float | None:
