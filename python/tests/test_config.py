@@ -214,7 +214,10 @@ def test_timeout_from_the_variable(connect, shared_cluster, monkeypatch):
 
 def test_durations_are_those_of_the_command_line():
     rng, accepted = random.Random(1), 0
-    numbers, units = ["2", "1.5", ".5", "10 ", "3.", "1e1", "1_0", "1,5"], ["ms", "S", "m", "M", "min ", "Days", "w", ""]
+    numbers, units = (
+        ["2", "1.5", ".5", "10 ", "3.", "1e1", "1_0", "1,5"],
+        ["ms", "S", "m", "M", "min ", "Days", "w", ""],
+    )
     for _ in range(30):
         text = "".join(rng.choice(numbers) + rng.choice(units) for _ in range(rng.randint(1, 2))).strip()
         command = [_config.find_program(), "config", "show", "--output=json", "ns", "list", f"--timeout={text}"]
