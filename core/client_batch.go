@@ -103,6 +103,11 @@ func (b *Batch) send(ctx context.Context, out *any) (n int, err error) {
 
 // SendBatch implements [BatchSender].
 func (p *Proxy) SendBatch(ctx context.Context, calls BatchCalls, out *any) error {
+	return Pinned{proxy: p}.SendBatch(ctx, calls, out)
+}
+
+// SendBatch is [Proxy.SendBatch].
+func (p Pinned) SendBatch(ctx context.Context, calls BatchCalls, out *any) error {
 	v := newCall(batchMethod, nil, nil)
 	defer v.Free()
 	v.kind, v.flags = isBatch, wire.FlagBatch

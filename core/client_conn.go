@@ -30,7 +30,7 @@ type clientConn struct {
 	serializer python.Serializer
 	members    *members
 	native     bool              // the server is of this project, and reports calls that it did not run
-	timed      bool              // the server heeds deadlines; a Python server would pass them on to its own calls
+	goServer   bool              // the server heeds deadlines, and has no thread per connection, unlike a Python one
 	mux        bool              // the server multiplexes
 	packs      bool              // the server accepts packed messages
 	peerLimit  int               // largest message body that the server accepts
@@ -49,6 +49,8 @@ type clientConn struct {
 	streaming  bool        // a Stream owns it
 	idle       idleState
 	needsPing  bool // see idleCheck
+	counted    bool // it counts in spares
+	sweeps     int  // sweeps of the pool since it became idle
 	cut        func()
 
 	sent, received int         // bytes of the current call
@@ -158,9 +160,9 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	}
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
-	c.timed = m.HasAnnotation(wire.AnnotationMaxBytes)
+	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
 	if v := c.proxy.visitor; v != nil {
-		v.answersPing = c.timed
+		v.answersPing = c.goServer
 	}
 	c.packs = c.mux && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)[0]&wire.AbilityPacked != 0
 	if c.members.isEmpty() {
@@ -219,6 +221,9 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 	}
 	flags, method, err := c.flags(v)
 	if err != nil {
+		if c.isStale() || c.isOutdated(ctx, v) { // a new connection may have the method
+			return c.fault(opSend, false, errStale)
+		}
 		return err
 	}
 	c.cacheSlot.Call = 0
@@ -245,7 +250,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	c.seq++
 	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
 	var deadline time.Time
-	if c.timed && !c.streaming && flags&wire.FlagOneway == 0 {
+	if c.goServer && !c.streaming && flags&wire.FlagOneway == 0 {
 		deadline, _ = ctx.Deadline()
 	}
 	err = c.encode(h, o, deadline, func(dst []byte) ([]byte, error) {
@@ -476,7 +481,7 @@ func (c *clientConn) result(m wire.Message, s python.Serializer, v *Invocation) 
 	switch {
 	case m.Flags&wire.FlagItemStream != 0: // flagged as an exception, too, for clients without streams
 		return c.stream(m, v)
-	case m.Flags&wire.FlagException != 0 && c.timed && m.HasAnnotation(wire.AnnotationDeadline):
+	case m.Flags&wire.FlagException != 0 && c.goServer && m.HasAnnotation(wire.AnnotationDeadline):
 		return c.badReply(context.DeadlineExceeded)
 	case m.Flags&wire.FlagException != 0:
 		return c.exception(m, s)

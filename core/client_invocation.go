@@ -40,9 +40,10 @@ type invoked struct {
 	method string
 	kwargs python.Kwargs
 	kind   memberKind
-	flags  uint16 // message flags
-	reply  []byte // holds the result
-	large  bool   // the reader of Result may have taken over reply
+	flags  uint16   // message flags
+	reply  []byte   // holds the result
+	large  bool     // the reader of Result may have taken over reply
+	pinned *members // see Pinned; usually nil
 
 	// For a call by name, such as [Proxy.Call], the connection encodes args with its serializer,
 	// and the result is stored in out.

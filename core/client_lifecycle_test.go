@@ -534,9 +534,8 @@ func TestReleaseOfStuckConnection(t *testing.T) {
 			if err := q.Call(t.Context(), "echo", nil, 1); err != nil {
 				t.Error(err)
 			}
-			q.Close()
-			if err := within(t, done); err == nil {
-				t.Error("the call that was stuck: no error")
+			if errors.Join(q.Close(), within(t, done)) == nil {
+				t.Error("neither Close nor the call that was stuck has failed")
 			}
 		})
 	}

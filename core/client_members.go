@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -16,6 +17,8 @@ type members struct {
 	Metadata
 	methods     methodTable
 	hasTimeouts bool // some method's contract has a deadline
+
+	agrees atomic.Pointer[members] // metadata that is known to have the same contracts, see Pinned.check
 }
 
 // newMembers reads the metadata in an answer to CONNECT.
@@ -88,4 +91,27 @@ func (m *members) checkMethod(name string, uri *python.URI) error {
 		return python.AttributeError.New("'%s' of remote object '%s' is an attribute, not a method", name, uri)
 	}
 	return python.AttributeError.New("remote object '%s' has no exposed attribute or method '%s'", uri, name)
+}
+
+// isStale reports whether the server has closed a pooled connection, and then marks it as broken.
+func (c *clientConn) isStale() bool {
+	c.broken = c.broken || c.reused && !c.isQuiet()
+	return c.broken && c.reused
+}
+
+// isOutdated reports whether a new connection offers the member that v calls while this pooled one
+// does not, and then marks it as broken.  A connection through a node outlives the object's servers.
+func (c *clientConn) isOutdated(ctx context.Context, v *Invocation) bool {
+	p := c.proxy
+	if !c.reused || !c.goServer || c.members.check(v, &p.uri) == nil {
+		return false
+	}
+	fresh, err := p.connect(ctx)
+	if err != nil {
+		return false
+	}
+	defer p.drop(fresh)
+	fresh.confirmReplies()
+	c.broken = fresh.members.check(v, &p.uri) == nil
+	return c.broken
 }

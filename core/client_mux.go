@@ -37,6 +37,10 @@ type muxConn struct {
 	reading bool   // the reader goroutine was started
 	room    sync.Cond
 
+	carriesOneway bool          // a oneway call was queued
+	lingered      chan struct{} // see lingerLocked; nil before
+	unconfirmed   atomic.Uint64 // end of the last oneway call in queued; 0 once the server has read it
+
 	flushing  atomic.Bool             // write token: a goroutine is writing; changes under mu
 	slots     atomic.Pointer[[]*slot] // by sequence number; copy-on-write
 	inflight  atomic.Int32            // calls without a reply
@@ -103,6 +107,10 @@ var errFull = errors.New("core: too many calls in flight on the connection")
 
 // Close flushes the buffer and closes the connection.  Calls in flight fail.
 func (m *muxConn) Close() error {
+	if err := m.linger(); err != nil {
+		m.fail(ErrClosed)
+		return err
+	}
 	late := time.AfterFunc(closeTimeout, func() { m.fail(ErrClosed) })
 	defer late.Stop()
 	m.flush()
@@ -144,15 +152,21 @@ func (s *slot) fail(err error) {
 func (m *muxConn) retire() {
 	m.mu.Lock()
 	m.retired = true
+	m.room.Broadcast()
 	m.mu.Unlock()
 	m.c.proxy.mux.CompareAndSwap(m, nil)
 	m.endIfIdle()
 }
 
-// endIfIdle closes a retired connection once no caller waits on it and everything is written.
+// endIfIdle closes a retired connection once no caller waits on it and the server has read
+// its oneway calls.
 func (m *muxConn) endIfIdle() {
 	m.mu.Lock()
 	idle := m.retired && m.inflight.Load() == m.abandoned.Load() && len(m.out) == 0 && !m.flushing.Load()
+	if idle && m.err == nil && m.unconfirmed.Load() != 0 {
+		idle = false
+		m.lingerLocked()
+	}
 	m.mu.Unlock()
 	if idle {
 		m.fail(ErrClosed)

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // await waits for the reply of s, and reads it if nobody else reads.
@@ -195,10 +196,15 @@ func (m *muxConn) brokenBy(ctx context.Context, s *slot, err error) error {
 	return &own
 }
 
-// ping sends PING and waits for its echo.
+// ping sends PING and waits for its echo.  A timeout also wraps [errcode.ErrOverloaded] if the
+// server has sent something else meanwhile: the PING is queued behind calls.
 func (m *muxConn) ping(ctx context.Context) error {
+	heard := m.in.Heard.Load()
 	s, err := m.exchange(ctx, &request{ready: pingMessage})
 	if err != nil {
+		if errors.Is(err, context.DeadlineExceeded) && m.in.Heard.Load() != heard && !m.lost.Load() {
+			return m.c.fault(opRead, true, fmt.Errorf("%w: %w", contextError(ctx), errcode.ErrOverloaded))
+		}
 		return err
 	}
 	defer m.freeSlot(s)
@@ -222,6 +228,9 @@ func (m *muxConn) badReply(err error) error {
 func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 	var r request
 	if err := r.prepare(ctx, m.c, v); err != nil {
+		if errors.Is(err, python.AttributeError) && (!m.isQuiet() || m.c.proxy.mux.Load() != m) {
+			return errRetired // the server's successor may have the method
+		}
 		return err
 	}
 	if !m.scatters {

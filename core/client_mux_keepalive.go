@@ -69,11 +69,7 @@ func (k *keepalive) init(m *muxConn) {
 func (k *keepalive) wakeLocked(ctx context.Context) error {
 	m := k.m
 	if k.pinging {
-		defer context.AfterFunc(ctx, func() {
-			m.mu.Lock()
-			defer m.mu.Unlock()
-			m.room.Broadcast()
-		})()
+		defer context.AfterFunc(ctx, m.wakeWaiters)()
 	}
 	for k.pinging && ctx.Err() == nil {
 		m.room.Wait()

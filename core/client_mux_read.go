@@ -35,6 +35,7 @@ func (r *replyReader) Expected(seq uint16) *wire.Reply {
 
 func (r *replyReader) Answered(seq uint16) {
 	s := (*r.m.slots.Load())[seq]
+	r.m.confirm(s)
 	left := r.m.inflight.Add(-1)
 	if s.state.CompareAndSwap(slotWaiting, slotEnded) {
 		r.answered = append(r.answered, s)

@@ -16,6 +16,11 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	large := r.large()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if r.isOneway() && m.isFullLocked() {
+		if err := m.awaitRoomLocked(ctx); err != nil {
+			return nil, false, err
+		}
+	}
 	if large != nil && m.flushing.Load() {
 		m.awaitWriterLocked(ctx)
 		if ctx.Err() != nil {
@@ -51,14 +56,16 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	m.out = out
 	others := s != nil && s.begin(m)
 	m.queued += uint64(len(out) - before + len(large))
+	if s == nil {
+		m.queuedOnewayLocked()
+	}
 	switch {
 	case large != nil && m.flushing.Load():
 		m.out = slices.Insert(m.out, cut, large...)
 	case large != nil:
 		m.writeLargeLocked(ctx, large, cut)
 	case s == nil:
-		m.keepalive.sentOneway = true
-		return nil, false, m.flushOnewayLocked()
+		return nil, false, m.flushOnewayLocked(ctx)
 	case !others && m.in.tryLeadAndWriteLocked():
 		return s, true, nil
 	default:
@@ -70,15 +77,17 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 // awaitWriterLocked waits for the write token to be free, for at most [wire.LargeWaits] writes, or
 // until ctx ends.
 func (m *muxConn) awaitWriterLocked(ctx context.Context) {
-	stop := context.AfterFunc(ctx, func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.room.Broadcast()
-	})
-	defer stop()
+	defer context.AfterFunc(ctx, m.wakeWaiters)()
 	for waits := 0; waits < wire.LargeWaits && m.flushing.Load() && m.err == nil && ctx.Err() == nil; waits++ {
 		m.room.Wait()
 	}
+}
+
+// wakeWaiters makes the goroutines that wait for m.room check their contexts.
+func (m *muxConn) wakeWaiters() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.room.Broadcast()
 }
 
 // writeLargeLocked writes the buffer with large inserted at cut, and then what others have appended
@@ -111,34 +120,6 @@ func (m *muxConn) writeRest() {
 // keepSharedBytes is the capacity of the largest request buffer that a connection retains.  It is
 // generous, because many callers share the buffer.
 const keepSharedBytes = 1 << 20
-
-const (
-	// onewayFlushBytes is the buffer size from which the caller of a oneway call writes it itself.
-	onewayFlushBytes = 192 << 10
-	// maxOnewayBytes is the buffer size at which oneway calls block while another goroutine writes.
-	// More would not fit into a processor's caches.
-	maxOnewayBytes = 256 << 10
-)
-
-// flushOnewayLocked leaves the write to another goroutine, so that consecutive oneway calls share a
-// system call.
-func (m *muxConn) flushOnewayLocked() error {
-	for m.flushing.Load() && len(m.out) >= maxOnewayBytes && m.err == nil {
-		m.room.Wait()
-	}
-	switch {
-	case m.flushing.Load():
-	case len(m.out) >= onewayFlushBytes:
-		m.flushLocked(context.Background(), false)
-	default:
-		m.flushing.Store(true)
-		go m.writeRest()
-	}
-	if m.err != nil && m.written < m.queued {
-		return m.c.fault(opSend, true, m.err)
-	}
-	return nil
-}
 
 // flush waits for the current writer, and then writes what is left in the buffer.
 func (m *muxConn) flush() {
@@ -195,6 +176,9 @@ func (m *muxConn) writeLocked() {
 func (m *muxConn) takeLocked() []byte {
 	out := m.out
 	m.out, m.pack, m.handed = m.spare[:0], wire.Packer{}, m.queued
+	if len(out) >= maxOnewayBytes {
+		m.room.Broadcast()
+	}
 	return out
 }
 

@@ -26,7 +26,7 @@ func NewProxyOnConn(nc net.Conn, object string, opts ProxyOptions) *Proxy {
 	}
 	opts.MaxConns, opts.MaxIdle, opts.Plain = 1, 1, true
 	p := NewProxy(python.URI{Protocol: python.ProtocolObject, Object: object, Host: connectedHost}, opts)
-	p.given, p.only = &givenConn{nc: nc}, true
+	p.given, p.only, p.minIdle = &givenConn{nc: nc}, true, 1
 	return p
 }
 

@@ -42,6 +42,8 @@ type ProxyOptions struct {
 	// limit waits until another call has ended or a stream is closed.  Zero means no limit.
 	MaxConns int
 	// MaxIdle is how many idle connections are kept; zero means 8, or MaxConns if that is set.
+	// All but the one used last are closed after 15 s at most.  Proxies that set neither option
+	// also share a limit of 32 such connections to each Python server.
 	MaxIdle int
 	// ConnectTimeout limits dialing, TLS and the handshake together.  Zero means 10 s; negative
 	// means that only the call's context applies.  See also [WithConnectTimeout].

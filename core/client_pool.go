@@ -5,6 +5,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -13,6 +14,8 @@ import (
 type pool struct {
 	uri        *python.URI   // the proxy's URI, for errors
 	maxIdle    int           // see ProxyOptions
+	minIdle    int           // idle connections that are no spares
+	usesQuota  bool          // maxSpares applies
 	only       bool          // the proxy has one connection, and cannot make another one
 	permits    chan struct{} // semaphore for MaxConns; nil without a limit
 	done       chan struct{} // closed by Close to wake acquirePermit; nil without a limit
@@ -23,6 +26,7 @@ type pool struct {
 	idle      []*clientConn          // the one used last is at the end
 	open      map[io.Closer]struct{} // connections, idle or not, and connects in flight
 	idleCheck idleCheck
+	sweeper   *time.Timer // runs sweep; nil while there are no spares
 }
 
 // acquirePermit waits until a connection may be used.
@@ -82,6 +86,7 @@ func (p *pool) popIdle() (*clientConn, error) {
 	c := p.idle[n-1]
 	p.idle[n-1] = nil
 	p.idle = p.idle[:n-1]
+	spares.give(c)
 	if !p.only {
 		c.needsPing = p.idleCheck.needsPing(&c.idle)
 	}
@@ -101,12 +106,13 @@ func (p *pool) release(c *clientConn) {
 	p.mu.Lock()
 	p.idleCheck.callEnded(&c.idle)
 	keep := !c.broken && !spent && !p.closed && c.generation == p.generation.Load() && len(p.idle) < p.maxIdle
+	surplus := c
 	if keep {
-		p.idle = append(p.idle, c)
+		surplus = p.pushIdleLocked(c)
 	}
 	p.mu.Unlock()
-	if !keep {
-		p.drop(c)
+	if surplus != nil {
+		p.drop(surplus)
 	}
 	p.releasePermit()
 }
@@ -132,6 +138,7 @@ func (p *pool) untrack(c io.Closer) {
 	defer p.mu.Unlock()
 	delete(p.open, c)
 	if c, ok := c.(*clientConn); ok {
+		spares.give(c)
 		p.idleCheck.callEnded(&c.idle)
 	}
 }

@@ -77,8 +77,6 @@ func NewProxy(uri python.URI, opts ProxyOptions) *Proxy {
 
 func (p *Proxy) init(uri python.URI, opts ProxyOptions) {
 	setDefault(&opts.MaxMessageBytes, defaultMaxReplyBytes)
-	setDefault(&opts.MaxIdle, max(opts.MaxConns, 0))
-	setDefault(&opts.MaxIdle, defaultMaxIdle)
 	if opts.ConnectTimeout == 0 {
 		opts.ConnectTimeout = defaultConnectTimeout
 	}
@@ -91,6 +89,12 @@ func (p *Proxy) init(uri python.URI, opts ProxyOptions) {
 	p.connectLock = make(chan struct{}, 1)
 	p.connector.proxy = p
 	p.pool.uri, p.maxIdle, p.open = &p.uri, opts.MaxIdle, make(map[io.Closer]struct{})
+	setDefault(&p.maxIdle, max(opts.MaxConns, 0))
+	p.usesQuota = p.maxIdle == 0
+	setDefault(&p.maxIdle, defaultMaxIdle)
+	if !opts.IsolateCalls {
+		p.minIdle = 1
+	}
 	p.plain.Store(opts.Plain || opts.Serializer != "" && opts.Serializer != "msgpack" || opts.version() == wire.Version48)
 	if opts.MaxConns > 0 {
 		p.permits, p.done = make(chan struct{}, opts.MaxConns), make(chan struct{})
@@ -154,7 +158,13 @@ func (p *Proxy) SetAttr(ctx context.Context, name string, value any) error {
 
 // Metadata returns what the object offers, connecting if need be.
 func (p *Proxy) Metadata(ctx context.Context) (meta Metadata, err error) {
+	if m := p.mux.Load(); m != nil {
+		m.isQuiet() // takes it out of use if its server has gone
+	}
 	err = p.with(ctx, false, func(c conn) error {
+		if c, ok := c.(*clientConn); ok && c.isStale() {
+			return c.fault(opSend, false, errStale)
+		}
 		meta = c.offers().copied()
 		return nil
 	})
@@ -166,22 +176,32 @@ func (p *Proxy) Ping(ctx context.Context) error {
 	return p.with(ctx, false, func(c conn) error { return c.ping(ctx) })
 }
 
-// Close implements [Caller].
-func (p *Proxy) Close() error {
+// Close implements [Caller].  It first waits until the server has read the oneway calls of a
+// multiplexed connection: for up to 30 s while the server sends keepalives, and a second otherwise.
+// Its only error says that such calls may be lost.
+func (p *Proxy) Close() (err error) {
 	p.mu.Lock()
 	open, idle := p.open, p.idle
 	if !p.closed && p.done != nil {
 		close(p.done)
 	}
 	p.closed, p.idle, p.open = true, nil, nil
+	if p.sweeper != nil {
+		p.sweeper.Stop()
+	}
+	for _, c := range idle {
+		spares.give(c)
+	}
 	p.mu.Unlock()
 	for _, c := range idle {
 		c.confirmReplies()
 	}
 	for c := range open { // without the lock: TLS sends close_notify, which may block
-		c.Close() // the error of a discarded socket is of no interest
+		if c.Close() == errUnconfirmed { // the error of a discarded socket is of no interest
+			err = errUnconfirmed
+		}
 	}
-	return nil
+	return err
 }
 
 var _ Invoker = (*Proxy)(nil)
@@ -221,7 +241,14 @@ func (p *Proxy) send(ctx context.Context, v *Invocation) error {
 		if c, err = p.conn(ctx, alone); err != nil {
 			return err
 		}
-		if limit := c.offers().timeout(ctx, v.method); limit > 0 {
+		offered := c.offers()
+		if v.pinned != nil && v.pinned != offered {
+			if err := (Pinned{p, v.pinned}).check(offered); err != nil {
+				c.release(ctx, nil)
+				return err
+			}
+		}
+		if limit := offered.timeout(ctx, v.method); limit > 0 {
 			err = roundTripWithin(ctx, limit, c, v)
 		} else {
 			err = c.roundTrip(ctx, v)

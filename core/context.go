@@ -38,6 +38,11 @@ func WithReplyAnnotations(ctx context.Context, a *Annotations) context.Context {
 // Such calls have to be made one after the other.
 func WantsReplyAnnotations(ctx context.Context) bool { return callMetaFrom(ctx).reply != nil }
 
+// ReplyAnnotationsFrom returns what [WithReplyAnnotations] set, or nil.
+func ReplyAnnotationsFrom(ctx context.Context) *Annotations {
+	return (*Annotations)(callMetaFrom(ctx).reply)
+}
+
 type connectTimeoutKey struct{}
 
 // WithConnectTimeout returns a context whose calls use d instead of [ProxyOptions].ConnectTimeout.

@@ -123,6 +123,12 @@ func (c *serverConn) recoverBug(ctx context.Context) {
 // first call is still served: many connect for a single call, and would not retry.
 func (c *serverConn) refuses() bool { return c.daemon.draining.Load() && (c.native || c.called) }
 
+// drainsOneway reports whether m is a oneway call that runs although the daemon is draining.  Its
+// sender would not learn of a refusal.  Only a stock client needs one, or it would never leave.
+func (c *serverConn) drainsOneway(m wire.Message) bool {
+	return c.native && m.Flags&wire.FlagOneway != 0
+}
+
 // wait blocks until there is something to read, under the idle timeout or the drain timeout.
 //
 // It does not race with Shutdown, which sets draining first and the read deadlines second: either

@@ -283,8 +283,8 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 // Shutdown shuts the daemon down gracefully.  It stops accepting, lets calls in flight finish, and
 // closes each connection once it has been idle for DrainTimeout.  Further calls are rejected as not
 // executed, with a ConnectionClosedError that makes clients fail over.  A stock client that has
-// connected but not yet called may make one call.  If ctx ends first, Shutdown closes everything
-// and returns ctx's cause.
+// connected but not yet called may make one call, and the oneway calls of other clients still run.
+// If ctx ends first, Shutdown closes everything and returns ctx's cause.
 //
 // A method or hook of the daemon may call Shutdown too.  Shutdown then returns at once, since it
 // would otherwise wait for its own caller.  The method's reply is sent, and Serve returns when all

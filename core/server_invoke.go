@@ -62,7 +62,7 @@ func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 
 // invoke runs the method of a request and appends the reply to dp.out.
 func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializer) bool {
-	if dp.conn.refuses() {
+	if dp.conn.refuses() && !dp.conn.drainsOneway(m) {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New("server is shutting down"), notExecuted)
 		return false
 	}

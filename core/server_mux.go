@@ -3,7 +3,6 @@ package core
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
@@ -25,8 +24,9 @@ type muxServer struct {
 	bytes  wire.Budget    // memory of those calls' requests
 	sample uint64         // random state for choosing calls to time, so that no call pattern evades it; belongs to the leader
 
-	packed  []byte   // the rest of the packed message that is being served; belongs to the leader
-	methods []target // by their numbers in packed messages; belongs to the leader
+	packed  []byte    // the rest of the packed message that is being served; belongs to the leader
+	methods []target  // by their numbers in packed messages; belongs to the leader
+	oneways onewayRun // belongs to the leader
 
 	leaderStatus
 	done    []byte        // the leader's unwritten replies, for its successor; set before running
@@ -75,24 +75,17 @@ func (s *muxServer) crowd() {
 	}
 }
 
-// isWaitedFor reports whether err is an idle timeout of a client that is only waiting for its
-// calls.
-func (s *muxServer) isWaitedFor(err error) bool {
-	return wire.IsTimeout(err) && s.async.Load() > 0 && s.conn.In.Buffered() == 0 && !s.conn.daemon.draining.Load()
-}
-
-// keepaliveEvery is the interval of the server's keepalives, short enough for clients with a short
-// SilenceTimeout.
-const keepaliveEvery = 50 * time.Millisecond
-
-// sendKeepalives pings the client until stop is called.  It is used while back-pressure keeps the
-// server from reading, and so from answering PING. The client would otherwise declare the
-// connection dead and fail its calls.
-func (s *muxServer) sendKeepalives() (stop func()) {
-	if !s.conn.wantsKeepalive {
-		return func() {}
+// outlasts reports whether the leader reads on after err: a timeout of a client that is only waiting
+// for its calls, whose PINGs need answers.  A draining daemon ends the streams, since a call that
+// waits for an item might never finish.
+func (s *muxServer) outlasts(err error) bool {
+	if !wire.IsTimeout(err) || s.async.Load() == 0 || s.conn.In.Buffered() > 0 {
+		return false
 	}
-	return s.out.Repeat(keepalivePing, keepaliveEvery, &s.calls)
+	if s.conn.daemon.draining.Load() {
+		s.conn.daemon.streams.leave(&s.conn.streams)
+	}
+	return true
 }
 
 // takeOver starts a new leader if the current one is still running the call with that number.

@@ -48,7 +48,7 @@ func (l *muxLeader) run() {
 	for state = l.flush(); state == stillLeading; {
 		if c.In.Buffered() == 0 && len(s.packed) == 0 {
 			c.Trim()
-			if err := c.wait(); err != nil && s.isWaitedFor(err) {
+			if err := c.wait(); err != nil && s.outlasts(err) {
 				continue
 			} else if err != nil {
 				return
@@ -120,6 +120,9 @@ func (l *muxLeader) reject(err error) leadState {
 func (l *muxLeader) dispatch(r *incoming) leadState {
 	s, c, dp := l.s, l.s.conn, l.dp
 	l.served++
+	if r.Flags&wire.FlagOneway != 0 {
+		s.readOneway(r)
+	}
 	if r.method != nil && !r.method.speed.isShort() {
 		if !s.startAsync(r) {
 			return connEnded
@@ -196,7 +199,7 @@ func (l *muxLeader) flush() leadState {
 	if dp.out = dp.out[:0]; cap(dp.out) > keepReplies {
 		dp.out = bufpool.KeepLarge(dp.out)
 	}
-	dp.large, dp.pack = nil, wire.Packer{}
+	dp.large, dp.pack, s.oneways = nil, wire.Packer{}, onewayRun{}
 	if s.pollsAfter(served) && len(s.packed) == 0 && !c.daemon.draining.Load() {
 		c.In.Poll() // the next request may come soon
 	}

@@ -1,0 +1,128 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+)
+
+// Oneway calls on a multiplexed connection.
+//
+// Seconds of them may wait in the sockets' buffers.  Closing the socket would lose those: the
+// server's next keepalive makes the kernel reset the connection.  So a connection lingers until the
+// server has answered a later request, which confirms that it has read all earlier ones.
+const (
+	// onewayFlushBytes is the buffer size from which the caller of a oneway call writes it itself.
+	onewayFlushBytes = 192 << 10
+	// maxOnewayBytes is the buffer size at which oneway calls block while another goroutine writes.
+	// More would not fit into a processor's caches.
+	maxOnewayBytes = 256 << 10
+	// maxLinger limits how long Close waits for a server that sends keepalives.
+	maxLinger = 30 * time.Second
+	// maxZeroWindow replaces the kernel's timeout under back-pressure.  A busy server may keep its
+	// receive window closed for minutes, and the keepalive detects a dead one.
+	maxZeroWindow = time.Hour
+)
+
+var errUnconfirmed = errors.New("core: oneway calls may be lost: the server had not read them when the proxy was closed")
+
+// awaitRoomLocked blocks the caller of a oneway call while the buffer is full, or until ctx ends.
+func (m *muxConn) awaitRoomLocked(ctx context.Context) error {
+	defer context.AfterFunc(ctx, m.wakeWaiters)()
+	for m.isFullLocked() && !m.retired {
+		if ctx.Err() != nil {
+			return m.c.fault(opSend, false, contextError(ctx))
+		}
+		m.room.Wait()
+	}
+	return nil
+}
+
+func (m *muxConn) isFullLocked() bool { return len(m.out) >= maxOnewayBytes && m.flushing.Load() }
+
+// flushOnewayLocked leaves the write to another goroutine, so that consecutive oneway calls share a
+// system call.
+func (m *muxConn) flushOnewayLocked(ctx context.Context) error {
+	switch {
+	case m.flushing.Load():
+	case len(m.out) >= onewayFlushBytes:
+		m.flushLocked(ctx, false)
+	default:
+		m.flushing.Store(true)
+		go m.writeRest()
+	}
+	if m.err != nil && m.written < m.queued {
+		return m.c.fault(opSend, true, m.err)
+	}
+	return nil
+}
+
+// queuedOnewayLocked records that the buffer ends with a oneway call.
+func (m *muxConn) queuedOnewayLocked() {
+	m.keepalive.sentOneway = true
+	m.unconfirmed.Store(m.queued)
+	if !m.carriesOneway {
+		m.carriesOneway = true
+		wire.BoundSilence(dial.BeneathTLS(m.c.Socket), maxZeroWindow)
+	}
+}
+
+// confirm records that the server has read all requests before that of s.
+func (m *muxConn) confirm(s *slot) {
+	if end := m.unconfirmed.Load(); end != 0 && s.start >= end {
+		m.unconfirmed.CompareAndSwap(end, 0)
+	}
+}
+
+// lingerLocked asks the server of a retired connection to confirm the oneway calls.  The channel is
+// closed when it has, or when the connection has failed.
+func (m *muxConn) lingerLocked() <-chan struct{} {
+	if m.lingered != nil {
+		return m.lingered
+	}
+	s := m.pingLocked(slotWaiting)
+	if s == nil {
+		return m.closed // the keepalive sends the PING when a slot is free
+	}
+	m.lingered = make(chan struct{})
+	go func() {
+		_ = m.await(context.Background(), s) // m.unconfirmed has the result
+		close(m.lingered)
+		m.endIfRetired()
+	}()
+	return m.lingered
+}
+
+// linger waits until the server has read all oneway calls.  It gives up after closeTimeout without
+// a keepalive, or after maxLinger.
+func (m *muxConn) linger() error {
+	m.mu.Lock()
+	if m.unconfirmed.Load() == 0 || m.err != nil {
+		m.mu.Unlock()
+		return nil
+	}
+	m.retired = true
+	m.c.proxy.mux.CompareAndSwap(m, nil)
+	m.room.Broadcast()
+	done := m.lingerLocked()
+	m.mu.Unlock()
+
+	for range maxLinger / closeTimeout {
+		heard := m.in.Heard.Load()
+		select {
+		case <-done:
+		case <-time.After(closeTimeout):
+			if m.in.Heard.Load() != heard {
+				continue
+			}
+		}
+		break
+	}
+	if m.unconfirmed.Load() != 0 {
+		return errUnconfirmed
+	}
+	return nil
+}
