@@ -21,8 +21,8 @@
 // A request during which three connections have broken may be crashing the servers.  Its further
 // retries back off exponentially, beginning with half a second.
 //
-// Slow calls are hedged: if a member takes unusually long and the method may run twice
-// concurrently, a second member is called, and the first reply wins ([Options].NoHedging).  The
+// Slow is not dead: if a member takes unusually long and the call may be retried, a second member
+// is called while the first attempt stays open, and the first reply wins ([Options].NoHedging).  The
 // deadline of a call comes from the caller and from the method's contract, see [expose.Contract].
 //
 // The members come from a [Resolver]; the client of package naming is one, [Static] another.

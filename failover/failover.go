@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -19,10 +20,10 @@ type Options struct {
 	// the more permissive of the two applies.  The contract of an attribute is about setting it,
 	// which is plain unless it is declared idempotent.
 	Contracts map[string]expose.Contract
-	// AttemptTimeout bounds one attempt at an idempotent or read-only call, so that an unresponsive
-	// member costs no more than this; zero or less means 750 ms.  The timeout doubles after each
-	// round in which all members failed, so that a slow method finishes in the end.  Calls that
-	// must not be retried wait for their context, unless the member stops answering pings.
+	// AttemptTimeout, if positive, cancels an attempt at a call that may be retried, and moves on to
+	// the next member.  It doubles after each round in which all members failed, five times at most.
+	// It suits methods that are known to be quick.  By default no attempt is given up for being
+	// slow: after 750 ms the call may also go to another member, and the first reply wins.
 	AttemptTimeout time.Duration
 	// ConnectTimeout bounds connecting to one member, in place of Proxy.ConnectTimeout; zero or
 	// less means 500 ms.  It doubles like AttemptTimeout, for members whose authentication is slow.
@@ -54,7 +55,7 @@ type Options struct {
 	// answers.
 	Zone string
 	// Pick is the load-balancing policy; nil means power of two choices, by weights, latencies and
-	// calls in flight.
+	// calls in flight, with outlier detection.
 	Pick Picker
 	// Subset is how many members of a large group this proxy calls (subsetting), so that thousands
 	// of clients do not all connect to thousands of servers.  Each proxy chooses its subset at
@@ -67,9 +68,10 @@ type Options struct {
 	// calls to the key's next member.  It is for caches: stateful members need all calls of a key.
 	// Zero means no bound.
 	KeyLoad float64
-	// NoHedging sends each call to one member at a time.  Otherwise a call that exceeds the
-	// method's p95 latency is also sent to a second member, if Pick is nil and the method is
-	// read-only or its contract allows it ([expose.Contract.Hedged]).
+	// NoHedging sends each call to one member at a time, for as long as that member answers pings.
+	// So do Pick and keys.  Otherwise a call that may be retried also goes to a second member once
+	// it exceeds the method's p95 latency, but not before 750 ms unless the method is read-only or
+	// its contract allows it ([expose.Contract.Hedged]).
 	NoHedging bool
 	// Proxy are the options for the connection to each member.
 	Proxy core.ProxyOptions
@@ -89,7 +91,7 @@ func (o Options) withDefaults() Options {
 			*d = def
 		}
 	}
-	orDefault(&o.AttemptTimeout, 750*time.Millisecond)
+	o.AttemptTimeout = max(o.AttemptTimeout, 0)
 	orDefault(&o.ConnectTimeout, 500*time.Millisecond)
 	orDefault(&o.SilenceTimeout, time.Second)
 	orDefault(&o.Refresh, 2*time.Second)
@@ -137,8 +139,8 @@ type Proxy struct {
 	view            atomic.Pointer[view]    // nil before the first fetch and after Close; replaced under mu
 	fetched         atomic.Int64            // when the last fetch began
 	due             atomic.Int64            // when a call should start the next fetch
-	methodLatencies methodLatencies         // p95 of each hedged method
-	hedges          sync.Pool               // of *hedge
+	methodLatencies methodLatencies         // p95 of each repeatable method
+	races           sync.Pool               // of *race
 	last            atomic.Pointer[Receipt] // see LastCall
 	watched         atomic.Int64            // when watch last checked for silent members
 
@@ -158,7 +160,7 @@ var (
 func New(group string, r Resolver, opts Options) *Proxy {
 	opts = opts.withDefaults()
 	opts.Proxy.ConnectTimeout, opts.Proxy.SilenceTimeout = opts.ConnectTimeout, opts.SilenceTimeout
-	return newProxy(group, r, opts, func(uri python.URI) endpoint { return core.NewProxy(uri, opts.Proxy) })
+	return newProxy(group, r, opts, func(uri python.URI) endpoint { return coreEndpoint{core.NewProxy(uri, opts.Proxy)} })
 }
 
 func newProxy(group string, r Resolver, opts Options, dial func(python.URI) endpoint) *Proxy {
@@ -220,7 +222,7 @@ func (p *Proxy) SetAttr(ctx context.Context, name string, value any) error {
 
 // Close implements core.Caller.  It waits for the proxy's goroutines, and leaves the resolver open.
 // Those goroutines call the Resolver and the Observer, which would therefore deadlock if they
-// called Close synchronously.
+// called Close synchronously.  Oneway calls are delivered first, see [core.Proxy.Close].
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	var open []*replica
@@ -238,11 +240,14 @@ func (p *Proxy) Close() error {
 	p.mu.Unlock()
 
 	p.end(core.ErrClosed)
-	for _, r := range open {
-		r.close()
+	var closing sync.WaitGroup
+	errs := make([]error, len(open))
+	for i, r := range open {
+		closing.Go(func() { errs[i] = r.endpoint.Close() })
 	}
+	closing.Wait()
 	p.work.Wait()
-	return nil
+	return errors.Join(errs...)
 }
 
 // backgroundLocked runs fn on a goroutine that Close waits for, with a context that Close ends.  It

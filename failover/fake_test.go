@@ -237,6 +237,21 @@ func (r *fakeReplica) Metadata(ctx context.Context) (core.Metadata, error) {
 	return m, connecting(behave(ctx, "connect"))
 }
 
+// fakePin has the contracts that a replica had when it was pinned.
+type fakePin struct {
+	*fakeReplica
+	declared map[string]expose.Contract
+}
+
+func (r *fakeReplica) pin() pinned {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return fakePin{r, r.contracts}
+}
+
+func (p fakePin) Contract(method string) expose.Contract { return p.declared[method] }
+func (p fakePin) IsOneway(method string) bool            { return method == "note" }
+
 func (r *fakeReplica) Ping(ctx context.Context) error {
 	r.mu.Lock()
 	r.pings++

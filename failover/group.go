@@ -181,30 +181,25 @@ func (p *Proxy) finishFetch(f *fetch, g Group) {
 	if p.follower != nil && f.err == nil {
 		p.due.Store(p.fetched.Load() + int64(refetchDelay))
 	}
-	var gone []*replica
 	if f.err == nil && !p.closed {
-		gone = p.installLocked(g)
+		p.installLocked(g)
 	}
 	p.mu.Unlock()
-	for _, r := range gone {
-		r.close()
-	}
 	close(f.done)
 }
 
-// installLocked makes g the current list.  It returns the replicas to close: those that left and
-// have no calls in flight.
+// installLocked makes g the current list, and retires the replicas that have left.
 //
 // It ignores a list that is older than the current one, which comes from a lagging node.  It also
 // ignores an empty list: calls to members that are gone fail no worse than calls to none, and
 // members that were wrongly declared dead still serve.
-func (p *Proxy) installLocked(g Group) (gone []*replica) {
+func (p *Proxy) installLocked(g Group) {
 	now, old := p.now(), p.view.Load()
 	if len(g.Members) == 0 {
-		return nil
+		return
 	}
 	if old != nil && g.Version < old.version && now-old.installed < int64(staleLimit) {
-		return nil
+		return
 	}
 	known := make(map[python.URI]*replica)
 	if old != nil {
@@ -233,22 +228,20 @@ func (p *Proxy) installLocked(g Group) (gone []*replica) {
 	}
 	p.view.Store(next)
 	for uri, r := range known {
-		if !listed[uri] && p.retireLocked(r) {
-			gone = append(gone, r)
+		if !listed[uri] {
+			p.retireLocked(r)
 		}
 	}
-	return gone
 }
 
-// retireLocked takes a replica out of service and reports whether it can be closed now; otherwise
-// the last call does it.
-func (p *Proxy) retireLocked(r *replica) bool {
+// retireLocked takes a replica out of service.  If it has calls in flight, the last one closes it.
+func (p *Proxy) retireLocked(r *replica) {
 	r.retired.Store(true)
 	if r.inflight.Load() == 0 {
-		return true
+		p.disconnectLocked(r)
+	} else {
+		p.retired[r] = struct{}{}
 	}
-	p.retired[r] = struct{}{}
-	return false
 }
 
 // leave ends a call's use of r.
@@ -257,9 +250,21 @@ func (p *Proxy) leave(r *replica) {
 		return
 	}
 	p.mu.Lock()
-	delete(p.retired, r)
-	p.mu.Unlock()
-	r.close()
+	defer p.mu.Unlock()
+	if _, open := p.retired[r]; open && !p.closed {
+		delete(p.retired, r)
+		p.disconnectLocked(r)
+	}
+}
+
+// disconnectLocked closes a retired replica in the background, since that waits for oneway calls.
+func (p *Proxy) disconnectLocked(r *replica) {
+	p.work.Go(func() {
+		if err := r.endpoint.Close(); err != nil {
+			p.opts.Logger.LogAttrs(p.life, slog.LevelWarn, "member left",
+				slog.String("group", p.group), slog.String("member", r.uri.String()), slog.Any("error", err))
+		}
+	})
 }
 
 // Members are tried in the order of their tiers, the lowest first.  Ejected members come last, but

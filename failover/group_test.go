@@ -249,6 +249,7 @@ func TestMemberThatLeavesFinishesItsCalls(t *testing.T) {
 			t.Errorf("answered by %q, want b", from)
 		}
 		wg.Wait()
+		synctest.Wait()
 		if !a.isClosed() {
 			t.Error("the member was not closed after its last call")
 		}

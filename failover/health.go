@@ -2,10 +2,12 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // This file detects members that hang: the process is stopped, the machine swaps, or a firewall
@@ -42,6 +44,13 @@ type liveness struct {
 
 // heard returns the time of the last reply to a call or a PING.
 func (s *liveness) heard() int64 { return max(s.answered, s.pinged) }
+
+// heardSince reports whether the replica has answered a call or a PING after that time.
+func (r *replica) heardSince(t int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.heard() > t
+}
 
 // wait counts a call that waited from start until now.  Overlapping waits count once.
 func (s *liveness) wait(start, now int64) {
@@ -206,7 +215,7 @@ func (p *Proxy) probe(r *replica) {
 		defer r.probing.Store(false)
 		err := r.endpoint.Ping(ctx)
 		switch {
-		case err == nil:
+		case err == nil || errors.Is(err, errcode.ErrOverloaded): // busy is not dead
 			r.readmit(p.now())
 		case p.life.Err() == nil:
 			p.failed(ctx, r, err)
@@ -218,9 +227,9 @@ func (p *Proxy) probe(r *replica) {
 }
 
 // succeeded records a call that was answered.
-func (p *Proxy) succeeded(ctx context.Context, r *replica, start int64) {
+func (p *Proxy) succeeded(ctx context.Context, r *replica, start int64, raised bool) {
 	now := p.now()
-	if r.succeed(now, now-start) {
+	if r.succeed(now, now-start, raised) {
 		p.returned(ctx, r)
 	}
 }

@@ -36,7 +36,7 @@ var (
 // ([Options].Refresh), they may use two members for one key: affinity is no lock.
 //
 // A member that is merely slow keeps its keys until it misses a PING too, or a call fails there.  A
-// call that may be retried still goes to the next member after [Options].AttemptTimeout.
+// call that may be retried also goes to the next member then, or after [Options].AttemptTimeout.
 func (p *Proxy) ByKey(key string) Keyed { return Keyed{p, keyOf(key)} }
 
 // Call implements core.Caller.

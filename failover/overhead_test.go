@@ -10,10 +10,11 @@ import (
 )
 
 // instant is an endpoint that costs nothing.
-type instant struct{ endpoint }
+type instant struct{ fakePin }
 
 func (instant) Call(context.Context, string, any, ...any) error { return nil }
 func (instant) Metadata(context.Context) (core.Metadata, error) { return core.Metadata{}, nil }
+func (i instant) pin() pinned                                   { return i }
 func (instant) Close() error                                    { return nil }
 
 func instantProxy(tb testing.TB) *Proxy {

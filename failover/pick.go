@@ -33,6 +33,8 @@ func (p *Proxy) pick(v *view, tried []*replica, now int64, key keyHash) *replica
 			if capacity > 0 && float64(c.inflight.Load()) >= capacity*float64(c.weight) {
 				tier |= tierBusy
 			}
+		} else if now < c.outlier.Load() {
+			tier |= tierSuspect
 		}
 		if until := c.ejected.Load(); until != 0 {
 			tier += p.ejectedTier(c.replica, until, now, key)

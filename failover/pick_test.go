@@ -104,7 +104,7 @@ func TestPickOfTwoChoices(t *testing.T) {
 	}{
 		{"slower", func(r *replica) { r.latency.Store(math.Float64bits(float64(20 * time.Millisecond))) }, 0.01},
 		{"a little slower", func(r *replica) { r.latency.Store(math.Float64bits(float64(1900 * time.Microsecond))) }, 1.0 / 3},
-		{"one reply came late", func(r *replica) { r.succeed(int64(time.Second), int64(time.Second)) }, 1.0 / 3},
+		{"one reply came late", func(r *replica) { r.succeed(int64(time.Second), int64(time.Second), false) }, 1.0 / 3},
 		{"busier", func(r *replica) { r.inflight.Add(5) }, 0},
 		{"faster", func(r *replica) { r.latency.Store(math.Float64bits(float64(time.Microsecond))) }, 0.63},
 		{"not measured", func(r *replica) { r.latency.Store(0) }, 1.0 / 3},
@@ -116,8 +116,8 @@ func TestPickOfTwoChoices(t *testing.T) {
 			p := newFakeGroup("a", "b", "odd").proxy(t, Options{})
 			<-waitView(p)
 			for _, c := range p.view.Load().candidates {
-				c.succeed(1, int64(time.Millisecond))
-				c.succeed(1, int64(time.Millisecond))
+				c.succeed(1, int64(time.Millisecond), false)
+				c.succeed(1, int64(time.Millisecond), false)
 				if c.uri.Host == "odd" {
 					tt.load(c.replica)
 				}
@@ -166,8 +166,8 @@ func TestLoadFollowsLatencyAndWeight(t *testing.T) {
 func TestLatencyIsForgotten(t *testing.T) {
 	t.Parallel()
 	r := newReplica(python.URI{}, nil)
-	r.succeed(0, int64(time.Second))
-	r.succeed(0, int64(time.Second))
+	r.succeed(0, int64(time.Second), false)
+	r.succeed(0, int64(time.Second), false)
 	var last float64 = math.Inf(1)
 	for age := time.Duration(0); age <= latencyForget; age += latencyDecay {
 		got := r.estimate(int64(age))
@@ -200,12 +200,12 @@ func TestLatencyIsAveraged(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			r := newReplica(python.URI{}, nil)
-			r.succeed(0, 50*ms)
-			r.succeed(0, ms)
+			r.succeed(0, 50*ms, false)
+			r.succeed(0, ms, false)
 			var now int64
 			for _, reply := range tt.replies {
 				now = reply.at * ms
-				r.succeed(now, reply.took*ms)
+				r.succeed(now, reply.took*ms, false)
 			}
 			if got := r.estimate(now) / float64(ms); got < tt.least || got > tt.most {
 				t.Errorf("got %.3f ms, want %v to %v", got, tt.least, tt.most)
@@ -214,8 +214,8 @@ func TestLatencyIsAveraged(t *testing.T) {
 	}
 	// A call that had no answer took as long as its caller waited, at least.
 	r := newReplica(python.URI{}, nil)
-	r.succeed(0, ms)
-	r.succeed(0, ms)
+	r.succeed(0, ms, false)
+	r.succeed(0, ms, false)
 	r.overdue(0, 50*ms)
 	if got := r.estimate(50 * ms); got <= float64(ms) {
 		t.Errorf("after a call without an answer: got %v ns, want more than before", got)

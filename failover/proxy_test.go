@@ -638,7 +638,7 @@ func TestFailuresTogetherCountOnce(t *testing.T) {
 	if until := time.Duration(r.ejected.Load()); until > 2*ejectBase {
 		t.Errorf("ejected for %v, want at most %v", until, 2*ejectBase)
 	}
-	if back := r.succeed(3, 1); !back || r.ejected.Load() != 0 {
+	if back := r.succeed(3, 1, false); !back || r.ejected.Load() != 0 {
 		t.Errorf("after a success: back %v, ejected until %d", back, r.ejected.Load())
 	}
 	if first := r.fail(4); !first {

@@ -28,15 +28,26 @@ const (
 	ejectMax  = 3 * time.Second
 )
 
-// endpoint is what the group proxy needs of one replica; a *core.Proxy is one.
+// endpoint is what the group proxy needs of one replica.
 type endpoint interface {
-	core.Caller
+	Conn
+	CallOneway(ctx context.Context, method string, args ...any) error
+	pin() pinned
+}
+
+// pinned makes the calls that depend on a server's contracts; a [core.Pinned] is one.
+type pinned interface {
 	core.Invoker
 	core.BatchSender
-	CallOneway(ctx context.Context, method string, args ...any) error
-	Metadata(ctx context.Context) (core.Metadata, error)
-	Ping(ctx context.Context) error
+	Call(ctx context.Context, method string, out any, args ...any) error
+	Contract(method string) expose.Contract
+	IsOneway(method string) bool
 }
+
+// coreEndpoint is the endpoint of a real server.
+type coreEndpoint struct{ *core.Proxy }
+
+func (r coreEndpoint) pin() pinned { return r.Pin() }
 
 // replica is the state of one member, from when it appears in a list until it is gone from it.
 //
@@ -46,47 +57,46 @@ type replica struct {
 	uri      python.URI
 	endpoint endpoint
 
-	metadata atomic.Pointer[core.Metadata] // nil if the proxy has not connected since the last failure
-	inflight atomic.Int64                  // calls
-	retired  atomic.Bool                   // left the group
-	probing  atomic.Bool                   // one probe at a time
-	ejected  atomic.Int64                  // end of the ejection; 0 if not ejected; untilPinged if only suspected
-	latency  atomic.Uint64                 // bits of a float64, nanoseconds, moving average; 0: not measured
-	measured atomic.Int64                  // time of the last sample
+	pin      atomic.Pointer[pinned] // nil if the proxy has not connected since the last failure
+	inflight atomic.Int64           // calls
+	retired  atomic.Bool            // left the group
+	probing  atomic.Bool            // one probe at a time
+	ejected  atomic.Int64           // end of the ejection; 0 if not ejected; untilPinged if only suspected
+	outlier  atomic.Int64           // time of the next trial call; 0 unless ejected as an outlier
+	latency  atomic.Uint64          // bits of a float64, nanoseconds, moving average; 0: not measured
+	measured atomic.Int64           // time of the last sample
 
-	mu    sync.Mutex // held to change ejected, latency, measured, and what follows
-	fails int        // ejections since the last call that succeeded
-	first float64    // the latency of the first reply, until there is a second; 0: none
+	mu       sync.Mutex // held to change ejected, latency, measured, and what follows
+	fails    int        // ejections since the last call that succeeded
+	first    float64    // the latency of the first reply, until there is a second; 0: none
+	failures failureStats
 	liveness
 }
 
 func newReplica(uri python.URI, e endpoint) *replica { return &replica{uri: uri, endpoint: e} }
 
-// close is called after the last call, or by Proxy.Close while calls are in flight.
-func (r *replica) close() {
-	// core.Proxy.Close has nothing to report that a caller could act on.
-	_ = r.endpoint.Close()
-}
-
-// connect connects to the replica and stores the contracts of its methods.
-func (r *replica) connect(ctx context.Context, timeout time.Duration) error {
+// connect connects to the replica and pins the contracts of its methods.
+func (r *replica) connect(ctx context.Context, timeout time.Duration) (pinned, error) {
 	ctx, cancel := context.WithTimeout(core.WithConnectTimeout(ctx, timeout), timeout)
 	defer cancel()
-	m, err := r.endpoint.Metadata(ctx)
-	if err != nil {
-		return err
+	if _, err := r.endpoint.Metadata(ctx); err != nil {
+		return nil, err
 	}
-	r.metadata.Store(&m)
+	pin := r.endpoint.pin()
+	r.pin.Store(&pin)
+	return pin, nil
+}
+
+// pinned returns what connect has returned, or nil if it has to be called again.
+func (r *replica) pinned() pinned {
+	if pin := r.pin.Load(); pin != nil {
+		return *pin
+	}
 	return nil
 }
 
-// contract is what the server declares of a method.
-func (r *replica) contract(method string) expose.Contract {
-	if o := r.metadata.Load(); o != nil {
-		return o.Contracts[method]
-	}
-	return expose.Plain
-}
+// isHealthy reports whether the replica is neither ejected nor suspected.
+func (r *replica) isHealthy() bool { return r.ejected.Load() == 0 && r.outlier.Load() == 0 }
 
 // expect returns the expected latency in nanoseconds, given the number of calls in flight; 0 if it
 // is unknown.  While a first call is measuring it, other calls prefer any replica that is known to
@@ -142,10 +152,14 @@ func (r *replica) observeLocked(now, nanos int64) {
 
 // succeed records a call that the replica answered.  It reports whether the replica had been
 // ejected since the last one.
-func (r *replica) succeed(now, nanos int64) (back bool) {
+func (r *replica) succeed(now, nanos int64, raised bool) (back bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.observeLocked(now, nanos)
+	if !raised {
+		r.observeLocked(now, nanos)
+	} else if r.estimate(now) > 0 { // failing fast must not attract calls
+		r.slowLocked(now, nanos)
+	}
 	r.answered = now
 	back = r.fails > 0
 	r.fails = 0
@@ -158,7 +172,7 @@ func (r *replica) succeed(now, nanos int64) (back bool) {
 func (r *replica) fail(now int64) (first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.metadata.Store(nil) // what comes back may be another version of the server
+	r.pin.Store(nil) // the next attempt connects first
 	if now < r.ejected.Load() {
 		return false
 	}

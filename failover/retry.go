@@ -25,59 +25,6 @@ const (
 // one.  Retried at the normal rate, it would take down all members as fast as they restart.
 const freeDisconnects = 3
 
-// request is what one call sends, to as many replicas as it takes.
-type request struct {
-	kind     kind
-	name     string
-	out      any
-	value    any // the new value, for writeAttr
-	args     []any
-	encoded  *core.Invocation // in place of out and args
-	calls    *core.BatchCalls // in place of args; out is nil or a *any
-	contract expose.Contract  // as the caller declares it
-	key      keyHash          // chooses the replica
-	attempt  Attempt          // for doAttempt
-
-	intercepted bool // the call is already inside Options.Intercept
-
-	receipt   *Receipt        // nil if nobody wants one
-	session   *session        // for forward
-	forwarded *core.Forwarded // nil if the session only connects
-}
-
-type kind uint8
-
-const (
-	callMethod kind = iota
-	readAttr
-	writeAttr
-	invoke
-	batch
-	oneway
-	doAttempt
-	forward
-)
-
-func (r *request) send(ctx context.Context, to *replica) error {
-	e := to.endpoint
-	switch r.kind {
-	case readAttr:
-		return e.Attr(ctx, r.name, r.out)
-	case writeAttr:
-		return e.SetAttr(ctx, r.name, r.value)
-	case invoke:
-		return e.Invoke(ctx, r.encoded)
-	case batch:
-		results, _ := r.out.(*any)
-		return e.SendBatch(ctx, *r.calls, results)
-	case oneway:
-		return e.CallOneway(ctx, r.name, r.args...)
-	case doAttempt:
-		return r.attempt(ctx, to.uri, e)
-	}
-	return e.Call(ctx, r.name, r.out, r.args...)
-}
-
 // call is the state of one call across its attempts.
 type call struct {
 	p        *Proxy
@@ -90,10 +37,11 @@ type call struct {
 	sent         int64      // when the current attempt was sent, after connecting
 	rounds       int        // how often all members failed
 	tried        []*replica // members tried in this round
-	other        *replica   // the member whose hedged attempt won, see hedge
+	other        *replica   // the member whose backup attempt won, see race
+	oneway       bool       // the current attempt has no reply
 	unauthorized int        // how many of tried denied access
 	shed         error      // the refusal of an overloaded member that had the whole deadline, or nil
-	patient      bool       // a member was overloaded, so attempts get the whole deadline
+	patient      bool       // attempts get the whole deadline: there is no AttemptTimeout, or a member was overloaded
 	mayHaveRun   bool       // the outcome of some attempt is unknown
 	last         error      // error of the last attempt
 	tries        []Try      // the failed attempts, or all if there is a receipt
@@ -136,8 +84,7 @@ func (p *Proxy) do(ctx context.Context, req request) error {
 			p.last.Store(new(*r)) // r may be the caller's, for its next call too
 		}
 	}
-	connects := req.kind == forward && req.forwarded == nil // a client of a router that has called nothing yet
-	if p.observer != nil && (err != nil || !connects) {
+	if p.observer != nil && (err != nil || !req.onlyConnects()) {
 		p.observeCall(start, err)
 	}
 	return err
@@ -154,7 +101,7 @@ func (p *Proxy) observeCall(start int64, err error) {
 // would return, a round in which all members denied access, an unknown outcome of a call that must
 // not be retried, the deadline, or Close.
 func (p *Proxy) try(ctx context.Context, req request) error {
-	c := call{p: p, req: req}
+	c := call{p: p, req: req, patient: p.opts.AttemptTimeout == 0}
 	defer func() {
 		if c.endNumber != nil {
 			c.endNumber()
@@ -252,9 +199,12 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	}
 	c.attempts++
 	c.sent = start
+	if c.isScored() {
+		r.beginTrial(start)
+	}
 	result, contract, err := c.send(ctx, r)
 	if c.other != nil {
-		r, c.other = c.other, nil
+		r, start, c.other = c.other, c.sent, nil
 	}
 	c.note(r, start, err)
 	if err != nil && contract.Repeat() == expose.Once {
@@ -265,10 +215,11 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		}
 	}
 	if err == nil || result.answered {
-		if err == nil && c.isOneway(r) {
+		if err == nil && c.oneway {
 			p.posted(ctx, r, start)
 		} else {
-			p.succeeded(ctx, r, c.sent)
+			p.succeeded(ctx, r, c.sent, err != nil)
+			c.score(ctx, r, start, err == nil)
 		}
 		p.budget.refund(c.attempts - 1) // each retry took a token
 	}
@@ -339,21 +290,38 @@ func isDisconnect(err error) bool {
 }
 
 // send makes one attempt, and connects first if necessary.  It returns the class of the error and
-// the method's contract.
-func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, error) {
+// the method's contract.  It starts over if the connection turns out to have other contracts.
+func (c *call) send(ctx context.Context, r *replica) (result class, contract expose.Contract, err error) {
 	r.inflight.Add(1)
 	defer c.p.leave(r)
-	if c.req.kind == forward {
-		return c.forward(ctx, r)
+	for end, bounded := c.deadline, c.bounded; ; c.deadline, c.bounded = end, bounded {
+		if c.req.kind == forward {
+			result, contract, err = c.forward(ctx, r)
+		} else {
+			result, contract, err = c.sendPinned(ctx, r)
+		}
+		if !errors.Is(err, core.ErrContractChanged) || c.req.kind == doAttempt || c.ended(ctx) != nil {
+			return result, contract, err
+		}
 	}
-	if r.metadata.Load() == nil && c.req.kind != doAttempt {
-		if err := r.connect(ctx, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout))); err != nil {
+}
+
+// sendPinned is send with the contracts that r is known to have.
+func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contract, error) {
+	pin := r.pinned()
+	if pin == nil && c.req.kind != doAttempt {
+		var err error
+		if pin, err = r.connect(ctx, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout))); err != nil {
 			return classifyConnect(err), expose.Plain, err
 		}
 		c.sent = c.p.now()
 	}
-	contract := c.contract(r)
+	contract := c.p.contract(&c.req, pin)
+	c.oneway = c.isOneway(pin)
 	c.within(contract.Deadline())
+	if c.oneway && contract.Repeat() == expose.Numbered {
+		contract = expose.Plain // its key would expire with the next call, perhaps before it has run
+	}
 	limit := c.deadline
 	if isRepeatable(contract) && !c.patient {
 		end := c.p.epoch.Add(time.Duration(c.p.now()) + c.roundTimeout(c.p.opts.AttemptTimeout))
@@ -365,8 +333,8 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 		c.setNumber(ctx)
 		ctx = c.number.Context(ctx)
 	}
-	if c.mayHedge(contract) {
-		err := c.hedged(ctx, r, limit)
+	if c.mayRace(contract) {
+		err := c.race(ctx, r, pin, contract, limit)
 		if err == nil {
 			return class{}, contract, nil
 		}
@@ -377,7 +345,7 @@ func (c *call) send(ctx context.Context, r *replica) (class, expose.Contract, er
 		ctx, cancel = deadline.At(ctx, limit) // core waits for it without a timer per call
 		defer cancel()
 	}
-	err := c.req.send(ctx, r)
+	err := c.req.send(ctx, r, pin)
 	if err == nil {
 		return class{}, contract, nil
 	}
@@ -398,31 +366,39 @@ func (c *call) setNumber(ctx context.Context) (isNew bool) {
 	return true
 }
 
-// contract returns the contract of the request at r.
-func (c *call) contract(r *replica) expose.Contract {
+// contract returns the contract of a request at a member.  pin may be nil for doAttempt.
+func (p *Proxy) contract(req *request, pin pinned) expose.Contract {
 	switch {
-	case c.req.kind == batch:
-		return batchContract(c.req.calls.Methods(), func(method string) expose.Contract {
-			return mergeContracts(c.p.opts.Contracts[method], r.contract(method))
+	case req.kind == batch:
+		return batchContract(req.calls.Methods(), func(method string) expose.Contract {
+			return mergeContracts(p.opts.Contracts[method], pin.Contract(method))
 		})
-	case c.req.kind == writeAttr && c.req.contract.Repeat() != expose.Idempotent:
+	case req.kind == writeAttr && req.contract.Repeat() != expose.Idempotent:
 		return expose.Plain // a read-only contract is about reading the attribute
+	case pin == nil:
+		return mergeContracts(req.contract, expose.Plain)
 	}
-	return mergeContracts(c.req.contract, r.contract(c.req.name))
+	return mergeContracts(req.contract, pin.Contract(req.name))
 }
 
 // forward is send for a client of a [Router].  The router knows neither the client's deadline nor
 // how long the method may take, unless its contract has a deadline.  So an attempt has no timeout,
 // and its duration does not count against CallTimeout.
 func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract, error) {
-	start := time.Now()
-	if r := c.req.forwarded; r != nil {
-		contract := c.req.session.contract(c.req.name)
-		c.within(contract.Deadline())
-		if contract.Repeat() == expose.Numbered && !r.IsOneway() && c.setNumber(ctx) {
-			if err := r.Annotate(NumberAnnotation, c.number.annotation()); err != nil {
-				return class{}, expose.Plain, &core.LocalError{Err: err}
-			}
+	start, s, req := time.Now(), c.req.session, c.req.forwarded
+	if err := s.connect(ctx, r, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout))); err != nil {
+		return classifyConnect(err), expose.Plain, err
+	}
+	if req == nil {
+		return class{}, expose.Plain, nil
+	}
+	contract := s.contract(c.req.name)
+	c.within(contract.Deadline())
+	c.oneway = req.IsOneway()
+	numbered := contract.Repeat() == expose.Numbered && !c.oneway
+	if numbered && c.setNumber(ctx) {
+		if err := req.Annotate(NumberAnnotation, c.number.annotation()); err != nil {
+			return class{}, expose.Plain, &core.LocalError{Err: err}
 		}
 	}
 	if c.bounded {
@@ -430,12 +406,9 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 		ctx, cancel = context.WithDeadline(ctx, c.deadline)
 		defer cancel()
 	}
-	err := c.req.session.send(ctx, r, c.req.forwarded, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout)))
-	switch {
-	case err == nil:
+	err := s.send(ctx, req)
+	if err == nil {
 		return class{}, expose.Plain, nil
-	case c.req.forwarded == nil:
-		return classifyConnect(err), expose.Plain, err
 	}
 	result := classify(err)
 	if result.outcome != core.CallUnknown {
@@ -444,38 +417,39 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 	if !c.bounded {
 		c.deadline = c.deadline.Add(time.Since(start))
 	}
-	if c.endNumber != nil {
+	if numbered {
 		return result, expose.Numbered, err
 	}
 	if core.CallIDOf(err) != "" {
 		return result, expose.Once, err
 	}
-	return result, batchContract(c.req.forwarded.Methods(), c.req.session.contract), err
+	return result, batchContract(req.Methods(), s.contract), err
 }
 
 // eject ejects r after an error.  A timeout only makes r a suspect: the method may be slow, or the
 // caller's deadline short.
 func (c *call) eject(ctx context.Context, r *replica, start int64, sent bool) {
-	if c.ended(ctx) != nil || sent && errors.Is(c.last, context.DeadlineExceeded) {
+	timedOut := sent && errors.Is(c.last, context.DeadlineExceeded)
+	if timedOut {
+		c.score(ctx, r, start, false)
+	}
+	if timedOut || c.ended(ctx) != nil {
 		c.p.overdue(ctx, r, start, c.last)
 		return
 	}
 	c.p.failed(ctx, r, c.last)
 }
 
-// isOneway reports whether the request has no reply, so that its success says nothing about r's
-// health.
-func (c *call) isOneway(r *replica) bool {
+// isOneway reports whether the request has no reply, so that its success says nothing about the
+// member's health.
+func (c *call) isOneway(pin pinned) bool {
 	switch c.req.kind {
 	case oneway:
 		return true
 	case batch:
 		return c.req.out == (*any)(nil)
-	case forward:
-		return c.req.forwarded != nil && c.req.forwarded.IsOneway()
 	case callMethod, invoke:
-		o := r.metadata.Load()
-		return o != nil && len(o.Oneway) > 0 && !c.p.opts.Proxy.AwaitOneway && slices.Contains(o.Oneway, c.req.name)
+		return !c.p.opts.Proxy.AwaitOneway && pin.IsOneway(c.req.name)
 	}
 	return false
 }

@@ -122,6 +122,7 @@ type session struct {
 	visitor *core.Visitor
 	member  *replica    // the client's current member; nil before the first
 	proxy   *core.Proxy // connected to member; nil if none is
+	pin     core.Pinned // contracts of proxy
 }
 
 // Forward implements core.Forwarder.
@@ -162,7 +163,10 @@ func (s *session) ask(ctx context.Context, r *core.Forwarded) (unreachable error
 	answered := false // r has a reply
 	for _, member := range append(members, suspects...) {
 		short, cancel := context.WithTimeout(ctx, s.group.opts.ConnectTimeout)
-		err := s.send(short, member, r, s.group.opts.ConnectTimeout)
+		err := s.connect(short, member, s.group.opts.ConnectTimeout)
+		if err == nil {
+			err = s.send(short, r)
+		}
 		cancel()
 		switch {
 		case err == nil:
@@ -229,30 +233,32 @@ func (s *session) stays(tried []*replica) *replica {
 
 // contract returns the contract of a method.
 func (s *session) contract(method string) expose.Contract {
-	return mergeContracts(s.group.opts.Contracts[method], s.visitor.Contracts()[method])
+	return mergeContracts(s.group.opts.Contracts[method], s.pin.Contract(method))
 }
 
-// send sends the request to a member, which becomes the client's current one.  With a nil request
-// it only connects.
-func (s *session) send(ctx context.Context, to *replica, r *core.Forwarded, connectTimeout time.Duration) error {
+// connect makes a member the client's current one, and pins its contracts for the next request.
+func (s *session) connect(ctx context.Context, to *replica, timeout time.Duration) error {
 	if s.member != to {
 		s.disconnect()
 		s.member = to
 	}
 	if s.proxy == nil {
-		p, err := s.visitor.Connect(core.WithConnectTimeout(ctx, connectTimeout), to.uri, s.group.opts.Proxy)
+		p, err := s.visitor.Connect(core.WithConnectTimeout(ctx, timeout), to.uri, s.group.opts.Proxy)
 		if err != nil {
 			return err
 		}
 		s.proxy = p
 	}
-	if r == nil {
-		return nil
-	}
+	s.pin = s.proxy.Pin()
+	return nil
+}
+
+// send sends a request to the current member, after connect.
+func (s *session) send(ctx context.Context, r *core.Forwarded) error {
 	if s.visitor.AnswersPing() {
 		var stop func()
-		ctx, stop = s.group.guard(ctx, to)
+		ctx, stop = s.group.guard(ctx, s.member)
 		defer stop()
 	}
-	return s.proxy.Forward(ctx, r)
+	return s.pin.Forward(ctx, r)
 }

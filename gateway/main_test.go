@@ -122,12 +122,12 @@ func (s *shop) Sum(first float64, others ...float64) float64 {
 
 func (s *shop) Trace(ctx context.Context) string { return core.TraceContextFrom(ctx).Parent }
 
-func (s *shop) Wait(ctx context.Context) string {
+func (s *shop) Wait(ctx context.Context) (string, error) {
 	select {
 	case <-s.release:
 	case <-ctx.Done():
 	}
-	return "waited"
+	return "waited", ctx.Err()
 }
 
 // Count breaks off after three items.

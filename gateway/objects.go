@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -190,18 +192,23 @@ type description struct {
 	asked      time.Time
 }
 
-// describe returns the object's metadata, which is cached for descriptionTTL.  An error names the
-// requested method, which did not run.
+// covers reports whether a request for that method or attribute can be served with d.
+func (d *description) covers(name string) bool {
+	return d != nil && (strings.HasPrefix(name, "$") || slices.Contains(d.Methods, name) || slices.Contains(d.Attrs, name))
+}
+
+// describe returns the object's metadata.  That is cached for descriptionTTL, unless it lacks the
+// requested method, which an upgrade may have added.  An error names that method, which did not run.
 func (o *object) describe(ctx context.Context, method string) (*description, error) {
 	known := o.known.Load()
-	if known != nil && time.Since(known.asked) < descriptionTTL {
+	if known.covers(method) && time.Since(known.asked) < descriptionTTL {
 		return known, nil
 	}
 	select {
 	case o.asking <- struct{}{}:
 		defer func() { <-o.asking }()
 	default:
-		if known != nil {
+		if known.covers(method) {
 			return known, nil
 		}
 		select {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -185,7 +186,7 @@ func (f *callFlags) call(ctx context.Context, out io.Writer, g *globals, target 
 	var result any
 	switch {
 	case f.oneway:
-		return p.CallOneway(ctx, member, args...)
+		return cmp.Or(p.CallOneway(ctx, member, args...), p.Close())
 	case !f.attr:
 		err = p.Call(ctx, member, &result, args...)
 	case len(args) == 1:

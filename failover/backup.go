@@ -1,0 +1,111 @@
+package failover
+
+import (
+	"context"
+	"reflect"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+)
+
+// backup is a further attempt of a [race].
+type backup struct {
+	by      *replica
+	isHedge bool // the members of the earlier attempts are not known to be silent
+	start   int64
+	req     request          // the call's request, with a result of its own
+	reply   core.Annotations // annotations of the reply, if the caller wants them
+	sent    bool             // the attempt got beyond connecting
+	err     error
+}
+
+// mayOverlap reports whether the request can be in flight twice.  It cannot if the caller makes
+// the attempts, or if out is no valid pointer, which the first attempt will report.
+func (h *race) mayOverlap() bool {
+	if h.req.kind == doAttempt {
+		return false
+	}
+	out := reflect.ValueOf(h.req.out)
+	return h.req.out == nil || out.Kind() == reflect.Pointer && !out.IsNil()
+}
+
+// launch starts b if the retry budget has a token.
+func (h *race) launch(b *backup) {
+	p, r, now := h.p, b.by, h.p.now()
+	if !h.mayOverlap() || !p.budget.withdraw(now) {
+		return
+	}
+	b.start, b.req = now, h.req
+	if h.req.kind == invoke {
+		b.req.encoded = h.req.encoded.Twin(h.args)
+	} else if h.req.out != nil {
+		b.req.out = reflect.New(reflect.TypeOf(h.req.out).Elem()).Interface()
+	}
+	if b.isHedge {
+		p.observe(EventHedge)
+	} else {
+		p.observe(EventAttempt)
+		p.observe(EventRetry)
+	}
+	h.open = append(h.open, r)
+	r.inflight.Add(1)
+	go func() {
+		if b.err = h.send(b); isAnswered(b.err) {
+			h.cancel(nil)
+		} else if h.ctx.Err() != context.Canceled {
+			p.attemptLost(h.ctx, r, b.start, b.err)
+		}
+		p.leave(r)
+		h.results <- b
+	}()
+}
+
+// send makes the attempt, unless its member's contract differs from that of the first attempt.
+func (h *race) send(b *backup) (err error) {
+	pin := b.by.pinned()
+	if pin == nil {
+		if pin, err = b.by.connect(h.ctx, h.p.opts.ConnectTimeout); err != nil {
+			return err
+		}
+		b.start = h.p.now()
+	}
+	if c := h.p.contract(&b.req, pin); c.Repeat() != h.contract.Repeat() || h.contract.MayHedge() && !c.MayHedge() {
+		return &core.LocalError{Err: core.ErrContractChanged}
+	}
+	b.sent = true
+	ctx := h.ctx
+	if core.WantsReplyAnnotations(ctx) {
+		ctx = core.WithReplyAnnotations(ctx, &b.reply)
+	}
+	return b.req.send(ctx, b.by, pin)
+}
+
+// adopt makes the backup's result that of the call.
+func (b *backup) adopt(ctx context.Context, call *request) {
+	if reply := core.ReplyAnnotationsFrom(ctx); reply != nil {
+		*reply = b.reply
+	}
+	switch {
+	case call.kind == invoke:
+		call.encoded.Result = b.req.encoded.Result
+	case call.out != nil && b.err == nil:
+		reflect.ValueOf(call.out).Elem().Set(reflect.ValueOf(b.req.out).Elem())
+	}
+}
+
+// drop discards the backup's result, and closes it if it is a stream.
+func (b *backup) drop(ctx context.Context) {
+	if b.req.kind == invoke {
+		b.req.encoded.Free()
+		return
+	}
+	if b.req.out == nil {
+		return
+	}
+	result := reflect.ValueOf(b.req.out).Elem().Interface()
+	if raw, ok := result.(core.Raw); ok {
+		result = raw.Stream
+	}
+	if s, ok := result.(*core.Stream); ok && s != nil {
+		s.Close(ctx)
+	}
+}

@@ -1,0 +1,131 @@
+package failover
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+)
+
+// Outlier detection finds members that answer PING but fail their calls, by exceptions or timeouts.
+// An exception may as well be the caller's fault, so a member is ejected only by comparison with a
+// peer that succeeds at the same time.  When the ejection is over, one trial call decides whether
+// the member is back, as in a half-open circuit breaker.
+const (
+	// failureGain is the weight of a call in the moving average (EWMA) of the failure rate.
+	failureGain = 0.05
+	// An outlier's failure rate exceeds a peer's by both outlierMargin and outlierFactor.  Ten
+	// consecutive failures reach the margin.
+	outlierMargin = 0.4
+	outlierFactor = 4
+	// minPeerWeight is the weight of ten calls.  Fewer say too little about a peer.
+	minPeerWeight = 0.4
+	// outlierBase is the length of a first ejection.  Each further one doubles, up to outlierMax.
+	outlierBase = time.Second
+	outlierMax  = 30 * time.Second
+)
+
+// failureStats has the recent results of a replica's calls.  The replica's mu guards it.
+type failureStats struct {
+	rate        float64 // moving average of 1 for a failure and 0 for a success, starting at 0
+	weight      float64 // moving average of 1; rate/weight corrects the bias of that start
+	lastSuccess int64
+	lastFailure int64
+	ejectedAt   int64
+	ejectedFor  time.Duration // length of the latest ejection; 0 once the rate is low again
+}
+
+// isScored reports whether outlier detection applies to the call.  A key or a Picker chooses its
+// member for reasons of its own, and members then get different kinds of calls.
+func (c *call) isScored() bool {
+	return c.req.key == anyMember && c.p.opts.Pick == nil && c.req.kind != doAttempt
+}
+
+// score records the result of an attempt that began at start, and ejects or readmits r.
+func (c *call) score(ctx context.Context, r *replica, start int64, ok bool) {
+	if !c.isScored() || c.req.onlyConnects() {
+		return
+	}
+	p := c.p
+	if ok {
+		if r.scoreSuccess(start) {
+			p.returned(ctx, r)
+		}
+		return
+	}
+	now, v := p.now(), p.view.Load()
+	rate, previous := r.scoreFailure(now)
+	if rate < outlierMargin || v == nil {
+		return
+	}
+	isBetter := func(peer candidate) bool { return peer.replica != r && peer.outperforms(rate, previous) }
+	if slices.ContainsFunc(v.candidates, isBetter) && r.ejectOutlier(start, now) {
+		p.observe(EventEjected)
+		p.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "member ejected", slog.String("group", p.group),
+			slog.String("member", r.uri.String()), slog.String("error", "its calls fail far more often than those of other members"))
+	}
+}
+
+// scoreSuccess reports whether the call has ended an ejection.  It follows succeed.
+func (r *replica) scoreSuccess(start int64) (back bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := &r.failures
+	s.add(0)
+	s.lastSuccess = r.answered
+	if back = r.outlier.Load() != 0 && start > s.ejectedAt; back {
+		r.outlier.Store(0)
+		s.rate /= 2
+	}
+	if s.rate < failureGain/10 && r.outlier.Load() == 0 {
+		s.rate, s.ejectedFor = 0, 0
+	}
+	return back
+}
+
+// scoreFailure returns the new failure rate, and the time of the failure before this one.
+func (r *replica) scoreFailure(now int64) (rate float64, previous int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := &r.failures
+	s.add(1)
+	previous, s.lastFailure = s.lastFailure, now
+	return s.rate, previous
+}
+
+func (s *failureStats) add(sample float64) {
+	s.rate += failureGain * (sample - s.rate)
+	s.weight += failureGain * (1 - s.weight)
+}
+
+// outperforms reports whether r has had a success since then, and fails far less often than rate.
+func (r *replica) outperforms(rate float64, since int64) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := &r.failures
+	if r.outlier.Load() != 0 || s.weight < minPeerWeight || s.lastSuccess < since {
+		return false
+	}
+	own := s.rate / s.weight
+	return rate >= own+outlierMargin && rate >= own*outlierFactor
+}
+
+// ejectOutlier ejects r for the failure of a call that began at start.  Calls that were in flight
+// together count once.  It reports whether r was no outlier before.
+func (r *replica) ejectOutlier(start, now int64) (first bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	s := &r.failures
+	if first = r.outlier.Load() == 0; first || start >= s.ejectedAt+int64(s.ejectedFor) {
+		s.ejectedAt, s.ejectedFor = now, min(max(2*s.ejectedFor, outlierBase), outlierMax)
+		r.outlier.Store(now + int64(s.ejectedFor))
+	}
+	return first
+}
+
+// beginTrial keeps other calls away from an outlier while one call tests it.
+func (r *replica) beginTrial(now int64) {
+	if until := r.outlier.Load(); until != 0 && now >= until {
+		r.outlier.CompareAndSwap(until, now+int64(outlierBase))
+	}
+}

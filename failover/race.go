@@ -1,0 +1,246 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+// A slow attempt at a repeatable call is not given up, because the next member may be just as slow.
+// Neither is one at a member that answers no PING: a Python server that holds the GIL looks frozen.
+// Instead the attempt races against backup attempts at other members.  The first reply wins, and
+// cancels the rest.
+const (
+	// backupAfter is the interval at which a slow call considers another attempt.
+	backupAfter = 750 * time.Millisecond
+	// pingAfter is when, within that interval, the members of the open attempts are pinged.
+	pingAfter = 250 * time.Millisecond
+)
+
+// race is an attempt with its backups.  The caller's goroutine makes the first attempt, and a timer
+// starts supervise, which makes the others.  Most calls finish before that, and the proxy then
+// reuses the race and its timer.
+type race struct {
+	p          *Proxy
+	timer      *time.Timer
+	firstEnded chan struct{} // capacity 1
+	supervised chan struct{} // capacity 1; signals that supervise and all backups have ended
+
+	ctx      context.Context         // context of all attempts
+	cancel   context.CancelCauseFunc // ends the race
+	req      request
+	args     expose.Encoder // copy of req.encoded.Args from before the first attempt
+	contract expose.Contract
+	first    *replica
+	start    int64
+	interval time.Duration // backupAfter, longer in later rounds
+	hedgePolicy
+
+	// The rest belongs to supervise while that runs.
+	tried   []*replica // members that have failed the call
+	open    []*replica // members with an attempt in flight
+	results chan *backup
+	ended   []*backup
+}
+
+// race sends the request to r, and to other members if r is slow.  If one of those replies first,
+// race stores it in c.other and returns its result.
+func (c *call) race(ctx context.Context, r *replica, pin pinned, contract expose.Contract, limit time.Time) error {
+	p, p95 := c.p, c.p.methodLatencies.of(c.req.name)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if !limit.IsZero() {
+		var stop context.CancelFunc
+		ctx, stop = deadline.At(ctx, limit)
+		defer stop()
+	}
+	h, _ := p.races.Get().(*race)
+	if h == nil {
+		h = &race{p: p, firstEnded: make(chan struct{}, 1), supervised: make(chan struct{}, 1)}
+	}
+	h.ctx, h.cancel, h.req, h.contract, h.first, h.start = ctx, cancel, c.req, contract, r, c.sent
+	h.tried, h.interval, h.hedgePolicy = slices.Clip(c.tried), c.roundTimeout(backupAfter), c.hedgePolicy(contract, p95)
+	if c.req.kind == invoke {
+		h.args = c.req.encoded.Args
+	}
+	if after := min(h.delay, pingAfter); h.timer == nil {
+		h.timer = time.AfterFunc(after, h.supervise)
+	} else {
+		h.timer.Reset(after)
+	}
+	err := c.req.send(ctx, r, pin)
+	inTime := h.timer.Stop()
+	if took := p.now() - c.sent; p95 != nil && (err == nil || p95.Load() != 0 && took > p95.Load()) {
+		p95.observe(took)
+	}
+	if !inTime {
+		return c.decide(h, err)
+	}
+	*h = race{p: p, timer: h.timer, firstEnded: h.firstEnded, supervised: h.supervised}
+	p.races.Put(h)
+	return err
+}
+
+// supervise starts backups when they are due, until no attempt is open.
+func (h *race) supervise() {
+	defer func() { h.supervised <- struct{}{} }()
+	p := h.p
+	h.open, h.results = []*replica{h.first}, make(chan *backup)
+	since := h.start // start of the current interval
+	after := func(d time.Duration) <-chan time.Time { return time.After(d - time.Duration(p.now()-since)) }
+	var hedge, ping, check <-chan time.Time
+	if p.opts.AttemptTimeout == 0 {
+		ping, check = after(pingAfter), after(h.interval)
+	}
+	if h.delay < h.interval || check == nil {
+		hedge = after(h.delay)
+	}
+	for closed := p.life.Done(); len(h.open) > 0; {
+		select {
+		case <-hedge:
+			if v, r := h.next(h.tried); r != nil && v.isBest(r) {
+				h.launch(&backup{by: r, isHedge: true})
+			}
+		case <-ping:
+			h.ping(since)
+		case <-check:
+			h.check(since)
+			since = p.now()
+			ping, check = after(pingAfter), after(h.interval)
+		case <-h.firstEnded:
+			h.close(h.first)
+		case b := <-h.results:
+			h.close(b.by)
+			if !errors.Is(b.err, core.ErrContractChanged) {
+				h.ended = append(h.ended, b)
+			} else if !b.isHedge {
+				h.cancel(core.ErrSilent) // the retry loop goes on, under that member's contract
+			}
+		case <-closed:
+			closed = nil
+			h.cancel(core.ErrClosed)
+		}
+	}
+}
+
+// close records the end of the attempt at r.
+func (h *race) close(r *replica) {
+	h.open = slices.DeleteFunc(h.open, func(open *replica) bool { return open == r })
+	h.tried = append(h.tried, r)
+}
+
+// next picks a member that is not excluded and has no open attempt; nil if there is none, or if the
+// race is over.
+func (h *race) next(excluded []*replica) (*view, *replica) {
+	v := h.p.view.Load()
+	if v == nil || h.ctx.Err() != nil {
+		return nil, nil
+	}
+	return v, h.p.pick(v, slices.Concat(excluded, h.open), h.p.now(), h.req.key)
+}
+
+// ping probes the members of open attempts that have been silent since then, if the call has
+// another member to go to.
+func (h *race) ping(since int64) {
+	h.p.refresh(h.p.now())
+	v := h.p.view.Load()
+	if v == nil || !slices.ContainsFunc(v.candidates, func(c candidate) bool { return !slices.Contains(h.open, c.replica) }) {
+		return
+	}
+	for _, r := range h.open {
+		if !r.heardSince(since) {
+			h.p.probe(r)
+		}
+	}
+}
+
+// check starts a backup if too few members of open attempts have answered anything since then.
+func (h *race) check(since int64) {
+	alive := 0
+	for _, r := range h.open {
+		if r.heardSince(since) {
+			alive++
+		}
+	}
+	switch {
+	case alive == 0:
+		h.failOver()
+	case alive < h.width && time.Duration(h.p.now()-h.start) >= h.delay:
+		if _, r := h.next(h.tried); r != nil && r.isHealthy() {
+			h.launch(&backup{by: r, isHedge: true})
+		}
+	}
+}
+
+// failOver tries another member when those of all open attempts are silent.
+func (h *race) failOver() {
+	h.p.refetch(h.p.now())
+	_, r := h.next(h.tried)
+	if r == nil { // begin another round
+		h.tried = nil
+		_, r = h.next(nil)
+	}
+	switch {
+	case r == nil:
+	case h.mayOverlap():
+		h.launch(&backup{by: r})
+	default:
+		h.cancel(core.ErrSilent) // the retry loop goes on
+	}
+}
+
+// decide finishes a race whose first attempt returned err after supervise had begun.  It waits for
+// the backups, and prefers the reply of the first attempt.
+func (c *call) decide(h *race, err error) error {
+	answered := isAnswered(err)
+	if answered || !classify(err).retryable && !errors.Is(err, core.ErrContractChanged) {
+		h.cancel(nil)
+	}
+	h.firstEnded <- struct{}{}
+	<-h.supervised
+	var winner *backup
+	for _, b := range h.ended {
+		switch {
+		case !isAnswered(b.err):
+			if !answered {
+				c.attempts++
+				c.tried = append(c.tried, b.by)
+				c.mayHaveRun = c.mayHaveRun || b.sent && classify(b.err).outcome == core.CallUnknown
+			}
+		case answered || winner != nil:
+			b.drop(h.ctx)
+		default:
+			winner = b
+		}
+	}
+	if winner == nil {
+		return err
+	}
+	c.attempts++
+	c.note(h.first, c.sent, err)
+	c.p.attemptLost(h.ctx, h.first, c.sent, err)
+	if time.Duration(winner.start-c.sent) >= backupAfter && errors.Is(err, context.Canceled) {
+		c.score(h.ctx, h.first, c.sent, false)
+	}
+	winner.adopt(h.ctx, &h.req)
+	c.other, c.sent = winner.by, winner.start
+	return winner.err
+}
+
+func isAnswered(err error) bool { return err == nil || classify(err).answered }
+
+// attemptLost records an attempt that got no reply.  Being canceled because another attempt won is
+// no fault of r.
+func (p *Proxy) attemptLost(ctx context.Context, r *replica, start int64, err error) {
+	switch {
+	case errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded):
+		p.overdue(ctx, r, start, err)
+	case classify(err).fault:
+		p.failed(ctx, r, err)
+	}
+}

@@ -1,0 +1,73 @@
+package failover
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+)
+
+// request is what one call sends, to as many replicas as it takes.
+type request struct {
+	kind     kind
+	name     string
+	out      any
+	value    any // the new value, for writeAttr
+	args     []any
+	encoded  *core.Invocation // in place of out and args
+	calls    *core.BatchCalls // in place of args; out is nil or a *any
+	contract expose.Contract  // as the caller declares it
+	key      keyHash          // chooses the replica
+	attempt  Attempt          // for doAttempt
+
+	intercepted bool // the call is already inside Options.Intercept
+
+	receipt   *Receipt        // nil if nobody wants one
+	session   *session        // for forward
+	forwarded *core.Forwarded // nil if the session only connects
+}
+
+type kind uint8
+
+const (
+	callMethod kind = iota
+	readAttr
+	writeAttr
+	invoke
+	batch
+	oneway
+	doAttempt
+	forward
+)
+
+// send makes one attempt.  pin is nil for doAttempt.
+func (r *request) send(ctx context.Context, to *replica, pin pinned) (err error) {
+	switch e := to.endpoint; r.kind {
+	case readAttr:
+		return e.Attr(ctx, r.name, r.out)
+	case writeAttr:
+		return e.SetAttr(ctx, r.name, r.value)
+	case oneway:
+		return e.CallOneway(ctx, r.name, r.args...)
+	case doAttempt:
+		if real, ok := e.(coreEndpoint); ok {
+			return r.attempt(ctx, to.uri, real.Proxy)
+		}
+		return r.attempt(ctx, to.uri, e)
+	case invoke:
+		err = pin.Invoke(ctx, r.encoded)
+	case batch:
+		results, _ := r.out.(*any)
+		err = pin.SendBatch(ctx, *r.calls, results)
+	default:
+		err = pin.Call(ctx, r.name, r.out, r.args...)
+	}
+	if errors.Is(err, core.ErrContractChanged) {
+		to.pin.Store(nil)
+	}
+	return err
+}
+
+// onlyConnects reports whether the request is that of a router's client that has called nothing yet.
+func (r *request) onlyConnects() bool { return r.kind == forward && r.forwarded == nil }
