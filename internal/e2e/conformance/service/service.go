@@ -103,6 +103,11 @@ func act(ctx context.Context, id, action string, arg any) error {
 		}
 	case "raise":
 		return python.ValueError.New("%s", id)
+	case "raise on":
+		if arg == int64(*member) {
+			return python.ValueError.New("%s", id)
+		}
+		time.Sleep(20 * time.Millisecond)
 	case "panic":
 		panic(id)
 	case "exit":

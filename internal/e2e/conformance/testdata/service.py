@@ -43,6 +43,10 @@ def act(id, action, arg):
                     time.sleep(0.02)
             case "raise":
                 raise ValueError(id)
+            case "raise on":
+                if arg == flags.member:
+                    raise ValueError(id)
+                time.sleep(0.02)
             case "panic":
                 raise RuntimeError(id)
             case "exit":
