@@ -10,8 +10,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // await waits for the reply of s, and reads it if nobody else reads.
@@ -196,14 +196,14 @@ func (m *muxConn) brokenBy(ctx context.Context, s *slot, err error) error {
 	return &own
 }
 
-// ping sends PING and waits for its echo.  A timeout also wraps [errcode.ErrOverloaded] if the
+// ping sends PING and waits for its echo.  A timeout also wraps [admission.ErrOverloaded] if the
 // server has sent something else meanwhile: the PING is queued behind calls.
 func (m *muxConn) ping(ctx context.Context) error {
 	heard := m.in.Heard.Load()
 	s, err := m.exchange(ctx, &request{ready: pingMessage})
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) && m.in.Heard.Load() != heard && !m.lost.Load() {
-			return m.c.fault(opRead, true, fmt.Errorf("%w: %w", contextError(ctx), errcode.ErrOverloaded))
+			return m.c.fault(opRead, true, fmt.Errorf("%w: %w", contextError(ctx), admission.ErrOverloaded))
 		}
 		return err
 	}

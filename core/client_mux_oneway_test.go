@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 
@@ -94,7 +94,7 @@ func TestOnewayCallsToStuckServer(t *testing.T) {
 		}
 		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := p.Ping(ctx); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, errcode.ErrOverloaded) {
+		if err := p.Ping(ctx); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, admission.ErrOverloaded) {
 			t.Errorf("Ping: got %v, want a timeout that says that the server is busy", err)
 		}
 		if err := p.Close(); err != errUnconfirmed {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 )
 
 // This file detects members that hang: the process is stopped, the machine swaps, or a firewall
@@ -215,7 +215,7 @@ func (p *Proxy) probe(r *replica) {
 		defer r.probing.Store(false)
 		err := r.endpoint.Ping(ctx)
 		switch {
-		case err == nil || errors.Is(err, errcode.ErrOverloaded): // busy is not dead
+		case err == nil || errors.Is(err, admission.ErrOverloaded): // busy is not dead
 			r.readmit(p.now())
 		case p.life.Err() == nil:
 			p.failed(ctx, r, err)
