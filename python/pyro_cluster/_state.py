@@ -14,7 +14,7 @@ from typing import Any
 from ._allowlist import Allowed, AllowList
 from ._state_graph import attributes, is_mutable, reachable, rebind
 from ._state_pickle import dumps
-from ._state_records import check_rename, fields, upgrade
+from ._state_records import check_rename, layout, upgrade
 
 _FORMAT = 1
 
@@ -31,7 +31,7 @@ class StateCodec:
         self._class = type(initial)
         self._allowed = AllowList(self._class, allow)
         self._verified = b""  # the latest pickle that is known to load
-        self._fields: dict[str, list[str]] = {}  # the fields of the record classes in it
+        self._fields: dict[str, list[str]] = {}  # the layouts of the classes in it
         self._local: set[str] = set()
         pristine, _ = self._unpickle(self._pickle(initial))
         self._pristine = attributes(pristine)
@@ -85,7 +85,7 @@ class StateCodec:
             pickled = dumps(obj)
             if pickled != self._verified:
                 _, classes = self._unpickle(pickled)
-                self._fields = {name: list(fields(cls)) for name, cls in classes.items() if fields(cls)}
+                self._fields = {name: layout(cls) for name, cls in classes.items() if layout(cls)}
         except Exception as error:
             name = self._class.__qualname__
             where = ", ".join(f"{name}.{attribute}" for attribute in self._unsavable(obj)) or name

@@ -1,8 +1,10 @@
-"""Records that another version of their class has saved: dataclasses, attrs, pydantic, named tuples and slots."""
+"""Records that another version of their class has saved: new fields get defaults, and losses are refused."""
 
 from __future__ import annotations
 
 import dataclasses
+import dis
+import enum
 import functools
 import sys
 from collections.abc import Callable, Collection, Mapping
@@ -15,7 +17,19 @@ _Default = Callable[[Any], object] | None  # makes the value of a field for a re
 
 
 @functools.cache
-def fields(cls: Any) -> dict[str, _Default]:
+def layout(cls: Any) -> list[str]:
+    """Return what a state records of a class: its fields, its enum members, or what its ``__init__`` assigns."""
+    if issubclass(cls, enum.Enum):
+        return [f"{name}={each.value!r}" for name, each in cls.__members__.items() if isinstance(each.value, int | str)]
+    if _fields(cls) or cls.__reduce__ is not object.__reduce__:
+        return list(_fields(cls))
+    codes = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
+    steps = (step for code in codes if code for step in dis.get_instructions(code))
+    return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
+
+
+@functools.cache
+def _fields(cls: Any) -> dict[str, _Default]:
     """Return the fields that a class declares, in order, with their defaults."""
     if dataclasses.is_dataclass(cls):
         return {field.name: _dataclass_default(field) for field in dataclasses.fields(cls)}
@@ -55,26 +69,49 @@ def _pydantic_default(field: Any) -> _Default:
 def upgrade(root: object, written: Mapping[type, list[str] | None]) -> None:
     """Give the records below ``root`` the defaults of new fields. Raise UnpicklingError if data would be lost.
 
-    ``written`` has the fields that each class had where the state was saved, or None if that is unknown.
+    ``written`` has the layout that each class had where the state was saved, or None if that is unknown.
     """
-    changed = {cls: old for cls, old in written.items() if fields(cls) and old != list(fields(cls))}
+    changed = {cls: old for cls, old in written.items() if layout(cls) and old != layout(cls)}
     for cls, old in changed.items():
-        _check_layout(cls, old or [])
-    for record in reachable(root).values() if changed else ():
-        if type(record) in changed and record is not root and not isinstance(record, tuple):
+        (_check_enum if issubclass(cls, enum.Enum) else _check_layout)(cls, old or [])
+    parts = list(reachable(root).values()) if changed else []
+    for record in parts:
+        if type(record) in changed and record is not root and not isinstance(record, tuple | enum.Enum):
             _complete(record, changed[type(record)])
+    for part in parts:
+        if isinstance(part, dict | set | frozenset):
+            _rehash(part)
+
+
+def _rehash(table: Any) -> None:
+    """Repair a dict or set whose keys have gained fields."""
+    if all(key in table for key in table):
+        return
+    if isinstance(table, frozenset):
+        raise UnpicklingError("a new field changes the hash of records in a frozenset: set it in __setstate__")
+    items = dict(list(table.items())) if isinstance(table, dict) else list(table)  # a plain copy would keep the hashes
+    table.clear()
+    table.update(items)
+
+
+def _check_enum(cls: Any, old: list[str]) -> None:
+    """Members are stored by value, so an inserted one must not renumber the others."""
+    before, now = (dict(member.split("=", 1) for member in members) for members in (old, layout(cls)))
+    for name, value in before.items():
+        if now.get(name, value) != value:
+            raise UnpicklingError(f"{cls.__qualname__}.{name} is stored as {value}, but is {now[name]}: keep its value")
 
 
 def _check_layout(cls: Any, old: list[str]) -> None:
     """Refuse what the code that libraries generate would load without an error, but wrongly."""
-    new = list(fields(cls))
+    new = layout(cls)
     loader = getattr(getattr(cls, "__setstate__", None), "__module__", None)
     by_position = loader == "dataclasses" or issubclass(cls, tuple)
     if by_position and (moved := [name for name in old if name in new and old.index(name) != new.index(name)]):
         raise UnpicklingError(
             f"{cls.__qualname__} is stored by position, and {moved[0]} has moved: add fields at the end"
         )
-    if loader in ("dataclasses", "attr._make") and (lost := [name for name in old if name not in new]):
+    if (by_position or loader == "attr._make") and (lost := [name for name in old if name not in new]):
         raise UnpicklingError(
             f"this version would drop {cls.__qualname__}.{lost[0]}: declare that field, or migrate it in __setstate__"
         )
@@ -82,11 +119,11 @@ def _check_layout(cls: Any, old: list[str]) -> None:
 
 def _complete(record: object, old: list[str] | None) -> None:
     cls: Any = type(record)
-    declared, present = fields(cls), attributes(record)
+    declared, present = layout(cls), attributes(record)
     new = [name for name in declared if name not in present and name not in (old or ())]
     check_rename(cls, [name for name in old or () if name in present and name not in declared], new)
-    for name in new:
-        if default := declared[name]:
+    for name in new if _fields(cls) else ():
+        if default := _fields(cls)[name]:
             object.__setattr__(record, name, default(record))
         elif old is not None and not hasattr(record, name):
             raise UnpicklingError(

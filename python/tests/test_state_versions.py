@@ -171,3 +171,33 @@ def test_rollback_keeps_new_attributes(define):
     old = StateCodec(define(OLD).Bank())
     state = old.dump(old.load(state))
     assert StateCodec(define(NEW).Bank()).load(state).history == ["kept"]
+
+
+def upgraded(define, source, old, new):
+    """Save the ``value`` of one version, and load it in another. They differ in what replaces ``@@``."""
+    source = f"import enum, typing, pydantic\n{source}\n{OLD}"
+    module = define(source.replace("@@", old))
+    bank = module.Bank()
+    bank.accounts = module.value
+    state = StateCodec(module.Bank()).dump(bank)
+    return StateCodec(define(source.replace("@@", new)).Bank()).load(state).accounts
+
+
+@pytest.mark.parametrize(
+    ("source", "old", "new"),
+    [
+        ("class R(typing.NamedTuple):\n @@: int\nvalue = R(5)", "shipping", "discount"),
+        ("R = enum.Enum('R', 'NEW @@')\nvalue = R.PAID", "PAID", "CANCELLED PAID"),
+        ("class R:\n @@ = 0\n def __init__(self): self.@@ = 5\nvalue = R()", "balance", "cents"),
+    ],
+)
+def test_value_that_would_change_its_meaning_is_refused(define, source, old, new):
+    assert upgraded(define, source, old, old)
+    with pytest.raises(ValueError, match=old):
+        upgraded(define, source, old, new)
+
+
+def test_key_with_a_new_field_is_found(define):
+    source = "class R(pydantic.BaseModel, frozen=True):\n id: int\n @@\nvalue = {R(id=1): {R(id=2)}}"
+    loaded, module = upgraded(define, source, "", "region: str = 'eu'"), sys.modules["__main__"]
+    assert module.R(id=2) in loaded[module.R(id=1)]
