@@ -47,13 +47,12 @@ func transferEvent(step uint64, m memberID, joined uint64) []byte {
 	return (&vote{step, m, checksums{object: joined}}).event()
 }
 
-func readOffer(e event) (m memberID, joined uint64, ok bool) {
-	r := newReader(e.data)
-	if r.Byte() != kindVote {
-		return m, 0, false
+// readStep returns the zero vote for an event of another kind.
+func readStep(e event) vote {
+	if len(e.data) == 0 || e.data[0] != kindVote {
+		return vote{}
 	}
-	v := readVote(r)
-	return v.member, v.checksums.object, v.mark == stepOffer
+	return readVote(newReader(e.data[1:]))
 }
 
 // firstBatch is where the numbers of batches begin.  Lower ones are of releases that ran the

@@ -56,14 +56,15 @@ type member struct {
 	batches atomic.Uint64 // last batch number; the sequence has gaps
 	asked   atomic.Uint64 // 1 + the mark after which this replica has requested the next one
 
-	lacksMethod atomic.Bool // the replica cannot apply the next event
+	joined        atomic.Uint64 // number of this replica's join; zero before it
+	noOffersUntil atomic.Int64  // in nanoseconds since 1970
+	lacksMethod   atomic.Bool   // the replica cannot apply the next event
 
 	writing sync.Mutex            // guards what follows
 	written map[uint64][]*pending // calls that may be in the log, by batch
 
 	// Only the goroutine that applies the log uses these.
 	snapshot *snapshot     // taken at the last mark; held until the vote decides who saves it
-	joined   uint64        // number of this replica's join; zero before it
 	worked   time.Duration // time in methods since the last call of this replica's callers
 	unstable bool          // Snapshot is not deterministic
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"golang.org/x/sync/semaphore"
 )
 
 // errGap means that events were purged before the replica read them.
@@ -19,7 +20,7 @@ var errGap = errors.New("replica: events were purged that no snapshot replaces")
 // follow applies the log, starting from a fresh snapshot if another replica can save one.  It
 // restores a snapshot again if the events that it needs were purged, or call a method that it lacks.
 func (m *member) follow(ctx context.Context) error {
-	if err := m.requestSnapshot(ctx); err != nil {
+	if err := m.freshSnapshot(ctx); err != nil {
 		m.logger.Info("replaying the calls since the last snapshot", slog.Any("reason", err))
 	}
 	_, err := m.restore(ctx)
@@ -37,10 +38,21 @@ func (m *member) follow(ctx context.Context) error {
 	return err
 }
 
+// Bounds of what a replica reads while it applies earlier events.
+const readAheadBatches, readAheadBytes = 4096, 16 << 20
+
+func weightOf(events []event) (bytes int64) {
+	for _, e := range events {
+		bytes += int64(len(e.data))
+	}
+	return min(bytes, readAheadBytes)
+}
+
 // replay applies the events after m.applied, and returns errGap if some are missing.
 func (m *member) replay(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
-	arrived := make(chan []event, 1) // read-ahead while the previous events are applied
+	arrived := make(chan []event, readAheadBatches)
+	room := semaphore.NewWeighted(readAheadBytes)
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer cancel(nil)
@@ -58,6 +70,9 @@ func (m *member) replay(ctx context.Context) error {
 				return
 			}
 			from = events[len(events)-1].number + 1
+			if m.offer(events); room.Acquire(ctx, weightOf(events)) != nil {
+				return
+			}
 			select {
 			case arrived <- events:
 			case <-ctx.Done():
@@ -68,6 +83,7 @@ func (m *member) replay(ctx context.Context) error {
 	for {
 		select {
 		case events := <-arrived:
+			room.Release(weightOf(events))
 			for _, e := range events {
 				if e.number != next {
 					return errGap
@@ -102,7 +118,7 @@ func (m *member) apply(e event) error {
 	case kindJoin:
 		id := readMember(r)
 		if m.state.votes.members[id] = m.state.votes.mark; id == m.id {
-			m.joined = e.number
+			m.joined.Store(e.number)
 		}
 	case kindLeave:
 		delete(m.state.votes.members, readMember(r))

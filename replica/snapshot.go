@@ -67,7 +67,9 @@ func (m *member) countVote(number uint64, r *varint.Reader) error {
 		return err
 	}
 	if cast.mark >= stepRequest {
-		m.applyTransfer(number, cast)
+		if cast.mark == stepOrder && cast.member == m.id {
+			m.saveUnvoted(number)
+		}
 		return nil
 	}
 	v := &m.state.votes
@@ -97,7 +99,7 @@ func (m *member) save(s snapshot) {
 			err = m.log.purge(ctx, s.after+1)
 		}
 		if err != nil && err != errSuperseded && ctx.Err() == nil {
-			m.logger.Warn("snapshot not saved", slog.Any("error", err))
+			m.failedToSave(err)
 		}
 	})
 }
@@ -221,8 +223,8 @@ func (m *member) restore(ctx context.Context) (restored bool, err error) {
 	}
 	m.snapshot = nil
 	m.state.votes.calls = int(mark - m.state.votes.mark) // roughly, so that restarts do not put off the next mark
-	if _, ok := m.state.votes.members[m.id]; ok && m.joined == 0 {
-		m.joined = mark
+	if _, ok := m.state.votes.members[m.id]; ok {
+		m.joined.CompareAndSwap(0, mark)
 	}
 	m.settle(func(p *pending) (*outcome, bool) { return m.state.results.lookup(p.session, p.sequence) })
 	m.advance(mark)

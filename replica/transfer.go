@@ -19,7 +19,7 @@ import (
 // may encode equal states differently, and so it does not allow a purge of the log.
 
 const (
-	firstOfferTimeout = time.Second
+	firstOfferTimeout = 2 * time.Second
 	moreOffersTimeout = 200 * time.Millisecond
 	transferTimeout   = 10 * time.Second
 )
@@ -44,10 +44,21 @@ func (m *member) checkMethods(calls []call) error {
 	return nil
 }
 
+// freshSnapshot is requestSnapshot that waits for busy replicas, and for the nodes.
+func (m *member) freshSnapshot(ctx context.Context) error {
+	for timeout := transferTimeout; ; timeout = min(2*timeout, 5*time.Minute) {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		err := m.requestSnapshot(attempt)
+		timedOut := attempt.Err() != nil && ctx.Err() == nil
+		if cancel(); err == nil || !timedOut {
+			return err
+		}
+		m.logger.Warn("still waiting for a snapshot of another replica")
+	}
+}
+
 // requestSnapshot returns when a snapshot has all events that the log has now.
 func (m *member) requestSnapshot(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
 	first, last, err := m.log.bounds(ctx)
 	if err != nil || first > last {
 		return err
@@ -95,7 +106,8 @@ func (m *member) oldestOffer(ctx context.Context, from uint64) (donor memberID, 
 	defer timeout.Stop()
 	var oldest uint64
 	_ = scan(ctx, m.log, from, func(e event) bool { // ends with the timeout
-		member, joined, isOffer := readOffer(e)
+		step := readStep(e)
+		member, joined, isOffer := step.member, step.checksums.object, step.mark == stepOffer
 		if isOffer && !ok {
 			timeout.Reset(moreOffersTimeout)
 		}
@@ -107,21 +119,25 @@ func (m *member) oldestOffer(ctx context.Context, from uint64) (donor memberID, 
 	return donor, ok
 }
 
-// applyTransfer does this replica's part in a step of a state transfer.
-func (m *member) applyTransfer(number uint64, step vote) {
-	switch {
-	case m.joined == 0:
-	case step.mark == stepRequest:
-		m.queue.post(transferEvent(stepOffer, m.id, m.joined))
-	case step.mark == stepOrder && step.member == m.id:
-		m.saveUnvoted(number)
+// offer answers the requests among events.  It runs ahead of the calls, which may be slow.
+func (m *member) offer(events []event) {
+	for _, e := range events {
+		if step := readStep(e); step.mark == stepRequest && m.joined.Load() != 0 && time.Now().UnixNano() > m.noOffersUntil.Load() {
+			m.queue.post(transferEvent(stepOffer, m.id, m.joined.Load()))
+		}
 	}
+}
+
+// failedToSave stops the offers for a while, so that nobody keeps waiting for this replica.
+func (m *member) failedToSave(err error) {
+	m.logger.Error("snapshot not saved", slog.Any("error", err))
+	m.noOffersUntil.Store(time.Now().Add(time.Minute).UnixNano())
 }
 
 // saveUnvoted saves the state, which is that after the event with this number.
 func (m *member) saveUnvoted(number uint64) {
 	if _, all, err := m.state.snapshot(); err != nil {
-		m.logger.Error("no snapshot", slog.Any("error", err))
+		m.failedToSave(err)
 	} else {
 		m.save(snapshot{mark: number, state: all})
 	}
@@ -136,7 +152,7 @@ func (m *member) skipBySnapshot(ctx context.Context, method string) error {
 		"the replica does not serve until one that has the method is running, and has saved a snapshot",
 		slog.String("method", method), slog.Uint64("event", m.applied+1))
 	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
-		if err := m.requestSnapshot(ctx); err == errNoOffer && m.joined != 0 {
+		if err := m.freshSnapshot(ctx); err == errNoOffer && m.joined.Load() != 0 {
 			// The others may be stuck at an earlier call, which this replica has run.
 			m.object.Lock()
 			m.saveUnvoted(m.applied)

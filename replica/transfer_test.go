@@ -141,3 +141,26 @@ func TestInterceptorAtReplay(t *testing.T) {
 		s.wantBalance(t, 10)
 	})
 }
+
+func TestNewVersionWaitsForBusyReplica(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		old := w.start(&bank{})
+		old.deposit(t, "joe", 10)
+		go old.deposit(t, "slow", 45_000)
+		time.Sleep(time.Second)
+		w.start(&bank{Odd: 1}).wantBalance(t, 10)
+	})
+}
+
+func TestReplayIfNoReplicaCanSave(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		old := w.start(&bank{})
+		old.deposit(t, "joe", 10)
+		old.deposit(t, "unsavable", 1)
+		w.start(&bank{}).wantBalance(t, 10)
+	})
+}
