@@ -163,8 +163,9 @@ func (n *Node) shutdown(group *services) error {
 	draining, stop := context.WithTimeout(n.aborted, drainTimeout)
 	defer stop()
 	n.drain(draining)
-	// A leader also runs the calls that other nodes have accepted for replicated objects.
-	if resume, err := n.conductor.HandOver(draining); err == nil {
+	// A leader also runs the calls that other nodes have accepted for replicated objects. They have a time
+	// limit of their own, since one may have begun at the end of the drain.
+	if resume, err := n.conductor.HandOver(n.aborted); err == nil {
 		defer resume()
 	}
 	// The prober writes to the store, so it stops before Raft.

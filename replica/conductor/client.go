@@ -56,6 +56,7 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 	if v.IsNative() {
 		s.watchInterface(c)
 	}
+	core.AnnotateReply(ctx, "PCNS", nil) // all clients share the object, so they may share connections
 	v.Describe(c.definition.announce(c.offered, s.cluster.LocalView().Format()))
 	return c, nil
 }

@@ -4,14 +4,19 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
-	// handOverTimeout is how long running calls may delay a change of leader.  The calls of all objects
+	// handOverTimeout is how long running calls may delay a change of leader.  New calls
 	// wait meanwhile, so it is below the clients' default timeout.
 	handOverTimeout = 8 * time.Second
 	// handOverLinger keeps the objects paused between two attempts at one transfer.
 	handOverLinger = time.Second
+
+	quiescePoll  = 5 * time.Millisecond
+	quiesceSlack = 200 * time.Millisecond
 )
 
 // handover is a pause of all objects, which concurrent transfers share.
@@ -53,19 +58,80 @@ func (s *Service) HandOver(ctx context.Context) (resume func(), err error) {
 func (s *Service) pauseAllLocked() *handover {
 	paused, resume := context.WithCancel(context.Background())
 	idle, reached := context.WithTimeout(paused, handOverTimeout)
-	var objects sync.WaitGroup
+	var objects []*pausing
 	for _, v := range s.conductors {
-		objects.Go(func() {
+		objects = append(objects, &pausing{pause: func(ctx context.Context) {
 			if e := v.engineNow(); e != nil {
-				if err := e.pause(paused); err != nil {
+				if err := e.pause(ctx); err != nil {
 					s.log.Warn("conductor: handover incomplete; a new leader may run calls again", "object", v.object, "error", err)
 				}
 			}
-		})
+		}})
 	}
 	go func() {
-		objects.Wait()
-		reached()
+		defer reached()
+		// At the end all objects pause, so that one call that is too slow does not make the others run twice.
+		lastCall := time.Now().Add(handOverTimeout - time.Second)
+		for !quiesce(paused, objects, time.Now().Before(lastCall)) && deadline.Sleep(idle, quiescePoll) {
+		}
 	}()
 	return &handover{resume: resume, idle: idle}
+}
+
+// pausing is an object during a handover.
+type pausing struct {
+	pause   func(context.Context) // as [engine].pause
+	resume  context.CancelFunc    // nil while the object takes calls
+	since   time.Time             // start of the pause
+	idle    chan struct{}         // closed when pause has returned
+	longest time.Duration         // the longest that its calls have taken to end
+}
+
+// quiesce takes one step towards a state in which all objects are paused and idle, and reports
+// whether that is reached.
+//
+// A running method may be waiting for its call of another object, which looks like any other call.
+// But it lasts longer than that call.  So an idle object resumes for as long as another one has been
+// busy for twice the time that its own calls took.  Those times only grow, so the slowest objects stay
+// paused, and the others follow.
+func quiesce(ctx context.Context, objects []*pausing, mayResume bool) (done bool) {
+	var busyFor time.Duration
+	var others []*pausing
+	for _, o := range objects {
+		if o.isBusy() {
+			o.longest, busyFor = max(o.longest, time.Since(o.since)), max(busyFor, time.Since(o.since))
+		} else {
+			others = append(others, o)
+		}
+	}
+	done = len(others) == len(objects)
+	for _, o := range others {
+		switch needed := mayResume && busyFor > 2*o.longest+quiesceSlack; {
+		case needed && o.resume != nil:
+			o.resume()
+			o.resume = nil
+		case !needed && o.resume == nil:
+			o.begin(ctx)
+			done = false
+		}
+	}
+	return done
+}
+
+func (o *pausing) begin(ctx context.Context) {
+	ctx, o.resume = context.WithCancel(ctx)
+	o.since, o.idle = time.Now(), make(chan struct{})
+	go func() {
+		defer close(o.idle)
+		o.pause(ctx)
+	}()
+}
+
+func (o *pausing) isBusy() bool {
+	select {
+	case <-o.idle:
+		return false
+	default:
+		return o.resume != nil
+	}
 }

@@ -2,9 +2,14 @@ package conductor
 
 import (
 	"context"
+	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 )
 
 func TestHandOverRunsNoCallAgain(t *testing.T) {
@@ -94,4 +99,44 @@ func TestEndWaitsForSlowMember(t *testing.T) {
 			w.Errorf("the slow member has %d, want 41", got)
 		}
 	})
+}
+
+// Objects that are always busy, and call each other in a chain, become idle together.
+func TestQuiesceWithNestedCalls(t *testing.T) {
+	for seed := range uint64(50) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			ctx, cancel := context.WithCancel(t.Context())
+			var callers sync.WaitGroup
+			defer callers.Wait()
+			defer cancel()
+			var objects []*pausing
+			next := func() {}
+			for range 3 {
+				turn, nested, took := new(chanlock.Mutex), next, time.Duration(1+random.IntN(100))*time.Millisecond
+				call := func() {
+					turn.Lock()
+					defer turn.Unlock()
+					time.Sleep(took)
+					nested()
+				}
+				next = call
+				callers.Go(func() {
+					for ctx.Err() == nil {
+						call()
+					}
+				})
+				objects = append(objects, &pausing{pause: func(ctx context.Context) {
+					turn.Lock()
+					context.AfterFunc(ctx, turn.Unlock)
+				}})
+			}
+			time.Sleep(time.Second)
+			for began := time.Now(); !quiesce(ctx, objects, true); time.Sleep(quiescePoll) {
+				if time.Since(began) > handOverTimeout {
+					t.Fatalf("seed %d: the objects wait for each other", seed)
+				}
+			}
+		})
+	}
 }

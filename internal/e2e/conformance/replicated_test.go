@@ -43,6 +43,19 @@ var _ = rows(
 		}
 		w.wantOnce(t, writes...)
 	}},
+	row{rule: 3, name: "the leader changes during nested calls", servers: primaryMode, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+		inner := newWorld(t, w.nodes, pythonReplicated, 1, 0)
+		writes := w.underWrites(callTwice(inner), func() {
+			for range 3 {
+				w.clients[0].do("write", nothing).want(t, succeeded)
+				w.nodes.admin(t, "cluster", "transfer")
+			}
+		})
+		for _, r := range writes {
+			r.want(t, succeeded)
+		}
+		w.wantOnce(t, writes...)
+	}},
 	row{rule: 4, name: "running clients of a replicated object", servers: replicated, members: 2, run: clientsFollowUpgrade},
 	row{rule: 5, name: "unsavable value", servers: primaryMode, clients: libraries | stockClient, members: 1, run: unsavableFailsAlone},
 	row{rule: 5, name: "method exits", servers: pythonGroup | replicated&^stockServers, clients: libraries, members: 1, run: func(t *testing.T, w *world) {
