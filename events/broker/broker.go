@@ -106,6 +106,7 @@ func (b *Broker) Drain(ctx context.Context) {
 	if !b.isRunning() {
 		return
 	}
+	b.cursors.draining.Store(true)
 	b.streams.drain()
 	b.callbacks.drain(ctx)
 }

@@ -37,6 +37,7 @@ const (
 type cursors struct {
 	*durable
 	problems atomic.Pointer[[]Problem] // result of the latest health check; nil on a follower
+	draining atomic.Bool               // the node is closing its connections
 
 	mu         sync.Mutex
 	all        map[cursorID]*cursor
@@ -84,6 +85,9 @@ func (m *member) Close() error {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
 	m.gone = true
+	if m.draining.Load() { // the subscriber lives, and reclaims its events from the next leader
+		return nil
+	}
 	m.syncLocked(m.cluster.LocalView()) // its last acknowledgements may have come through another node
 	m.pending.release(m, time.Now())
 	m.freed.Wake()
