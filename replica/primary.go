@@ -46,6 +46,7 @@ type primary struct {
 	bytes int    // bytes written since the last purge
 
 	unbatchedUntil time.Time
+	unsaved        []acknowledged // with saveEvery, the calls since the last save
 }
 
 // observed is what a replica has read in the log.
@@ -179,7 +180,7 @@ func (p *primary) takeOver(ctx context.Context) error {
 		if p.dirty {
 			p.logger.Error("another replica has taken over, and acknowledged changes are lost")
 		}
-		p.epoch, p.dirty = 0, false
+		p.epoch, p.dirty, p.unsaved = 0, false, nil
 		chosen, err := p.isChosen(ctx)
 		if err == nil && chosen {
 			err = p.awaitPredecessor(ctx)
@@ -234,6 +235,10 @@ func (p *primary) save(ctx context.Context) (err error) {
 		return nil
 	}
 	_, all, err := p.state.snapshot()
+	if err != nil && len(p.unsaved) > 0 {
+		all, err = p.rerunSavable()
+	}
+	p.unsaved = nil
 	if err != nil {
 		if p.dirty = false; p.state.restore(p.savedState()) != nil {
 			p.epoch = 0

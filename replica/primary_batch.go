@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"time"
 )
 
@@ -72,13 +73,39 @@ func (p *primary) runAndSave(ctx context.Context, next func() *pending) error {
 	despiteGoexit(func() {
 		for ; c != nil; i, c = i+1, next() {
 			c.outcome, c.took = p.state.run(&c.call, seedOf(seed, i))
-			p.dirty = true
+			if p.dirty = true; p.saveEvery > 0 {
+				p.unsaved = append(p.unsaved, acknowledged{&c.call, seedOf(seed, i)})
+			}
 		}
 	})
 	if p.saveEvery > 0 {
 		return nil
 	}
 	return p.save(ctx)
+}
+
+// acknowledged is a call that was answered before its change was saved.
+type acknowledged struct {
+	*call
+	seed [32]byte
+}
+
+// rerunSavable runs the unsaved calls again, except those that leave an unsavable state, and returns
+// the state after them.
+func (p *primary) rerunSavable() (good []byte, err error) {
+	good = p.savedState()
+	err = p.state.restore(good)
+	for i := 0; i < len(p.unsaved) && err == nil; i++ {
+		c := p.unsaved[i]
+		despiteGoexit(func() { p.state.run(c.call, c.seed) })
+		if _, all, unsavable := p.state.snapshot(); unsavable == nil {
+			good = all
+		} else {
+			p.logger.Error("an acknowledged call is rolled back", slog.String("method", c.method), slog.Any("error", unsavable))
+			err = p.state.restore(good)
+		}
+	}
+	return good, err
 }
 
 // unlessStopping replaces the error of a replica that stops, so that the caller retries at another.

@@ -249,3 +249,16 @@ func TestMixedKinds(t *testing.T) {
 		}
 	})
 }
+
+func TestSaveEveryLosesOnlyUnsavableCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, time.Second)
+		for _, account := range []string{"joe", "unsavable", "joe"} {
+			p.a.deposit(t, account, 10)
+		}
+		time.Sleep(2 * time.Second)
+		p.chosen = "b"
+		p.b.wantBalance(t, 20)
+	})
+}

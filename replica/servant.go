@@ -90,7 +90,7 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 			continue
 		}
 		m.Contract = expose.Numbered.Within(own.Contract.Deadline())
-		m.Func = func(ctx context.Context, args []any) (any, error) { return submit(ctx, e, numbers, own.Name, args) }
+		m.Func = func(ctx context.Context, args []any) (any, error) { return submit(ctx, e, numbers, own, args) }
 	}
 	for i := range f.Attributes {
 		read := s.Attributes[i].Read
@@ -106,7 +106,8 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 
 // submit runs a call that changes the object.  A call without an idempotency key gets one here, so
 // that it runs once even if the replica has to append it twice.
-func submit(ctx context.Context, e engine, numbers *failover.Numbers, method string, args []any) (any, error) {
+func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.Method, args []any) (any, error) {
+	method := m.Name
 	info := core.CallInfoFrom(ctx)
 	p := &pending{done: make(chan struct{})}
 	p.method, p.from = method, clientOf(info)
@@ -123,7 +124,7 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, method str
 	if err != nil {
 		return nil, err
 	}
-	if !ok {
+	if !ok || m.Oneway { // released clients give up a one-way call's key as soon as it is sent
 		number, p.end = numbers.Next()
 	}
 	p.setNumber(number)

@@ -32,15 +32,16 @@ type memberSession struct {
 // enough: if no call takes more than half of the wait, an orphan has finished.  Otherwise it waits
 // longer and starts again.
 func (s *memberSession) catchUp() error {
-	for wait := settleTime; ; {
-		if !deadline.Sleep(s.session, wait) {
+	for began, wait := time.Now(), settleTime; ; {
+		if !deadline.Sleep(s.session, wait-time.Since(began)) {
 			return context.Cause(s.session)
 		}
+		waited := time.Since(began)
 		answers, slowest, err := s.replay()
 		if err != nil {
 			return err
 		}
-		if slowest <= wait/2 || wait == maxSettle {
+		if slowest <= waited/2 || waited >= maxSettle {
 			for _, a := range answers {
 				s.answeredBy(a.call, a.reply, a.took)
 			}
@@ -51,7 +52,7 @@ func (s *memberSession) catchUp() error {
 			s.saver.retryLocked()
 			return nil
 		}
-		wait = min(2*slowest, maxSettle)
+		wait = min(2*slowest+slowest/2, maxSettle) // the next replay may be a little slower
 	}
 }
 
