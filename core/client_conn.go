@@ -14,6 +14,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
@@ -233,6 +234,11 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 	return c.invoke(ctx, v, flags)
 }
 
+// wouldPassKeyOn reports whether the server is a Python one that has no use for an idempotency key.
+func (c *clientConn) wouldPassKeyOn(method string) bool {
+	return !c.goServer && c.members.Contracts[method].Repeat() != expose.Numbered
+}
+
 // invoke makes a call whose method is known to exist.
 func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) error {
 	s, o := c.serializer, callMetaFrom(ctx)
@@ -243,6 +249,10 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	}
 	if err != nil {
 		return err
+	}
+	if len(o.annotations) > 0 && c.wouldPassKeyOn(v.method) {
+		o = new(*o)
+		o.annotations = relay.EndToEnd(o.annotations)
 	}
 	if c.cacheSlot.Call != 0 {
 		o = o.with(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.cacheSlot.Call))

@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
@@ -173,7 +172,7 @@ func (d *connector) handshakeData(ctx context.Context) (any, error) {
 func (d *connector) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	connect := d.proxy.opts.Dial
 	if connect == nil {
-		connect = dial.Host
+		connect = d.proxy.rotation.Host
 	}
 	nc, err := connect(ctx, network, address)
 	if err == nil {

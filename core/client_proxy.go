@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -49,6 +50,8 @@ type Resolver interface {
 // flight wait until their contexts end, at most for SilenceTimeout.  Python's servers do not answer
 // PING during a call, so only its context ends a lost call to them.
 type Proxy struct {
+	rotation dial.Rotation
+
 	uri         python.URI
 	opts        ProxyOptions
 	mux         atomic.Pointer[muxConn]                 // the multiplexed connection for new calls, or nil

@@ -269,7 +269,7 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 		object = r.request.Object()
 	}
 	request := *r.request
-	if !c.goServer && c.members.Contracts[r.Method()].Repeat() != expose.Numbered { // a Python server
+	if c.wouldPassKeyOn(r.Method()) {
 		request.Annotations = relay.EndToEnd(request.Annotations)
 	}
 	c.cacheSlot.Call = 0

@@ -51,7 +51,7 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 	network, address := uri.Address()
 	dialer := opts.Dial
 	if dialer == nil {
-		dialer = dial.Host
+		dialer = new(dial.Rotation).Host
 	}
 	nc, err := dialer(ctx, network, address)
 	if err != nil {

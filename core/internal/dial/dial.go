@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -18,10 +20,22 @@ const stagger = 100 * time.Millisecond
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Host connects to host:port.  It races the addresses of a name in random order with staggered
+// Rotation makes consecutive connections begin with consecutive addresses of a name.  So the retry
+// after an address that accepts connections but hangs goes to another one.  The zero value is ready.
+type Rotation struct{ turn atomic.Uint32 }
+
+// order sorts addresses, and moves the one whose turn it is to the front.
+func (r *Rotation) order(found []netip.Addr) []netip.Addr {
+	r.turn.CompareAndSwap(0, rand.Uint32())
+	slices.SortFunc(found, netip.Addr.Compare)
+	i := r.turn.Add(1) % uint32(len(found))
+	return slices.Concat(found[i:], found[:i])
+}
+
+// Host connects to host:port.  It races the addresses of a name with staggered
 // starts, as in Happy Eyeballs (RFC 8305), and takes the first that answers.  Go's dialer tries
 // them in turn, which takes seconds if the first belongs to a machine that is down.
-func Host(ctx context.Context, network, address string) (net.Conn, error) {
+func (r *Rotation) Host(ctx context.Context, network, address string) (net.Conn, error) {
 	var dialer net.Dialer
 	host, port, err := net.SplitHostPort(address)
 	if _, literal := netip.ParseAddr(host); network != "tcp" || err != nil || literal == nil {
@@ -31,7 +45,7 @@ func Host(ctx context.Context, network, address string) (net.Conn, error) {
 	if err != nil || len(found) < 2 {
 		return dialer.DialContext(ctx, network, address) // says what is wrong with the name, too
 	}
-	rand.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
+	found = r.order(found)
 	addresses := make([]string, len(found))
 	for i, a := range found {
 		addresses[i] = net.JoinHostPort(a.Unmap().String(), port)
