@@ -25,6 +25,7 @@ type sidecarFlags struct {
 	ttl          time.Duration
 	httpPort     int
 	overwrite    bool
+	newContract  bool
 	drainTimeout time.Duration
 }
 
@@ -60,6 +61,7 @@ its server's running calls.  To change the object later, use "pyro-cluster repli
 	cmd.Flags().StringSliceVar(&f.state, "state", nil, "`GET,SET`: the methods that return the state and set it, for a replicated object")
 	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "`time` after which the server is removed if the sidecar dies")
 	cmd.Flags().IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz, on the host of URI; 0 turns it off")
+	cmd.Flags().BoolVar(&f.newContract, "new-contract", false, "join a group whose members declare other contracts")
 	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "with --state: join even if the server has data of its own, which is lost")
 	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: `time` that the server's running calls get when the sidecar is stopped")
 	return without(cmd, "output")
@@ -75,6 +77,8 @@ func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) er
 		return usageError(fmt.Errorf("--state is %q", strings.Join(f.state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
 	case len(f.state) == 0 && (f.overwrite || cmd.Flags().Changed("drain-timeout")):
 		return usageError(errors.New("--overwrite and --drain-timeout are for a replicated object"), "add --state, or leave them out")
+	case len(f.state) > 0 && f.newContract:
+		return usageError(errors.New("--new-contract is for groups that are not replicated"), "leave it out")
 	case f.drainTimeout <= 0:
 		return usageError(fmt.Errorf("--drain-timeout is %v", f.drainTimeout), "give a time above zero, such as 20s")
 	case f.httpPort < 0 || f.httpPort > 65535:
@@ -88,7 +92,7 @@ func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, nam
 	if err != nil {
 		return err
 	}
-	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: withoutSecret(proxy), Names: c, TTL: f.ttl, Timeout: g.timeout, Logger: g.log}
+	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: withoutSecret(proxy), Names: c, NewContract: f.newContract, TTL: f.ttl, Timeout: g.timeout, Logger: g.log}
 	if len(f.state) == 2 {
 		// Under the object's own name, clients would call the server directly until the object exists.
 		s.Group = name + ".members"

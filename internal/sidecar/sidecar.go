@@ -28,13 +28,14 @@ var (
 
 // Sidecar acts for one server.  The fields up to Logger are required.
 type Sidecar struct {
-	Group   string
-	Server  python.URI
-	Proxy   core.ProxyOptions // options for connections to Server
-	Names   *naming.Client
-	TTL     time.Duration // TTL of the member's lease
-	Timeout time.Duration // limit for each check, and for leaving
-	Logger  *slog.Logger
+	Group       string
+	Server      python.URI
+	Proxy       core.ProxyOptions // options for connections to Server
+	Names       *naming.Client
+	NewContract bool          // as in [naming.JoinOptions]
+	TTL         time.Duration // TTL of the member's lease
+	Timeout     time.Duration // limit for each check, and for leaving
+	Logger      *slog.Logger
 
 	Object       Object        // nil for a plain group
 	Get          string        // method that returns the server's state
@@ -124,7 +125,7 @@ func (s *Sidecar) join(ctx context.Context) error {
 
 func (s *Sidecar) joinGroup(ctx context.Context, contract map[string]expose.Contract) (err error) {
 	s.leave, err = s.Names.Keep(ctx, s.TTL, func(ctx context.Context, lease *naming.Lease) error {
-		_, err := s.Names.Join(ctx, s.Group, s.Server, naming.JoinOptions{Lease: lease, Contract: contract})
+		_, err := s.Names.Join(ctx, s.Group, s.Server, naming.JoinOptions{Lease: lease, Contract: contract, NewContract: s.NewContract})
 		return err
 	})
 	if err != nil {

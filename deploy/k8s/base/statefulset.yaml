@@ -40,8 +40,8 @@ spec:
         whenUnsatisfiable: ScheduleAnyway # two zones are still better than one
         labelSelector:
           matchLabels: {app.kubernetes.io/name: broker}
-      # 3 s of preStop, at most 10 s until subscribers have moved and calls under way have ended, at most 5 s to hand leadership over; the rest is
-      # for closing files on a busy machine.
+      # 3 s of preStop, at most 10 s until subscribers have moved and calls under way have ended, 8 s for replicated calls, and 5 s to hand
+      # leadership over; the rest is for closing files on a busy machine.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true

@@ -74,7 +74,7 @@ var _ = rows(
 			})
 		})
 	}},
-	row{rule: 4, name: "idle client meets a new contract", servers: allServers &^ (stockActive | stockGroup), run: func(t *testing.T, w *world) {
+	row{rule: 4, name: "idle client meets a new contract", servers: allServers &^ stockActive, run: func(t *testing.T, w *world) {
 		w.upgradeWhileIdle(t)
 		w.each(t, func(t *testing.T, c *client) {
 			if c.kind == stockClient {
@@ -84,7 +84,7 @@ var _ = rows(
 		})
 	}},
 	// A stock proxy never renews its list of methods.
-	row{rule: 4, name: "idle client calls a new method", servers: allServers &^ (stockActive | stockGroup), clients: libraries | gatewayClient, run: func(t *testing.T, w *world) {
+	row{rule: 4, name: "idle client calls a new method", servers: allServers &^ stockActive, clients: libraries | gatewayClient, run: func(t *testing.T, w *world) {
 		w.upgradeWhileIdle(t)
 		w.each(t, func(t *testing.T, c *client) { w.wantOnce(t, c.do("added", nothing).want(t, succeeded)) })
 	}},

@@ -136,6 +136,8 @@ func (w *world) start(t *testing.T, i, version int) {
 	args := []string{"sidecar", w.name, w.uri(i), "--http-port", probes}
 	if w.kind == stockPrimary {
 		args = append(args, "--state", "get_state,set_state")
+	} else {
+		args = append(args, "--new-contract")
 	}
 	m.sidecar = w.spawn(t, fmt.Sprint("sidecar ", i), w.nodes.command(w.nodes.Program, args...))
 	eventually(t, "the sidecar is ready", func() bool {
