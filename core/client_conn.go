@@ -236,7 +236,8 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 
 // wouldPassKeyOn reports whether the server is a Python one that has no use for an idempotency key.
 func (c *clientConn) wouldPassKeyOn(method string) bool {
-	return !c.goServer && c.members.Contracts[method].Repeat() != expose.Numbered
+	// A name server makes no nested calls, and that of e8fa523 looks like a Python server.
+	return !c.goServer && c.object != "Pyro.NameServer" && c.members.Contracts[method].Repeat() != expose.Numbered
 }
 
 // invoke makes a call whose method is known to exist.
