@@ -78,7 +78,7 @@ type Client struct {
 }
 
 // NewClient returns a client for nodes given as host or host:port. The port is the one for Pyro
-// clients, 9090 by default. NewClient does no I/O.
+// clients, 9090 by default. NewClient does not wait for a node. Close the client after use.
 func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	if len(nodes) == 0 {
 		return nil, errors.New("events: no nodes given")

@@ -108,7 +108,7 @@ var adminContracts = map[string]expose.Contract{
 var retriedAdminContracts = map[string]expose.Contract{"transfer": expose.Idempotent}
 
 // NewClient returns a client of the nodes at these addresses: host, host:port, [ipv6]:port or
-// ./u:path.  The default port is 9090.  It does no I/O.
+// ./u:path.  The default port is 9090.  It does not wait for a node.  Close the client after use.
 func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	uris, err := nodeURIs(nodes)
 	if err != nil {

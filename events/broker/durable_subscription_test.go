@@ -394,3 +394,18 @@ func TestRunningJobOutlastsLeader(t *testing.T) {
 		take(t, idle, 1)
 	})
 }
+
+func TestDrainingLeaderReleasesNoJob(t *testing.T) {
+	t.Parallel()
+	inVirtualTime(t, func(t *testing.T, c *events.Client, _ *broker.Standalone, net *fakeNet) {
+		mustCreate(t, c, "t", events.TopicOptions{})
+		opts := events.DurableOptions{AckWait: time.Hour}
+		busy, idle := mustSubscribeDurable(t, c, "x", opts), mustSubscribeDurable(t, c, "x", opts)
+		defer idle.Close()
+		appendSome(t, c, 1)
+		take(t, busy, 1)
+		net.broker.Drain(t.Context())
+		busy.Close()
+		wantQuiet(t, idle, 10*time.Second)
+	})
+}

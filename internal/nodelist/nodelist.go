@@ -36,8 +36,8 @@ const (
 	retryPeriod = time.Minute
 )
 
-// List is a [failover.Resolver] of the nodes' objects.  It polls the cluster from its first use
-// until Close, and is safe for concurrent use.
+// List is a [failover.Resolver] of the nodes' objects.  It polls the cluster until Close,
+// beginning with its first use or after one period, and is safe for concurrent use.
 type List struct {
 	configured []python.URI
 	learned    atomic.Pointer[[]python.URI]
@@ -46,6 +46,7 @@ type List struct {
 	life    context.Context
 	cancel  context.CancelFunc
 	start   sync.Once
+	unused  *time.Timer // starts the polling of a list that nobody has asked
 	polling sync.WaitGroup
 	soon    chan struct{} // size 1; asks for an early poll
 
@@ -76,6 +77,7 @@ func New(configured []python.URI, opts core.ProxyOptions) *List {
 	}
 	l.learned.Store(new([]python.URI))
 	l.life, l.cancel = context.WithCancel(context.Background())
+	l.unused = time.AfterFunc(pollPeriod-firstPause, l.Refresh)
 	return l
 }
 
@@ -110,6 +112,7 @@ func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
 
 // Close stops the polling.
 func (l *List) Close() {
+	l.unused.Stop()
 	l.start.Do(func() {})
 	l.cancel()
 	l.polling.Wait()

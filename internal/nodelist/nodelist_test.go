@@ -68,8 +68,7 @@ func TestFollowsOwnCluster(t *testing.T) {
 				t.Errorf("got %v, want %v", g.Members, hosts)
 			}
 		}
-		want(first)
-		time.Sleep(pollPeriod)
+		time.Sleep(2 * pollPeriod)
 		want(first, second)
 		time.Sleep(time.Hour)
 		stop()
