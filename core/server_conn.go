@@ -33,6 +33,7 @@ type serverConn struct {
 	quota          *quota.Conn                               // the client's limits; nil if the connection was not admitted
 	accepted       bool                                      // the handshake is done
 	native         bool                                      // the client claims to be a program of this project
+	backlogOnly    bool                                      // see backlogWait
 	called         bool                                      // the client has made a call; unused if multiplexed
 	streams        streamOwner                               // owner of the streams that the client reads
 	wantsMux       bool                                      // the connection is multiplexed
@@ -124,10 +125,18 @@ func (c *serverConn) recoverBug(ctx context.Context) {
 func (c *serverConn) refuses() bool { return c.daemon.draining.Load() && (c.native || c.called) }
 
 // drainsOneway reports whether m is a oneway call that runs although the daemon is draining.  Its
-// sender would not learn of a refusal.  Only a stock client needs one, or it would never leave.
+// sender would not learn of a refusal.
 func (c *serverConn) drainsOneway(m wire.Message) bool {
-	return c.native && m.Flags&wire.FlagOneway != 0
+	oneway := m.Flags&wire.FlagOneway != 0
+	if oneway && !c.native {
+		c.backlogOnly = true
+	}
+	return oneway
 }
+
+// backlogWait is how long a draining daemon waits for a stock client's next oneway call.  Such a
+// client hears no notice, so its connection ends as soon as all that it has sent is read.
+const backlogWait = 5 * time.Millisecond
 
 // wait blocks until there is something to read, under the idle timeout or the drain timeout.
 //
@@ -142,7 +151,11 @@ func (c *serverConn) wait() error {
 	}
 	if c.daemon.draining.Load() {
 		c.ReadBounded = true
-		if err := c.Socket.SetReadDeadline(time.Now().Add(c.daemon.opts.DrainTimeout)); err != nil {
+		timeout := c.daemon.opts.DrainTimeout
+		if c.backlogOnly {
+			timeout = backlogWait
+		}
+		if err := c.Socket.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 			return err
 		}
 	}

@@ -50,6 +50,16 @@ var _ = rows(
 			w.wantOnce(t, wait().want(t, succeeded))
 		}
 	}},
+	row{rule: 3, name: "a node stops with one-way calls unread", servers: pythonReplicated | stockActive, clients: stockClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+		var sent []reply
+		for range 20 {
+			sent = append(sent, w.clients[0].do("notify", sleep(100*time.Millisecond)).want(t, succeeded))
+		}
+		must(t, w.nodes.End(0, syscall.SIGTERM))
+		for _, r := range sent {
+			w.awaitStart(t, r.ID)
+		}
+	}},
 	row{rule: 7, name: "the nodes hang", servers: replicated, clients: allClients &^ gatewayClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
 		w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
 		w.nodes.signalAll(t, spawn.Pause)
