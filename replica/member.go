@@ -115,6 +115,18 @@ func (m *member) drain(context.Context) (done func()) { return func() {} }
 // leave has a snapshot saved for the replica's successor, and tells the others that they need not
 // wait for its votes.
 func (m *member) leave(ctx context.Context) error {
+	// In an outage the replica gives up soon.  Otherwise it waits for a slow call, as Serve must anyway.
+	asking, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if _, _, err := m.log.bounds(asking); err != nil {
+		return err
+	}
+	if err := m.object.RLock(ctx); err != nil {
+		return err
+	}
+	m.object.RUnlock()
+	ctx, cancel = context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
 	if err := m.requestSnapshot(ctx); err != nil {
 		m.logger.Warn("no fresh snapshot for the next replica", slog.Any("error", err))
 	}

@@ -408,6 +408,7 @@ func TestGivenUpCallsDoNotPileUp(t *testing.T) {
 			}
 			cancel()
 		}
+		synctest.Wait()
 		if n := len(a.engine.(*member).queue.calls); n > 2 {
 			t.Errorf("%d calls are in the queue that nobody waits for", n)
 		}

@@ -94,6 +94,8 @@ func (p *primary) savedState() []byte {
 
 // leave saves any unsaved changes.
 func (p *primary) leave(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
 	if err := p.enter(ctx); err != nil {
 		return err
 	}

@@ -139,9 +139,7 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 		opts.Object = expose.Options{Intercept: opts.Object.Intercept} // the servant of front includes the others
 		err = naming.Serve(serving, map[string]any{name: front(servant, e)}, opts)
 		done := drain()
-		leaving, cancel := context.WithTimeout(running, leaveTimeout)
-		defer cancel()
-		if leaveErr := e.leave(leaving); leaveErr != nil {
+		if leaveErr := e.leave(running); leaveErr != nil {
 			logger.Warn("the other replicas do not know that this one has left", slog.Any("error", leaveErr))
 		}
 		done()

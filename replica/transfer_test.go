@@ -30,6 +30,7 @@ func TestNewVersionReplaysNothing(t *testing.T) {
 			old := w.start(&bank{})
 			old.deposit(t, "joe", 10)
 			if oldStopsFirst {
+				old.call(within(t, time.Second), "deposit", "slow", 30_000) // still runs
 				old.leave(t.Context())
 				old.stop()
 			}
