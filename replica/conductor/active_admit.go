@@ -116,7 +116,7 @@ func (c *conductor) admitRead(ctx context.Context, q *leaderRequest) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	r := &readRequest{Request: parsed, wake: make(chan struct{}, 1)}
+	r := &readRequest{Request: parsed, wake: make(chan struct{}, 1), usual: ticket.Cost(0)}
 	reply, err := c.readBy(ctx, r)
 	if err == nil {
 		c.mu.Lock()

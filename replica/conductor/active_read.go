@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -24,7 +25,8 @@ const (
 // readRequest is a request that does not change the object, and so bypasses the log.
 type readRequest struct {
 	*pipeline.Request
-	wake chan struct{} // size 1; nil if nobody waits
+	wake  chan struct{} // size 1; nil if nobody waits
+	usual time.Duration // longest recent service time of the method; 0 if unknown
 
 	// The conductor's lock guards the rest.
 	at       []*member       // members that have the request and have not replied
@@ -58,7 +60,7 @@ func (m *member) writesLocked(methods []string) bool {
 	return m.conn != nil && !m.definition.reads(methods, m.meta.Contracts)
 }
 
-// pickLocked returns, round-robin, a member that has been sent all answered calls, or nil.  It
+// pickLocked returns the member with the fewest reads that has been sent all answered calls, or nil.  It
 // prefers members that are not stalled and have the methods, and returns only those if r is already
 // in flight.  r may be nil.
 func (c *conductor) pickLocked(r *readRequest) (second *member) {
@@ -67,6 +69,7 @@ func (c *conductor) pickLocked(r *readRequest) (second *member) {
 		methods = r.Methods()
 	}
 	c.reads++
+	var best *member
 	for i := range c.members {
 		m := c.members[(c.reads+i)%len(c.members)]
 		if !m.inSync || m.leaving || m.sent < c.answers || r != nil && slices.Contains(r.at, m) || m.writesLocked(methods) {
@@ -74,13 +77,14 @@ func (c *conductor) pickLocked(r *readRequest) (second *member) {
 		}
 		_, lacks := m.lacksLocked(methods)
 		if !lacks && !m.isStalledLocked() {
-			return m
-		}
-		if (r == nil || len(r.at) == 0) && (second == nil || !lacks) {
+			if best == nil || len(m.asked)+len(m.reading) < len(best.asked)+len(best.reading) {
+				best = m
+			}
+		} else if (r == nil || len(r.at) == 0) && (second == nil || !lacks) {
 			second = m
 		}
 	}
-	return second
+	return cmp.Or(best, second)
 }
 
 // awaitMember waits until pickLocked finds a member, and queues r there unless r is nil.
@@ -113,7 +117,8 @@ func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, e
 // the first reply wins (a hedged request).
 func (c *conductor) readBy(ctx context.Context, r *readRequest) ([]byte, error) {
 	defer c.withdraw(r)
-	hedge := time.NewTimer(stallAfter)
+	hedgeAfter := min(max(stallAfter, 2*r.usual), r.usual+hedgeAgain)
+	hedge := time.NewTimer(hedgeAfter)
 	defer hedge.Stop()
 	for {
 		c.mu.Lock()
@@ -134,7 +139,7 @@ func (c *conductor) readBy(ctx context.Context, r *readRequest) ([]byte, error) 
 			if _, err := c.awaitMember(ctx, r); err != nil {
 				return nil, err
 			}
-			hedge.Reset(stallAfter)
+			hedge.Reset(hedgeAfter)
 		}
 		select {
 		case <-r.wake:

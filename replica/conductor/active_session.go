@@ -289,7 +289,10 @@ func (s *memberSession) readJob(r *readRequest) job {
 func (s *memberSession) getState() stateReply {
 	d := stateReply{member: s.member}
 	ask := func(r *pipeline.Request) (*pipeline.Reply, error) {
-		reply, err := s.conn.call(r)
+		reply, took, err := s.conn.timedCall(r)
+		if d.began.IsZero() {
+			d.began = time.Now().Add(-took)
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if err != nil || !s.ackLocked() {

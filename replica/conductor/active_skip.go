@@ -14,7 +14,8 @@ import (
 // gets the verdict and the members continue.  The record ends with that verdict, which older nodes
 // ignore.
 
-var errPoison = python.ConnectionClosedError.New("the call ended each server that ran it")
+// errPoison is no CommunicationError, since clients would retry that.
+var errPoison = python.PyroError.New("the call ended each server that ran it")
 
 // dropLocked begins to skip a call, unless a client may have seen its effects.
 func (c *conductor) dropLocked(to *call, verdict *pipeline.Reply) bool {

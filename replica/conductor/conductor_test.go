@@ -367,8 +367,8 @@ func TestCrash(t *testing.T) {
 				}
 			}
 		}()
-		if err := p.Call(w.Context(), "crash", nil); !errors.Is(err, python.ConnectionClosedError) {
-			t.Errorf("got %v, want a ConnectionClosedError", err)
+		if err := p.Call(w.Context(), "crash", nil); !errors.Is(err, python.PyroError) || errors.Is(err, python.CommunicationError) {
+			t.Errorf("got %v, want a PyroError that is not retried", err)
 		}
 		w.deposit(p, "deposit", 1, 2)
 		w.status()

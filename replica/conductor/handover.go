@@ -92,7 +92,7 @@ type pausing struct {
 //
 // A running method may be waiting for its call of another object, which looks like any other call.
 // But it lasts longer than that call.  So an idle object resumes for as long as another one has been
-// busy for twice the time that its own calls took.  Those times only grow, so the slowest objects stay
+// busy for longer than its own calls took.  Those times only grow, so the slowest objects stay
 // paused, and the others follow.
 func quiesce(ctx context.Context, objects []*pausing, mayResume bool) (done bool) {
 	var busyFor time.Duration
@@ -106,7 +106,7 @@ func quiesce(ctx context.Context, objects []*pausing, mayResume bool) (done bool
 	}
 	done = len(others) == len(objects)
 	for _, o := range others {
-		switch needed := mayResume && busyFor > 2*o.longest+quiesceSlack; {
+		switch needed := mayResume && busyFor > o.longest+quiesceSlack; {
 		case needed && o.resume != nil:
 			o.resume()
 			o.resume = nil

@@ -196,11 +196,23 @@ func (l *memberConn) finish(work []job) error {
 
 // call sends one request and returns its answer, which may be an exception.
 func (l *memberConn) call(r *pipeline.Request) (*pipeline.Reply, error) {
+	reply, _, err := l.timedCall(r)
+	return reply, err
+}
+
+// timedCall is call that also returns the service time, without the wait behind earlier requests.
+func (l *memberConn) timedCall(r *pipeline.Request) (*pipeline.Reply, time.Duration, error) {
 	answer := make(chan *pipeline.Reply, 1)
-	if err := l.finish([]job{{request: r, done: func(reply *pipeline.Reply, _ time.Duration) { answer <- reply }}}); err != nil {
-		return nil, err
+	var took time.Duration
+	done := func(reply *pipeline.Reply, d time.Duration) {
+		took = d
+		answer <- reply
 	}
-	return <-answer, nil
+	if err := l.finish([]job{{request: r, done: done}}); err != nil {
+		return nil, 0, err
+	}
+	reply := <-answer
+	return reply, took, nil
 }
 
 // receive dispatches replies until the connection fails, and then reports the remaining jobs as

@@ -158,3 +158,33 @@ func TestCallOfDisconnectedClientIsDropped(t *testing.T) {
 		w.wantTotal(1)
 	})
 }
+
+func TestSlowReadsUseAllMembers(t *testing.T) {
+	withShop(t, ModeActive, "p q r", func(w *shop) {
+		var answered atomic.Int64
+		for range 90 { // 1.5 times the capacity, for 20 s
+			w.calls.Go(func() {
+				if w.call(5*time.Second, "look", time.Second) == nil {
+					answered.Add(1)
+				}
+			})
+			time.Sleep(2 * time.Second / 9)
+		}
+		if w.calls.Wait(); answered.Load() < 55 {
+			w.Errorf("%d reads were answered, of 60 possible", answered.Load())
+		}
+	})
+}
+
+func TestSlowCallsDelayNoCheckpoint(t *testing.T) {
+	withShop(t, ModeActive, "p", func(w *shop) {
+		w.begin("work", 3*time.Second)
+		w.begin("work", 3*time.Second)
+		time.Sleep(7 * time.Second)
+		w.check(w.call(time.Second, "work", 0))
+		time.Sleep(2 * saveWithin)
+		w.hire("p")
+		w.wantTotal(3)
+		w.wantStarts(3)
+	})
+}

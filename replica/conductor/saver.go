@@ -41,17 +41,19 @@ type stateRequest struct {
 type stateReply struct {
 	member *member
 	reply  *pipeline.Reply
-	err    error // errLost, or why the state cannot be saved
+	began  time.Time // when the member had finished its earlier calls
+	err    error     // errLost, or why the state cannot be saved
 }
 
 // saver makes checkpoints, and compares the states of the members.  It sleeps while the object is
 // idle.
 type saver struct {
 	*conductor
-	wake           chan struct{} // size 1
-	checkpointLock chan struct{} // semaphore of size 1, held while a checkpoint is made
-	spent          atomic.Int64  // nanoseconds that all members have computed since the last checkpoint
-	requested      bool          // save though no call was answered; guarded by the conductor's lock
+	wake           chan struct{}             // size 1
+	checkpointLock chan struct{}             // semaphore of size 1, held while a checkpoint is made
+	spent          atomic.Int64              // nanoseconds that all members have computed since the last checkpoint
+	began          atomic.Pointer[time.Time] // that of the latest stateReply that came first
+	requested      bool                      // save though no call was answered; guarded by the conductor's lock
 
 	mu        sync.Mutex // guards what follows; taken after the conductor's
 	suspect   *call      // a call with diverging replies, or nil
@@ -112,6 +114,9 @@ func (s *saver) run(ctx context.Context) {
 		s.conductor.mu.Unlock()
 		err := s.renew(ctx, 0, toCompare, max(comparePause, 2*saveShare*took))
 		if err == nil || errors.Is(err, errUnsavable) { // only another call or member can fix that, so do not retry
+			if began := s.began.Load(); began != nil && began.After(start) {
+				start = *began // a slow call ahead of it does not make a checkpoint expensive
+			}
 			saved, logged, unsaved, took = answers, size, time.Time{}, time.Since(start)
 			if toCompare {
 				compared, checked, comparing = answers, time.Now(), took
@@ -200,6 +205,7 @@ func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit tim
 			}
 			if first {
 				first = false
+				s.began.Store(&a.began)
 				timeout.Reset(max(saveRetry, 2*time.Since(start)))
 			}
 		case <-timeout.C:
