@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import ssl
 from collections.abc import Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
 from . import _config, _lock, _names, _publish
@@ -32,7 +33,10 @@ async def connect(
     max_connections: int = DEFAULT_MAX_CONNECTIONS,
 ) -> Cluster:
     """Connect to a cluster. The arguments are those of :func:`pyro_cluster.connect`."""
-    config = await asyncio.to_thread(_config.load, address, context=context, tls=tls, secret=secret)
+    executor = ThreadPoolExecutor(1)  # the application may keep the default one busy
+    loading = executor.submit(_config.load, address, context=context, tls=tls, secret=secret)
+    executor.shutdown(wait=False)
+    config = await asyncio.wrap_future(loading)
     client = Client(config, AsyncioRuntime(), timeout=timeout, max_connections=max_connections)
     try:
         await client.read("ping")

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import ipaddress
 import math
 import socket
 import time
 from collections.abc import Callable, Coroutine
 from typing import Any, cast
 
-from ._dns import addresses_of
+from ._dns import HostResolver, Lookup
 from ._errors import Closed
 from ._runtime import Address, T, poller, report, reset_after_fork
 
@@ -21,6 +20,7 @@ class AsyncioRuntime:
 
     def __init__(self) -> None:
         self.closed = False
+        self._resolver = HostResolver()  # the loop's would queue behind the application's work in the default executor
         self._loop: asyncio.AbstractEventLoop | None = None
         self._streams: set[_Stream] = set()
         self._tasks: set[asyncio.Task[object]] = set()
@@ -43,9 +43,21 @@ class AsyncioRuntime:
         return loop
 
     async def resolve(self, host: str, deadline: float) -> list[str]:
-        with contextlib.suppress(ValueError):
-            return [str(ipaddress.ip_address(host))]
-        return addresses_of(await self._until(deadline, self.loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)))
+        return await self._resolver.resolve(host, deadline, self._join)
+
+    async def _join(self, lookup: Lookup, timeout: float | None) -> None:
+        loop, done = self.loop(), self.event()
+
+        def wake() -> None:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(done.set)
+
+        lookup.listeners.add(wake)
+        try:
+            if lookup.answer is None:
+                await done.wait(timeout)
+        finally:
+            lookup.listeners.discard(wake)
 
     async def open(self, address: Address, deadline: float) -> _Stream:
         if self.closed:

@@ -11,7 +11,7 @@ from ._member import Member
 def pick(
     members: list[Member], session: str | None, preferred: str | None, sticky: bool, rng: random.Random
 ) -> Member | None:
-    """Choose among the healthiest members: the less busy of two, drawn by weight.
+    """Choose among the healthiest members: one drawn by weight, unless another is less busy.
 
     The location of the caller's ``session`` comes first, whatever other calls have seen of it. The ``preferred``
     one is next while it answers; as a fallback only if the group is ``sticky``.
@@ -40,5 +40,9 @@ def pick(
                 return member
     if not candidates:
         return None
-    one, other = rng.choices(candidates, [member.weight for member in candidates], k=2)
-    return one if len(one.calls) * other.weight <= len(other.calls) * one.weight else other
+    (drawn,) = rng.choices(candidates, [member.weight for member in candidates])
+    if not drawn.calls:
+        return drawn
+    # The better of two draws would still let slow members collect calls, until they have all slots of the group.
+    idlest = min(candidates, key=lambda member: ((len(member.calls) + 1) / member.weight, rng.random()))
+    return idlest if (len(idlest.calls) + 1) * drawn.weight <= len(drawn.calls) * idlest.weight else drawn

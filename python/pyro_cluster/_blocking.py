@@ -9,7 +9,7 @@ import time
 from collections.abc import Coroutine
 from typing import Any
 
-from ._dns import HostResolver
+from ._dns import HostResolver, Lookup
 from ._errors import Closed
 from ._runtime import Address, poller, report, reset_after_fork, run, time_left
 
@@ -36,7 +36,10 @@ class BlockingRuntime:
         self._waiters.clear()
 
     async def resolve(self, host: str, deadline: float) -> list[str]:
-        return self._resolver.resolve(host, deadline)
+        return await self._resolver.resolve(host, deadline, self._join)
+
+    async def _join(self, lookup: Lookup, timeout: float | None) -> None:
+        lookup.join(timeout)
 
     async def open(self, address: Address, deadline: float) -> _Stream:
         if self.closed:

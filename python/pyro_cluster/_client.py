@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Callable
 from typing import Any
@@ -20,6 +21,7 @@ from ._named_group import Directory, NamedGroup
 from ._nodes import Nodes
 from ._pool import Pool
 from ._runtime import Runtime
+from ._values import Serializer
 
 
 class _Default(float):
@@ -39,6 +41,12 @@ def check_timeout(timeout: float) -> float:
     if not timeout > 0:
         raise ValueError(f"timeout must be positive (math.inf for none), got {timeout!r}")
     return math.inf if timeout > 1e9 else timeout  # locks and sockets overflow on larger ones
+
+
+def _codec(serializer: str) -> Serializer:
+    if serializer not in serializers.serializers:
+        raise ValueError(f"unknown serializer {serializer!r}: want one of {', '.join(serializers.serializers)}")
+    return serializers.serializers[serializer]
 
 
 class Client:
@@ -62,7 +70,7 @@ class Client:
         self.nodes = Nodes(runtime, config.nodes, lambda serializer: self._dialer(serializer, self._node_handshake))
         self._directory = Directory(self._members)
         self._checked: dict[str, set[str]] = {}  # by group: the locations of its members when the nodes were last read
-        self._groups: dict[tuple[str, str, str], Group] = {}
+        self._groups: dict[tuple[str, str, bytes], Group] = {}
 
     async def read(
         self,
@@ -122,7 +130,10 @@ class Client:
         """Return the group for a name or a PYRO URI. Proxies with the same arguments share it."""
         if not isinstance(name, (str, URI)):
             raise TypeError(f"want the name or the URI of an object, got {name!r}")
-        key = (str(name), serializer or Pyro5.config.SERIALIZER, repr(handshake))
+        serializer = serializer or Pyro5.config.SERIALIZER
+        handshake = copy.deepcopy(handshake)  # the caller may change it for the next user
+        # Not its repr, which may hide the credentials.
+        key = (str(name), serializer, b"" if handshake is None else _codec(serializer).dumps(handshake))
         if known := self._groups.get(key):
             return known
 
@@ -149,9 +160,7 @@ class Client:
         return self._groups.setdefault(key, group)
 
     def _dialer(self, serializer: str, handshake: Callable[[URI], object]) -> Dialer:
-        if serializer not in serializers.serializers:
-            raise ValueError(f"unknown serializer {serializer!r}: want one of {', '.join(serializers.serializers)}")
-        codec = serializers.serializers[serializer]
+        codec = _codec(serializer)
         return Dialer(self.runtime, self._pool, codec, self.config.client_tls, handshake, self._max_connections)
 
     async def _members(self, name: str, version: int | None, timeout: float | None) -> dict[str, Any]:

@@ -51,6 +51,7 @@ class Connection:
         self.serializer = serializer
         self.owner = owner
         """A weak reference to the member that made it."""
+        self.opened = time.perf_counter()
         self.trusted_until = 0.0
         self.idle_since = 0.0
         self.backlog_until = 0.0

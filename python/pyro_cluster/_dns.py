@@ -8,7 +8,7 @@ import math
 import socket
 import threading
 import time
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
 from ._runtime import reset_after_fork, time_left
@@ -16,49 +16,54 @@ from ._runtime import reset_after_fork, time_left
 _KEEP_LATE_ANSWER = 5.0  # seconds
 
 
-def addresses_of(found: Iterable[tuple[Any, ...]]) -> list[str]:
+def _addresses_of(found: Iterable[tuple[Any, ...]]) -> list[str]:
     """Return the IP addresses in a result of getaddrinfo(), with their IPv6 zones."""
     return [f"{ip}%{rest[2]}" if any(rest[2:]) and "%" not in ip else ip for *_, (ip, *rest) in found]
 
 
-class _Lookup(threading.Thread):
+class Lookup(threading.Thread):
     def __init__(self, host: str) -> None:
         super().__init__(name=f"pyro_cluster: lookup of {host}", daemon=True)
         self._host = host
         self.answer: list[str] | Exception | None = None
         self.expires = math.inf
+        self.listeners: set[Callable[[], None]] = set()  # called in this thread, once there is an answer
 
     def run(self) -> None:
         try:
             found = socket.getaddrinfo(self._host, None, type=socket.SOCK_STREAM)
-            self.answer = addresses_of(found)
+            self.answer = _addresses_of(found)
         except Exception as error:  # noqa: BLE001 (resolve raises it)
             self.answer = error
         self.expires = time.monotonic() + _KEEP_LATE_ANSWER
+        for listener in self.listeners.copy():
+            listener()
 
 
 class HostResolver:
     """A lookup that outlasts its caller serves the next one, so retries succeed even if DNS is always slow."""
 
     def __init__(self) -> None:
-        self._late: dict[str, _Lookup] = {}
+        self._late: dict[str, Lookup] = {}
         reset_after_fork(self)
 
     def after_fork(self) -> None:
         self._late.clear()
 
-    def resolve(self, host: str, deadline: float) -> list[str]:
+    async def resolve(
+        self, host: str, deadline: float, join: Callable[[Lookup, float | None], Awaitable[None]]
+    ) -> list[str]:
         """Return the IP addresses of a host, or raise OSError."""
         with contextlib.suppress(ValueError):
             return [str(ipaddress.ip_address(host))]
         lookup = self._late.get(host)
         if lookup is None or lookup.expires < time.monotonic():
-            lookup = _Lookup(host)
+            lookup = Lookup(host)
             try:
                 lookup.start()
             except RuntimeError:  # no thread can start, as in an atexit handler; connect() resolves the name
                 return [host]
-        lookup.join(time_left(deadline))
+        await join(lookup, time_left(deadline))
         if lookup.answer is None:
             self._late[host] = lookup
             raise TimeoutError(f"the DNS lookup of {host} timed out")

@@ -11,18 +11,18 @@ from typing import Any
 from Pyro5 import errors, protocol
 from Pyro5.callcontext import current_context
 
+from ._admission import Slots
 from ._attempt import Attempt, first_ended, needs_another
 from ._balancer import pick
 from ._call import DESCRIBE, Call, end_to_end
 from ._codes import Code, code_of
-from ._connection import Connection, Metadata
+from ._connection import Connection, Metadata, Refused
 from ._contract import Contract
 from ._errors import Closed, is_unavailable
 from ._iterator import AsyncRemoteIterator
 from ._keys import Keys
-from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Dialer, Member, is_denial
-from ._runtime import log, reset_after_fork
-from ._semaphore import Semaphore
+from ._member import CONNECT_TIMEOUT, PROBE_AFTER, TRANSPORT_ERRORS, Dialer, Member, is_denial
+from ._runtime import is_deadline, log, reset_after_fork
 
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
 _ROUND = 1.0  # seconds after which members are tried again while an attempt is open
@@ -60,7 +60,7 @@ class Group:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._slots = Semaphore(self._runtime, self._dialer.max_connections)
+        self._slots = Slots(self._runtime, self._dialer.max_connections)
         self._keys = Keys()
         self._random = random.Random()  # not the module's, which the application may have seeded
         for member in self._members:
@@ -77,15 +77,24 @@ class Group:
         self.used = started = time.monotonic()
         call.deadline = started + call.timeout
         try:
-            if call.queued and not await self._slots.acquire(call, call.deadline):
-                busy = f"all {self._dialer.max_connections} connections (max_connections) were busy"
-                raise call.failure(self.name, f"{busy} for {call.timeout:g} s")
+            await self._admit(call, started)
             result = await self._retry(call, started)
             self._finish(call)  # not in a finally clause, where Ctrl-C could skip it
         except BaseException:
             self._finish(call)
+            for attempt in call.attempts:
+                if time.monotonic() - attempt.sent >= PROBE_AFTER:  # the caller's own timeout has cancelled it
+                    self._count_failure(attempt)
             raise
         return result
+
+    async def _admit(self, call: Call, started: float) -> None:
+        deadline = call.deadline
+        if self.metadata and call.name in self.metadata.time_limits:
+            deadline = min(deadline, started + self.metadata.time_limits[call.name])
+        if call.queued and not await self._slots.admit(call, deadline):
+            busy = f"all {self._dialer.max_connections} connections (max_connections) were busy"
+            raise call.failure(self.name, f"{busy} for {time.monotonic() - started:.3g} s")
 
     def _finish(self, call: Call) -> None:
         for attempt in call.attempts:
@@ -108,7 +117,7 @@ class Group:
             elif time.monotonic() >= call.deadline:
                 raise call.failure(self.name, f"no reply within {call.deadline - started:.3g} s")
             elif (member := self._pick(call, tried)) is None:
-                await self._next_round(call, tried)
+                await self._next_round(call, tried, started)
             if member is None:
                 continue
             try:
@@ -121,7 +130,7 @@ class Group:
                 error, sent, repeatable = failed.error, failed.sent, failed.repeatable
             tried.append(member)
             call.failed_at = time.monotonic()
-            if not _is_overload(error):
+            if not _is_overload(error) and not isinstance(error, AttributeError):
                 member.eject(error)
                 self._suspect_list()
                 if ended and sent:
@@ -138,14 +147,21 @@ class Group:
             raise call.failure(self.name, str(Closed()))
         raise Closed
 
-    async def _next_round(self, call: Call, tried: list[Member]) -> None:
+    async def _next_round(self, call: Call, tried: list[Member], started: float) -> None:
         if tried and all(is_denial(call.errors[each.location]) for each in tried):
             raise call.failure(self.name, "no server admits this client")
         if not call.maybe_ran and any(_is_overload(call.errors[each.location]) for each in tried):
             raise call.failure(self.name, "the object is overloaded")
+        # A server that is out of threads gets one back when a session ends, whose calls need slots for that.
+        refused = any(isinstance(call.errors[each.location], Refused) for each in tried)
         tried.clear()
         call.rounds += 1
+        if refused:
+            self._slots.release(call)
         await self._pause(call, min(_MIN_PAUSE * 2 ** min(call.rounds, 10), _MAX_PAUSE))
+        if refused:
+            with contextlib.suppress(Closed):  # the retry loop reports it
+                await self._admit(call, started)
         if self._stale:
             with contextlib.suppress(Closed):  # the retry loop reports it
                 await self._refresh(call)
@@ -181,7 +197,10 @@ class Group:
     async def _connect(self, call: Call, member: Member, idle: Connection | None) -> Connection:
         """Return the idle connection after a check, or a new one."""
         now = time.monotonic()
-        limit = min(now + CONNECT_TIMEOUT * call.timeout_factor, call.deadline)
+        factor = call.timeout_factor
+        if call.rounds and not self._sticky and all(map(is_deadline, call.errors.values())):
+            factor *= 2 * len(self._members) - 1  # all are slow, and short rounds over many would use up the time
+        limit = min(now + CONNECT_TIMEOUT * factor, call.deadline)
         if idle is None:
             return await member.connect(limit)
         if member.ejected or now > idle.trusted_until:
@@ -226,6 +245,8 @@ class Group:
                 now, self.metadata = time.monotonic(), connection.metadata
                 if not call.is_offered(connection.metadata):
                     missing = f"remote object '{self.name}' has no exposed attribute or method '{call.name}'"
+                    if (call.session is None or connection.metadata.sessionless) and self._may_offer(call, member):
+                        raise _Failed(AttributeError(missing))
                     raise self._rejection(call, member, AttributeError(missing))
             metadata = self.metadata = connection.metadata
             if call.method == DESCRIBE:
@@ -268,11 +289,21 @@ class Group:
                 elif connection is not None:
                     connection.close()
 
+    def _may_offer(self, call: Call, lacking: Member) -> bool:
+        """Report whether another member may have the method, as during a rolling upgrade."""
+        if self._sticky or call.name.startswith("__"):
+            return False
+        return any(
+            not (member is lacking or member.ejected or member.fallback or member.location in call.errors)
+            for member in self._members
+        )
+
     def _conclude(self, call: Call, attempt: Attempt) -> Any:
         """Return the result of an attempt that has ended, and give up its connection."""
         member, connection, reply = attempt.member, attempt.connection, attempt.reply
         member.calls.discard(call)
         call.attempts.remove(attempt)
+        self._slots.observe(call.name, time.monotonic() - attempt.sent, attempt.error is None)
         if attempt.error is not None:
             connection.close()
             raise _Failed(attempt.error, sent=True, repeatable=attempt.repeatable)
@@ -305,7 +336,10 @@ class Group:
         self._answered(call, attempt, raised)
         if "PCLD" in annotations:
             leader = bytes(annotations["PCLD"]).decode(errors="replace")
-            if not self._sticky or any(each.location == leader and not each.fallback for each in self._members):
+            if not self._sticky:  # its host name may have several addresses
+                named = (each.location for each in self._members if each.uri.location == leader and not each.ejected)
+                self._preferred = next(named, leader)
+            elif any(each.location == leader and not each.fallback for each in self._members):
                 self._preferred = leader
         current_context.response_annotations = end_to_end(annotations) if annotations else {}
         if raised:

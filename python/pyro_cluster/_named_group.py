@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import threading
 import time
@@ -12,6 +13,7 @@ from Pyro5 import errors
 from Pyro5.core import URI
 
 from ._call import Call
+from ._endpoint import Endpoint
 from ._errors import Closed
 from ._group import Group
 from ._member import Dialer, Member
@@ -55,19 +57,29 @@ class NamedGroup(Group):
         self._checked = -math.inf
         self._version = 0
         self._installed = 0.0
+        self._listed: list[tuple[URI, dict[str, Any]]] = []
+        self._ips: dict[str, list[str | None]] = {}  # by host; None stands for its only server
 
     def after_fork(self) -> None:
         super().after_fork()
         self._stale = True
         self._lock = threading.Lock()  # guards changes of the list; never held across an await
 
+    def _suspect_list(self) -> None:
+        if any(len(ips) > 1 for ips in self._ips.values()):  # no poll reports a change in DNS
+            self._stale = True
+
     async def _refresh(self, call: Call) -> None:
         directory, now = self._directory, time.monotonic()
         if not self._members or now >= max(self._checked + _MAX_AGE, directory.down_until):
             self._checked = now
             await self._look_up(call)
+            await self._expand(min((call.deadline - time.monotonic()) / 2, _REFRESH_TIMEOUT))
         with directory.lock:
-            if self in directory.polling or len(directory.polling) >= _MAX_POLLS:
+            if self in directory.polling:
+                self._stale = False
+                return
+            if len(directory.polling) >= _MAX_POLLS:
                 return
             directory.polling.add(self)
             self._stale = False
@@ -77,15 +89,16 @@ class NamedGroup(Group):
             self._unfollow()
 
     def _unfollow(self) -> None:
-        self._stale = True
-        self._directory.polling.discard(self)
+        with self._directory.lock:
+            self._stale = True
+            self._directory.polling.discard(self)
 
     async def _look_up(self, call: Call) -> None:
         timeout = call.deadline - time.monotonic()
         if self._members:
             timeout = min(timeout / 2, _REFRESH_TIMEOUT * call.timeout_factor)
         try:
-            self._install(await self._resolve(self.name, None, timeout))
+            self._accept(await self._resolve(self.name, None, timeout))
         except Closed:
             raise
         except errors.PyroError as error:
@@ -100,15 +113,16 @@ class NamedGroup(Group):
         try:
             while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self._members):
                 try:
-                    self._install(await self._resolve(self.name, self._version, None))
+                    self._accept(await self._resolve(self.name, self._version, None))
                 except errors.PyroError as error:
                     log.debug("the members of %s were not renewed: %s", self.name, error)
                     await self._runtime.sleep(0.2)
+                await self._expand(_REFRESH_TIMEOUT)
                 await self._runtime.sleep(0.05)  # bounds the rate of polls for a group that changes all the time
         finally:
             self._unfollow()
 
-    def _install(self, group: dict[str, Any]) -> None:
+    def _accept(self, group: dict[str, Any]) -> None:
         listed = {str(uri): (uri, entry) for entry in group["members"] if (uri := _callable_uri(entry))}
         if not listed:
             # Calls to members that are gone fail as surely as calls to none, and members may only seem gone.
@@ -117,13 +131,30 @@ class NamedGroup(Group):
             now = time.monotonic()
             if group["version"] < self._version and now - self._installed < _STALE_LIMIT:
                 return
-            known = {str(member.uri): member for member in self._members}
+            self._listed, self._version, self._installed = list(listed.values()), group["version"], now
+        if self._members:  # a change does not wait for DNS
+            self._install()
+
+    async def _expand(self, timeout: float) -> None:
+        """Make a member of each address of the listed hosts."""
+        deadline = time.monotonic() + timeout
+        ips = {uri.host: self._ips.get(uri.host, [None]) for uri, _ in self._listed if not uri.sockname}
+        for host in ips:
+            with contextlib.suppress(OSError, ValueError):  # the last answer stands
+                ips[host] = [each.ip for each in await Endpoint(host, 0).expand(self._runtime, deadline)]
+        self._ips = ips
+        self._install()
+
+    def _install(self) -> None:
+        with self._lock:
+            known = {(str(each.uri), each.endpoint.ip if each.endpoint else None): each for each in self._members}
             members = []
-            for key, (uri, entry) in listed.items():
-                member = known.pop(key, None) or Member(uri, self._dialer)
-                member.weight, member.fallback = max(entry["weight"], 1), not entry["alive"]
-                members.append(member)
-            self._members, self._version, self._installed = members, group["version"], now
+            for uri, entry in self._listed:
+                for ip in self._ips.get(uri.host, [None]):
+                    member = known.pop((str(uri), ip), None) or Member(uri, self._dialer, ip)
+                    member.weight, member.fallback = max(entry["weight"], 1), not entry["alive"]
+                    members.append(member)
+            self._members = members
         for member in known.values():
             member.retire()
 

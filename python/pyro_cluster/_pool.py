@@ -16,9 +16,12 @@ _GO_FACTOR = 4  # a Go server needs no thread for a connection, and a node serve
 class Idle(list[Connection]):
     """Idle connections, oldest first. Threads need no lock: a connection belongs to the one that removes it."""
 
+    def _by_preference(self) -> list[Connection]:
+        return self[::-1]  # so that a surplus expires
+
     def take(self, owner: object, sessionless: bool = False) -> Connection | None:
-        """Return the owner's connection that was used last, unless the server has closed them all."""
-        for connection in self[::-1]:
+        """Return the owner's preferred connection, unless the server has closed them all."""
+        for connection in self._by_preference():
             if connection.owner is owner and (not sessionless or connection.metadata.sessionless):
                 try:
                     self.remove(connection)

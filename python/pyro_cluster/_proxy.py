@@ -5,12 +5,10 @@ A proxy has no public names of its own, since they would hide those of the remot
 
 from __future__ import annotations
 
-import asyncio
 import functools
 import inspect
 import itertools
 import sys
-import threading
 from collections.abc import Callable, Coroutine, Generator, Iterator
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -49,19 +47,15 @@ class _Base:
             raise TypeError(f"want the class of the remote object, got {cls!r}")
         vars(self).update(
             _group=client.group(name, serializer, handshake),
-            _blocks=Blocks(self._caller),
+            _blocks=Blocks(),
             _timeout=client.timeout if timeout is None else check_timeout(timeout),
             _methods={} if cls is None else _declared(cls),
         )
 
-    @staticmethod
-    def _caller() -> object:
-        return threading.get_ident()
-
     def _enter(self) -> Self:
         """Begin a session, and return a proxy that uses it from any thread or task."""
         bound = object.__new__(type(self))
-        blocks = Blocks(self._caller, self._blocks.enter(sys._getframe(2)))
+        blocks = Blocks(self._blocks.enter(sys._getframe(2)))
         vars(bound).update(_group=self._group, _blocks=blocks, _timeout=self._timeout, _methods=self._methods)
         return bound
 
@@ -176,13 +170,6 @@ class Proxy(_Base):
 
 class AsyncProxy(_Base):
     """Calls a remote object and fails over between its servers: ``await proxy.method()``, ``await proxy.attribute``."""
-
-    @staticmethod
-    def _caller() -> object:
-        try:
-            return asyncio.current_task()
-        except RuntimeError:  # a thread prepares a call for run_coroutine_threadsafe
-            return None
 
     async def __aenter__(self) -> Self:
         return self._enter()

@@ -13,13 +13,14 @@ from Pyro5 import serializers
 from ._client import Client
 from ._errors import NotExecuted, OutcomeUnknown
 from ._event_wire import EVENT_SERVICE, SERIALIZER, sized
-from ._runtime import log, reset_after_fork
+from ._runtime import log, reset_after_fork, time_left
 from ._semaphore import Semaphore
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
 _MAX_IN_FLIGHT = 16
 _ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
+_ATTEMPT_SHARE = 0.6  # of the timeout; in the rest, another node can confirm the event
 _UNKNOWN_TOPIC = 11
 
 
@@ -32,19 +33,26 @@ def _no_slot(topic: str) -> NotExecuted:
     return NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
 
 
-async def create_on_first_use(client: Client, topic: str) -> None:
+async def create_on_first_use(client: Client, topic: str, timeout: float | None = None) -> None:
     """Create a topic that a node has just reported as unknown."""
-    await create_topic(client, topic, None, None, None)
+    await create_topic(client, topic, None, None, None, timeout)
     log.warning("created the durable topic %r, which keeps all events: create_topic sets its retention", topic)
 
 
 async def create_topic(
-    client: Client, topic: str, retention: float | None, max_bytes: int | None, max_events: int | None
+    client: Client,
+    topic: str,
+    retention: float | None,
+    max_bytes: int | None,
+    max_events: int | None,
+    timeout: float | None = None,
 ) -> None:
     limits = (retention, max_bytes, max_events)
     if any(limit is not None and not limit > 0 for limit in limits):
         raise ValueError("retention, max_bytes and max_events must be positive, or None for no limit")
-    await client.write("create_topic", topic, *(limit or 0 for limit in limits), obj=EVENT_SERVICE, attempt=3)
+    await client.write(
+        "create_topic", topic, *(limit or 0 for limit in limits), obj=EVENT_SERVICE, timeout=timeout, attempt=3
+    )
 
 
 class Publisher:
@@ -71,10 +79,11 @@ class Publisher:
                 raise ValueError(f"{what} has {len(text.encode())} bytes, want at most 255")
         serializer = serializers.serializers[Pyro5.config.SERIALIZER]
         codec, message = bytes([serializer.serializer_id]), serializer.dumps(data)
+        deadline = time.monotonic() + self._client.timeout
         if id or key or len(message) > _MAX_LIVE_BYTES:
             event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
             try:
-                await self._append(topic, event)
+                await self._append(topic, event, deadline)
             except ValueError as error:
                 if not is_unknown_topic(error):
                     raise
@@ -82,39 +91,38 @@ class Publisher:
                     raise ValueError(
                         f"a message of over 128 KiB needs a durable topic: call create_topic({topic!r}) first"
                     ) from error
-                await create_on_first_use(self._client, topic)
-                await self._append(topic, event)
+                await create_on_first_use(self._client, topic, time_left(deadline))
+                await self._append(topic, event, deadline)
             return
         with self._slots.ticket() as ticket:
-            if not await self._slots.acquire(ticket, time.monotonic() + self._client.timeout):
+            if not await self._slots.acquire(ticket, deadline):
                 raise _no_slot(topic)
-            await self._number_and_submit(sized(topic.encode()) + codec + sized(message))
+            await self._number_and_submit(sized(topic.encode()) + codec + sized(message), deadline)
 
-    async def _number_and_submit(self, event: bytes) -> None:
+    async def _number_and_submit(self, event: bytes, deadline: float) -> None:
         try:
             publisher, number = self._idle.pop()
         except IndexError:
             publisher, number = os.urandom(16), 0
         try:
             # The node fills in the publisher, the number and the time.
-            await self._submit(publisher, number + 1, bytes(18) + event)
+            await self._submit(deadline, publisher, number + 1, bytes(18) + event)
         finally:
             self._idle.append((publisher, number + 1))
 
-    async def _append(self, topic: str, event: bytes) -> None:
+    async def _append(self, topic: str, event: bytes, deadline: float) -> None:
         write = partial(self._client.write, "append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
         if len(event) <= _BULK_BYTES:
-            await write()
+            await write(timeout=time_left(deadline))
             return
         # To send a large event again while it is queued would add to the overload. It also has slots of its own,
         # so that acknowledgements and small events do not wait for it.
-        deadline = time.monotonic() + self._client.timeout
         with self._bulk_slots.ticket() as ticket:
             if not await self._bulk_slots.acquire(ticket, deadline):
                 raise _no_slot(topic)
-            await write(attempt=_ATTEMPT_TIMEOUT, timeout=max(deadline - time.monotonic(), 0))
+            await write(attempt=_ATTEMPT_TIMEOUT, timeout=time_left(deadline))
 
-    async def _submit(self, *args: object) -> None:
+    async def _submit(self, deadline: float, *args: object) -> None:
         """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""
         client = self._client
         try:
@@ -122,7 +130,8 @@ class Publisher:
                 "publish_events",
                 *args,
                 obj=EVENT_SERVICE,
-                attempt=_ATTEMPT_TIMEOUT,
+                timeout=time_left(deadline),
+                attempt=min(_ATTEMPT_TIMEOUT, client.timeout * _ATTEMPT_SHARE),
                 serializer=SERIALIZER,
                 repeat=False,
             )
@@ -131,7 +140,9 @@ class Publisher:
         except OutcomeUnknown as error:
             results = None
             with contextlib.suppress(NotExecuted, OutcomeUnknown):
-                results = await client.read("confirm_events", *args, obj=EVENT_SERVICE, serializer=SERIALIZER)
+                results = await client.read(
+                    "confirm_events", *args, timeout=time_left(deadline), obj=EVENT_SERVICE, serializer=SERIALIZER
+                )
             if not results:  # no node answers, or the topic is not durable
                 raise OutcomeUnknown(f"the event may have been published: {error.__cause__ or error}") from error
         for result in results or ():

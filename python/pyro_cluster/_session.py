@@ -2,19 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import inspect
+import sys
+from contextvars import ContextVar
 from types import FrameType
 from typing import NamedTuple
 
 from ._connection import Connection
 from ._pool import Idle
 
+_GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
+_ENTERING = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
+
+_entered: ContextVar[tuple[Session, ...]] = ContextVar("pyro_cluster.sessions", default=())
+
+
+class _OldestFirst(Idle):
+    """The first connection has the block's instance. The others were made for overlapping calls."""
+
+    def _by_preference(self) -> list[Connection]:
+        return sorted(self, key=lambda connection: connection.opened)
+
 
 class Session:
     """The connections of one block. They do not expire."""
 
     def __init__(self) -> None:
-        self.idle = Idle()
+        self.idle = _OldestFirst()
         self.location: str | None = None  # of the server that has its instance
         self.ended = False
 
@@ -31,16 +45,33 @@ class Session:
 
 
 class _Block(NamedTuple):
-    caller: object
-    frame: FrameType
+    frame: FrameType  # entered the proxy
+    body: FrameType  # has the outermost with statement, if other context managers wrap the proxy
     session: Session
+
+    def runs_in(self, frame: FrameType) -> bool:
+        if frame is self.frame and frame.f_code.co_flags & _GENERATOR:
+            return True  # in whichever context it is resumed
+        # The frame may be the loop of a worker thread, which gives each request a context of its own.
+        return (frame is self.frame or frame is self.body) and self.session in _entered.get()
+
+
+def _body(frame: FrameType) -> FrameType:
+    while (caller := frame.f_back) and (
+        caller if frame.f_code.co_flags & _GENERATOR else frame
+    ).f_code.co_name in _ENTERING:
+        frame = caller
+    return frame
 
 
 class Blocks:
-    """The open blocks of one proxy, which several threads or tasks may have entered."""
+    """The open blocks of one proxy.
 
-    def __init__(self, caller: Callable[[], object], bound: Session | None = None) -> None:
-        self._caller = caller  # identifies the running thread or task
+    A call belongs to a block that is on its stack. The thread says nothing: while a generator or a coroutine is
+    suspended in a block, its thread serves other callers.
+    """
+
+    def __init__(self, bound: Session | None = None) -> None:
         self._bound = bound  # the session of the block that made this proxy
         self._open: list[_Block] = []
 
@@ -52,17 +83,29 @@ class Blocks:
 
     def enter(self, frame: FrameType) -> Session:
         session = Session() if self._bound is None or self._bound.ended else self._bound
-        self._open.append(_Block(self._caller(), frame, session))
+        _entered.set((*(each for each in _entered.get() if not each.ended and each is not session), session))
+        self._open.append(_Block(frame, _body(frame), session))
         return session
 
     def exit(self, frame: FrameType) -> None:
         # A generator, such as a dependency in FastAPI, may leave its block in another thread. An ExitStack
         # leaves it in another frame.
-        if blocks := [block for block in self._open[:] if block.frame is frame] or self._own() or self._open[:1]:
+        blocks = self._open[:]
+        if blocks := (
+            [block for block in blocks if block.frame is frame]
+            or [block for block in blocks if block.session in _entered.get()]
+            or blocks[:1]
+        ):
             self._open.remove(blocks[-1])
             if blocks[-1].session is not self._bound:
                 blocks[-1].session.end()
 
     def _own(self) -> list[_Block]:
-        caller = self._caller()
-        return [block for block in self._open[:] if block.caller == caller]
+        entered = _entered.get()
+        blocks = [each for each in self._open[:] if each.session in entered or each.frame.f_code.co_flags & _GENERATOR]
+        frame: FrameType | None = sys._getframe(1)
+        while blocks and frame is not None:
+            if own := [block for block in blocks if block.runs_in(frame)]:
+                return own
+            frame = frame.f_back
+        return []

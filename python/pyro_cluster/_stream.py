@@ -14,13 +14,19 @@ from Pyro5.errors import CommunicationError
 
 from ._client import Client
 from ._errors import Closed
-from ._runtime import deadline_after, log, reset_after_fork, run
+from ._runtime import deadline_after, log, reset_after_fork, run, time_left
 from ._semaphore import Semaphore
 
 T = TypeVar("T")
 
 _POLL_WAIT = 1.0  # short, because a node that hangs is noticed only after it
 _RETRY_PAUSE = 0.2
+_MIN_WAIT = 0.5  # for the reply of a node, so that get(0) can fetch an item
+_GRACE = 0.1  # for the reply to a poll that ends at the deadline
+
+
+def _reply_deadline(deadline: float) -> float:
+    return max(deadline + _GRACE, time.monotonic() + _MIN_WAIT)
 
 
 class Source(ABC, Generic[T]):
@@ -89,14 +95,41 @@ class Stream(Generic[T]):
 
     def __init__(self, source: Source[T]) -> None:
         self._source = source
+        self._error: Exception | None = None  # of a poll, whose caller may have left
         run(source.fill(math.inf))
+
+    async def _fill(self, deadline: float, limit: float) -> None:
+        source = self._source
+        if deadline == math.inf:
+            await source.fill(deadline)
+            return
+        # The poll outlives the timeout. To break it off would end the connection, and a worker would lose its events.
+        done = source.client.runtime.event()
+
+        async def poll() -> None:
+            try:
+                await source.fill(deadline)
+            except Exception as error:  # noqa: BLE001 (get raises it)
+                self._error = error
+            finally:
+                done.set()
+
+        try:
+            source.client.runtime.spawn(poll(), source.name)
+        except RuntimeError:  # no thread can start, as in an atexit handler
+            await poll()
+        await done.wait(time_left(limit))
 
     def get(self, timeout: float | None = None) -> T:
         """Return the next item, or raise TimeoutError. Threads that call it share the items."""
         deadline, source = deadline_after(timeout), self._source
-        item = source.take()
+        item, limit = source.take(), _reply_deadline(deadline)
         while item is None:
-            run(source.fill(deadline))
+            if self._error is None:
+                run(self._fill(deadline, limit))
+            if (error := self._error) is not None:
+                self._error = None
+                raise error
             item = source.take()
             if item is None and time.monotonic() >= deadline:
                 raise TimeoutError(f"{source.name} had nothing within {timeout:g} s")
@@ -129,13 +162,15 @@ class AsyncStream(Generic[T]):
         self._source = source
         self._filling: asyncio.Task[None] | None = None
 
-    async def _fill(self, deadline: float) -> None:
+    async def _fill(self, deadline: float, limit: float = math.inf) -> None:
         # The poll is a task of its own and outlives a cancelled caller: its reply may have items.
         if self._filling is None:
             self._filling = asyncio.create_task(self._source.fill(deadline))
             self._filling.add_done_callback(lambda task: task.cancelled() or task.exception())
         task = self._filling
-        await asyncio.wait([task])
+        await asyncio.wait([task], timeout=time_left(limit))
+        if not task.done():
+            return
         if self._filling is task:
             self._filling = None
         task.result()
@@ -148,10 +183,11 @@ class AsyncStream(Generic[T]):
     async def get(self, timeout: float | None = None) -> T:
         """Return the next item, or raise TimeoutError. Tasks that call it share the items."""
         deadline, source = deadline_after(timeout), self._source
-        item = source.take()
-        await self._open()
+        item, limit = source.take(), _reply_deadline(deadline)
+        if not source.opened:
+            await self._fill(math.inf, limit)
         while item is None:
-            await self._fill(deadline)
+            await self._fill(deadline, limit)
             item = source.take()
             if item is None and time.monotonic() >= deadline:
                 raise TimeoutError(f"{source.name} had nothing within {timeout:g} s")

@@ -1,5 +1,7 @@
 """The pool, sessions, and the queue for connections."""
 
+import contextlib
+import contextvars
 import threading
 import time
 import uuid
@@ -160,3 +162,55 @@ def test_oneway_calls_wait_for_a_busy_server(cluster, daemon, monkeypatch):
     daemon.handleRequest = lambda connection: (time.sleep(0.1), handle(connection))
     proxy.notify()
     assert proxy.peer() == port
+
+
+@blocking_only
+def test_a_suspended_block_does_not_lend_its_session(cluster, mailbox):
+    shared = cluster.proxy(mailbox)
+
+    def visit():
+        with shared as own:
+            shared.sign_in("ann")
+            yield own
+
+    generator, dependency = visit(), contextlib.contextmanager(visit)()
+    assert (next(generator).whose(), shared.whose()) == ("ann", None)
+    own = contextvars.copy_context().run(dependency.__enter__)  # as a worker thread of FastAPI does
+    assert (own.whose(), shared.whose()) == ("ann", None)
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(contextlib.contextmanager(visit)())
+        assert shared.whose() == "ann"
+
+
+def test_a_block_returns_to_its_first_instance(cluster, daemon):
+    with cluster.proxy(daemon.register(Thing())) as proxy:
+        port = proxy.peer()
+        assert [list(items) for items in (proxy.count(1), proxy.count(1))] == [[0], [0]]
+        assert proxy.peer() == port
+
+
+def test_the_handshake_is_copied(cluster, daemon, mailbox):
+    seen, credentials = [], {"user": "ann"}
+    daemon.validateHandshake = lambda _, value: seen.append(value["user"])
+    ann = cluster.proxy(mailbox, handshake=credentials)
+    credentials["user"] = "joe"
+    ann.whose()
+    assert set(seen) == {"ann"}
+
+
+def test_a_refused_call_leaves_its_slot_to_open_sessions(connect, shared_cluster, daemon, mailbox):
+    refused = threading.Event()
+
+    def full(*_):
+        if daemon.clients:
+            refused.set()
+            raise ConnectionError("no free workers")
+
+    with connect(shared_cluster.address, timeout=BOUND, max_connections=1) as cluster, ThreadPoolExecutor(1) as pool:
+        with cluster.proxy(mailbox) as ann:
+            ann.sign_in("ann")
+            daemon.validateHandshake = full
+            other = pool.submit(cluster.proxy(mailbox).whose)
+            assert refused.wait(BOUND)
+            assert ann.whose() == "ann"
+        assert other.result() is None

@@ -1,0 +1,128 @@
+"""Slow members, nodes and executors."""
+
+import asyncio
+import random
+import socket
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
+
+import Pyro5.api
+import pyro_cluster as pc
+import pytest
+from pyro_cluster import _balancer, _client, _group, _subscribe
+from things import BOUND, Thing, daemon_of, group_of, until
+
+
+def test_a_waiter_that_cannot_finish_is_refused(connect, shared_cluster, monkeypatch):
+    with (
+        daemon_of(thing := Thing()) as uri,
+        connect(shared_cluster.address, timeout=BOUND, max_connections=1) as cluster,
+        ThreadPoolExecutor(2) as pool,
+    ):
+        proxy = cluster.proxy(uri, Thing)
+        pool.submit(proxy.hold)
+        assert thing.entered.wait(BOUND)
+        late = pool.submit(proxy.change)
+        until(lambda: proxy._group._slots._waiting)
+        thing_takes = BOUND / 2
+        proxy._group._slots.observe("change", thing_takes, answered=True)
+        later = SimpleNamespace(monotonic=lambda: time.monotonic() + thing_takes)
+        monkeypatch.setattr("pyro_cluster._admission.time", later)
+        thing.proceed.set()
+        assert isinstance(late.exception(), pc.NotExecuted)
+        assert proxy.change() == 1
+
+
+def test_slow_members_collect_no_calls(cluster, shared_cluster):
+    with daemon_of(Thing()) as uri:
+        proxy = cluster.proxy(group_of(shared_cluster, uri, uri.replace("@", "2@"), uri.replace("@", "3@")))
+        proxy.echo(1)
+    members, rng = proxy._group._members, random.Random(1)
+    for load, member in enumerate(members):
+        member.calls, member.ejected, member.fallback = set(range(load)), False, False
+    assert {_balancer.pick(members, None, None, False, rng) for _ in range(100)} == {members[0]}
+
+
+def test_a_late_cancellation_is_a_failure(shared_cluster, monkeypatch):
+    monkeypatch.setattr(_group, "PROBE_AFTER", 0, raising=False)
+
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
+            proxy = cluster.proxy(group_of(shared_cluster, uri))
+            call = asyncio.create_task(proxy.hold())
+            assert await asyncio.to_thread(thing.entered.wait, BOUND)
+            call.cancel()
+            await asyncio.wait([call])
+            assert proxy._group._members[0].failures._rate > 0
+
+    with daemon_of(thing := Thing()) as uri:
+        asyncio.run(main())
+
+
+def test_a_method_of_only_some_members(cluster, shared_cluster, monkeypatch):
+    monkeypatch.setattr(_group, "CONNECT_TIMEOUT", BOUND)
+
+    @Pyro5.api.expose
+    class Newer(Thing):
+        def refund(self):
+            return True
+
+    with daemon_of(Thing()) as old, daemon_of(Newer()) as new:
+        proxy = cluster.proxy(group_of(shared_cluster, old, new))
+        assert all(proxy.refund() for _ in range(15))
+        with pytest.raises(AttributeError):
+            proxy.typo()
+
+
+def test_each_address_of_a_registered_host_is_a_member(cluster, shared_cluster, monkeypatch):
+    real, hosts = socket.getaddrinfo, {"localhost": ["127.0.0.2", "127.0.0.1"]}
+    monkeypatch.setattr(
+        socket, "getaddrinfo", lambda host, *a, **k: [x for ip in hosts.get(host, [host]) for x in real(ip, *a, **k)]
+    )
+    with daemon_of(Thing()) as uri:
+        proxy = cluster.proxy(group_of(shared_cluster, uri.replace("127.0.0.1", "localhost")))
+        until(lambda: proxy.echo(1) and len(proxy._group._members) == 2)
+
+
+def test_asyncio_needs_no_default_executor(shared_cluster):
+    async def main():
+        await asyncio.get_running_loop().shutdown_default_executor()
+        async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
+            return await cluster.proxy(uri.replace("127.0.0.1", "localhost")).echo(1)
+
+    with daemon_of(Thing()) as uri:
+        assert asyncio.run(main()) == 1
+
+
+def test_a_poll_outlives_the_timeout_of_get(cluster, monkeypatch):
+    answer, polls = threading.Event(), []
+
+    async def poll(self, *_):
+        polls.append(deadline := time.monotonic() + BOUND)
+        while not answer.is_set() and time.monotonic() < deadline:
+            await self.client.runtime.sleep(0.01)
+        self.items.append("late")
+
+    monkeypatch.setattr(_subscribe.Live, "_poll", poll)
+    with cluster.subscribe("slow") as events:
+        with pytest.raises(TimeoutError):
+            events.get(0)
+        answer.set()
+        assert (events.get(BOUND), len(polls)) == ("late", 1)
+
+
+def test_the_steps_of_publish_share_its_timeout(cluster, monkeypatch):
+    timeouts = []
+
+    async def lost(self, *_, timeout=None, **__):
+        timeouts.append(timeout or self.timeout)
+        await self.runtime.sleep(0.02)
+        raise pc.OutcomeUnknown("timed out")
+
+    monkeypatch.setattr(_client.Client, "read", lost)
+    monkeypatch.setattr(_client.Client, "write", lost)
+    with pytest.raises(pc.OutcomeUnknown):
+        cluster.publish("slow", 1)
+    assert timeouts[1] < timeouts[0] - 0.01
