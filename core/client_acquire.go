@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -68,6 +69,9 @@ func (p *Proxy) take(ctx context.Context) (conn, error) {
 	if err != nil {
 		p.releasePermit()
 		return nil, err
+	}
+	if p.permits != nil {
+		c.acquired = time.Now()
 	}
 	return c, nil
 }

@@ -47,7 +47,8 @@ type clientConn struct {
 	generation int64       // Proxy.generation when it was made
 	singleUse  bool        // not to be used after a call, see ProxyOptions.IsolateCalls
 	called     bool        // a call has been sent
-	streaming  bool        // a Stream owns it
+	acquired   time.Time   // when the current call took it; zero without MaxConns, and for a stream
+	streaming  atomic.Bool // a Stream owns it
 	idle       idleState
 	needsPing  bool // see idleCheck
 	counted    bool // it counts in spares
@@ -261,7 +262,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	c.seq++
 	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
 	var deadline time.Time
-	if c.goServer && !c.streaming && flags&wire.FlagOneway == 0 {
+	if c.goServer && !c.streaming.Load() && flags&wire.FlagOneway == 0 {
 		deadline, _ = ctx.Deadline()
 	}
 	err = c.encode(h, o, deadline, func(dst []byte) ([]byte, error) {
@@ -549,10 +550,11 @@ func (c *clientConn) stream(m wire.Message, v *Invocation) error {
 	switch {
 	case len(id) == 0:
 		return unreadable(errNoStreams())
-	case c.streaming:
+	case c.streaming.Load():
 		return c.badReply(wire.Errorf("item of a stream is an iterator")) // it would share the connection with its own stream
 	}
-	c.streaming = true
+	c.streaming.Store(true)
+	c.acquired = time.Time{}
 	v.setValue(&Stream{c: c, id: string(id)})
 	return nil
 }
@@ -572,7 +574,7 @@ func (c *clientConn) successor(context.Context) conn { return c }
 func (c *clientConn) breaks(error) bool { return c.broken }
 
 func (c *clientConn) endStream() {
-	c.streaming = false
+	c.streaming.Store(false)
 	c.proxy.release(c)
 }
 

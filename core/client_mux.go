@@ -45,6 +45,7 @@ type muxConn struct {
 	slots     atomic.Pointer[[]*slot] // by sequence number; copy-on-write
 	inflight  atomic.Int32            // calls without a reply
 	abandoned atomic.Int32            // of those, calls whose callers gave up
+	streams   atomic.Int32            // open item streams, which go on when the connection is retired
 	crowded   atomic.Bool             // the last replies came together, so their callers may call again together
 	leading   atomic.Bool             // read token: a goroutine is the leader
 	lead      chan struct{}           // passes the read token to the reader goroutine
@@ -67,6 +68,7 @@ type slot struct {
 	seq       uint16
 	state     atomic.Int32
 	done      chan struct{}   // capacity 1; signals that the call has ended
+	isCall    bool            // the request is no PING; guarded by muxConn.mu
 	own       bool            // the caller read the reply itself, so done is not signaled
 	start     uint64          // offset of the request in muxConn.queued
 	cacheSlot replycache.Slot // place in the server's reply cache
@@ -124,6 +126,7 @@ func (m *muxConn) fail(err error) {
 		m.mu.Lock()
 		m.err, m.retired = err, true
 		m.keepalive.endLocked()
+		m.recordLossLocked()
 		slots := *m.slots.Load()
 		sent := m.handed
 		if _, ok := errors.AsType[writeError](err); ok {
@@ -151,18 +154,22 @@ func (s *slot) fail(err error) {
 // retire takes the connection out of use for new calls.
 func (m *muxConn) retire() {
 	m.mu.Lock()
-	m.retired = true
-	m.room.Broadcast()
+	m.retireLocked()
 	m.mu.Unlock()
-	m.c.proxy.mux.CompareAndSwap(m, nil)
 	m.endIfIdle()
 }
 
-// endIfIdle closes a retired connection once no caller waits on it and the server has read
+func (m *muxConn) retireLocked() {
+	m.retired = true
+	m.c.proxy.mux.CompareAndSwap(m, nil)
+	m.room.Broadcast()
+}
+
+// endIfIdle closes a retired connection once no caller or stream needs it and the server has read
 // its oneway calls.
 func (m *muxConn) endIfIdle() {
 	m.mu.Lock()
-	idle := m.retired && m.inflight.Load() == m.abandoned.Load() && len(m.out) == 0 && !m.flushing.Load()
+	idle := m.retired && m.inflight.Load() == m.abandoned.Load() && len(m.out) == 0 && !m.flushing.Load() && !m.servesStreamsLocked()
 	if idle && m.err == nil && m.unconfirmed.Load() != 0 {
 		idle = false
 		m.lingerLocked()
@@ -171,6 +178,11 @@ func (m *muxConn) endIfIdle() {
 	if idle {
 		m.fail(ErrClosed)
 	}
+}
+
+// servesStreamsLocked reports whether streams use the connection, even if it is retired.
+func (m *muxConn) servesStreamsLocked() bool {
+	return m.streams.Load() > 0 && m.err == nil && !m.lost.Load()
 }
 
 // begin prepares s for a call that is about to be queued.  The caller holds m.mu.  It reports
@@ -244,4 +256,7 @@ func (m *muxConn) breaks(err error) bool {
 	return broken
 }
 
-func (m *muxConn) endStream() {}
+func (m *muxConn) endStream() {
+	m.streams.Add(-1)
+	m.endIfRetired()
+}

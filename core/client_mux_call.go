@@ -246,6 +246,9 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 		return nil
 	}
 	err = m.take(s, v, r.meta)
+	if err != nil && s.Head.Flags&wire.FlagItemStream != 0 {
+		m.endStream()
+	}
 	m.freeSlot(s)
 	return err
 }

@@ -23,6 +23,8 @@ import (
 // after the PING has had about half of SilenceTimeout, and one check before all of it is over,
 // which leaves time to call another server.
 //
+// A connection with unread oneway calls may stay open for longer, see outwaitsSilenceLocked.
+//
 // Silence is the sum of the scheduled check intervals, not elapsed time: if this process was
 // paused, it could not have heard the server.
 //
@@ -77,7 +79,7 @@ func (k *keepalive) wakeLocked(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return m.c.fault(opSend, false, contextError(ctx))
 	}
-	if k.awake || m.retired {
+	if k.awake || m.retired && !m.servesStreamsLocked() {
 		return nil
 	}
 	if m.inflight.Load() == 0 && time.Since(k.alive) > maxUncheckedIdle {
@@ -132,7 +134,7 @@ func (m *muxConn) pingLocked(state int32) *slot {
 	if s == nil {
 		return nil
 	}
-	s.start, s.err, s.own = m.queued, nil, false
+	s.start, s.err, s.own, s.isCall = m.queued, nil, false, false
 	s.state.Store(state)
 	m.inflight.Add(1)
 	if state == slotAbandoned {
@@ -192,7 +194,11 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 		if taken != k.acked && left >= uploadBytes { // the PING is queued behind an upload that makes progress
 			k.quiet = 0
 		} else if k.quiet+3*k.every > limit && (taken > 0 || !m.flushing.Load()) {
-			return true, false
+			if !m.outwaitsSilenceLocked() {
+				return true, false
+			}
+			m.lost.Store(true)
+			m.retireLocked()
 		} else {
 			k.leaveSilentLocked()
 		}
@@ -263,6 +269,8 @@ func (m *muxConn) successor(ctx context.Context) conn {
 		return m
 	}
 	if next, err := m.c.proxy.muxed(ctx); err == nil && next != nil {
+		next.streams.Add(1)
+		m.endStream()
 		return next
 	}
 	return m

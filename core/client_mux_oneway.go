@@ -3,6 +3,8 @@ package core
 import (
 	"context"
 	"errors"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
@@ -20,14 +22,15 @@ const (
 	// maxOnewayBytes is the buffer size at which oneway calls block while another goroutine writes.
 	// More would not fit into a processor's caches.
 	maxOnewayBytes = 256 << 10
-	// maxLinger limits how long Close waits for a server that sends keepalives.
+	// maxLinger limits how long Close waits for a server that sends keepalives, and how long
+	// a connection lingers for a silent one.
 	maxLinger = 30 * time.Second
 	// maxZeroWindow replaces the kernel's timeout under back-pressure.  A busy server may keep its
 	// receive window closed for minutes, and the keepalive detects a dead one.
 	maxZeroWindow = time.Hour
 )
 
-var errUnconfirmed = errors.New("core: oneway calls may be lost: the server had not read them when the proxy was closed")
+var errUnconfirmed = errors.New("core: oneway calls may be lost: the server had not read them when the connection ended")
 
 // awaitRoomLocked blocks the caller of a oneway call while the buffer is full, or until ctx ends.
 func (m *muxConn) awaitRoomLocked(ctx context.Context) error {
@@ -77,6 +80,22 @@ func (m *muxConn) confirm(s *slot) {
 	}
 }
 
+// outwaitsSilenceLocked reports whether the connection stays open after a keepalive timeout, so that
+// a server that was only paused still gets the oneway calls.  A caller who waits for a reply comes
+// first: it needs the error to fail over.
+func (m *muxConn) outwaitsSilenceLocked() bool {
+	return m.unconfirmed.Load() != 0 && m.keepalive.quiet < maxLinger &&
+		!slices.ContainsFunc(*m.slots.Load(), func(s *slot) bool { return s.isCall && s.state.Load() == slotWaiting })
+}
+
+// recordLossLocked makes [Proxy.Close] report the unconfirmed oneway calls of a failed connection.
+// An orderly close counts as a confirmation, since unread data would have caused a reset.
+func (m *muxConn) recordLossLocked() {
+	if end := m.unconfirmed.Load(); end != 0 && (m.handed < end || !errors.Is(m.err, io.EOF)) {
+		m.c.proxy.lostOneway.Store(true)
+	}
+}
+
 // lingerLocked asks the server of a retired connection to confirm the oneway calls.  The channel is
 // closed when it has, or when the connection has failed.
 func (m *muxConn) lingerLocked() <-chan struct{} {
@@ -104,9 +123,7 @@ func (m *muxConn) linger() error {
 		m.mu.Unlock()
 		return nil
 	}
-	m.retired = true
-	m.c.proxy.mux.CompareAndSwap(m, nil)
-	m.room.Broadcast()
+	m.retireLocked()
 	done := m.lingerLocked()
 	m.mu.Unlock()
 

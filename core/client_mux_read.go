@@ -36,6 +36,9 @@ func (r *replyReader) Expected(seq uint16) *wire.Reply {
 func (r *replyReader) Answered(seq uint16) {
 	s := (*r.m.slots.Load())[seq]
 	r.m.confirm(s)
+	if s.Head.Flags&wire.FlagItemStream != 0 { // before the connection looks idle
+		r.m.streams.Add(1)
+	}
 	left := r.m.inflight.Add(-1)
 	if s.state.CompareAndSwap(slotWaiting, slotEnded) {
 		r.answered = append(r.answered, s)
@@ -61,6 +64,8 @@ func (r *replyReader) dropStream(s *slot) {
 	err := r.m.message(s, &reply)
 	if id, ok := reply.Annotation(wire.AnnotationStream); err == nil && ok {
 		go (&Stream{c: r.m, id: string(id)}).drop() // ends with the connection at the latest
+	} else {
+		r.m.streams.Add(-1)
 	}
 }
 

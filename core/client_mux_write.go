@@ -32,7 +32,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 			return nil, false, err
 		}
 	}
-	if m.retired {
+	if m.retired && (r.v == nil || r.v.kind != ofDaemon || !m.servesStreamsLocked()) {
 		return nil, false, errRetired
 	}
 	seq := uint16(0)
@@ -40,7 +40,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 		if s = m.takeSlot(); s == nil {
 			return nil, false, errFull
 		}
-		seq = s.seq
+		seq, s.isCall = s.seq, r.v != nil
 		if r.method != nil && r.method.cached {
 			r.callID = m.c.cache.Next(&s.cacheSlot)
 		}
@@ -56,7 +56,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	m.out = out
 	others := s != nil && s.begin(m)
 	m.queued += uint64(len(out) - before + len(large))
-	if s == nil {
+	if s == nil && !m.retired { // a lingering connection confirms only once; close_stream needs none
 		m.queuedOnewayLocked()
 	}
 	switch {

@@ -19,6 +19,7 @@ type pool struct {
 	only       bool          // the proxy has one connection, and cannot make another one
 	permits    chan struct{} // semaphore for MaxConns; nil without a limit
 	done       chan struct{} // closed by Close to wake acquirePermit; nil without a limit
+	holdTime   atomic.Int64  // moving average of how long calls hold a permit; changes under mu
 	generation atomic.Int64  // raised by Release; older connections are not pooled
 
 	mu        sync.Mutex // guards what follows
@@ -29,7 +30,9 @@ type pool struct {
 	sweeper   *time.Timer // runs sweep; nil while there are no spares
 }
 
-// acquirePermit waits until a connection may be used.
+// acquirePermit waits until a connection may be used.  Waiters are served in order, but one that has
+// too little time left goes to the back of the queue.  Under overload, all calls would otherwise
+// start just before their deadlines, and none would finish.
 func (p *pool) acquirePermit(ctx context.Context) error {
 	if p.permits == nil {
 		return nil
@@ -39,6 +42,15 @@ func (p *pool) acquirePermit(ctx context.Context) error {
 		return nil
 	default:
 	}
+	err := p.awaitPermit(ctx)
+	if deadline, ok := ctx.Deadline(); err == nil && ok && time.Until(deadline) < time.Duration(p.holdTime.Load())*3/2 {
+		p.releasePermit()
+		return p.awaitPermit(ctx)
+	}
+	return err
+}
+
+func (p *pool) awaitPermit(ctx context.Context) error {
 	select {
 	case p.permits <- struct{}{}:
 		return nil
@@ -52,6 +64,16 @@ func (p *pool) acquirePermit(ctx context.Context) error {
 func (p *pool) releasePermit() {
 	if p.permits != nil {
 		<-p.permits
+	}
+}
+
+// recordHoldLocked updates holdTime.  A call that was cut short can only raise it.
+func (p *pool) recordHoldLocked(c *clientConn) {
+	if c.acquired.IsZero() {
+		return
+	}
+	if diff := int64(time.Since(c.acquired)) - p.holdTime.Load(); diff > 0 || !c.broken {
+		p.holdTime.Add(diff / 4)
 	}
 }
 
@@ -95,7 +117,7 @@ func (p *pool) popIdle() (*clientConn, error) {
 
 // release gives a connection back after a call; a stream keeps its own.
 func (p *pool) release(c *clientConn) {
-	if c.streaming {
+	if c.streaming.Load() {
 		return
 	}
 	spent := c.singleUse && c.called
@@ -105,6 +127,7 @@ func (p *pool) release(c *clientConn) {
 	c.Trim()
 	p.mu.Lock()
 	p.idleCheck.callEnded(&c.idle)
+	p.recordHoldLocked(c)
 	keep := !c.broken && !spent && !p.closed && c.generation == p.generation.Load() && len(p.idle) < p.maxIdle
 	surplus := c
 	if keep {

@@ -51,7 +51,8 @@ func (q *spareQuota) give(c *clientConn) {
 	}
 }
 
-// pushIdleLocked pools c.  It returns a connection to close if that makes one spare too many.
+// pushIdleLocked pools c.  It returns a connection to close if that makes one spare too many,
+// or a spare of one that expired while c was in use.
 func (p *pool) pushIdleLocked(c *clientConn) (surplus *clientConn) {
 	c.sweeps = 0
 	p.idle = append(p.idle, c)
@@ -59,7 +60,7 @@ func (p *pool) pushIdleLocked(c *clientConn) (surplus *clientConn) {
 	if newest < 0 {
 		return nil
 	}
-	if spare := p.idle[newest]; p.usesQuota && !spare.goServer && !spares.take(spare) {
+	if spare := p.idle[newest]; spare.sweeps >= spareSweeps || p.usesQuota && !spare.goServer && !spares.take(spare) {
 		p.idle = slices.Delete(p.idle, newest, newest+1)
 		return spare
 	}

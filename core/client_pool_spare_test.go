@@ -27,6 +27,20 @@ func TestSparesExpireWhileInUse(t *testing.T) {
 	})
 }
 
+func TestSpareExpiresDuringCall(t *testing.T) {
+	behindWall(t, ProxyOptions{Plain: true}, func(t *testing.T, _ *wall, a *account, p *Proxy) {
+		warmUp(t, a, p)
+		time.Sleep(14 * time.Second)
+		called := start(func() error { return p.Call(t.Context(), "block", nil, "x") })
+		<-a.entered
+		time.Sleep(2 * time.Second)
+		a.release <- struct{}{}
+		if err := <-called; err != nil || p.countOpen() != 1 {
+			t.Errorf("got %v and %d connections, want 1", err, p.countOpen())
+		}
+	})
+}
+
 func TestIsolatedConnectionsAllExpire(t *testing.T) {
 	behindWall(t, ProxyOptions{IsolateCalls: true}, func(t *testing.T, _ *wall, a *account, p *Proxy) {
 		warmUp(t, a, p)

@@ -56,6 +56,7 @@ type Proxy struct {
 	opts        ProxyOptions
 	mux         atomic.Pointer[muxConn]                 // the multiplexed connection for new calls, or nil
 	silent      atomic.Int32                            // unresponsive connections that were replaced
+	lostOneway  atomic.Bool                             // a connection has failed with unconfirmed oneway calls
 	plain       atomic.Bool                             // calls are not multiplexed
 	connectLock chan struct{}                           // lets one caller connect and negotiate while the others wait
 	lastTimeout atomic.Pointer[error]                   // error of the latest such connect that timed out
@@ -181,7 +182,7 @@ func (p *Proxy) Ping(ctx context.Context) error {
 
 // Close implements [Caller].  It first waits until the server has read the oneway calls of a
 // multiplexed connection: for up to 30 s while the server sends keepalives, and a second otherwise.
-// Its only error says that such calls may be lost.
+// Its only error says that such calls may be lost, now or with a connection that failed earlier.
 func (p *Proxy) Close() (err error) {
 	p.mu.Lock()
 	open, idle := p.open, p.idle
@@ -203,6 +204,9 @@ func (p *Proxy) Close() (err error) {
 		if c.Close() == errUnconfirmed { // the error of a discarded socket is of no interest
 			err = errUnconfirmed
 		}
+	}
+	if p.lostOneway.Swap(false) {
+		return errUnconfirmed
 	}
 	return err
 }

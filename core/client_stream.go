@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 // Stream delivers the items of a remote iterator or generator one by one (Pyro5 docs, "Item
@@ -18,6 +19,29 @@ type Stream struct {
 	c   conn // nil once the stream has ended
 	id  string
 	end error // why it ended
+}
+
+func init() {
+	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }
+}
+
+// hasStreams reports whether an open connection carries a stream.
+func (p *pool) hasStreams() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.open {
+		switch c := c.(type) {
+		case *muxConn:
+			if c.streams.Load() > 0 {
+				return true
+			}
+		case *clientConn:
+			if c.streaming.Load() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // storeIn stores s in the variable for a call's result, or ends it if there is none for it.

@@ -151,11 +151,11 @@ func (c *serverConn) wait() error {
 	}
 	if c.daemon.draining.Load() {
 		c.ReadBounded = true
-		timeout := c.daemon.opts.DrainTimeout
-		if c.backlogOnly {
-			timeout = backlogWait
+		deadline := c.drainDeadline()
+		if c.backlogOnly && !c.hasStreams() {
+			deadline = time.Now().Add(backlogWait)
 		}
-		if err := c.Socket.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+		if err := c.Socket.SetReadDeadline(deadline); err != nil {
 			return err
 		}
 	}

@@ -49,13 +49,14 @@ type Daemon struct {
 
 	plainHosts hostSet // see observePlain
 
-	mu       sync.Mutex // protects what follows
-	serving  bool
-	closed   bool
-	ending   bool        // Serve waits for running
-	cutOff   *time.Timer // deadline of a Shutdown that did not wait, or nil
-	conns    map[*serverConn]struct{}
-	refusing int
+	mu          sync.Mutex // protects what follows
+	serving     bool
+	closed      bool
+	ending      bool        // Serve waits for running
+	streamGrace *time.Timer // see drainStreamsLocked
+	cutOff      *time.Timer // deadline of a Shutdown that did not wait, or nil
+	conns       map[*serverConn]struct{}
+	refusing    int
 }
 
 // Listen listens on a TCP address ("localhost:0", ":9090") and returns a daemon for it.  For a host
@@ -284,6 +285,7 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 // closes each connection once it has been idle for DrainTimeout.  Further calls are rejected as not
 // executed, with a ConnectionClosedError that makes clients fail over.  A stock client that has
 // connected but not yet called may make one call, and the oneway calls of other clients still run.
+// Item streams go on for up to StreamLinger, while their clients ask for an item every 5 s.
 // If ctx ends first, Shutdown closes everything and returns ctx's cause.
 //
 // A method or hook of the daemon may call Shutdown too.  Shutdown then returns at once, since it
@@ -295,8 +297,9 @@ func (d *Daemon) Shutdown(ctx context.Context) error {
 	err := d.ln.Close()
 	// Idle connections see the deadline; busy ones check d.draining before they wait.
 	d.mu.Lock()
+	d.drainStreamsLocked(ctx)
 	for c := range d.conns {
-		c.raw.SetReadDeadline(time.Now().Add(d.opts.DrainTimeout))
+		c.raw.SetReadDeadline(c.drainDeadline())
 		if c.sendNotice.Load() != nil {
 			d.running.Go(c.announceDrain) // safe: c still holds the WaitGroup
 		}
@@ -377,6 +380,9 @@ func (d *Daemon) stop() (conns []*serverConn, serving bool) {
 		return nil, d.serving
 	}
 	d.closed = true
+	if d.streamGrace != nil {
+		d.streamGrace.Stop()
+	}
 	close(d.stopped)
 	d.workers.close()
 	return slices.Collect(maps.Keys(d.conns)), d.serving

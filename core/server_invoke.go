@@ -62,9 +62,9 @@ func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 
 // invoke runs the method of a request and appends the reply to dp.out.
 func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializer) bool {
-	if dp.conn.refuses() && !dp.conn.drainsOneway(m) {
+	if dp.conn.refuses() && !dp.conn.drainsOneway(m) && !dp.continuesStream(m, s) {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New("server is shutting down"), notExecuted)
-		return false
+		return dp.conn.wantsMux && dp.conn.hasStreams()
 	}
 	r, err := dp.parseRequest(m, s)
 	if err != nil {

@@ -76,16 +76,9 @@ func (s *muxServer) crowd() {
 }
 
 // outlasts reports whether the leader reads on after err: a timeout of a client that is only waiting
-// for its calls, whose PINGs need answers.  A draining daemon ends the streams, since a call that
-// waits for an item might never finish.
+// for its calls, whose PINGs need answers.
 func (s *muxServer) outlasts(err error) bool {
-	if !wire.IsTimeout(err) || s.async.Load() == 0 || s.conn.In.Buffered() > 0 {
-		return false
-	}
-	if s.conn.daemon.draining.Load() {
-		s.conn.daemon.streams.leave(&s.conn.streams)
-	}
-	return true
+	return wire.IsTimeout(err) && s.async.Load() > 0 && s.conn.In.Buffered() == 0
 }
 
 // takeOver starts a new leader if the current one is still running the call with that number.

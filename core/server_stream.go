@@ -84,6 +84,9 @@ func (dp *dispatcher) replyStream(call *servedCall, m wire.Message, s python.Ser
 		if err != nil {
 			return dp.replyError(call, m, s, err, nil)
 		}
+		if dp.conn.daemon.draining.Load() {
+			dp.conn.raw.SetReadDeadline(dp.conn.drainDeadline())
+		}
 		if a == nil {
 			a = make(Annotations, 1)
 		}

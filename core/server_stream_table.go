@@ -132,6 +132,9 @@ func (stream *servedStream) nextItem() (item any, err error) {
 		return nil, errStreamEnded()
 	}
 	item, err, ok := stream.next()
+	if !ok && stream.closed.Load() { // it was cut short
+		return nil, errStreamEnded()
+	}
 	if !ok {
 		return nil, &python.Exception{Class: python.StopIteration}
 	}
@@ -233,6 +236,18 @@ func (s *streamTable) close() {
 	for _, stream := range all {
 		s.end(stream)
 	}
+}
+
+// hasOwner reports whether c owns a stream.
+func (s *streamTable) hasOwner(c *streamOwner) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, stream := range s.all {
+		if stream.client == c {
+			return true
+		}
+	}
+	return false
 }
 
 // count returns how many streams there are.

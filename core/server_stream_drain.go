@@ -1,0 +1,55 @@
+package core
+
+import (
+	"context"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// A draining daemon goes on serving its item streams, which cannot fail over.  They may be endless
+// or abandoned, so they get only a grace period.
+
+// streamDrainTimeout replaces a shorter DrainTimeout for a connection with open streams.
+const streamDrainTimeout = 5 * time.Second
+
+// drainStreamsLocked starts the grace period.  It ends early enough for a clean shutdown within
+// ctx's deadline.
+func (d *Daemon) drainStreamsLocked(ctx context.Context) {
+	if d.streamGrace != nil || d.closed {
+		return
+	}
+	grace := max(d.opts.StreamLinger, d.opts.DrainTimeout)
+	if deadline, ok := ctx.Deadline(); ok {
+		grace = min(grace, time.Until(deadline)/10*9-2*d.opts.DrainTimeout)
+	}
+	d.streamGrace = time.AfterFunc(grace, func() {
+		d.streams.close()
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		for c := range d.conns {
+			c.raw.SetReadDeadline(c.drainDeadline())
+		}
+	})
+}
+
+// drainDeadline returns when a draining daemon closes the connection, if it stays idle.
+func (c *serverConn) drainDeadline() time.Time {
+	timeout := c.daemon.opts.DrainTimeout
+	if c.hasStreams() {
+		timeout = max(timeout, streamDrainTimeout)
+	}
+	return time.Now().Add(timeout)
+}
+
+func (c *serverConn) hasStreams() bool { return c.daemon.streams.hasOwner(&c.streams) }
+
+// continuesStream reports whether m reads or closes a stream, on a connection that has one.
+func (dp *dispatcher) continuesStream(m wire.Message, s python.Serializer) bool {
+	if !dp.conn.hasStreams() {
+		return false
+	}
+	r, err := dp.parseRequest(m, s)
+	return err == nil && r.Object == daemonID && (r.Method == "get_next_stream_item" || r.Method == "close_stream")
+}
