@@ -130,6 +130,9 @@ type Proxy struct {
 	id       keyHash       // random identity of this client, see view.chooseSubset
 	observer GroupObserver // nil if nobody observes
 
+	routes    bool     // the proxy belongs to a Router
+	inherited *history // of the Router's previous proxy for the group, or nil
+
 	// life ends with Close.  It is stored because refreshing and probing serve all calls, and so
 	// belong to no call's context.
 	life context.Context
@@ -148,6 +151,7 @@ type Proxy struct {
 	closed  bool
 	fetch   *fetch                // the fetch in progress
 	retired map[*replica]struct{} // members that left the group with calls in flight
+	lost    error                 // why oneway calls to a member that left may be lost
 }
 
 var (
@@ -247,6 +251,9 @@ func (p *Proxy) Close() error {
 	}
 	closing.Wait()
 	p.work.Wait()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	errs, p.lost = append(errs, p.lost), nil
 	return errors.Join(errs...)
 }
 

@@ -217,6 +217,9 @@ func (p *Proxy) installLocked(g Group) {
 		r := known[m.URI]
 		if r == nil {
 			r = newReplica(m.URI, p.dial(m.URI))
+			if old == nil && p.inherited != nil {
+				p.inherited.restore(r)
+			}
 		}
 		next.candidates = append(next.candidates, candidate{
 			replica: r, tier: tierOf(m, p.opts.Zone), weight: max(m.Weight, 1), hash: hashOf(cmp.Or(m.ID, m.URI.String())), member: &m,
@@ -257,10 +260,17 @@ func (p *Proxy) leave(r *replica) {
 	}
 }
 
-// disconnectLocked closes a retired replica in the background, since that waits for oneway calls.
+// disconnectLocked closes a retired replica in the background, since that waits for item streams
+// and oneway calls.
 func (p *Proxy) disconnectLocked(r *replica) {
 	p.work.Go(func() {
+		if e, ok := r.endpoint.(coreEndpoint); ok {
+			e.awaitStreams(p.life)
+		}
 		if err := r.endpoint.Close(); err != nil {
+			p.mu.Lock()
+			p.lost = err
+			p.mu.Unlock()
 			p.opts.Logger.LogAttrs(p.life, slog.LevelWarn, "member left",
 				slog.String("group", p.group), slog.String("member", r.uri.String()), slog.Any("error", err))
 		}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
+	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 )
 
@@ -78,7 +81,8 @@ func (p *Proxy) suspect(r *replica) {
 
 // guard is the keepalive for a call on a connection that is not multiplexed, and so cannot carry a
 // PING.  Unless r has answered recently, guard pings it over the proxy's own connection, and
-// cancels the returned context if that fails.
+// cancels the returned context if that gets no response.  A refusal is a response: the member may
+// be draining, or admit only the credentials of the router's clients.
 func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	pause := p.opts.SilenceTimeout / 2
@@ -94,11 +98,13 @@ func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop 
 			ask, done := context.WithTimeout(ctx, pause)
 			err := r.endpoint.Ping(ask)
 			done()
-			if err != nil {
+			switch {
+			case p.passesHealthCheck(err):
+				r.readmit(p.now())
+			case isSilence(err):
 				cancel(core.ErrSilent)
 				return
 			}
-			r.readmit(p.now())
 		}
 		time.AfterFunc(pause, look)
 	}
@@ -107,6 +113,21 @@ func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop 
 		timer.Stop()
 		cancel(nil)
 	}
+}
+
+// passesHealthCheck reports whether a member whose PING ended with err can take calls.  Busy is not
+// dead, and a router's PING lacks the credentials that its clients have.
+func (p *Proxy) passesHealthCheck(err error) bool {
+	return err == nil || errors.Is(err, admission.ErrOverloaded) || p.routes && errors.Is(err, core.ErrNotAdmitted)
+}
+
+// isSilence reports whether err means that nothing came back from the member.
+func isSilence(err error) bool {
+	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
+		return true
+	}
+	return errors.Is(err, python.TimeoutError) || errors.Is(err, core.ErrSilent) ||
+		errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
 // overdue records a call that began at start and timed out.
@@ -215,7 +236,7 @@ func (p *Proxy) probe(r *replica) {
 		defer r.probing.Store(false)
 		err := r.endpoint.Ping(ctx)
 		switch {
-		case err == nil || errors.Is(err, admission.ErrOverloaded): // busy is not dead
+		case p.passesHealthCheck(err):
 			r.readmit(p.now())
 		case p.life.Err() == nil:
 			p.failed(ctx, r, err)

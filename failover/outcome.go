@@ -53,6 +53,7 @@ type class struct {
 	answered     bool // the server answered: the replica works
 	unauthorized bool // the replica denied access, and would do so again
 	overloaded   bool // the replica has shed the call
+	missing      bool // the replica lacks the method; one of another version may have it
 }
 
 // classify maps an error to its class (CORBA 3.0, 23.2.6).  The outermost error decides: a
@@ -68,11 +69,11 @@ func classify(err error) class {
 	case *python.Exception:
 		return classifyRemote(e)
 	case *core.LocalError:
-		// A local error would be the same with every replica.
+		// A local error would be the same with every replica of that version.
 		if e.Executed {
 			return class{outcome: core.CallException, answered: true}
 		}
-		return class{outcome: core.CallNotExecuted}
+		return class{outcome: core.CallNotExecuted, missing: errors.Is(e.Err, python.AttributeError)}
 	}
 	if errors.Is(err, core.ErrClosed) {
 		// The proxy of a member that left the group meanwhile.  Nothing was sent, and the replica

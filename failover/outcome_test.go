@@ -52,7 +52,7 @@ func TestClassify(t *testing.T) {
 		{"server cannot read the request, ValueError", remote(python.ValueError, true), class{outcome: core.CallNotExecuted}},
 		{"too late", remote("builtins.TimeoutError", true), class{outcome: core.CallNotExecuted, retryable: true, fault: true}},
 		{"request too large", remote(python.MessageTooLargeError, true), class{outcome: core.CallNotExecuted}},
-		{"no such member, found here", local(false, python.AttributeError.New("no x")), class{outcome: core.CallNotExecuted}},
+		{"no such member, found here", local(false, python.AttributeError.New("no x")), class{outcome: core.CallNotExecuted, missing: true}},
 		{"argument that cannot be sent", local(false, errors.New("chan int")), class{outcome: core.CallNotExecuted}},
 		{"argument that is too large", local(false, python.MessageTooLargeError), class{outcome: core.CallNotExecuted}},
 		{"result that does not fit", local(true, errors.New("got str, want int")), class{outcome: core.CallException, answered: true}},

@@ -66,6 +66,25 @@ func TestOutlierGetsFewCalls(t *testing.T) {
 	}
 }
 
+func TestCanceledCallsFindOutlier(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := groupOf(3, expose.Plain, takes(20*time.Millisecond))
+		g.replica("a").set(takes(time.Hour))
+		p, failed := g.proxy(t, Options{}), 0
+		for range 600 {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(30*time.Millisecond, cancel)
+			if p.Call(ctx, "work", nil) != nil {
+				failed++
+			}
+		}
+		if failed > 60 {
+			t.Errorf("%d of 600 calls failed", failed)
+		}
+	})
+}
+
 func TestCommonExceptionsEjectNobody(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

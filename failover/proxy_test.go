@@ -76,7 +76,7 @@ func TestRetryByOutcomeAndContract(t *testing.T) {
 		{"lost a friend, plain", raise(remote(python.ConnectionClosedError, false)), "plain", expose.Plain, false, core.CallUnknown},
 		{"lost a friend, idempotent", raise(remote(python.ConnectionClosedError, false)), "put", expose.Plain, true, 0},
 		{"exception", raise(overdrawn), "put", expose.Plain, false, core.CallException},
-		{"no such member", raise(local(false, python.AttributeError.New("no x"))), "put", expose.Plain, false, core.CallNotExecuted},
+		{"no such member", raise(local(false, python.AttributeError.New("no x"))), "put", expose.Plain, true, 0},
 		{"bad argument", raise(local(false, errors.New("cannot serialize"))), "put", expose.Plain, false, core.CallNotExecuted},
 		{"bad variable", raise(local(true, errors.New("want int"))), "put", expose.Plain, false, core.CallException},
 		{"another's error", raise(context.DeadlineExceeded), "put", expose.Plain, false, core.CallUnknown},

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 const (
@@ -48,6 +49,17 @@ type pinned interface {
 type coreEndpoint struct{ *core.Proxy }
 
 func (r coreEndpoint) pin() pinned { return r.Pin() }
+
+// awaitStreams returns soon after the last item stream has ended, or when ctx ends.
+func (r coreEndpoint) awaitStreams(ctx context.Context) {
+	for corehook.HasStreams(r.Proxy) {
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
 
 // replica is the state of one member, from when it appears in a list until it is gone from it.
 //

@@ -25,6 +25,10 @@ const (
 // one.  Retried at the normal rate, it would take down all members as fast as they restart.
 const freeDisconnects = 3
 
+// maxExtensions is how many failed attempts of a forwarded call do not count against CallTimeout.
+// Without a limit, a call whose attempts all fail slowly would outlive its client for ever.
+const maxExtensions = 2
+
 // call is the state of one call across its attempts.
 type call struct {
 	p        *Proxy
@@ -46,6 +50,9 @@ type call struct {
 	last         error      // error of the last attempt
 	tries        []Try      // the failed attempts, or all if there is a receipt
 	disconnects  int        // attempts during which the connection broke
+	extensions   int        // see maxExtensions
+	missing      error      // the error of a member that lacks the method, or nil
+	skipped      int        // attempts that found the method missing; they send nothing
 	pause        time.Duration
 	number       Number // the same for all attempts
 	endNumber    func() // releases number once the call will not be retried; nil if it has none
@@ -122,11 +129,13 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 			return c.fail(c.last)
 		case r == nil && c.shed != nil && !c.mayHaveRun: // another round would only add to the load
 			return c.fail(c.shed)
+		case c.missing != nil && !c.mayHaveRun && (r == nil || r.ejected.Load() > untilPinged):
+			return c.missing
 		case r == nil:
 			c.rounds++
 			c.tried, c.unauthorized = c.tried[:0], 0
 			c.sleep(ctx)
-		case c.attempts > 0 && !p.budget.withdraw(now):
+		case c.attempts > c.skipped && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
 			if c.shed != nil && !c.mayHaveRun {
 				return c.fail(c.shed)
@@ -221,11 +230,15 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 			p.succeeded(ctx, r, c.sent, err != nil)
 			c.score(ctx, r, start, err == nil)
 		}
-		p.budget.refund(c.attempts - 1) // each retry took a token
+		p.budget.refund(c.attempts - c.skipped - 1) // each retry took a token
 	}
 	switch {
 	case err == nil:
 		return true, nil
+	case result.missing && c.req.key == anyMember && c.req.kind != doAttempt && (!c.mayHaveRun || c.rounds == 0):
+		c.missing, c.last, c.tried = err, err, append(c.tried, r)
+		c.skipped++
+		return false, nil
 	case !result.retryable && result.outcome == core.CallNotExecuted && c.mayHaveRun:
 		return true, c.fail(err) // this replica did not run it, but one before may have
 	case result.answered && result.outcome == core.CallUnknown:
@@ -383,7 +396,7 @@ func (p *Proxy) contract(req *request, pin pinned) expose.Contract {
 
 // forward is send for a client of a [Router].  The router knows neither the client's deadline nor
 // how long the method may take, unless its contract has a deadline.  So an attempt has no timeout,
-// and its duration does not count against CallTimeout.
+// and its duration does not count against CallTimeout, up to maxExtensions times.
 func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract, error) {
 	start, s, req := time.Now(), c.req.session, c.req.forwarded
 	if err := s.connect(ctx, r, c.bound(c.roundTimeout(c.p.opts.ConnectTimeout))); err != nil {
@@ -414,7 +427,8 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 	if result.outcome != core.CallUnknown {
 		return result, expose.Plain, err
 	}
-	if !c.bounded {
+	if !c.bounded && c.extensions < maxExtensions {
+		c.extensions++
 		c.deadline = c.deadline.Add(time.Since(start))
 	}
 	if numbered {
@@ -430,7 +444,7 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 // caller's deadline short.
 func (c *call) eject(ctx context.Context, r *replica, start int64, sent bool) {
 	timedOut := sent && errors.Is(c.last, context.DeadlineExceeded)
-	if timedOut {
+	if timedOut || sent && ctx.Err() != nil { // many callers time out by canceling
 		c.score(ctx, r, start, false)
 	}
 	if timedOut || c.ended(ctx) != nil {

@@ -31,8 +31,9 @@ type Router struct {
 	resolver Resolver
 	opts     Options
 
-	mu     sync.Mutex // guards groups
+	mu     sync.Mutex // guards what follows
 	groups map[string]*routed
+	idle   map[string]*history // groups that had clients recently
 }
 
 // routed is a group that clients of a router call.
@@ -49,7 +50,7 @@ func NewRouter(r Resolver, opts Options) *Router {
 	if opts.Subset == 0 {
 		opts.Subset = -1 // the router acts for many clients, which should spread over all members
 	}
-	return &Router{resolver: r, opts: opts, groups: make(map[string]*routed)}
+	return &Router{resolver: r, opts: opts, groups: make(map[string]*routed), idle: make(map[string]*history)}
 }
 
 // Forward connects a client to a member of the group that it calls.
@@ -84,6 +85,8 @@ func (r *Router) enter(name string) *routed {
 	g := r.groups[name]
 	if g == nil {
 		g = &routed{Proxy: New(name, r.resolver, r.opts)}
+		g.routes = true
+		r.recallLocked(g.Proxy)
 		r.groups[name] = g
 	}
 	g.clients++
@@ -108,6 +111,7 @@ func (r *Router) leave(g *routed) {
 	last := g.clients == 0
 	if last {
 		delete(r.groups, g.group)
+		r.rememberLocked(g.Proxy)
 	}
 	r.mu.Unlock()
 	if last {

@@ -57,6 +57,21 @@ var _ = rows(
 			})
 		})
 	}},
+	// A stock server cannot drain.
+	row{rule: 3, name: "SIGTERM in a long call", servers: groups &^ (stockGroup | goSerial), members: 1, run: func(t *testing.T, w *world) {
+		hang, open := w.gate(t)
+		var waits []func() reply
+		for _, c := range w.clients {
+			id, wait := c.begin(generous, "write", hang)
+			w.awaitStart(t, id)
+			waits = append(waits, wait)
+		}
+		defer time.AfterFunc(5*time.Second, open).Stop()
+		w.stop(t, 0, syscall.SIGTERM)
+		for _, wait := range waits {
+			w.wantOnce(t, wait().want(t, succeeded))
+		}
+	}},
 	// A stock client stays with its member, and the command line remembers nothing.
 	row{rule: 5, name: "one member fails fast", servers: groups, clients: libraries | gatewayClient, run: func(t *testing.T, w *world) {
 		w.each(t, func(t *testing.T, c *client) {
