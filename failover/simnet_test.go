@@ -229,14 +229,16 @@ func TestCallFindsMemberWithMethod(t *testing.T) {
 func TestOverloadOfMaxConns(t *testing.T) {
 	simulate(t, func(t *testing.T, g *simGroup) {
 		g.join("10.0.0.1", new(simWorker), core.DaemonOptions{})
-		p := New("workers", g, Options{Proxy: core.ProxyOptions{Dial: g.Start("10.0.1.1").Dial, Plain: true, MaxConns: 8}})
+		p := core.NewProxy(g.uris[0], core.ProxyOptions{Dial: g.Start("10.0.1.1").Dial, Plain: true, MaxConns: 8})
 		defer p.Close()
 		var answered atomic.Int32
 		var calls sync.WaitGroup
 		random := rand.New(rand.NewPCG(1, 2))
 		for range 1800 {
 			calls.Go(func() {
-				if p.Call(t.Context(), "work", nil, 1) == nil {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				defer cancel()
+				if p.Call(ctx, "work", nil, 1) == nil {
 					answered.Add(1)
 				}
 			})
