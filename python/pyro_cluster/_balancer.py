@@ -8,18 +8,11 @@ import time
 from ._member import Member
 
 
-def pick(
-    members: list[Member], session: str | None, preferred: str | None, sticky: bool, rng: random.Random
-) -> Member | None:
+def pick(members: list[Member], preferred: str | None, sticky: bool, rng: random.Random) -> Member | None:
     """Choose among the healthiest members: one drawn by weight, unless another is less busy.
 
-    The location of the caller's ``session`` comes first, whatever other calls have seen of it. The ``preferred``
-    one is next while it answers; as a fallback only if the group is ``sticky``.
+    The ``preferred`` location comes first while it answers; as a fallback only if the group is ``sticky``.
     """
-    if session:
-        for member in members:
-            if member.location == session:
-                return member
     candidates = [member for member in members if not (member.ejected or member.fallback or member.failures.outlier)]
     if len(candidates) < len(members):
         answering = [member for member in members if not member.ejected]

@@ -107,22 +107,29 @@ class _Stream:
         self._poll = poller(sock.fileno())
         self._waiting = False
         self._closed = False
+        self._unsent: bytes | memoryview = b""
         self._registry = registry
         registry.add(self)
 
     async def send(self, data: bytes, deadline: float) -> None:
-        try:
-            sent = self.socket.send(data)
-        except BlockingIOError:
-            sent = 0
-        if sent < len(data):
-            self._waiting = True
+        if data:
             try:
+                sent = self.socket.send(data)
+            except BlockingIOError:
+                sent = 0
+            if sent == len(data):
+                return
+            self._unsent = memoryview(data)[sent:]
+        self._waiting = True
+        try:
+            while self._unsent:
                 self.socket.settimeout(time_left(deadline))
-                self.socket.sendall(memoryview(data)[sent:])
-                self.socket.setblocking(False)
-            finally:
-                self._waiting = False
+                self._unsent = self._unsent[self.socket.send(self._unsent) :] or b""
+            self.socket.setblocking(False)
+        except BlockingIOError:  # no time was left
+            raise TimeoutError("timed out") from None
+        finally:
+            self._waiting = False
 
     def send_nowait(self, data: bytes) -> None:
         self.socket.sendall(data)
@@ -148,7 +155,7 @@ class _Stream:
             self._waiting = False
 
     def is_quiet(self) -> bool:
-        return self.socket.fileno() >= 0 and not self._poll(0)
+        return not self._closed and self.socket.fileno() >= 0 and not self._poll(0)
 
     def close(self) -> None:
         self._closed = True

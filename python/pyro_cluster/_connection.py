@@ -12,7 +12,7 @@ from Pyro5 import errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
 from . import _codes, _contract, _exceptions, _values
-from ._runtime import RemoteStopIteration, Stream
+from ._runtime import RemoteStopIteration, Stream, is_deadline
 from ._values import Serializer
 
 Message = Any  # Pyro5.protocol.ReceivingMessage; Pyro5 has no type annotations
@@ -51,12 +51,14 @@ class Connection:
         self.serializer = serializer
         self.owner = owner
         """A weak reference to the member that made it."""
-        self.opened = time.perf_counter()
+        self.pinned = False
+        """Whether it belongs to a session, and not to the pool."""
         self.trusted_until = 0.0
         self.idle_since = 0.0
         self.backlog_until = 0.0
         """Until when one-way calls can explain a late reply."""
         self._sequence = 0
+        self._sending = False
         self._buffer = bytearray()
 
     async def handshake(self, object_id: str, value: object, deadline: float) -> None:
@@ -116,8 +118,20 @@ class Connection:
             current_context.correlation_id = ambient
         return data
 
+    async def begin(self, request: bytes) -> None:
+        """Send as much of a request as needs no waiting. receive() sends the rest."""
+        try:
+            await self.stream.send(request, 0.0)
+        except TimeoutError as error:
+            if not is_deadline(error):
+                raise
+            self._sending = True
+
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
         """Return the reply to the last request."""
+        if self._sending:
+            await self.stream.send(b"", deadline)
+            self._sending = False
         reply = await self._read(deadline)
         if reply.type != kind or reply.seq != self._sequence:
             raise errors.ProtocolError(

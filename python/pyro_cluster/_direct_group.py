@@ -55,9 +55,11 @@ class URIGroup(DirectGroup):
         self._stale = True
 
     async def _refresh(self, call: Call) -> None:
-        self._stale = False
-        if self._endpoint is not None:
-            deadline = min(time.monotonic() + CONNECT_TIMEOUT * call.timeout_factor, call.deadline)
-            with contextlib.suppress(OSError):  # the attempt to connect reports it
-                self.install(await self._endpoint.expand(self._runtime, deadline))
-                self._preferred = self._preferred or self._members[0].location
+        try:
+            if self._endpoint is not None:
+                deadline = min(time.monotonic() + CONNECT_TIMEOUT * call.timeout_factor, call.deadline)
+                with contextlib.suppress(OSError):  # the attempt to connect reports it
+                    self.install(await self._endpoint.expand(self.runtime, deadline))
+                    self._preferred = self._preferred or self._members[0].location
+        finally:
+            self._stale = False  # only now, so that concurrent calls wait for the same answer

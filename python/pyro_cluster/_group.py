@@ -21,8 +21,9 @@ from ._contract import Contract
 from ._errors import Closed, is_unavailable
 from ._iterator import AsyncRemoteIterator
 from ._keys import Keys
-from ._member import CONNECT_TIMEOUT, PROBE_AFTER, TRANSPORT_ERRORS, Dialer, Member, is_denial
+from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Dialer, Member, is_denial
 from ._runtime import is_deadline, log, reset_after_fork
+from ._session import MAX_SILENCE, Session
 
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
 _ROUND = 1.0  # seconds after which members are tried again while an attempt is open
@@ -43,6 +44,7 @@ class Group:
     A call that surely did not run goes to the next member. One that may have run does so only if its
     contract allows it. When all members have failed, the next round begins after a pause, until the
     deadline. An attempt at a silent member stays open beside the next one, and the first reply wins.
+    A call of a session that has a connection uses only that, whether or not its server is still a member.
     """
 
     _sticky = False
@@ -51,7 +53,7 @@ class Group:
         self.name = name
         self.metadata: Metadata | None = None  # of the member that was called last
         self._dialer = dialer
-        self._runtime = dialer.runtime
+        self.runtime = dialer.runtime
         self._members: list[Member] = []  # replaced, never changed
         self._preferred: str | None = None  # a location
         self._stale = False
@@ -60,7 +62,7 @@ class Group:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._slots = Slots(self._runtime, self._dialer.max_connections)
+        self._slots = Slots(self.runtime, self._dialer.max_connections)
         self._keys = Keys()
         self._random = random.Random()  # not the module's, which the application may have seeded
         for member in self._members:
@@ -77,16 +79,37 @@ class Group:
         self.used = started = time.monotonic()
         call.deadline = started + call.timeout
         try:
+            if call.session:
+                call.session.join(call)
+                if call.session.member:
+                    await self._take_turn(call, call.session)
             await self._admit(call, started)
             result = await self._retry(call, started)
             self._finish(call)  # not in a finally clause, where Ctrl-C could skip it
         except BaseException:
             self._finish(call)
             for attempt in call.attempts:
-                if time.monotonic() - attempt.sent >= PROBE_AFTER:  # the caller's own timeout has cancelled it
-                    self._count_failure(attempt)
+                self._count_failure(attempt)
+                self._abandon(call, attempt.member)
             raise
         return result
+
+    def _abandon(self, call: Call, member: Member) -> None:
+        """Check a member at which a call was cancelled. The caller's own timeout may be shorter than all of ours."""
+        member.probe()
+        if call.attempt_timeout is not None and not call.wait and self._preferred == member.location:
+            self._preferred = None  # a node that is cut off from the others passes its probes
+
+    async def _take_turn(self, call: Call, session: Session) -> None:
+        if not await session.take_turn(call, call.deadline):
+            raise call.failure(self.name, "other calls of its with block had the connection until the timeout")
+
+    async def _requeue(self, call: Call, session: Session, started: float) -> None:
+        """Wait behind a call that has connected the session meanwhile, and that may need the slot."""
+        self._slots.release(call)
+        with contextlib.suppress(Closed):  # the retry loop reports it
+            await self._take_turn(call, session)
+            await self._admit(call, started)
 
     async def _admit(self, call: Call, started: float) -> None:
         deadline = call.deadline
@@ -101,6 +124,8 @@ class Group:
             attempt.connection.close()  # its reply must not reach the next call
             attempt.member.calls.discard(call)
         self._slots.release(call)
+        if call.session:
+            call.session.leave(call)
         if call.key is not None:
             call.key.finish()
 
@@ -109,7 +134,7 @@ class Group:
             await self._refresh(call)
         tried: list[Member] = []
         attempts, resets = call.attempts, 0
-        while not self._runtime.closed:
+        while not self.runtime.closed:
             ended = None
             if attempts:
                 ended = await first_ended(attempts)
@@ -135,6 +160,8 @@ class Group:
                 self._suspect_list()
                 if ended and sent:
                     self._count_failure(ended)
+                elif ended and ended.connection.pinned:
+                    ended.connection.close()  # the server no longer serves the object
             if sent or call.failed_at < call.deadline or member.location not in call.errors:
                 call.errors[member.location] = error  # unless the deadline cut the attempt short
             call.maybe_ran |= sent
@@ -168,18 +195,21 @@ class Group:
 
     async def _pause(self, call: Call, seconds: float) -> None:
         try:
-            await self._runtime.sleep(min(seconds * self._random.uniform(0.5, 1), call.deadline - time.monotonic()))
+            await self.runtime.sleep(min(seconds * self._random.uniform(0.5, 1), call.deadline - time.monotonic()))
         except Closed:
             return  # the retry loop reports it, with the outcome so far
 
     def _pick(self, call: Call, tried: Collection[Member]) -> Member | None:
+        if session := call.session:
+            if session.has_turn(call):
+                session.drop_if_broken()
+            if member := session.member:
+                return None if member in tried else member
         members = self._members
         if len(members) == 1:
             return None if members[0] in tried else members[0]
         untried = [member for member in members if member not in tried] if tried else members
-        return pick(
-            untried, call.session.location if call.session else None, self._preferred, self._sticky, self._random
-        )
+        return pick(untried, self._preferred, self._sticky, self._random)
 
     def _pick_another(self, call: Call, tried: list[Member]) -> Member | None:
         """Return a member that should get the call too, because those that have it are silent."""
@@ -191,6 +221,11 @@ class Group:
         silent = [member for member in self._members if member.ejected]
         for member in silent:
             member.probe()
+        if pinned := next((attempt for attempt in call.attempts if attempt.connection.pinned), None):
+            silence = time.monotonic() - max(pinned.sent, pinned.member.silent_since)
+            if silence >= MAX_SILENCE and len(silent) < len(self._members):
+                pinned.deadline = 0.0  # it times out, and the call fails over
+            return None
         call.maybe_ran = True
         return self._pick(call, [*tried, *silent, *(attempt.member for attempt in call.attempts)])
 
@@ -205,16 +240,19 @@ class Group:
             return await member.connect(limit)
         if member.ejected or now > idle.trusted_until:
             if_alive = limit
-            if now < idle.backlog_until or (call.session is not None and not idle.metadata.sessionless):
+            if now < idle.backlog_until or idle.pinned:
                 # A new connection would escape the backpressure on one-way calls, or lose the session.
                 if_alive = now + min((call.deadline - now) / 2, _MAX_PING_WAIT)
-            await member.ping(idle, max(limit, if_alive) if len(self._members) == 1 else limit, if_alive)
+            if_silent = min(now + MAX_SILENCE, call.deadline) if idle.pinned else limit
+            await member.ping(idle, max(if_silent, if_alive) if len(self._members) == 1 else if_silent, if_alive)
         if call.is_offered(idle.metadata) or (call.method == DESCRIBE and call.name.startswith("__")):
             return idle
         try:  # the object may have gained the method since the handshake
             fresh = await member.connect(min(time.monotonic() + limit - now, call.deadline))
-        except BaseException:
-            member.release(idle, call.session)
+        except BaseException as error:
+            if idle.pinned and isinstance(error, TRANSPORT_ERRORS):
+                return idle
+            member.release(idle)
             raise
         if call.session is None and call.is_offered(fresh.metadata):
             idle.close()
@@ -225,8 +263,15 @@ class Group:
         return idle
 
     async def _send(self, call: Call, member: Member, started: float) -> Metadata | None:
-        """Add an attempt to the call. If the call needs no reply, return the member's metadata instead."""
-        connection = member.take(call.session)
+        """Add an attempt to the call, or wait for its turn. If it needs no reply, return the member's metadata."""
+        session = call.session
+        if session is None or session.member is None:
+            connection = member.take(sessionless=session is not None)
+        elif session.has_turn(call):
+            connection = session.connection
+        else:
+            await self._requeue(call, session, started)
+            return None
         attempt, reusable = None, True
         try:
             member.calls.add(call)
@@ -242,20 +287,33 @@ class Group:
                     connection = await self._connect(call, member, idle)
                 except TRANSPORT_ERRORS as error:
                     raise _Failed(error) from None
+                except BaseException:
+                    self._abandon(call, member)
+                    raise
                 now, self.metadata = time.monotonic(), connection.metadata
+                reusable = session is None or connection.pinned or connection.metadata.sessionless
                 if not call.is_offered(connection.metadata):
                     missing = f"remote object '{self.name}' has no exposed attribute or method '{call.name}'"
-                    if (call.session is None or connection.metadata.sessionless) and self._may_offer(call, member):
+                    if not connection.pinned and self._may_offer(call, member):
                         raise _Failed(AttributeError(missing))
                     raise self._rejection(call, member, AttributeError(missing))
             metadata = self.metadata = connection.metadata
+            contract = call.contract(metadata)
+            if call.maybe_ran and not contract:
+                raise _Failed(errors.ProtocolError("this server does not allow the call to be repeated"))
+            if session and metadata.sessionless:
+                session.end_turn(call)
+            elif session and not connection.pinned:
+                if not await session.take_turn(call, now) or session.member:
+                    connection.close()
+                    await self._requeue(call, session, started)
+                    return None
+                session.member, session.connection = member, connection
+                connection.pinned = reusable = True
             if call.method == DESCRIBE:
                 return metadata
 
             oneway = call.method in metadata.oneway
-            contract = call.contract(metadata)
-            if call.maybe_ran and not contract:
-                raise _Failed(errors.ProtocolError("this server does not allow the call to be repeated"))
             if contract is Contract.NUMBERED and not oneway and call.key is None:
                 call.key = self._keys.next()
                 call.annotations["PCSQ"] = call.key.annotation
@@ -272,7 +330,7 @@ class Group:
             repeatable = bool(contract) and not (oneway and contract is Contract.NUMBERED)
             reusable = False
             try:
-                await connection.stream.send(request, limit)
+                await (connection.stream.send(request, limit) if oneway else connection.begin(request))
             except TRANSPORT_ERRORS as error:
                 raise _Failed(error, sent=True, repeatable=repeatable) from None
             if oneway:
@@ -285,7 +343,7 @@ class Group:
             if attempt is None:
                 member.calls.discard(call)
                 if connection is not None and reusable:
-                    member.release(connection, call.session)
+                    member.release(connection)
                 elif connection is not None:
                     connection.close()
 
@@ -313,7 +371,7 @@ class Group:
         try:
             return self._result(call, attempt)
         finally:
-            member.release(connection, call.session)
+            member.release(connection)
 
     def _result(self, call: Call, attempt: Attempt) -> Any:
         member, reply = attempt.member, attempt.reply

@@ -16,7 +16,7 @@ from ._session import Session
 
 
 class AsyncRemoteIterator:
-    """Fetches one item at a time. It keeps its connection until it ends or is closed, and cannot fail over."""
+    """Fetches one item at a time. It keeps its connection, or shares that of its session, and cannot fail over."""
 
     def __init__(
         self, member: Member, connection: Connection, session: Session | None, stream_id: str, timeout: float
@@ -25,27 +25,43 @@ class AsyncRemoteIterator:
         """Seconds to wait for each item."""
         self._member = member
         self._connection = connection
-        self._session = session
+        self._session = session if connection.pinned else None
+        self._ticket = object()  # a reference to the iterator would keep __del__ from running
         self._id = stream_id
         self._free = [connection]  # popping it takes the connection atomically, also in __del__
         self._ended = False
+        if self._session:
+            self._session.join(self._ticket)
 
     def __aiter__(self) -> AsyncRemoteIterator:
         return self
 
     async def __anext__(self) -> Any:
+        deadline = time.monotonic() + self.timeout
+        if self._session is None or self._ended:
+            return await self._fetch(deadline)
+        ticket = object()
+        try:
+            if not await self._session.take_turn(ticket, deadline):
+                raise NotExecuted("no item was fetched: other calls of the with block had its connection")
+            return await self._fetch(deadline)
+        finally:
+            self._session.end_turn(ticket)
+
+    async def _fetch(self, deadline: float) -> Any:
         if self._ended:
             raise StopAsyncIteration
         try:
             connection = self._free.pop()
         except IndexError:
             raise NotExecuted("the iterator has lost its connection, or is already fetching an item") from None
-        deadline = time.monotonic() + self.timeout
         try:
-            await connection.stream.send(self._request("get_next_stream_item"), deadline)
+            await connection.stream.send(connection.request(self._payload("get_next_stream_item")), deadline)
             reply = await connection.receive(deadline)
         except BaseException as error:
             connection.close()
+            if self._session:
+                self._release()
             if not isinstance(error, TRANSPORT_ERRORS):
                 raise
             if self._ended:
@@ -58,12 +74,18 @@ class AsyncRemoteIterator:
         try:
             exception = connection.decode(reply)
         finally:
-            self._member.release(connection, self._session)
+            self._release()
         raise StopAsyncIteration if isinstance(exception, RemoteStopIteration) else exception
 
-    def _request(self, method: str, oneway: bool = False) -> bytes:
-        payload = self._connection.serializer.dumpsCall(DAEMON_NAME, method, (self._id,), {})
-        return self._connection.request(payload, oneway)
+    def _payload(self, method: str) -> bytes:
+        payload: bytes = self._connection.serializer.dumpsCall(DAEMON_NAME, method, (self._id,), {})
+        return payload
+
+    def _release(self) -> None:
+        if self._session:
+            self._session.leave(self._ticket)
+        else:
+            self._member.release(self._connection)
 
     def close(self) -> None:
         """End the iteration, also for a caller that is waiting for an item. It does not block."""
@@ -72,11 +94,16 @@ class AsyncRemoteIterator:
         self._ended = True
         try:
             connection = self._free.pop()
-            connection.stream.send_nowait(self._request("close_stream", oneway=True))
+            if self._session:
+                self._session.post(connection, self._payload("close_stream"))
+            else:
+                connection.stream.send_nowait(connection.request(self._payload("close_stream"), oneway=True))
         except (IndexError, OSError):
             self._connection.close()
+            if self._session:
+                self._release()
         else:
-            self._member.release(connection, self._session)
+            self._release()
 
     async def aclose(self) -> None:
         self.close()

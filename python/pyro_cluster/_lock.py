@@ -116,7 +116,7 @@ class BaseLock(Generic[E]):
 
         Once a node has answered, an outage only costs the place in the queue.
         """
-        reached = False
+        reached, began = False, time.monotonic()
         while True:
             lease: BaseLease[E] = BaseLease(self._renewer, self._ttl, self._new_event, _ONE_LOCK)
             fence = None
@@ -127,7 +127,8 @@ class BaseLock(Generic[E]):
             except Closed:
                 raise
             except CommunicationError as error:
-                if time.monotonic() >= (deadline if reached else limit):
+                now = time.monotonic()
+                if now >= deadline and (reached or now >= min(limit, began + self._client.timeout)):
                     raise _Unanswered(f"lock {self.name!r} was not acquired in time: {error}") from error
                 if not reached:
                     raise

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import ssl
 import time
 import weakref
@@ -19,7 +20,6 @@ from ._endpoint import Endpoint, join_location
 from ._outlier import FailureRate
 from ._pool import Pool
 from ._runtime import Runtime, is_deadline, log
-from ._session import Session
 from ._values import Serializer
 
 TRANSPORT_ERRORS = (OSError, CommunicationError)
@@ -63,6 +63,7 @@ class Member:
         self.weight = 1
         self.fallback = False  # the name server suspects it, or it is a node that was not configured
         self.ejected = False  # it does not answer this client
+        self.silent_since = math.inf  # it has not even refused a probe since then
         self.failures = FailureRate()
         self.calls: set[object] = set()  # in flight
         self._dialer = dialer
@@ -82,20 +83,14 @@ class Member:
         self.calls.clear()
         self._next_probe = 0.0
 
-    def take(self, session: Session | None) -> Connection | None:
-        """Return an idle connection that the session may use."""
-        if session is not None and (connection := session.idle.take(self._ref)):
-            return connection
+    def take(self, sessionless: bool) -> Connection | None:
+        """Return an idle connection; if ``sessionless``, only one that cannot have a session instance."""
         idle = self._pool.servers.get(self.location)
-        return idle.take(self._ref, session is not None) if idle else None
+        return idle.take(self._ref, sessionless) if idle else None
 
-    def release(self, connection: Connection, session: Session | None) -> None:
-        """Take back a connection that has no call in flight."""
-        if session is not None and not connection.metadata.sessionless:
-            session.put(self.location, connection)
-        else:
-            if session is not None:
-                session.location = None
+    def release(self, connection: Connection) -> None:
+        """Take back a connection that has no call in flight, unless a session keeps it."""
+        if not connection.pinned:
             self._pool.put(self.location, connection)
             if self._retired:
                 self.close_idle()
@@ -150,7 +145,7 @@ class Member:
             log.info("%s is ejected: %s", self.uri, error)
 
     def readmit(self) -> None:
-        self._failed_probes = 0
+        self._failed_probes, self.silent_since = 0, math.inf
         if self.ejected:
             self.ejected = False
             log.info("%s is back", self.uri)
@@ -158,7 +153,7 @@ class Member:
     def probe(self) -> None:
         """Check in the background that the server accepts a connection, unless that was just done."""
         now = time.monotonic()
-        if now >= self._next_probe:
+        if now >= self._next_probe and not self._dialer.runtime.closed:
             deadline = now + CONNECT_TIMEOUT * 2 ** min(self._failed_probes, 3)
             self._next_probe = deadline + _PROBE_INTERVAL
             with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
@@ -169,6 +164,8 @@ class Member:
             (await self.connect(deadline)).close()  # not pooled, so that a caller stays in its session
         except TRANSPORT_ERRORS as error:
             self._failed_probes += 1
+            refused = isinstance(error, (Refused, ConnectionError))
+            self.silent_since = math.inf if refused else min(self.silent_since, time.monotonic())
             self.eject(error)
         else:
             self.readmit()

@@ -18,6 +18,7 @@ from ._errors import Closed
 from ._group import Group
 from ._member import Dialer, Member
 from ._runtime import log, reset_after_fork
+from ._semaphore import Semaphore
 
 Resolver = Callable[[str, int | None, float | None], Awaitable[dict[str, Any]]]
 """Takes a name, the version after which to wait for a change, and a timeout. Returns the result of ``members``."""
@@ -63,18 +64,31 @@ class NamedGroup(Group):
     def after_fork(self) -> None:
         super().after_fork()
         self._stale = True
+        self._renewal = Semaphore(self.runtime, 1)
         self._lock = threading.Lock()  # guards changes of the list; never held across an await
 
     def _suspect_list(self) -> None:
         if any(len(ips) > 1 for ips in self._ips.values()):  # no poll reports a change in DNS
             self._stale = True
 
+    def _is_due(self) -> bool:
+        return not self._members or time.monotonic() >= max(self._checked + _MAX_AGE, self._directory.down_until)
+
+    async def _renew(self, call: Call) -> None:
+        """Fetch the list, or wait for the call that does."""
+        with self._renewal.ticket() as ticket:
+            await self._renewal.acquire(ticket, (time.monotonic() + call.deadline) / 2)
+            if self._is_due():
+                try:
+                    await self._look_up(call)
+                    await self._expand(min((call.deadline - time.monotonic()) / 2, _REFRESH_TIMEOUT))
+                finally:
+                    self._checked = time.monotonic()  # also if cancelled, or an outage would stop impatient callers
+
     async def _refresh(self, call: Call) -> None:
-        directory, now = self._directory, time.monotonic()
-        if not self._members or now >= max(self._checked + _MAX_AGE, directory.down_until):
-            self._checked = now
-            await self._look_up(call)
-            await self._expand(min((call.deadline - time.monotonic()) / 2, _REFRESH_TIMEOUT))
+        if self._is_due():
+            await self._renew(call)
+        directory = self._directory
         with directory.lock:
             if self in directory.polling:
                 self._stale = False
@@ -84,7 +98,7 @@ class NamedGroup(Group):
             directory.polling.add(self)
             self._stale = False
         try:
-            self._runtime.spawn(self._follow(), f"members of {self.name}")
+            self.runtime.spawn(self._follow(), f"members of {self.name}")
         except RuntimeError:  # no thread can start, as in an atexit handler
             self._unfollow()
 
@@ -116,9 +130,9 @@ class NamedGroup(Group):
                     self._accept(await self._resolve(self.name, self._version, None))
                 except errors.PyroError as error:
                     log.debug("the members of %s were not renewed: %s", self.name, error)
-                    await self._runtime.sleep(0.2)
+                    await self.runtime.sleep(0.2)
                 await self._expand(_REFRESH_TIMEOUT)
-                await self._runtime.sleep(0.05)  # bounds the rate of polls for a group that changes all the time
+                await self.runtime.sleep(0.05)  # bounds the rate of polls for a group that changes all the time
         finally:
             self._unfollow()
 
@@ -141,7 +155,7 @@ class NamedGroup(Group):
         ips = {uri.host: self._ips.get(uri.host, [None]) for uri, _ in self._listed if not uri.sockname}
         for host in ips:
             with contextlib.suppress(OSError, ValueError):  # the last answer stands
-                ips[host] = [each.ip for each in await Endpoint(host, 0).expand(self._runtime, deadline)]
+                ips[host] = [each.ip for each in await Endpoint(host, 0).expand(self.runtime, deadline)]
         self._ips = ips
         self._install()
 

@@ -16,12 +16,9 @@ _GO_FACTOR = 4  # a Go server needs no thread for a connection, and a node serve
 class Idle(list[Connection]):
     """Idle connections, oldest first. Threads need no lock: a connection belongs to the one that removes it."""
 
-    def _by_preference(self) -> list[Connection]:
-        return self[::-1]  # so that a surplus expires
-
     def take(self, owner: object, sessionless: bool = False) -> Connection | None:
-        """Return the owner's preferred connection, unless the server has closed them all."""
-        for connection in self._by_preference():
+        """Return the owner's newest connection, unless the server has closed them all."""
+        for connection in self[::-1]:  # so that a surplus expires
             if connection.owner is owner and (not sessionless or connection.metadata.sessionless):
                 try:
                     self.remove(connection)

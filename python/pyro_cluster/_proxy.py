@@ -14,13 +14,13 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from Pyro5.core import URI
 
+from ._blocks import Blocks
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call
 from ._client import Client, check_timeout
 from ._contract import Contract, declared
 from ._group import Group
 from ._iterator import AsyncRemoteIterator, RemoteIterator
 from ._runtime import run
-from ._session import Blocks
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -55,7 +55,7 @@ class _Base:
     def _enter(self) -> Self:
         """Begin a session, and return a proxy that uses it from any thread or task."""
         bound = object.__new__(type(self))
-        blocks = Blocks(self._blocks.enter(sys._getframe(2)))
+        blocks = Blocks(self._blocks.enter(sys._getframe(2), self._group.runtime))
         vars(bound).update(_group=self._group, _blocks=blocks, _timeout=self._timeout, _methods=self._methods)
         return bound
 

@@ -32,7 +32,7 @@ class Stream(Protocol):
     """A connected socket. Its methods raise OSError, and TimeoutError at the deadline."""
 
     async def send(self, data: bytes, deadline: float) -> None:
-        """Hand all of the data to the operating system."""
+        """Hand all of the data to the operating system. After a timeout, a call without data resumes that."""
 
     def send_nowait(self, data: bytes) -> None:
         """Send a few bytes without waiting."""

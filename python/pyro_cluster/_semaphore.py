@@ -31,6 +31,13 @@ class Semaphore:
         finally:
             self.release(ticket)
 
+    def enqueue(self, ticket: object) -> None:
+        """Join the queue without waiting."""
+        self._queue.append(ticket)
+
+    def holds(self, ticket: object) -> bool:
+        return ticket in self._queue[: self._permits]
+
     async def acquire(self, ticket: object, deadline: float) -> bool:
         """Report whether the ticket got a permit before the deadline. Release it however this ends."""
         self._queue.append(ticket)
@@ -38,7 +45,7 @@ class Semaphore:
             return True
         try:
             turn = self._waiting[ticket] = self._runtime.event()
-            while ticket not in self._queue[: self._permits]:
+            while not self.holds(ticket):
                 if time.monotonic() >= deadline:
                     return False
                 await turn.wait(time_left(deadline))

@@ -1,111 +1,75 @@
-"""The ``with`` blocks of proxies. A stock Pyro5 class has one instance per connection, which no other block may get."""
+"""The session of a ``with`` block. A stock Pyro5 class has one instance per connection."""
 
 from __future__ import annotations
 
-import inspect
-import sys
-from contextvars import ContextVar
-from types import FrameType
-from typing import NamedTuple
-
 from ._connection import Connection
-from ._pool import Idle
+from ._member import Member
+from ._runtime import Runtime, log, reset_after_fork
+from ._semaphore import Semaphore
 
-_GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
-_ENTERING = ("__enter__", "__aenter__", "enter_context", "enter_async_context")
-
-_entered: ContextVar[tuple[Session, ...]] = ContextVar("pyro_cluster.sessions", default=())
-
-
-class _OldestFirst(Idle):
-    """The first connection has the block's instance. The others were made for overlapping calls."""
-
-    def _by_preference(self) -> list[Connection]:
-        return sorted(self, key=lambda connection: connection.opened)
+MAX_SILENCE = 10.0
+"""Seconds for which a session waits for a server that answers nothing."""
 
 
 class Session:
-    """The connections of one block. They do not expire."""
+    """Keeps a block's first stateful connection while that is open. Only the holder of the turn may use it."""
 
-    def __init__(self) -> None:
-        self.idle = _OldestFirst()
-        self.location: str | None = None  # of the server that has its instance
+    def __init__(self, runtime: Runtime) -> None:
+        self.member: Member | None = None
+        self.connection: Connection | None = None
         self.ended = False
+        self._runtime = runtime
+        self.after_fork()
+        reset_after_fork(self)
 
-    def put(self, location: str, connection: Connection) -> None:
-        self.location = location
-        self.idle.append(connection)
+    def after_fork(self) -> None:
+        self._turn = Semaphore(self._runtime, 1)
+        self._users: set[object] = set()
+        self._posted: list[tuple[Connection, bytes]] = []
+
+    def join(self, user: object) -> None:
+        """Keep the connection open for a call or an iterator, also beyond the end of the block."""
+        self._users.add(user)
+
+    def leave(self, user: object) -> None:
+        self.end_turn(user)
+        self._users.discard(user)
         if self.ended:
             self.end()
 
     def end(self) -> None:
-        """Close idle connections now, and the others when their calls or iterators end."""
         self.ended = True
-        self.idle.close(self.idle[:])
+        if not self._users and (connection := self.connection):
+            connection.close()
 
+    def has_turn(self, user: object) -> bool:
+        return self._turn.holds(user)
 
-class _Block(NamedTuple):
-    frame: FrameType  # entered the proxy
-    body: FrameType  # has the outermost with statement, if other context managers wrap the proxy
-    session: Session
+    async def take_turn(self, user: object, deadline: float) -> bool:
+        """Report whether the user got the turn before the deadline. End the turn however this ends."""
+        if self.has_turn(user):
+            return True
+        self._turn.release(user)
+        return await self._turn.acquire(user, deadline)
 
-    def runs_in(self, frame: FrameType) -> bool:
-        if frame is self.frame and frame.f_code.co_flags & _GENERATOR:
-            return True  # in whichever context it is resumed
-        # The frame may be the loop of a worker thread, which gives each request a context of its own.
-        return (frame is self.frame or frame is self.body) and self.session in _entered.get()
+    def end_turn(self, user: object) -> None:
+        while self._posted and self.has_turn(user):
+            connection, payload = self._posted.pop()
+            try:
+                connection.stream.send_nowait(connection.request(payload, oneway=True))
+            except OSError:
+                connection.close()
+        self._turn.release(user)
 
+    def post(self, connection: Connection, payload: bytes) -> None:
+        """Send a small one-way request now, or else at the end of a turn."""
+        self._posted.append((connection, payload))
+        with self._turn.ticket() as ticket:
+            self._turn.enqueue(ticket)
+            self.end_turn(ticket)
 
-def _body(frame: FrameType) -> FrameType:
-    while (caller := frame.f_back) and (
-        caller if frame.f_code.co_flags & _GENERATOR else frame
-    ).f_code.co_name in _ENTERING:
-        frame = caller
-    return frame
-
-
-class Blocks:
-    """The open blocks of one proxy.
-
-    A call belongs to a block that is on its stack. The thread says nothing: while a generator or a coroutine is
-    suspended in a block, its thread serves other callers.
-    """
-
-    def __init__(self, bound: Session | None = None) -> None:
-        self._bound = bound  # the session of the block that made this proxy
-        self._open: list[_Block] = []
-
-    def session(self) -> Session | None:
-        """Return the session for a call."""
-        if self._open and (own := self._own()):
-            return own[-1].session
-        return None if self._bound is None or self._bound.ended else self._bound
-
-    def enter(self, frame: FrameType) -> Session:
-        session = Session() if self._bound is None or self._bound.ended else self._bound
-        _entered.set((*(each for each in _entered.get() if not each.ended and each is not session), session))
-        self._open.append(_Block(frame, _body(frame), session))
-        return session
-
-    def exit(self, frame: FrameType) -> None:
-        # A generator, such as a dependency in FastAPI, may leave its block in another thread. An ExitStack
-        # leaves it in another frame.
-        blocks = self._open[:]
-        if blocks := (
-            [block for block in blocks if block.frame is frame]
-            or [block for block in blocks if block.session in _entered.get()]
-            or blocks[:1]
-        ):
-            self._open.remove(blocks[-1])
-            if blocks[-1].session is not self._bound:
-                blocks[-1].session.end()
-
-    def _own(self) -> list[_Block]:
-        entered = _entered.get()
-        blocks = [each for each in self._open[:] if each.session in entered or each.frame.f_code.co_flags & _GENERATOR]
-        frame: FrameType | None = sys._getframe(1)
-        while blocks and frame is not None:
-            if own := [block for block in blocks if block.runs_in(frame)]:
-                return own
-            frame = frame.f_back
-        return []
+    def drop_if_broken(self) -> None:
+        if self.member and self.connection and not self.connection.stream.is_quiet():
+            log.warning("a with block has lost its connection to %s, and any session instance there", self.member.uri)
+            self.connection.close()
+            self.member = self.connection = None

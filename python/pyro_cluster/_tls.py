@@ -19,6 +19,7 @@ class TLSStream:
 
     def __init__(self, stream: Stream, context: ssl.SSLContext, hostname: str) -> None:
         self._stream = stream
+        self._unsent: bytes | memoryview = b""
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=hostname)
 
@@ -34,9 +35,12 @@ class TLSStream:
             self._incoming.write(await self._stream.receive(deadline))
 
     async def send(self, data: bytes, deadline: float) -> None:
-        rest = memoryview(data)
-        while rest:
-            rest = rest[self._tls.write(rest[:_WRITE_SIZE]) :]
+        if data:
+            self._unsent = memoryview(data)
+        else:
+            await self._stream.send(b"", deadline)
+        while self._unsent:
+            self._unsent = self._unsent[self._tls.write(self._unsent[:_WRITE_SIZE]) :] or b""
             await self._stream.send(self._outgoing.read(), deadline)
 
     def send_nowait(self, data: bytes) -> None:

@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _balancer, _client, _group, _subscribe
-from things import BOUND, Thing, daemon_of, group_of, until
+from pyro_cluster import _balancer, _client, _group, _named_group, _subscribe
+from things import BOUND, Thing, daemon_of, freeze, group_of, until
 
 
 def test_a_waiter_that_cannot_finish_is_refused(connect, shared_cluster, monkeypatch):
@@ -42,12 +42,10 @@ def test_slow_members_collect_no_calls(cluster, shared_cluster):
     members, rng = proxy._group._members, random.Random(1)
     for load, member in enumerate(members):
         member.calls, member.ejected, member.fallback = set(range(load)), False, False
-    assert {_balancer.pick(members, None, None, False, rng) for _ in range(100)} == {members[0]}
+    assert {_balancer.pick(members, None, False, rng) for _ in range(100)} == {members[0]}
 
 
-def test_a_late_cancellation_is_a_failure(shared_cluster, monkeypatch):
-    monkeypatch.setattr(_group, "PROBE_AFTER", 0, raising=False)
-
+def test_a_cancellation_is_a_failure(shared_cluster):
     async def main():
         async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
             proxy = cluster.proxy(group_of(shared_cluster, uri))
@@ -59,6 +57,57 @@ def test_a_late_cancellation_is_a_failure(shared_cluster, monkeypatch):
 
     with daemon_of(thing := Thing()) as uri:
         asyncio.run(main())
+
+
+def test_impatient_callers_leave_a_frozen_server(shared_cluster):
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
+            proxy = cluster.proxy(uri)
+            deadline = time.monotonic() + BOUND / 2
+            while not proxy._group._members[0].ejected:
+                assert time.monotonic() < deadline
+                with pytest.raises(asyncio.TimeoutError):
+                    await asyncio.wait_for(proxy.echo(1), 0.1)
+
+    with daemon_of(thing := Thing()) as uri:
+        thing._pyroDaemon.validateHandshake = lambda *_: thing.hold()
+        asyncio.run(main())
+
+
+def test_a_large_request_fails_over(cluster, shared_cluster):
+    class Echo:
+        @pc.idempotent
+        def echo(self, value): ...
+
+    with daemon_of(thing := Thing()) as frozen, daemon_of(Thing()) as other:
+        proxy = cluster.proxy(group_of(shared_cluster, frozen, other), Echo, serializer="marshal", timeout=BOUND / 2)
+        freeze(thing, proxy)
+        proxy._group._preferred = Pyro5.api.URI(frozen).location
+        data = random.Random(1).randbytes(16 << 20)
+        assert hash(proxy.echo(data)) == hash(data)
+
+
+def test_concurrent_calls_wait_for_the_new_list(cluster, monkeypatch):
+    for name, value in {"_MAX_POLLS": 0, "_REFRESH_TIMEOUT": BOUND}.items():
+        monkeypatch.setattr(_named_group, name, value)
+    with daemon_of(Thing()) as old, daemon_of(thing := Thing()) as new, ThreadPoolExecutor(8) as pool:
+        cluster.register("switched", old)
+        proxy = cluster.proxy("switched")
+        proxy.change()
+        cluster.register("switched", new)
+        proxy._group._checked -= BOUND
+        list(pool.map(lambda _: proxy.change(), range(8)))
+        assert len(thing.runs) == 8
+
+
+def test_a_lock_with_the_timeout_of_its_client(cluster, monkeypatch):
+    async def unanswered(self, *_, **__):
+        self.timeout = 0.01
+        await self.runtime.sleep(0.02)
+        raise pc.OutcomeUnknown("timed out")
+
+    monkeypatch.setattr(_client.Client, "write", unanswered)
+    assert cluster.lock("unanswered").acquire(timeout=0.01) is False
 
 
 def test_a_method_of_only_some_members(cluster, shared_cluster, monkeypatch):

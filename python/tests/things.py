@@ -100,6 +100,21 @@ def daemon_of(thing, contracts=b""):
             daemon.shutdown()
 
 
+def freeze(thing, proxy):
+    """Until ``thing.proceed`` is set, answer no handshake and read nothing from the proxy's connection."""
+    daemon = thing._pyroDaemon
+    handle = daemon.handleRequest
+
+    def stop(_):
+        daemon.validateHandshake = lambda *_: thing.hold()
+        daemon.handleRequest = lambda connection: (thing.hold(), handle(connection))
+        del thing.echo
+        return True
+
+    thing.echo = Pyro5.api.expose(stop)
+    until(lambda: proxy.echo(False))
+
+
 def names(nodes):
     return Pyro5.api.Proxy(f"PYRO:Pyro.NameServer@{nodes.addresses[0]}")
 
