@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 
-from ._call import Call
 from ._runtime import Runtime
 from ._semaphore import Semaphore
 
@@ -20,14 +19,14 @@ class Slots(Semaphore):
         super().__init__(runtime, permits)
         self._durations: dict[str, float] = {}  # moving averages by method
 
-    async def admit(self, call: Call, deadline: float) -> bool:
+    async def admit(self, ticket: object, method: str, deadline: float) -> bool:
         """Report whether the call got a slot with enough time left to finish. Release it however this ends."""
         if len(self._queue) < self._permits:
-            return await self.acquire(call, deadline)
+            return await self.acquire(ticket, deadline)
         budget = deadline - time.monotonic()
-        if not await self.acquire(call, deadline):
+        if not await self.acquire(ticket, deadline):
             return False
-        usual = self._durations.get(call.name, 0.0)
+        usual = self._durations.get(method, 0.0)
         return deadline - time.monotonic() >= min(2 * usual + _JITTER, (usual + budget) / 2, budget * (1 - _FREE_WAIT))
 
     def observe(self, method: str, seconds: float, answered: bool) -> None:

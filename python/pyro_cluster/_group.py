@@ -115,7 +115,7 @@ class Group:
         deadline = call.deadline
         if self.metadata and call.name in self.metadata.time_limits:
             deadline = min(deadline, started + self.metadata.time_limits[call.name])
-        if call.queued and not await self._slots.admit(call, deadline):
+        if call.queued and not await self._slots.admit(call, call.name, deadline):
             busy = f"all {self._dialer.max_connections} connections (max_connections) were busy"
             raise call.failure(self.name, f"{busy} for {time.monotonic() - started:.3g} s")
 

@@ -5,16 +5,17 @@ from __future__ import annotations
 import contextlib
 import os
 import time
+from collections.abc import Awaitable, Callable
 from functools import partial
 
 import Pyro5
 from Pyro5 import serializers
 
+from ._admission import Slots
 from ._client import Client
 from ._errors import NotExecuted, OutcomeUnknown
 from ._event_wire import EVENT_SERVICE, SERIALIZER, sized
 from ._runtime import log, reset_after_fork, time_left
-from ._semaphore import Semaphore
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
@@ -29,8 +30,16 @@ def is_unknown_topic(error: ValueError) -> bool:
     return getattr(error, "code", None) == _UNKNOWN_TOPIC
 
 
-def _no_slot(topic: str) -> NotExecuted:
-    return NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
+async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[], Awaitable[object]]) -> None:
+    with slots.ticket() as ticket:
+        if not await slots.admit(ticket, "publish", deadline):
+            raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
+        started, answered = time.monotonic(), False
+        try:
+            await send()
+            answered = True
+        finally:
+            slots.observe("publish", time.monotonic() - started, answered)
 
 
 async def create_on_first_use(client: Client, topic: str, timeout: float | None = None) -> None:
@@ -67,8 +76,8 @@ class Publisher:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._slots = Semaphore(self._client.runtime, _MAX_IN_FLIGHT)
-        self._bulk_slots = Semaphore(self._client.runtime, _MAX_IN_FLIGHT)
+        self._slots = Slots(self._client.runtime, _MAX_IN_FLIGHT)
+        self._bulk_slots = Slots(self._client.runtime, _MAX_IN_FLIGHT)
         self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
 
     async def publish(self, topic: str, data: object, id: str, key: str) -> None:
@@ -94,10 +103,8 @@ class Publisher:
                 await create_on_first_use(self._client, topic, time_left(deadline))
                 await self._append(topic, event, deadline)
             return
-        with self._slots.ticket() as ticket:
-            if not await self._slots.acquire(ticket, deadline):
-                raise _no_slot(topic)
-            await self._number_and_submit(sized(topic.encode()) + codec + sized(message), deadline)
+        event = sized(topic.encode()) + codec + sized(message)
+        await _in_slot(self._slots, topic, deadline, lambda: self._number_and_submit(event, deadline))
 
     async def _number_and_submit(self, event: bytes, deadline: float) -> None:
         try:
@@ -117,10 +124,9 @@ class Publisher:
             return
         # To send a large event again while it is queued would add to the overload. It also has slots of its own,
         # so that acknowledgements and small events do not wait for it.
-        with self._bulk_slots.ticket() as ticket:
-            if not await self._bulk_slots.acquire(ticket, deadline):
-                raise _no_slot(topic)
-            await write(attempt=_ATTEMPT_TIMEOUT, timeout=time_left(deadline))
+        await _in_slot(
+            self._bulk_slots, topic, deadline, lambda: write(attempt=_ATTEMPT_TIMEOUT, timeout=time_left(deadline))
+        )
 
     async def _submit(self, deadline: float, *args: object) -> None:
         """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""

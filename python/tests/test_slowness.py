@@ -35,6 +35,28 @@ def test_a_waiter_that_cannot_finish_is_refused(connect, shared_cluster, monkeyp
         assert proxy.change() == 1
 
 
+def test_an_event_that_cannot_finish_is_refused(connect, shared_cluster, monkeypatch):
+    entered, proceed, clock = threading.Event(), threading.Event(), [0]
+
+    async def slow(self, *_):
+        entered.set()
+        while not (proceed.is_set() or self._slots._waiting):
+            await self._client.runtime.sleep(0.01)
+        clock[0] += BOUND * 0.6
+        proceed.set()
+
+    later = SimpleNamespace(monotonic=lambda: time.monotonic() + clock[0])
+    monkeypatch.setattr("pyro_cluster._admission.time", later)
+    monkeypatch.setattr("pyro_cluster._publish.time", later)
+    monkeypatch.setattr("pyro_cluster._publish._MAX_IN_FLIGHT", 1)
+    monkeypatch.setattr("pyro_cluster._publish.Publisher._submit", slow)
+    with ThreadPoolExecutor(1) as pool, connect(shared_cluster.address, timeout=BOUND) as cluster:
+        pool.submit(cluster.publish, "slow", 1)
+        assert entered.wait(BOUND)
+        with pytest.raises(pc.NotExecuted):
+            cluster.publish("slow", 2)
+
+
 def test_slow_members_collect_no_calls(cluster, shared_cluster):
     with daemon_of(Thing()) as uri:
         proxy = cluster.proxy(group_of(shared_cluster, uri, uri.replace("@", "2@"), uri.replace("@", "3@")))
