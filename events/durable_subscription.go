@@ -148,18 +148,16 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	again := key != ""
 	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
 	var leader python.URI
-	for wait := newBackoff(); ; {
+	var untried []python.URI
+	for wait, timeout := newBackoff(), firstOpenTimeout/2; ; {
 		node := leader
 		if node == (python.URI{}) {
-			s.c.nodes.Refresh()
-			nodes := s.c.nodes.URIs(ObjectID)
-			i := rand.IntN(len(nodes))
-			if nodes[i] == left {
-				i = (i + 1) % len(nodes)
+			if len(untried) == 0 {
+				untried, timeout = s.c.shuffledNodes(left), min(2*timeout, attemptTimeout)
 			}
-			node = nodes[i]
+			node, untried = untried[0], untried[1:]
 		}
-		conn, next, err := s.openAt(ctx, node, options)
+		conn, next, err := s.openAt(ctx, node, timeout, options)
 		left = node
 		if conn != nil || isFinal(err, again) {
 			return conn, err
@@ -175,6 +173,21 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	}
 }
 
+// firstOpenTimeout bounds connecting in the first round over the nodes.  A leader that hangs may have
+// a second address, and its successor keeps the subscriber's events only briefly.
+const firstOpenTimeout = 400 * time.Millisecond
+
+// shuffledNodes returns the nodes in random order, but one of them last.
+func (c *Client) shuffledNodes(last python.URI) []python.URI {
+	c.nodes.Refresh()
+	nodes := c.nodes.URIs(ObjectID)
+	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	if i := slices.Index(nodes, last); i >= 0 {
+		nodes = append(slices.Delete(nodes, i, i+1), last)
+	}
+	return nodes
+}
+
 // isFinal reports whether every node would return the same error. An established subscription
 // (again) retries after an authentication failure, so that it survives a mistake with certificates
 // or secrets.
@@ -183,7 +196,7 @@ func isFinal(err error, again bool) bool {
 }
 
 // openAt subscribes at a node. A follower returns the leader instead, if it knows one.
-func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, options map[string]any) (conn *leaderConn, leader python.URI, err error) {
+func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, connectTimeout time.Duration, options map[string]any) (conn *leaderConn, leader python.URI, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	conn = &leaderConn{proxy: s.c.shared.take(node)}
@@ -193,7 +206,11 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 		Receipts    bool
 	}
 	held := s.numbers()
-	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
+	connecting, stop := context.WithTimeout(ctx, connectTimeout)
+	defer stop()
+	if err = conn.proxy.Ping(connecting); err == nil {
+		err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
+	}
 	if err == nil && answer.Key != "" {
 		retained, err := protocol.ParseRanges(answer.Held)
 		conn.key, conn.receipts = answer.Key, answer.Receipts

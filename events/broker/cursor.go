@@ -25,7 +25,7 @@ const (
 
 	// reclaimGrace is how long a new leader keeps unacknowledged events for the subscribers that
 	// got them from its predecessor.  It covers their keepalive timeout and their backoff.
-	reclaimGrace = 2 * time.Second
+	reclaimGrace = 3 * time.Second
 
 	maxTries        = 1_000_000
 	deadLetterRetry = 10 * time.Second // between two attempts to write to a dead-letter topic

@@ -27,7 +27,7 @@ from ._stream import Source
 Start = Literal["first", "new"] | int
 
 _REPLY_TIMEOUT = 2.0
-_CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 2 s
+_CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
 _CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
 _LEADER_TIMEOUT = 0.6
 _MAX_PUBLISHERS = 16384
