@@ -36,6 +36,7 @@ type primary struct {
 	readIndexer readIndexer
 	progress
 	observed observed
+	unfit    chan error // size 1; stops a replica that cannot restore the state, so that another takes over
 	draining atomic.Bool
 	restored atomic.Uint64 // the last epoch in which this replica has loaded the saved state
 
@@ -60,7 +61,7 @@ type observed struct {
 }
 
 func newPrimary(s *state, c config) *primary {
-	p := &primary{config: c, state: s, lock: make(chan struct{}, 1)}
+	p := &primary{config: c, state: s, unfit: make(chan error, 1), lock: make(chan struct{}, 1)}
 	rand.Read(p.id[:])
 	p.gate = newGate(s, p.isLogged)
 	p.queue.wake = make(chan struct{}, 1)
@@ -219,6 +220,11 @@ func (p *primary) takeOver(ctx context.Context) error {
 			err = p.save(ctx)
 		} else if err = p.state.restore(state); err != nil {
 			p.epoch = 0
+			select {
+			case p.unfit <- err:
+			default:
+			}
+			err = errStopping
 		}
 		if err != nil {
 			return err
@@ -295,6 +301,8 @@ func (p *primary) work(ctx context.Context) error {
 		late := false
 		select {
 		case <-p.queue.wake:
+		case err := <-p.unfit:
+			return err
 		case <-tick:
 			late = true
 		case <-ctx.Done():

@@ -110,7 +110,7 @@ func (p *primary) rerunSavable() (good []byte, err error) {
 
 // unlessStopping replaces the error of a replica that stops, so that the caller retries at another.
 func unlessStopping(ctx context.Context, err error) error {
-	if err != nil && ctx.Err() != nil {
+	if err != nil && ctx.Err() == context.Canceled {
 		return errStopping
 	}
 	return err

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
 func TestSuccessorWaitsForDrain(t *testing.T) {
@@ -52,6 +54,34 @@ func TestStandbyThatCannotRestoreDoesNotJoin(t *testing.T) {
 		t.Cleanup(func() { wait() })
 		if err := e.join(t.Context()); err == nil || !strings.Contains(err.Error(), "unknown layout") {
 			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestStandbyThatCannotTakeOverStops(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, 0)
+		p.b.engine.(*primary).state.object = &incompatible{}
+		p.a.deposit(t, "joe", 10)
+		p.chosen = "b"
+		if _, err := p.b.call(t.Context(), "balance", "joe"); err != errStopping {
+			t.Errorf("got %v, want that the caller fails over", err)
+		}
+		time.Sleep(time.Second)
+		if err := p.b.stop(); !strings.Contains(err.Error(), "unknown layout") {
+			t.Errorf("ended with %v", err)
+		}
+	})
+}
+
+func TestCallThatIsCutOffFailsOver(t *testing.T) {
+	t.Parallel()
+	inBothModes(t, func(t *testing.T, sites []*site) {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		time.AfterFunc(time.Second, func() { cancel(core.ErrClosed) })
+		if _, err := sites[0].call(ctx, "deposit", "slow", 5000); err != errStopping {
+			t.Errorf("got %v, which looks like an exception of the method", err)
 		}
 	})
 }

@@ -82,7 +82,7 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 		m.Direct, m.Together = nil, nil
 		if own.Contract.Repeat() == expose.ReadOnly {
 			m.Func = func(ctx context.Context, args []any) (any, error) {
-				return e.read(ctx, own.Name, func() (any, error) {
+				return readFrom(ctx, e, own.Name, func() (any, error) {
 					result, err := own.Run(ctx, args)
 					return detach(ctx, result, err)
 				})
@@ -95,13 +95,18 @@ func front(s *expose.Servant, e engine) *expose.Servant {
 	for i := range f.Attributes {
 		read := s.Attributes[i].Read
 		f.Attributes[i].Read = func(ctx context.Context) (any, error) {
-			return e.read(ctx, s.Attributes[i].Name, func() (any, error) {
+			return readFrom(ctx, e, s.Attributes[i].Name, func() (any, error) {
 				result, err := read(ctx)
 				return detach(ctx, result, err)
 			})
 		}
 	}
 	return f
+}
+
+func readFrom(ctx context.Context, e engine, name string, f func() (any, error)) (any, error) {
+	result, err := e.read(ctx, name, f)
+	return result, unlessStopping(ctx, err)
 }
 
 // submit runs a call that changes the object.  A call without an idempotency key gets one here, so
@@ -130,7 +135,7 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.
 	p.setNumber(number)
 	o, err := e.change(ctx, p)
 	if err != nil {
-		return nil, err
+		return nil, unlessStopping(ctx, err)
 	}
 	return o.value(format)
 }
