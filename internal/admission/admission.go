@@ -61,6 +61,16 @@ func (q *Queue) SetWorkers(n int) {
 	q.dispatch(time.Now())
 }
 
+// Longest returns the longest of the latest service times of all methods.
+func (q *Queue) Longest() (longest time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, s := range q.times {
+		longest = max(longest, s.longest)
+	}
+	return longest
+}
+
 // Admit adds a call to the backlog, or returns [ErrOverloaded].  A call that must not be shed, such
 // as a one-way call, has a zero deadline.
 func (q *Queue) Admit(method string, deadline time.Time) (*Ticket, error) {

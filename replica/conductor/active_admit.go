@@ -139,6 +139,8 @@ func (c *conductor) syncChangedLocked() {
 	c.readQueue.SetWorkers(cmp.Or(n, math.MaxInt32))
 }
 
+func (c *conductor) longestCall() time.Duration { return c.writeQueue.Longest() }
+
 // pause implements [engine].  The checkpoint spares the next leader the replay.
 func (c *conductor) pause(ctx context.Context) error {
 	add := func(n int) {

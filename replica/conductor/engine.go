@@ -31,6 +31,8 @@ type engine interface {
 	// pause starts no more calls until ctx ends.  It returns nil when the next engine would not have
 	// to run any call again.
 	pause(ctx context.Context) error
+	// longestCall estimates how long a pause may take.
+	longestCall() time.Duration
 	// save makes sure that the log has a checkpoint that covers all answered calls, and returns it.
 	// On failure it returns the error together with the latest checkpoint, if there is one.
 	save(ctx context.Context) (*savedState, error)

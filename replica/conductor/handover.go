@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// handOverTimeout is how long running calls may delay a change of leader.  New calls
+	// handOverTimeout is how long the running calls of one object may delay a change of leader.  New calls
 	// wait meanwhile, so it is below the clients' default timeout.
 	handOverTimeout = 8 * time.Second
 	// handOverLinger keeps the objects paused between two attempts at one transfer.
@@ -22,12 +22,12 @@ const (
 // handover is a pause of all objects, which concurrent transfers share.
 type handover struct {
 	resume context.CancelFunc
-	idle   context.Context // ends when no call runs any more, or after handOverTimeout
+	idle   context.Context // ends when no call runs any more, but for those beyond handOverTimeout
 	users  int             // guarded by Service.mu
 }
 
 // HandOver prepares for a planned change of leader, so that the next one runs no call again.  It
-// holds back new calls until resume is called, and waits up to eight seconds for the running ones to
+// holds back new calls until resume is called, and waits up to eight seconds for each running one to
 // be committed.  The error is that of ctx; a prompt retry continues the same wait.
 func (s *Service) HandOver(ctx context.Context) (resume func(), err error) {
 	s.mu.Lock()
@@ -57,10 +57,14 @@ func (s *Service) HandOver(ctx context.Context) (resume func(), err error) {
 
 func (s *Service) pauseAllLocked() *handover {
 	paused, resume := context.WithCancel(context.Background())
-	idle, reached := context.WithTimeout(paused, handOverTimeout)
+	idle, reached := context.WithCancel(paused)
 	var objects []*pausing
 	for _, v := range s.conductors {
-		objects = append(objects, &pausing{pause: func(ctx context.Context) {
+		var longest time.Duration
+		if e := v.engineNow(); e != nil {
+			longest = min(e.longestCall(), handOverTimeout/2) // leaves a caller time for its quick methods
+		}
+		objects = append(objects, &pausing{longest: longest, pause: func(ctx context.Context) {
 			if e := v.engineNow(); e != nil {
 				if err := e.pause(ctx); err != nil {
 					s.log.Warn("conductor: handover incomplete; a new leader may run calls again", "object", v.object, "error", err)
@@ -132,6 +136,6 @@ func (o *pausing) isBusy() bool {
 	case <-o.idle:
 		return false
 	default:
-		return o.resume != nil
+		return o.resume != nil && time.Since(o.since) < handOverTimeout
 	}
 }

@@ -320,6 +320,8 @@ func (p *primary) awaitResyncs(ctx context.Context) {
 // isHaltedLocked reports whether batches, resyncs and elections have to wait.
 func (p *primary) isHaltedLocked() bool { return p.sealed || p.paused > 0 }
 
+func (p *primary) longestCall() time.Duration { return p.admission.Longest() }
+
 func (p *primary) pause(ctx context.Context) error {
 	add := func(n int) {
 		p.mu.Lock()
