@@ -147,35 +147,61 @@ func (s *DurableSubscription) extendPeriod() time.Duration { return min(s.opts.A
 func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*leaderConn, error) {
 	again := key != ""
 	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	probed, results := map[python.URI]bool{{}: true}, make(chan probeResult)
 	var leader python.URI
-	var untried []python.URI
-	for wait, timeout := newBackoff(), firstOpenTimeout/2; ; {
-		node := leader
-		if node == (python.URI{}) {
-			if len(untried) == 0 {
-				untried, timeout = s.c.shuffledNodes(left), min(2*timeout, attemptTimeout)
+	var err error
+	for {
+		for _, node := range slices.Insert(s.c.shuffledNodes(left), 0, leader) {
+			if !probed[node] {
+				probed[node] = true
+				probing.Go(func() { s.c.probe(ctx, node, results) })
+				break
 			}
-			node, untried = untried[0], untried[1:]
 		}
-		conn, next, err := s.openAt(ctx, node, timeout, options)
-		left = node
-		if conn != nil || isFinal(err, again) {
-			return conn, err
-		}
-		if next != (python.URI{}) && next != leader {
-			leader = next
-			continue
-		}
-		leader = python.URI{}
-		if !pause(ctx, &wait) {
+		select {
+		case r := <-results:
+			var conn *leaderConn
+			if err = clientError(s.topic, r.err); err == nil {
+				conn, leader, err = s.openAt(ctx, r.node, options)
+			}
+			if conn != nil || isFinal(err, again) {
+				return conn, err
+			}
+		case <-time.After(probeStagger):
+		case <-ctx.Done():
 			return nil, errors.Join(context.Cause(ctx), err)
 		}
 	}
 }
 
-// firstOpenTimeout bounds connecting in the first round over the nodes.  A leader that hangs may have
-// a second address, and its successor keeps the subscriber's events only briefly.
-const firstOpenTimeout = 400 * time.Millisecond
+// probeStagger is how long open waits for an address before it also tries the next, as in Happy
+// Eyeballs. A new leader keeps a subscriber's events only briefly, so a silent address must not
+// delay the others.
+const probeStagger = 150 * time.Millisecond
+
+type probeResult struct {
+	node python.URI
+	err  error
+}
+
+// probe pings a node with backoff until ctx ends, and keeps the connection open meanwhile.
+func (c *Client) probe(ctx context.Context, node python.URI, results chan<- probeResult) {
+	proxy := c.shared.take(node)
+	defer c.shared.release(proxy)
+	for wait := newBackoff(); ctx.Err() == nil; pause(ctx, &wait) {
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+		err := proxy.Ping(attempt)
+		cancel()
+		select {
+		case results <- probeResult{node, err}:
+		case <-ctx.Done():
+		}
+	}
+}
 
 // shuffledNodes returns the nodes in random order, but one of them last.
 func (c *Client) shuffledNodes(last python.URI) []python.URI {
@@ -196,7 +222,7 @@ func isFinal(err error, again bool) bool {
 }
 
 // openAt subscribes at a node. A follower returns the leader instead, if it knows one.
-func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, connectTimeout time.Duration, options map[string]any) (conn *leaderConn, leader python.URI, err error) {
+func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, options map[string]any) (conn *leaderConn, leader python.URI, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	conn = &leaderConn{proxy: s.c.shared.take(node)}
@@ -206,11 +232,7 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, conne
 		Receipts    bool
 	}
 	held := s.numbers()
-	connecting, stop := context.WithTimeout(ctx, connectTimeout)
-	defer stop()
-	if err = conn.proxy.Ping(connecting); err == nil {
-		err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
-	}
+	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
 	if err == nil && answer.Key != "" {
 		retained, err := protocol.ParseRanges(answer.Held)
 		conn.key, conn.receipts = answer.Key, answer.Receipts

@@ -113,3 +113,38 @@ func (c *forgettableConn) Write(b []byte) (int, error) {
 	}
 	return c.Conn.Write(b)
 }
+
+// A new leader keeps a subscriber's events for three seconds.
+func TestSubscriberPassesSilentAddresses(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		direct, _ := startBroker(t)
+		var elected atomic.Bool
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			if strings.HasPrefix(address, "gone") {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			if !elected.Load() {
+				return nil, net.ErrClosed
+			}
+			return direct.opts.Proxy.Dial(ctx, network, address)
+		}
+		c, err := NewClient([]string{"gone1", "gone2", "gone3", "n1"}, ClientOptions{Proxy: core.ProxyOptions{Dial: dial}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		for i := range 30 {
+			election := time.Duration(i) * 200 * time.Millisecond
+			elected.Store(false)
+			time.AfterFunc(election, func() { elected.Store(true) })
+			start := time.Now().Add(election)
+			s, err := c.SubscribeDurable(t.Context(), "t", "workers", DurableOptions{})
+			if err != nil || time.Since(start) > 2*time.Second {
+				t.Fatalf("got %v after %v, want a subscription within 2s of the election", err, time.Since(start))
+			}
+			s.Close()
+		}
+	})
+}
