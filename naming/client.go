@@ -95,7 +95,7 @@ var nameContracts = map[string]expose.Contract{
 	"join": expose.Idempotent, "leave": expose.Idempotent,
 	"leave_dead": expose.Idempotent, "groups": expose.ReadOnly, "missing_members": expose.ReadOnly,
 	"grant": expose.Idempotent, "renew": expose.Idempotent, "revoke": expose.Idempotent, "time_left": expose.ReadOnly,
-	"unlock": expose.Idempotent, "locks": expose.ReadOnly, "holder": expose.ReadOnly, "transact": expose.Idempotent,
+	"lock": expose.Idempotent, "unlock": expose.Idempotent, "locks": expose.ReadOnly, "holder": expose.ReadOnly, "transact": expose.Idempotent,
 }
 
 // adminContracts leaves out transfer: without a target, a retry could move the leadership twice.

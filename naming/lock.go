@@ -126,15 +126,20 @@ func forCleanup(ctx context.Context) (context.Context, context.CancelFunc) {
 func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, deadline time.Time) error {
 	ctx, cancel := l.lease.Context(ctx)
 	defer cancel()
-	for {
-		poll := protocol.WatchWait
+	for first := true; ; first = false {
+		// A long poll is slow to leave a node that is cut off from the quorum.  So a limited wait
+		// begins with an ordinary write, and goes on at the leader.
+		nodes, poll := c.client.watches, protocol.WatchWait
 		if opts.Wait != 0 {
-			poll = max(min(poll, time.Until(deadline)), 0)
+			nodes, poll = c.client.leaderWatches, min(poll, time.Until(deadline))
+			if first || poll <= 0 {
+				nodes, poll = c.client.writes, 0
+			}
 		}
 		// The idempotency key keeps a delayed request from claiming the lock after Unlock.
 		calling, end := c.client.session.Number(ctx)
 		var fence *uint64
-		err := withSentinel(c.client.watches.Call(calling, "lock", &fence, l.name, l.lease.id, opts.Value, poll.Seconds(), true))
+		err := withSentinel(nodes.Call(calling, "lock", &fence, l.name, l.lease.id, opts.Value, poll.Seconds(), true))
 		end()
 		switch {
 		case ctx.Err() != nil:

@@ -4,14 +4,18 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
+	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
 // claimed waits until a lock has a number of claims.
@@ -209,4 +213,47 @@ func TestUnlockWithCanceledContext(t *testing.T) {
 			t.Fatalf("held: %t, %v", held, err)
 		}
 	}
+}
+
+// The first node that gets the claim answers pings, but is cut off from the quorum.
+func TestLockLeavesNodeWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) })
+		var asked atomic.Bool
+		lock := func(context.Context, []any) (any, error) {
+			if !asked.Swap(true) {
+				<-t.Context().Done()
+			}
+			return 1, nil
+		}
+		network, nodes := simnet.New(1, time.Millisecond), []string{"127.0.1.1", "127.0.1.2"}
+		for _, host := range nodes {
+			servant := nameserver.NewServer(newFakeStore().Latest(t), nameserver.ServerOptions{}).Servant()
+			for i, m := range servant.Methods {
+				if m.Name == "lock" {
+					servant.Methods[i].Func = lock
+				}
+			}
+			ln, err := network.Start(host).Listen(t.Context(), host+":9090")
+			if err != nil {
+				t.Fatal(err)
+			}
+			d, err := core.NewDaemon(ln, core.DaemonOptions{})
+			if err == nil {
+				_, err = d.Register(ObjectID, servant, expose.Options{})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			go d.Serve(t.Context())
+		}
+		c := newClient(t, ClientOptions{Proxy: core.ProxyOptions{Dial: network.Start("127.0.2.1").Dial}}, nodes...)
+		for _, wait := range []time.Duration{-1, time.Second} {
+			asked.Store(false)
+			if _, err := c.Lock(t.Context(), "x", LockOptions{Wait: wait}); err != nil {
+				t.Errorf("Wait %v: %v", wait, err)
+			}
+		}
+	})
 }
