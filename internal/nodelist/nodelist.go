@@ -1,9 +1,9 @@
 // Package nodelist keeps a long-lived client's list of nodes up to date, so that it survives their
 // replacement.
 //
-// The configured addresses always stay, and are preferred: behind NAT or a port forward they are the
-// only ones that work.  There an advertised address may even lead to another cluster, so it is used
-// only after it has named a known node.
+// The configured addresses always stay, and are preferred unless their nodes have been removed:
+// behind NAT or a port forward they are the only ones that work.  There an advertised address may
+// even lead to another cluster, so it is used only after it has named a known node.
 package nodelist
 
 import (
@@ -41,6 +41,7 @@ const (
 type List struct {
 	configured []python.URI
 	learned    atomic.Pointer[[]python.URI]
+	removed    []atomic.Bool // by configured address: the cluster has stopped advertising it
 	opts       core.ProxyOptions
 
 	life    context.Context
@@ -52,6 +53,7 @@ type List struct {
 
 	// Only the polling goroutine uses these.
 	source     *core.Proxy // the node that answered last, or nil
+	advertised []bool      // by configured address: the cluster has advertised it at some time
 	unverified map[python.URI]*candidate
 }
 
@@ -75,6 +77,7 @@ func New(configured []python.URI, opts core.ProxyOptions) *List {
 			l.configured = append(l.configured, uri)
 		}
 	}
+	l.removed, l.advertised = make([]atomic.Bool, len(l.configured)), make([]bool, len(l.configured))
 	l.learned.Store(new([]python.URI))
 	l.life, l.cancel = context.WithCancel(context.Background())
 	l.unused = time.AfterFunc(pollPeriod-firstPause, l.Refresh)
@@ -104,8 +107,14 @@ func (l *List) Refresh() {
 func (l *List) Group(_ context.Context, name string) (failover.Group, error) {
 	l.Refresh()
 	g := failover.Group{Name: name}
+	remains := false // some configured address is still preferred
 	for i, uri := range l.URIs(name) {
-		g.Members = append(g.Members, failover.Member{ID: uri.String(), URI: uri, Alive: i < len(l.configured)})
+		preferred := !remains
+		if i < len(l.configured) {
+			preferred = !l.removed[i].Load()
+			remains = remains || preferred
+		}
+		g.Members = append(g.Members, failover.Member{ID: uri.String(), URI: uri, Alive: preferred})
 	}
 	return g, nil
 }
@@ -176,10 +185,11 @@ func (l *List) ask(p *core.Proxy) (nodes []node, err error) {
 
 // learn replaces the learned addresses with the verified ones of these nodes.
 func (l *List) learn(nodes []node) {
-	var learned []python.URI
+	var learned, all []python.URI
 	unverified := make(map[python.URI]*candidate)
 	for _, n := range nodes {
 		uri, err := python.ParseURI("PYRO:" + clusterID + "@" + n.Address)
+		all = append(all, uri)
 		if err != nil || slices.Contains(l.configured, uri) { // a node that has just joined has no address yet
 			continue
 		}
@@ -193,6 +203,11 @@ func (l *List) learn(nodes []node) {
 	}
 	l.learned.Store(&learned)
 	l.unverified = unverified
+	for i, uri := range l.configured {
+		listed := slices.Contains(all, uri)
+		l.advertised[i] = l.advertised[i] || listed
+		l.removed[i].Store(l.advertised[i] && !listed)
+	}
 }
 
 // verify reports whether an address leads to the cluster that has this node.

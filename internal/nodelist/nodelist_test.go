@@ -59,21 +59,21 @@ func TestFollowsOwnCluster(t *testing.T) {
 		theirs.start(t, network, foreign)
 		l := New([]python.URI{{Protocol: "PYRO", Host: first, Port: 9090}}, core.ProxyOptions{Dial: network.Start("127.0.2.1").Dial})
 		defer l.Close()
-		want := func(hosts ...string) {
+		want := func(preferred string, hosts ...string) {
 			t.Helper()
 			g, _ := l.Group(t.Context(), "object")
 			if !slices.EqualFunc(g.Members, hosts, func(m failover.Member, host string) bool {
-				return m.URI.Host == host && m.URI.Object == "object" && m.Alive == (host == first)
+				return m.URI.Host == host && m.URI.Object == "object" && m.Alive == (host == preferred)
 			}) {
 				t.Errorf("got %v, want %v", g.Members, hosts)
 			}
 		}
 		time.Sleep(2 * pollPeriod)
-		want(first, second)
+		want(first, first, second)
 		time.Sleep(time.Hour)
 		stop()
 		ours.set(third)
 		time.Sleep(2 * pollPeriod)
-		want(first, third)
+		want(third, first, third)
 	})
 }
